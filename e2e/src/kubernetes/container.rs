@@ -57,6 +57,15 @@ impl Container {
         Ok(task.is_none_or(|line| line.contains("STOPPED")))
     }
 
+    /// The most that its process has had resident so far, in MiB.
+    pub(super) fn peak_mib(&self) -> anyhow::Result<u64> {
+        let file = format!("/proc/{}/status", self.pid);
+        let status = docker(&["exec", &self.node, "cat", &file])?;
+        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+        let kib = line.and_then(|line| line.split_whitespace().next());
+        Ok(kib.context("no VmHWM")?.parse::<u64>()? / 1024)
+    }
+
     /// A program of its image, which must succeed.
     pub(super) fn exec(&self, words: &[&str]) -> anyhow::Result<String> {
         let name = format!("e2e-{}", NEXT.fetch_add(1, Ordering::Relaxed));

@@ -23,6 +23,7 @@ mod skew;
 mod small_disk;
 mod source;
 mod tools;
+mod writes;
 
 use crate::lanes::side_by_side;
 use crate::suite::{Case, NotHere, Outcome};
@@ -42,11 +43,20 @@ type Found = anyhow::Result<String>;
 /// that have not begun after `E2E_BEGIN_WITHIN_MINUTES` are skipped, and with `E2E_OFFER` all of them where no
 /// cluster can be had.
 pub(crate) fn run(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
+    try_all(only, [promises::EARLY, promises::TOGETHER, promises::LATE])
+}
+
+/// As [`run`], with the promises that take too long for every run.
+pub(crate) fn soak(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
+    try_all(only, [&[], promises::SOAKS, &[]])
+}
+
+/// Those of the second turn are tried side by side.
+fn try_all(only: Option<&str>, turns: [&[Promise]; 3]) -> anyhow::Result<Vec<Case>> {
     let words = std::env::var("E2E_PROMISES").unwrap_or_default();
     let words = words.replace(',', "|");
     let only = only.or(Some(words.as_str()).filter(|words| !words.is_empty()));
     let chosen = |promise: &Promise| only.is_none_or(|only| promise.is_meant_by(only));
-    let turns = [promises::EARLY, promises::TOGETHER, promises::LATE];
     anyhow::ensure!(
         promises::FIRST
             .iter()

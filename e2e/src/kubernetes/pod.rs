@@ -24,18 +24,27 @@ pub(super) fn run(
     words: &[&str],
 ) -> anyhow::Result<String> {
     let name = start(cluster, namespace, words)?;
-    let pod = cluster.until_object((namespace, "pod", &name), END, "the end of a pod", |pod| {
+    let ended = until_ended(cluster, (namespace, &name), END);
+    ended.with_context(|| format!("rocketmq {} in a pod", words.join(" ")))
+}
+
+/// Waits until a pod of [`start`] has succeeded, and gives what it printed.
+pub(super) fn until_ended(
+    cluster: &KubeCluster,
+    (namespace, name): (&str, &str),
+    limit: Duration,
+) -> anyhow::Result<String> {
+    let pod = cluster.until_object((namespace, "pod", name), limit, "the end of a pod", |pod| {
         matches!(
             pod["status"]["phase"].as_str(),
             Some("Succeeded" | "Failed")
         )
     })?;
-    let log = cluster.kubectl(&["-n", namespace, "logs", &name])?;
-    cluster.kubectl(&["-n", namespace, "delete", "pod", &name, "--wait=false"])?;
+    let log = cluster.kubectl(&["-n", namespace, "logs", name])?;
+    cluster.kubectl(&["-n", namespace, "delete", "pod", name, "--wait=false"])?;
     anyhow::ensure!(
         pod["status"]["phase"] == "Succeeded",
-        "rocketmq {} in a pod: {}",
-        words.join(" "),
+        "{name} failed: {}",
         log.trim()
     );
     Ok(log)

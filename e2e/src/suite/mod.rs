@@ -56,6 +56,8 @@ pub enum Suite {
     Charts,
     /// Image, charts and operator on a real Kubernetes.
     Kubernetes,
+    /// What must hold on Kubernetes for up to half an hour.
+    KubernetesSoak,
     /// No test: makes helm and the node image for `kubernetes`, and must end before that begins.
     KubernetesTools,
 }
@@ -166,6 +168,7 @@ pub fn run(
         Suite::FailoverJava => failover::run_java(against, only)?,
         Suite::Charts => crate::kubernetes::run_charts(only)?,
         Suite::Kubernetes => crate::kubernetes::run(only)?,
+        Suite::KubernetesSoak => crate::kubernetes::soak(only)?,
         Suite::KubernetesTools => crate::kubernetes::prepare()?,
     };
     anyhow::ensure!(

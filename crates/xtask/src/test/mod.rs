@@ -54,6 +54,9 @@ const IMAGE: Step = Step::cargo(
     &["run", "--quiet", "--package", "xtask", "--", "image"],
 );
 const KUBERNETES: Step = Step::own_suite("Kubernetes", "kubernetes").in_turn(Turn::Exclusive);
+/// Half an hour and more, so in no run of everything.
+const KUBERNETES_SOAK: Step =
+    Step::own_suite("soaks on Kubernetes", "kubernetes-soak").in_turn(Turn::Exclusive);
 /// Made ahead, while other suites wait for their servers.
 const NODE_PARTS: Step = Step::own_suite("tools for Kubernetes", "kubernetes-tools")
     .with(&[("E2E_OFFER", "1")])
@@ -127,9 +130,11 @@ fn chosen(only: &str) -> anyhow::Result<&'static [Step]> {
         // Charts first: they need no cluster, and what is wrong with them would be wrong there too.
         "kubernetes" if given_image() => &[PROGRAMS, CHARTS, KUBERNETES],
         "kubernetes" => &[IMAGE, PROGRAMS, CHARTS, KUBERNETES],
+        "kubernetes-soak" if given_image() => &[PROGRAMS, KUBERNETES_SOAK],
+        "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
             "--only {other}: there are unit, simulation, kill, failover, java, mqadmin, admin-java, go, grpc, swap, clients, \
-             charts, kubernetes and all"
+             charts, kubernetes, kubernetes-soak and all"
         ),
     })
 }
@@ -235,7 +240,7 @@ fn provide(steps: &[Step]) -> anyhow::Result<()> {
     if steps.contains(&KUBERNETES_OFFERED) {
         needs::offer_cluster();
     }
-    if steps.contains(&KUBERNETES) {
+    if steps.contains(&KUBERNETES) || steps.contains(&KUBERNETES_SOAK) {
         needs::provide_cluster()?;
     } else if steps.contains(&CHARTS) {
         needs::provide_charts()?;

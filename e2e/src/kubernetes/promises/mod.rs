@@ -3,6 +3,7 @@
 //! **Invariant:** a promise leaves nothing behind that the next one could see, but for the operator
 //! and the [`stage`] that they share; one that touches more than its namespaces is alone meanwhile.
 
+mod crowd;
 mod deletion;
 mod disks;
 mod drift;
@@ -18,6 +19,7 @@ mod isolation;
 mod loss;
 mod many_edits;
 mod masters;
+mod memory;
 mod objects;
 mod operations;
 mod operators;
@@ -477,6 +479,25 @@ pub(super) const LATE: &[Promise] = &[
         &[10],
         "a master is replaced while neither an operator nor an API server runs",
         under_load::no_control_plane,
+    ),
+];
+
+/// Side by side, and in no run but their own.
+pub(super) const SOAKS: &[Promise] = &[
+    promise(
+        &[],
+        "an operator with the chart's limits looks after fifty clusters for half an hour",
+        crowd::check,
+    ),
+    promise(
+        &[],
+        "a broker with 512 MiB takes ten minutes of load, and one without a limit starts",
+        memory::check,
+    ),
+    promise(
+        &[4],
+        "a cluster at rest is not written for ten minutes",
+        rest::among_others,
     ),
 ];
 

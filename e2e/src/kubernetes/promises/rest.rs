@@ -5,12 +5,16 @@
 
 use super::super::Found;
 use super::super::cluster::KubeCluster;
+use super::super::rocketmq::{READY, RocketMq, is};
+use super::super::writes::Writes;
 use super::replicas::Group;
+use super::stage::WHOLE_SPEC;
 use anyhow::Context as _;
 use std::time::{Duration, Instant};
 
-/// How long it is watched, unless `E2E_REST_SECONDS` says otherwise; the design speaks of 600.
-const WATCHED_SECONDS: u64 = 60;
+/// How long it is watched in every run, and among the soaks.
+const WATCHED: Duration = Duration::from_mins(1);
+const WATCHED_LONG: Duration = Duration::from_mins(10);
 /// Between two looks at the counts, which miss nothing and are a long page.
 const PAUSE: Duration = Duration::from_secs(3);
 const WRITES: &[&str] = &[
@@ -39,24 +43,46 @@ const KINDS: &[&str] = &[
     "events",
 ];
 
+/// While nothing else runs: nobody writes anything.
 pub(super) fn check(group: &Group<'_>) -> Found {
     let (cluster, kube) = (&group.cluster, group.cluster.kube);
-    let limit = Duration::from_mins(2);
-    cluster.until(limit, "nothing is left to do", |object| {
-        super::super::rocketmq::is(object, "Quiesced")
-    })?;
+    until_quiesced(cluster)?;
     cluster.until_alone()?;
-    let seconds = std::env::var("E2E_REST_SECONDS").ok();
-    let seconds = seconds
-        .and_then(|text| text.parse().ok())
-        .unwrap_or(WATCHED_SECONDS);
+    watch(kube, WATCHED, || writes(kube))
+}
+
+/// For as long as the design says, while the operator has other work: it writes nothing in this namespace.
+pub(super) fn among_others(kube: &KubeCluster) -> Found {
+    let cluster = RocketMq::prepare(kube, "rest")?;
+    let writes = Writes::count(kube, cluster.namespace())?;
+    let group = Group::up_in(cluster, "rest", (WHOLE_SPEC, "3/3"))?;
+    until_quiesced(&group.cluster)?;
+    anyhow::ensure!(writes.so_far()? > 0, "what made it was not counted");
+    watch(kube, WATCHED_LONG, || {
+        Ok(vec![("by the operator".to_owned(), writes.so_far()?)])
+    })
+}
+
+fn until_quiesced(cluster: &RocketMq<'_>) -> anyhow::Result<()> {
+    let quiesced = cluster.until(READY, "nothing is left to do", |object| {
+        is(object, "Quiesced")
+    });
+    quiesced.map(|_| ())
+}
+
+/// Until the counts have stood still for so long.
+fn watch(
+    kube: &KubeCluster,
+    time: Duration,
+    counts: impl Fn() -> anyhow::Result<Vec<(String, u64)>>,
+) -> Found {
     // What became ready a moment ago may be told a last time.
-    let mut before = writes(kube)?;
+    let mut before = counts()?;
     let mut since = Instant::now();
     let mut tries = 0;
-    while since.elapsed() < Duration::from_secs(seconds) {
+    while since.elapsed() < time {
         std::thread::park_timeout(PAUSE);
-        let now = writes(kube)?;
+        let now = counts()?;
         if now != before {
             tries += 1;
             let what = difference(&before, &now);
@@ -65,7 +91,8 @@ pub(super) fn check(group: &Group<'_>) -> Found {
             (before, since) = (now, Instant::now());
         }
     }
-    Ok(format!("(no write in {seconds} s)"))
+    let seconds = time.as_secs();
+    Ok(format!("(no write in {seconds} s, at try {})", tries + 1))
 }
 
 /// Writes so far, by verb and kind.

@@ -9,6 +9,10 @@ use super::replicas::{Group, SINGLE, SPEC, light};
 use super::scale::SMALL;
 use super::under_load::{of_three, opened};
 
+/// Of [`WHOLE`].
+pub(super) const WHOLE_SPEC: &str =
+    "{version: 0.1.0, brokers: {groups: 2, replicasPerGroup: 2, storage: {size: 1Gi}}}";
+
 /// What such a cluster is made from.
 pub(super) struct Stage {
     pub(super) name: &'static str,
@@ -32,9 +36,7 @@ pub(super) const HURT: Stage = stage("hurt", "2/2", || SPEC.to_owned());
 /// A pair with one controller.
 pub(super) const LIGHT: Stage = stage("light", "2/2", light);
 /// Three of each kind, and two groups.
-pub(super) const WHOLE: Stage = stage("whole", "3/3", || {
-    "{version: 0.1.0, brokers: {groups: 2, replicasPerGroup: 2, storage: {size: 1Gi}}}".into()
-});
+pub(super) const WHOLE: Stage = stage("whole", "3/3", || WHOLE_SPEC.to_owned());
 /// A group of three that loses the control plane.
 pub(super) const UNRULED: Stage = stage("unruled", "3/3", || opened(&of_three(), 30961));
 /// Two single brokers, for edits and operations.

@@ -2,9 +2,13 @@ package rmq.e2e.clients;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
+import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
@@ -14,6 +18,7 @@ import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageRequestMode;
 import org.apache.rocketmq.remoting.protocol.subscription.SubscriptionGroupConfig;
 import org.junit.jupiter.api.Test;
+import rmq.e2e.Await;
 import rmq.e2e.ClusterTest;
 import rmq.e2e.Inbox;
 
@@ -111,6 +116,33 @@ class PopConsumerTest extends ClusterTest {
     }
 
     @Test
+    void more_consumers_than_queues_all_get_messages_and_none_is_lost_when_one_joins_and_one_leaves() throws Exception {
+        popMode(2);
+        DefaultMQProducer producer = clients.producer(unique("producer"));
+        Set<String> sent = new HashSet<>();
+        List<Inbox> inboxes = List.of(new Inbox(), new Inbox(), new Inbox(), new Inbox());
+        DefaultMQPushConsumer leaving = started(inboxes.get(0));
+        started(inboxes.get(1));
+        started(inboxes.get(2));
+        sendUntilEachGetsMore(producer, sent, inboxes.subList(0, 3));
+
+        started(inboxes.get(3));
+        sendUntilEachGetsMore(producer, sent, inboxes);
+
+        // It leaves under load: what it has popped and not consumed comes to the others after its invisible time.
+        CompletableFuture<Void> left = CompletableFuture.runAsync(leaving::shutdown);
+        Await.until(LIMIT, "the end of a consumer", () -> {
+            sendMore(producer, sent);
+            return left.isDone();
+        });
+        left.get();
+        sendUntilEachGetsMore(producer, sent, inboxes.subList(1, 4));
+        Await.until(LIMIT, "every message at some consumer",
+            () -> inboxes.stream().flatMap(inbox -> inbox.texts().stream()).collect(Collectors.toSet()).containsAll(sent));
+        awaitAllConsumed(sent.size());
+    }
+
+    @Test
     void ordered_pops_keep_the_order_of_a_queue() throws Exception {
         popMode(1);
         send(20);
@@ -156,6 +188,30 @@ class PopConsumerTest extends ClusterTest {
         consumer.setClientRebalance(false);
         consumer.subscribe(topic, "*");
         return consumer;
+    }
+
+    private DefaultMQPushConsumer started(Inbox inbox) throws Exception {
+        DefaultMQPushConsumer consumer = newConsumer();
+        consumer.setPopInvisibleTime(10_000);
+        consumer.registerMessageListener(inbox.concurrently());
+        consumer.start();
+        return consumer;
+    }
+
+    private void sendUntilEachGetsMore(DefaultMQProducer producer, Set<String> sent, List<Inbox> inboxes) {
+        int[] before = inboxes.stream().mapToInt(inbox -> inbox.all().size()).toArray();
+        Await.until(LIMIT, "new messages at each of " + before.length + " consumers", () -> {
+            sendMore(producer, sent);
+            return IntStream.range(0, before.length).allMatch(i -> inboxes.get(i).all().size() > before[i]);
+        });
+    }
+
+    private void sendMore(DefaultMQProducer producer, Set<String> sent) throws Exception {
+        for (int i = 0; i < 8; i++) {
+            String text = "m" + sent.size();
+            producer.send(message(text));
+            sent.add(text);
+        }
     }
 
     private void send(int count) throws Exception {

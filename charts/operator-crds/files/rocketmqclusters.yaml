@@ -2569,6 +2569,1093 @@ spec:
                     - message: controller.storage is immutable
                       rule: self == oldSelf
                 type: object
+              dashboard:
+                description: Apache RocketMQ's dashboard. Without this section there is none.
+                nullable: true
+                properties:
+                  allowFrom:
+                    description: >-
+                      Who may connect, if `networkPolicy.enabled`; nobody when absent, but for
+                      `kubectl port-forward`.
+                    items:
+                      description: Someone on the network.
+                      properties:
+                        cidr:
+                          description: Its addresses, such as `10.0.0.0/8`.
+                          nullable: true
+                          pattern: ^[0-9a-fA-F.:]{2,45}/[0-9]{1,3}$
+                          type: string
+                        namespaces:
+                          additionalProperties:
+                            type: string
+                          description: Labels of its namespace.
+                          maxProperties: 16
+                          type: object
+                        pods:
+                          additionalProperties:
+                            type: string
+                          description: Labels of its pod.
+                          maxProperties: 16
+                          type: object
+                      type: object
+                      x-kubernetes-validations:
+                      - message: give cidr or labels (namespaces, pods), not both and not neither
+                        rule: has(self.cidr) != (has(self.namespaces) || has(self.pods))
+                    maxItems: 32
+                    type: array
+                  image:
+                    description: >-
+                      Its image, with a tag or digest, such as
+                      `apacherocketmq/rocketmq-dashboard:2.1.0`.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
+                  podTemplate:
+                    description: Additions to its pod.
+                    nullable: true
+                    properties:
+                      affinity:
+                        description: As in a Pod; it adds to what follows from `placement`.
+                        nullable: true
+                        properties:
+                          nodeAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    preference:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchFields:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      type: integer
+                                  required:
+                                  - preference
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                properties:
+                                  nodeSelectorTerms:
+                                    items:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchFields:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                      type: object
+                                    type: array
+                                required:
+                                - nodeSelectorTerms
+                                type: object
+                            type: object
+                          podAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    podAffinityTerm:
+                                      properties:
+                                        labelSelector:
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                        matchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        mismatchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        namespaceSelector:
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                        namespaces:
+                                          items:
+                                            type: string
+                                          type: array
+                                        topologyKey:
+                                          type: string
+                                      required:
+                                      - topologyKey
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      type: integer
+                                  required:
+                                  - podAffinityTerm
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    labelSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                type: array
+                            type: object
+                          podAntiAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    podAffinityTerm:
+                                      properties:
+                                        labelSelector:
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                        matchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        mismatchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        namespaceSelector:
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                        namespaces:
+                                          items:
+                                            type: string
+                                          type: array
+                                        topologyKey:
+                                          type: string
+                                      required:
+                                      - topologyKey
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      type: integer
+                                  required:
+                                  - podAffinityTerm
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    labelSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                type: array
+                            type: object
+                        type: object
+                      allowHostAccess:
+                        default: false
+                        description: Whether `hostNetwork` and `hostPath` volumes are meant.
+                        type: boolean
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: More annotations. Annotations of the operator win.
+                        maxProperties: 64
+                        type: object
+                      env:
+                        description: More environment of the container, as in a Pod.
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            value:
+                              type: string
+                            valueFrom:
+                              properties:
+                                configMapKeyRef:
+                                  properties:
+                                    key:
+                                      type: string
+                                    name:
+                                      type: string
+                                    optional:
+                                      type: boolean
+                                  required:
+                                  - key
+                                  - name
+                                  type: object
+                                fieldRef:
+                                  properties:
+                                    apiVersion:
+                                      type: string
+                                    fieldPath:
+                                      type: string
+                                  required:
+                                  - fieldPath
+                                  type: object
+                                resourceFieldRef:
+                                  properties:
+                                    containerName:
+                                      type: string
+                                    divisor:
+                                      nullable: true
+                                      x-kubernetes-int-or-string: true
+                                    resource:
+                                      type: string
+                                  required:
+                                  - resource
+                                  type: object
+                                secretKeyRef:
+                                  properties:
+                                    key:
+                                      type: string
+                                    name:
+                                      type: string
+                                    optional:
+                                      type: boolean
+                                  required:
+                                  - key
+                                  - name
+                                  type: object
+                              type: object
+                          required:
+                          - name
+                          type: object
+                        maxItems: 128
+                        type: array
+                      hostNetwork:
+                        default: false
+                        description: Whether the pods use the network of their node. Needs `allowHostAccess`.
+                        type: boolean
+                      identity:
+                        description: "User, group and owner of files. Kept from 1: nothing runs as root."
+                        nullable: true
+                        properties:
+                          group:
+                            description: Group, also the owner of files on volumes.
+                            format: int64
+                            maximum: 2147483647.0
+                            minimum: 1.0
+                            type: integer
+                          user:
+                            description: User.
+                            format: int64
+                            maximum: 2147483647.0
+                            minimum: 1.0
+                            type: integer
+                        required:
+                        - group
+                        - user
+                        type: object
+                      initContainers:
+                        description: >-
+                          Containers that run to their end first, one after the other; in the pod
+                          `init-NAME`.
+                        items:
+                          description: >-
+                            One more container. It is as restricted as the server's, and has `volumes` but
+                            not the server's data.
+                          properties:
+                            args:
+                              description: As in a Pod.
+                              items:
+                                type: string
+                              maxItems: 64
+                              nullable: true
+                              type: array
+                            command:
+                              description: As in a Pod.
+                              items:
+                                type: string
+                              maxItems: 64
+                              nullable: true
+                              type: array
+                            env:
+                              description: As in a Pod.
+                              items:
+                                properties:
+                                  name:
+                                    type: string
+                                  value:
+                                    type: string
+                                  valueFrom:
+                                    properties:
+                                      configMapKeyRef:
+                                        properties:
+                                          key:
+                                            type: string
+                                          name:
+                                            type: string
+                                          optional:
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                      fieldRef:
+                                        properties:
+                                          apiVersion:
+                                            type: string
+                                          fieldPath:
+                                            type: string
+                                        required:
+                                        - fieldPath
+                                        type: object
+                                      resourceFieldRef:
+                                        properties:
+                                          containerName:
+                                            type: string
+                                          divisor:
+                                            nullable: true
+                                            x-kubernetes-int-or-string: true
+                                          resource:
+                                            type: string
+                                        required:
+                                        - resource
+                                        type: object
+                                      secretKeyRef:
+                                        properties:
+                                          key:
+                                            type: string
+                                          name:
+                                            type: string
+                                          optional:
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                    type: object
+                                required:
+                                - name
+                                type: object
+                              maxItems: 128
+                              nullable: true
+                              type: array
+                            image:
+                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              maxLength: 512
+                              minLength: 1
+                              nullable: true
+                              type: string
+                            name:
+                              description: Its name.
+                              maxLength: 55
+                              minLength: 1
+                              pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                            resources:
+                              description: Requests and limits, as those of the server.
+                              nullable: true
+                              properties:
+                                limits:
+                                  nullable: true
+                                  properties:
+                                    cpu:
+                                      maxLength: 12
+                                      nullable: true
+                                      pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
+                                      x-kubernetes-int-or-string: true
+                                    ephemeral-storage:
+                                      maxLength: 24
+                                      nullable: true
+                                      pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                      type: string
+                                    memory:
+                                      maxLength: 24
+                                      nullable: true
+                                      pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                      type: string
+                                  type: object
+                                requests:
+                                  nullable: true
+                                  properties:
+                                    cpu:
+                                      maxLength: 12
+                                      nullable: true
+                                      pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
+                                      x-kubernetes-int-or-string: true
+                                    ephemeral-storage:
+                                      maxLength: 24
+                                      nullable: true
+                                      pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                      type: string
+                                    memory:
+                                      maxLength: 24
+                                      nullable: true
+                                      pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                      type: string
+                                  type: object
+                              type: object
+                              x-kubernetes-validations:
+                              - message: resources.limits.memory must be at least resources.requests.memory
+                                rule: "!has(self.requests) || !has(self.requests.memory) || !has(self.limits) || !has(self.limits.memory) || quantity(self.limits.memory).compareTo(quantity(self.requests.memory)) >= 0"
+                          required:
+                          - name
+                          type: object
+                        maxItems: 8
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - name
+                        x-kubernetes-list-type: map
+                      labels:
+                        additionalProperties:
+                          type: string
+                        description: More labels. Labels of the operator win.
+                        maxProperties: 64
+                        type: object
+                      nodeSelector:
+                        additionalProperties:
+                          type: string
+                        description: Labels a node must have.
+                        maxProperties: 64
+                        type: object
+                      priorityClassName:
+                        description: Name of a PriorityClass.
+                        maxLength: 253
+                        nullable: true
+                        type: string
+                      runtimeClassName:
+                        description: Name of a RuntimeClass.
+                        maxLength: 253
+                        nullable: true
+                        type: string
+                      schedulerName:
+                        description: Name of the scheduler.
+                        maxLength: 253
+                        nullable: true
+                        type: string
+                      securityContext:
+                        description: What a Pod's `securityContext` may have beside `identity`.
+                        nullable: true
+                        properties:
+                          seLinuxLevel:
+                            description: As `seLinuxOptions.level` in a Pod.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          supplementalGroups:
+                            description: More groups of the processes.
+                            items:
+                              format: int64
+                              maximum: 2147483647.0
+                              minimum: 1.0
+                              type: integer
+                            maxItems: 16
+                            nullable: true
+                            type: array
+                          sysctls:
+                            description: As in a Pod; nodes refuse those that they take for unsafe.
+                            items:
+                              properties:
+                                name:
+                                  type: string
+                                value:
+                                  type: string
+                              required:
+                              - name
+                              - value
+                              type: object
+                            maxItems: 16
+                            nullable: true
+                            type: array
+                        type: object
+                      serviceAccountName:
+                        description: A ServiceAccount of your own; the operator's has no right at all.
+                        maxLength: 253
+                        nullable: true
+                        type: string
+                      sidecars:
+                        description: >-
+                          Containers that start before the server and stop after it; in the pod
+                          `sidecar-NAME`.
+                        items:
+                          description: >-
+                            One more container. It is as restricted as the server's, and has `volumes` but
+                            not the server's data.
+                          properties:
+                            args:
+                              description: As in a Pod.
+                              items:
+                                type: string
+                              maxItems: 64
+                              nullable: true
+                              type: array
+                            command:
+                              description: As in a Pod.
+                              items:
+                                type: string
+                              maxItems: 64
+                              nullable: true
+                              type: array
+                            env:
+                              description: As in a Pod.
+                              items:
+                                properties:
+                                  name:
+                                    type: string
+                                  value:
+                                    type: string
+                                  valueFrom:
+                                    properties:
+                                      configMapKeyRef:
+                                        properties:
+                                          key:
+                                            type: string
+                                          name:
+                                            type: string
+                                          optional:
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                      fieldRef:
+                                        properties:
+                                          apiVersion:
+                                            type: string
+                                          fieldPath:
+                                            type: string
+                                        required:
+                                        - fieldPath
+                                        type: object
+                                      resourceFieldRef:
+                                        properties:
+                                          containerName:
+                                            type: string
+                                          divisor:
+                                            nullable: true
+                                            x-kubernetes-int-or-string: true
+                                          resource:
+                                            type: string
+                                        required:
+                                        - resource
+                                        type: object
+                                      secretKeyRef:
+                                        properties:
+                                          key:
+                                            type: string
+                                          name:
+                                            type: string
+                                          optional:
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                    type: object
+                                required:
+                                - name
+                                type: object
+                              maxItems: 128
+                              nullable: true
+                              type: array
+                            image:
+                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              maxLength: 512
+                              minLength: 1
+                              nullable: true
+                              type: string
+                            name:
+                              description: Its name.
+                              maxLength: 55
+                              minLength: 1
+                              pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                            resources:
+                              description: Requests and limits, as those of the server.
+                              nullable: true
+                              properties:
+                                limits:
+                                  nullable: true
+                                  properties:
+                                    cpu:
+                                      maxLength: 12
+                                      nullable: true
+                                      pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
+                                      x-kubernetes-int-or-string: true
+                                    ephemeral-storage:
+                                      maxLength: 24
+                                      nullable: true
+                                      pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                      type: string
+                                    memory:
+                                      maxLength: 24
+                                      nullable: true
+                                      pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                      type: string
+                                  type: object
+                                requests:
+                                  nullable: true
+                                  properties:
+                                    cpu:
+                                      maxLength: 12
+                                      nullable: true
+                                      pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
+                                      x-kubernetes-int-or-string: true
+                                    ephemeral-storage:
+                                      maxLength: 24
+                                      nullable: true
+                                      pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                      type: string
+                                    memory:
+                                      maxLength: 24
+                                      nullable: true
+                                      pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                                      type: string
+                                  type: object
+                              type: object
+                              x-kubernetes-validations:
+                              - message: resources.limits.memory must be at least resources.requests.memory
+                                rule: "!has(self.requests) || !has(self.requests.memory) || !has(self.limits) || !has(self.limits.memory) || quantity(self.limits.memory).compareTo(quantity(self.requests.memory)) >= 0"
+                          required:
+                          - name
+                          type: object
+                        maxItems: 8
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - name
+                        x-kubernetes-list-type: map
+                      tolerations:
+                        description: Taints the pods bear, as in a Pod.
+                        items:
+                          properties:
+                            effect:
+                              type: string
+                            key:
+                              type: string
+                            operator:
+                              type: string
+                            tolerationSeconds:
+                              format: int64
+                              type: integer
+                            value:
+                              type: string
+                          type: object
+                        maxItems: 64
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a Pod; they replace what follows from `placement`.
+                        items:
+                          properties:
+                            labelSelector:
+                              properties:
+                                matchExpressions:
+                                  items:
+                                    properties:
+                                      key:
+                                        type: string
+                                      operator:
+                                        type: string
+                                      values:
+                                        items:
+                                          type: string
+                                        type: array
+                                    required:
+                                    - key
+                                    - operator
+                                    type: object
+                                  type: array
+                                matchLabels:
+                                  additionalProperties:
+                                    type: string
+                                  type: object
+                              type: object
+                            matchLabelKeys:
+                              items:
+                                type: string
+                              type: array
+                            maxSkew:
+                              format: int32
+                              type: integer
+                            minDomains:
+                              format: int32
+                              type: integer
+                            nodeAffinityPolicy:
+                              type: string
+                            nodeTaintsPolicy:
+                              type: string
+                            topologyKey:
+                              type: string
+                            whenUnsatisfiable:
+                              type: string
+                          required:
+                          - maxSkew
+                          - topologyKey
+                          - whenUnsatisfiable
+                          type: object
+                        maxItems: 16
+                        type: array
+                      volumes:
+                        description: More volumes of the container.
+                        items:
+                          description: One more volume and where it stands.
+                          properties:
+                            configMap:
+                              description: Name of a ConfigMap.
+                              maxLength: 253
+                              minLength: 1
+                              nullable: true
+                              type: string
+                            emptyDirSize:
+                              description: Size of an empty folder that lives as long as the pod.
+                              maxLength: 24
+                              nullable: true
+                              pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                              type: string
+                            hostPath:
+                              description: A folder of the node. Needs `allowHostAccess`.
+                              maxLength: 1024
+                              minLength: 1
+                              nullable: true
+                              type: string
+                            mountPath:
+                              description: Where it stands in the container.
+                              maxLength: 255
+                              minLength: 2
+                              pattern: ^/[^:]*$
+                              type: string
+                            name:
+                              description: Its name in the pod.
+                              maxLength: 63
+                              minLength: 1
+                              pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                            readOnly:
+                              default: true
+                              description: Whether it can be written.
+                              type: boolean
+                            secret:
+                              description: Name of a Secret.
+                              maxLength: 253
+                              minLength: 1
+                              nullable: true
+                              type: string
+                          required:
+                          - mountPath
+                          - name
+                          type: object
+                          x-kubernetes-validations:
+                          - message: give exactly one of configMap, secret, emptyDirSize and hostPath
+                            rule: "[has(self.configMap), has(self.secret), has(self.emptyDirSize), has(self.hostPath)].filter(given, given).size() == 1"
+                        maxItems: 16
+                        type: array
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "hostNetwork needs podTemplate.allowHostAccess: true"
+                      rule: "!self.hostNetwork || self.allowHostAccess"
+                    - message: "a hostPath volume needs podTemplate.allowHostAccess: true"
+                      rule: >-
+                        self.allowHostAccess || !has(self.volumes) || self.volumes.all(v,
+                        !has(v.hostPath))
+                  resources:
+                    description: What it asks for and may use.
+                    nullable: true
+                    properties:
+                      limits:
+                        description: What is never exceeded.
+                        nullable: true
+                        properties:
+                          cpu:
+                            description: Processor, such as `2` or `500m`.
+                            maxLength: 12
+                            nullable: true
+                            pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
+                            x-kubernetes-int-or-string: true
+                          ephemeral-storage:
+                            description: Disk of the node, such as `1Gi`.
+                            maxLength: 24
+                            nullable: true
+                            pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                            type: string
+                          memory:
+                            description: Memory, such as `2Gi`.
+                            maxLength: 24
+                            nullable: true
+                            pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                            type: string
+                        type: object
+                      requests:
+                        description: What the scheduler sets aside.
+                        nullable: true
+                        properties:
+                          cpu:
+                            description: Processor, such as `2` or `500m`.
+                            maxLength: 12
+                            nullable: true
+                            pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
+                            x-kubernetes-int-or-string: true
+                          ephemeral-storage:
+                            description: Disk of the node, such as `1Gi`.
+                            maxLength: 24
+                            nullable: true
+                            pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                            type: string
+                          memory:
+                            description: Memory, such as `2Gi`.
+                            maxLength: 24
+                            nullable: true
+                            pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                            type: string
+                        type: object
+                    type: object
+                    x-kubernetes-validations:
+                    - message: resources.limits.memory must be at least resources.requests.memory
+                      rule: "!has(self.requests) || !has(self.requests.memory) || !has(self.limits) || !has(self.limits.memory) || quantity(self.limits.memory).compareTo(quantity(self.requests.memory)) >= 0"
+                required:
+                - image
+                type: object
               deletionPolicy:
                 default:
                   protect: true
@@ -2740,6 +3827,7 @@ spec:
                 type: object
               nameServer:
                 default:
+                  port: 9876
                   replicas: 3
                 description: "The NameServers: where clients ask which broker has a topic."
                 properties:
@@ -3749,6 +4837,13 @@ spec:
                       rule: >-
                         self.allowHostAccess || !has(self.volumes) || self.volumes.all(v,
                         !has(v.hostPath))
+                  port:
+                    default: 9876
+                    description: "Where they listen. It changes only while the cluster hibernates: clients begin there."
+                    format: int32
+                    maximum: 65535.0
+                    minimum: 1024.0
+                    type: integer
                   replicas:
                     default: 3
                     description: How many NameServers run.
@@ -5166,6 +6261,10 @@ spec:
               rule: "!has(self.imageCatalogRef) || !has(self.image) || !(has(self.image.repository) || has(self.image.tag) || has(self.image.digest))"
             - message: "give one listener: a broker registers one address, which every client gets"
               rule: "!has(self.listeners) || self.listeners.size() <= 1"
+            - message: "nameServer.port cannot be 5557: metrics and health are there"
+              rule: self.nameServer.port != 5557
+            - message: "nameServer.port changes only while nothing runs: set operation.hibernated and wait until the pods have stopped"
+              rule: self.nameServer.port == oldSelf.nameServer.port || oldSelf.operation.hibernated
             - message: "while replicas run, a listener's type or advertised.from changes only together with its port, and not to LoadBalancer: give another port, or set operation.hibernated and wait until the pods have stopped"
               rule: "oldSelf.operation.hibernated || oldSelf.brokers.replicasPerGroup + oldSelf.brokers.learnersPerGroup == 0 || ((has(self.listeners) && self.listeners.size() > 0 ? self.listeners[0].port : 10911) == (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 ? oldSelf.listeners[0].port : 10911) ? (has(self.listeners) && self.listeners.size() > 0 ? self.listeners[0].type : 'Internal') == (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 ? oldSelf.listeners[0].type : 'Internal') && (has(self.listeners) && self.listeners.size() > 0 && has(self.listeners[0].advertised) ? self.listeners[0].advertised.from : '') == (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 && has(oldSelf.listeners[0].advertised) ? oldSelf.listeners[0].advertised.from : '') : (has(self.listeners) && self.listeners.size() > 0 ? self.listeners[0].type : 'Internal') != 'LoadBalancer' || (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 ? oldSelf.listeners[0].type : 'Internal') == 'LoadBalancer')"
           status:

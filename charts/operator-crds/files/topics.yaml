@@ -40,7 +40,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A topic on every broker group of a RocketMQCluster.
+        description: A topic on the broker groups of a RocketMQCluster.
         properties:
           spec:
             description: What a topic shall be.
@@ -52,11 +52,24 @@ spec:
                 type: string
               deletionPolicy:
                 default: Retain
-                description: What deleting this object does to the topic.
+                description: >-
+                  What deleting this object does to the topic, and what becomes of it on a group
+                  that it has left.
                 enum:
                 - Retain
                 - Delete
                 type: string
+              groups:
+                description: |-
+                  The broker groups that have it, counted from 0; all when absent. Another list moves it: the groups
+                  that it leaves take no more sends, and are read until it is consumed there.
+                items:
+                  format: int32
+                  maximum: 127.0
+                  minimum: 0.0
+                  type: integer
+                maxItems: 128
+                type: array
               managed:
                 default: Full
                 description: Whether a topic that exists and differs is changed.
@@ -179,6 +192,29 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              leaving:
+                description: Groups that still have it although `spec.groups` does not name them.
+                items:
+                  description: A broker group that a topic is leaving.
+                  properties:
+                    broker:
+                      description: Its broker name.
+                      type: string
+                    closedAt:
+                      description: Since when producers are told to send elsewhere.
+                      format: date-time
+                      type: string
+                    remainingMessages:
+                      description: Messages there that are not consumed, rounded.
+                      format: int64
+                      type: integer
+                  required:
+                  - broker
+                  - closedAt
+                  - remainingMessages
+                  type: object
+                maxItems: 128
+                type: array
               observedGeneration:
                 description: "`metadata.generation` that this status speaks of."
                 format: int64
@@ -186,7 +222,7 @@ spec:
                 type: integer
               summary:
                 default: ""
-                description: Groups that have it of all groups, `2/2`.
+                description: Groups that have it of all that shall, `2/2`.
                 type: string
               topic:
                 description: Name of the topic.

@@ -28,6 +28,13 @@ pub struct Metadata {
 }
 
 impl Metadata {
+    /// The same without these topics.
+    #[must_use]
+    pub fn without(mut self, topics: &BTreeSet<String>) -> Self {
+        self.topics.retain(|name, _| !topics.contains(name));
+        self
+    }
+
     /// A hash of each topic and group with its settings: a broker has all that another has exactly
     /// when its hashes hold the other's.
     #[must_use]

@@ -59,6 +59,16 @@ impl AdminClient {
         Ok(self.delete_topic_at(topic, targets, cluster).await)
     }
 
+    /// Deletes a topic with its messages on the broker at `addr` alone (code 215). The route loses that
+    /// broker with its next registration, which ours make at once.
+    pub async fn delete_topic_of(&self, addr: &str, topic: &TopicName) -> Result<(), AskError> {
+        let header = TopicHeader {
+            topic: topic.as_str().into(),
+        };
+        let delete = request(request_code::DELETE_TOPIC_IN_BROKER, &header);
+        self.ask(addr, delete).await.map(drop)
+    }
+
     pub(crate) async fn delete_topic_at(
         &self,
         topic: &TopicName,
@@ -68,13 +78,7 @@ impl AdminClient {
         let shared = (self.clone(), topic.clone());
         let brokers = ask_all(targets, |_, addr| {
             let (admin, topic) = shared.clone();
-            async move {
-                let header = TopicHeader {
-                    topic: topic.as_str().into(),
-                };
-                let delete = request(request_code::DELETE_TOPIC_IN_BROKER, &header);
-                admin.ask(&addr, delete).await.map(|_| ())
-            }
+            async move { admin.delete_topic_of(&addr, &topic).await }
         })
         .await;
         if !brokers.is_complete() {

@@ -5,6 +5,7 @@
 //! CEL rules beside their field; all others also stand in `validate.rs`.
 
 pub mod brokers;
+pub mod dashboard;
 pub mod listener;
 pub mod pod;
 pub mod policy;
@@ -15,6 +16,7 @@ use crate::duration::DurationText;
 use crate::quantity::ByteQuantity;
 use crate::status::RocketMQClusterStatus;
 use brokers::BrokersSpec;
+use dashboard::DashboardSpec;
 use kube::{CustomResource, KubeSchema};
 use listener::ListenerSpec;
 use pod::{ImageSpec, PodTemplate, ResourcesSpec};
@@ -94,6 +96,11 @@ use std::collections::BTreeMap;
     ).message(crate::rules::IMAGE_OR_CATALOG),
     validation = Rule::new("!has(self.listeners) || self.listeners.size() <= 1")
         .message(crate::rules::ONE_LISTENER),
+    validation = Rule::new(format!("self.nameServer.port != {}", defaults::HTTP_PORT))
+        .message(crate::rules::NAME_SERVER_PORT_TAKEN),
+    validation = Rule::new(
+        "self.nameServer.port == oldSelf.nameServer.port || oldSelf.operation.hibernated"
+    ).message(crate::rules::NAME_SERVER_PORT_CHANGE),
     validation = Rule::new(listener::change_rule()).message(crate::rules::LISTENER_CHANGE)
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -150,6 +157,10 @@ pub struct RocketMQClusterSpec {
     /// The gRPC gateway. Without this section there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<ProxySpec>,
+
+    /// Apache RocketMQ's dashboard. Without this section there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dashboard: Option<DashboardSpec>,
 
     /// Where clients reach the brokers; inside the cluster when absent. At most one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -228,6 +239,10 @@ pub struct NameServerSpec {
     /// How many NameServers run.
     #[schemars(range(min = 1, max = 9))]
     pub replicas: i32,
+
+    /// Where they listen. It changes only while the cluster hibernates: clients begin there.
+    #[schemars(range(min = 1024, max = 65535))]
+    pub port: i32,
 
     /// NameServers that somebody else runs, each `host:port`. With these none is run here.
     #[serde(skip_serializing_if = "Vec::is_empty")]

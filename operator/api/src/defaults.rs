@@ -17,6 +17,12 @@ use std::ops::RangeInclusive;
 pub const NAME_SERVER_REPLICAS: i32 = 3;
 /// Bounds of `nameServer.replicas`.
 pub const NAME_SERVER_REPLICAS_RANGE: RangeInclusive<i32> = 1..=9;
+/// `nameServer.port`.
+pub const NAME_SERVER_PORT: i32 = 9876;
+/// Bounds of `nameServer.port`: no pod may listen below them.
+pub const NAME_SERVER_PORT_RANGE: RangeInclusive<i32> = 1024..=65_535;
+/// Port of every pod's page with metrics and health.
+pub const HTTP_PORT: i32 = 5557;
 /// `brokers.groups`.
 pub const BROKER_GROUPS: i32 = 2;
 /// Bounds of `brokers.groups`.
@@ -41,6 +47,8 @@ pub const CONTROLLER_REPLICAS_RANGE: RangeInclusive<i32> = 1..=5;
 pub const CONTROLLER_STORAGE_SIZE: &str = "1Gi";
 /// Least memory of a controller or proxy, in bytes.
 pub const SMALL_MEMORY_MIN: u64 = 32 << 20;
+/// Least memory of the dashboard, in bytes.
+pub const DASHBOARD_MEMORY_MIN: u64 = 256 << 20;
 /// `controller.failover.masterLease`.
 pub const MASTER_LEASE_SECONDS: u32 = 3;
 /// `controller.failover.detectTimeout`.
@@ -96,6 +104,7 @@ impl Default for NameServerSpec {
     fn default() -> Self {
         Self {
             replicas: NAME_SERVER_REPLICAS,
+            port: NAME_SERVER_PORT,
             external_ref: Vec::new(),
             storage: None,
             config: BTreeMap::new(),

@@ -54,6 +54,7 @@ pub use cluster::brokers::{
     AckPolicy, AntiAffinity, AutoExpandSpec, BrokersSpec, Flush, GroupOverride, PlacementSpec,
     ReadFromReplicaSpec, ReadMode, ReplicationSpec, StorageSpec,
 };
+pub use cluster::dashboard::DashboardSpec;
 pub use cluster::listener::{AdvertisedFrom, AdvertisedSpec, ListenerSpec, ListenerType};
 pub use cluster::pod::{
     ExtraContainer, ExtraSecurity, ExtraVolume, Identity, ImageSpec, PodTemplate, PullPolicy,
@@ -94,7 +95,8 @@ pub use status::{
 };
 pub use suggest::nearest;
 pub use topic::{
-    ManagedMode, ObjectDeletionPolicy, Topic, TopicPermission, TopicSpec, TopicStatus, TopicType,
+    LeavingGroup, ManagedMode, ObjectDeletionPolicy, Topic, TopicPermission, TopicSpec,
+    TopicStatus, TopicType,
 };
 pub use validate::{
     is_downgrade, owned_broker_key, owned_name_server_key, validate, validate_change,

@@ -84,6 +84,15 @@ pub const IMAGE_OR_CATALOG: &str =
     "imageCatalogRef names the image: give no image.repository, tag or digest beside it";
 /// `nameServer.storage`.
 pub const NAME_SERVER_DISK: &str = "nameServer.storage is immutable: pods keep the disks they have";
+/// `nameServer.port`.
+pub const NAME_SERVER_PORT_TAKEN: &str =
+    "nameServer.port cannot be 5557: metrics and health are there";
+/// `nameServer.port`.
+pub const NAME_SERVER_PORT_CHANGE: &str = "nameServer.port changes only while nothing runs: set \
+    operation.hibernated and wait until the pods have stopped";
+/// `resources` of the dashboard.
+pub const DASHBOARD_MEMORY: &str =
+    "memory of the dashboard must be at least 256Mi: it is a Java program";
 /// `brokers.terminationGracePeriod`.
 pub const GRACE_BOUNDS: &str = "terminationGracePeriod must be from 5s to 1h";
 /// Topic: `readQueues`.

@@ -1,10 +1,10 @@
-//! `Topic`: a topic on every broker group of a cluster, groups that come later too.
+//! `Topic`: a topic on every broker group of a cluster, groups that come later too, or on chosen ones.
 //!
-//! **Invariant:** a topic that somebody else made is adopted, never emptied; deleting the object
-//! deletes messages only with `deletionPolicy: Delete`.
+//! **Invariant:** a topic that somebody else made is adopted, never emptied; deleting the object,
+//! or moving the topic, deletes messages only with `deletionPolicy: Delete`.
 
 use crate::defaults;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
     group = "rocketmq.rs",
     version = "v1alpha1",
     kind = "Topic",
-    doc = "A topic on every broker group of a RocketMQCluster.",
+    doc = "A topic on the broker groups of a RocketMQCluster.",
     namespaced,
     status = "TopicStatus",
     derive = "PartialEq",
@@ -72,7 +72,12 @@ pub struct TopicSpec {
     /// What clients may do.
     #[serde(default)]
     pub permission: TopicPermission,
-    /// What deleting this object does to the topic.
+    /// The broker groups that have it, counted from 0; all when absent. Another list moves it: the groups
+    /// that it leaves take no more sends, and are read until it is consumed there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128), inner(range(min = 0, max = 127)))]
+    pub groups: Vec<i32>,
+    /// What deleting this object does to the topic, and what becomes of it on a group that it has left.
     #[serde(default)]
     pub deletion_policy: ObjectDeletionPolicy,
     /// Whether a topic that exists and differs is changed.
@@ -165,13 +170,29 @@ pub struct TopicStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     pub applied: Vec<String>,
-    /// Groups that have it of all groups, `2/2`.
+    /// Groups that still have it although `spec.groups` does not name them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128))]
+    pub leaving: Vec<LeavingGroup>,
+    /// Groups that have it of all that shall, `2/2`.
     #[serde(default)]
     pub summary: String,
     /// Conditions in the sense of the Kubernetes API conventions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// A broker group that a topic is leaving.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LeavingGroup {
+    /// Its broker name.
+    pub broker: String,
+    /// Since when producers are told to send elsewhere.
+    pub closed_at: Time,
+    /// Messages there that are not consumed, rounded.
+    pub remaining_messages: i64,
 }
 
 impl Topic {

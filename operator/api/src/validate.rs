@@ -80,6 +80,9 @@ pub fn validate(cluster: &RocketMQCluster) -> Vec<Problem> {
             &mut found,
         );
     }
+    if let Some(dashboard) = &spec.dashboard {
+        parts::dashboard(dashboard, &mut found);
+    }
     parts::listeners(&spec.listeners, &mut found);
     parts::policies(spec, &mut found);
     found.0
@@ -117,6 +120,11 @@ fn name_server(spec: &NameServerSpec, found: &mut Findings) {
         spec.replicas,
         defaults::NAME_SERVER_REPLICAS_RANGE,
     );
+    let port = Field::Spec("nameServer.port".to_owned());
+    found.range(port, spec.port, defaults::NAME_SERVER_PORT_RANGE);
+    if spec.port == defaults::HTTP_PORT {
+        found.rule("nameServer.port", crate::rules::NAME_SERVER_PORT_TAKEN);
+    }
     found.config(
         &spec.config,
         Field::NameServerConfig,
@@ -232,7 +240,8 @@ pub fn owned_broker_key(key: &str) -> Option<&'static str> {
 #[must_use]
 pub fn owned_name_server_key(key: &str) -> Option<&'static str> {
     Some(match key {
-        "listenPort" | "bindAddress" => "the place where the NameServer runs",
+        "listenPort" => "spec.nameServer.port",
+        "bindAddress" => "the place where the NameServer runs",
         "kvConfigPath" | "configStorePath" | "rocketmqHome" => "the NameServer's data folder",
         "enableControllerInNamesrv" => "spec.controller",
         _ => return None,

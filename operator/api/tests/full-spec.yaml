@@ -14,6 +14,7 @@ spec:
   configFiles: {broker.conf: "deleteWhen = 04", namesrv.conf: "# nothing"}
   nameServer:
     replicas: 3
+    port: 19876
     storage: {class: fast, size: 1Gi}
     config: {orderMessageEnable: "true"}
     resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 128Mi}}
@@ -71,6 +72,11 @@ spec:
     tls: {mode: Required, secretRef: {name: gateway-tls}}
     autoscaling: {maxReplicas: 6, cpuPercent: 60}
     resources: {limits: {memory: 256Mi}}
+    podTemplate: {labels: {team: messages}}
+  dashboard:
+    image: registry.example.com/rocketmq-dashboard:2.1.0
+    allowFrom: [{namespaces: {team: messages}}]
+    resources: {limits: {memory: 1Gi}}
     podTemplate: {labels: {team: messages}}
   listeners:
     - name: outside

@@ -88,6 +88,19 @@
 - says: a NameServer with too little memory would be killed
   spec: {version: 0.1.0, nameServer: {resources: {limits: {memory: 16Mi}}}}
   message: memory of a NameServer must be at least 32Mi
+- says: NameServers listen where a pod without rights may
+  spec: {version: 0.1.0, nameServer: {port: 80}}
+  message: spec.nameServer.port
+- says: NameServers leave the port of metrics alone
+  spec: {version: 0.1.0, nameServer: {port: 5557}}
+  message: nameServer.port cannot be 5557
+- says: NameServers that run keep their port
+  was: {version: 0.1.0}
+  spec: {version: 0.1.0, nameServer: {port: 19876}}
+  message: nameServer.port changes only while nothing runs
+- says: a dashboard names its image
+  spec: {version: 0.1.0, dashboard: {image: ""}}
+  message: spec.dashboard.image
 # Broker groups
 - says: there is at least one group
   spec: {version: 0.1.0, brokers: {groups: 0}}

@@ -29,6 +29,11 @@ pub(super) fn proxy(build: &Build<'_>, owner: &OwnerReference) -> Object {
     account(build, Component::Proxy, build.names().proxy(), owner)
 }
 
+pub(super) fn dashboard(build: &Build<'_>, owner: &OwnerReference) -> Object {
+    let name = build.names().dashboard();
+    account(build, Component::Dashboard, name, owner)
+}
+
 fn account(
     build: &Build<'_>,
     component: Component,

@@ -24,6 +24,8 @@ pub enum Component {
     Controller,
     /// The gateways of gRPC clients.
     Proxy,
+    /// The dashboard, which is not our program.
+    Dashboard,
 }
 
 impl Component {
@@ -35,6 +37,7 @@ impl Component {
             Self::Broker => "broker",
             Self::Controller => "controller",
             Self::Proxy => "proxy",
+            Self::Dashboard => "dashboard",
         }
     }
 }

@@ -10,6 +10,7 @@ mod autoscaler;
 pub mod broker;
 pub mod config;
 pub mod controller;
+mod dashboard;
 pub mod group;
 pub mod keys;
 pub mod labels;
@@ -31,11 +32,9 @@ pub use object::{Kind, Object};
 
 use crate::ha_keys;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-use rmq_operator_api::{AdvertisedFrom, ByteQuantity, ListenerType, RocketMQCluster};
+use rmq_operator_api::{AdvertisedFrom, ByteQuantity, ListenerType, RocketMQCluster, defaults};
 use std::collections::BTreeMap;
 
-/// Port of the NameServers.
-pub const NAME_SERVER_PORT: i32 = 9876;
 /// Port of a broker for clients, unless a listener says another one.
 pub const BROKER_PORT: i32 = 10911;
 /// Port of the controllers, for brokers and among themselves.
@@ -44,8 +43,10 @@ pub const CONTROLLER_PORT: i32 = 9878;
 pub const PROXY_PORT: i32 = 8081;
 /// Their port for clients of the 4.x protocol.
 pub const PROXY_REMOTING_PORT: i32 = PROXY_PORT - 1;
+/// Port of the dashboard.
+pub const DASHBOARD_PORT: i32 = 8080;
 /// Port of the page with `/metrics`, `/livez`, `/readyz` and `/startupz`, the same for every role.
-pub const HTTP_PORT: i32 = 5557;
+pub const HTTP_PORT: i32 = defaults::HTTP_PORT;
 /// Its name in pods and Services.
 pub const HTTP_PORT_NAME: &str = "http-metrics";
 
@@ -94,7 +95,7 @@ impl<'a> Build<'a> {
         Names::of(self.cluster)
     }
 
-    /// The objects that are of no part: accounts, and the policy of all brokers.
+    /// The objects that are of no part: accounts, the policy of all brokers, and what only looks on.
     #[must_use]
     pub fn shared_objects(&self, owner: &OwnerReference) -> Vec<Object> {
         let mut objects = vec![
@@ -104,6 +105,7 @@ impl<'a> Build<'a> {
         objects.extend(network::broker(self, owner));
         objects.extend(monitoring::pod_monitor(self, owner));
         objects.extend(monitoring::rules(self, owner));
+        objects.extend(dashboard::objects(self, owner));
         objects
     }
 

@@ -4,9 +4,9 @@
 
 use super::config::render;
 use super::labels::Component;
-use super::pod::{CONFIG_DIR, DATA_DIR, Pod, scratch};
+use super::pod::{CONFIG_DIR, DATA_DIR, Pod, SMALL, scratch};
 use super::set::{Set, claim};
-use super::{Build, HTTP_PORT, Kind, NAME_SERVER_PORT, Object, overlay};
+use super::{Build, HTTP_PORT, Kind, Object, overlay};
 use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use rmq_operator_api::keys::{ANNOTATION_CONFIG_HASH, ANNOTATION_RESTART};
@@ -59,7 +59,7 @@ fn template(build: &Build<'_>) -> PodTemplateSpec {
             "--data",
             DATA_DIR,
             "--listen",
-            &format!("0.0.0.0:{NAME_SERVER_PORT}"),
+            &format!("0.0.0.0:{}", name_server.port),
             "--http",
             &format!("0.0.0.0:{HTTP_PORT}"),
             "--log-format",
@@ -67,7 +67,7 @@ fn template(build: &Build<'_>) -> PodTemplateSpec {
         ]
         .map(str::to_owned)
         .to_vec(),
-        ports: vec![("remoting", NAME_SERVER_PORT)],
+        ports: vec![("remoting", name_server.port)],
         requests: [("cpu", "25m"), ("memory", "64Mi")],
         resources: name_server.resources.clone(),
         config_map: Some(names.name_server()),
@@ -77,7 +77,7 @@ fn template(build: &Build<'_>) -> PodTemplateSpec {
     let identity = overlay.and_then(|overlay| overlay.identity);
     let mut spec = build.pod_spec(&pod, identity.as_ref());
     if name_server.storage.is_none() {
-        spec.volumes.get_or_insert_default().push(scratch());
+        spec.volumes.get_or_insert_default().push(scratch(SMALL));
     }
     let mut template = PodTemplateSpec {
         metadata: Some(ObjectMeta {

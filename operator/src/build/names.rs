@@ -4,7 +4,7 @@
 //! claims (`data-<pod>`) and addresses survive every edit and every loss of an object. They keep
 //! Kubernetes' limits when `metadata.name` and `namePrefix` keep theirs.
 
-use super::{CONTROLLER_PORT, NAME_SERVER_PORT};
+use super::CONTROLLER_PORT;
 use crate::ha_keys;
 use rmq_operator_api::RocketMQCluster;
 
@@ -85,6 +85,12 @@ impl<'a> Names<'a> {
         format!("{}.{}.svc", self.proxy(), self.namespace())
     }
 
+    /// Deployment, Service, ServiceAccount and policy of the dashboard.
+    #[must_use]
+    pub fn dashboard(&self) -> String {
+        format!("{}-dashboard", self.cluster())
+    }
+
     /// ServiceAccount and NetworkPolicy of all brokers.
     #[must_use]
     pub fn brokers(&self) -> String {
@@ -144,10 +150,11 @@ impl<'a> Names<'a> {
     #[must_use]
     pub fn name_server_address(&self, ordinal: i32) -> String {
         format!(
-            "{}.{}.{}.svc:{NAME_SERVER_PORT}",
+            "{}.{}.{}.svc:{}",
             self.name_server_pod(ordinal),
             self.name_server_headless(),
-            self.namespace()
+            self.namespace(),
+            self.cluster.spec.name_server.port
         )
     }
 
@@ -222,6 +229,7 @@ mod tests {
             names.controller_headless(),
             names.controller_pod(4),
             names.proxy(),
+            names.dashboard(),
         ] {
             assert!(name.len() <= 63, "{name}");
         }

@@ -13,8 +13,8 @@ use k8s_openapi::api::networking::v1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReference};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use rmq_operator_api::PeerSpec;
 use rmq_operator_api::keys::LABEL_CLUSTER;
+use rmq_operator_api::{DashboardSpec, PeerSpec};
 use std::collections::BTreeMap;
 
 /// What the operator's chart calls its pods, whatever the release is called.
@@ -46,6 +46,18 @@ pub(super) fn proxy(build: &Build<'_>, owner: &OwnerReference) -> Option<Object>
     ];
     let name = build.names().proxy();
     policy(build, (Component::Proxy, None), name, rules, owner)
+}
+
+/// Unlike elsewhere, an empty list lets nobody in.
+pub(super) fn dashboard(
+    build: &Build<'_>,
+    spec: &DashboardSpec,
+    owner: &OwnerReference,
+) -> Option<Object> {
+    let peers: Vec<_> = spec.allow_from.iter().map(peer).collect();
+    let rules = (!peers.is_empty()).then(|| rule(&[super::dashboard::PORT_NAME], peers));
+    let (pods, name) = ((Component::Dashboard, None), build.names().dashboard());
+    policy(build, pods, name, Vec::from_iter(rules), owner)
 }
 
 /// One policy for the brokers of all groups; replication among them is told apart by their own
@@ -127,7 +139,7 @@ fn policy(
                 spec: Some(NetworkPolicySpec {
                     pod_selector: Some(matching(build.selector(component, group))),
                     policy_types: Some(vec!["Ingress".to_owned()]),
-                    ingress: Some(rules),
+                    ingress: (!rules.is_empty()).then_some(rules),
                     ..NetworkPolicySpec::default()
                 }),
             },

@@ -32,12 +32,15 @@ pub(super) const DATA: &str = "data";
 /// Most seconds a start may take: reading the data of a large broker after a crash.
 const START_SECONDS_MAX: i32 = 3600;
 
-/// A small volume of the node, gone with its pod.
-pub(super) fn scratch() -> Volume {
+/// Size of the [`scratch`] of a server that keeps next to nothing.
+pub(super) const SMALL: &str = "64Mi";
+
+/// A volume of the node, gone with its pod.
+pub(super) fn scratch(size: &str) -> Volume {
     Volume {
         name: DATA.to_owned(),
         empty_dir: Some(EmptyDirVolumeSource {
-            size_limit: Some(Quantity("64Mi".to_owned())),
+            size_limit: Some(Quantity(size.to_owned())),
             ..EmptyDirVolumeSource::default()
         }),
         ..Volume::default()

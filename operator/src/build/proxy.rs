@@ -7,7 +7,7 @@
 use super::config::HEAD;
 use super::labels::Component;
 use super::object::hash;
-use super::pod::{CONFIG_DIR, DATA_DIR, Pod, mount, scratch};
+use super::pod::{CONFIG_DIR, DATA_DIR, Pod, SMALL, mount, scratch};
 use super::{Build, HTTP_PORT, Kind, Object, PROXY_PORT, PROXY_REMOTING_PORT, overlay};
 use k8s_openapi::api::apps::v1::{
     Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment,
@@ -164,7 +164,7 @@ fn template(build: &Build<'_>, spec: &ProxySpec) -> PodTemplateSpec {
     let overlay = spec.pod_template.as_deref();
     let identity = overlay.and_then(|overlay| overlay.identity);
     let mut pod = build.pod_spec(&pod, identity.as_ref());
-    pod.volumes.get_or_insert_default().push(scratch());
+    pod.volumes.get_or_insert_default().push(scratch(SMALL));
     let annotations = build.restart_annotations();
     let mut template = PodTemplateSpec {
         metadata: Some(ObjectMeta {

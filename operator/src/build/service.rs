@@ -9,8 +9,8 @@
 use super::labels::Component;
 use super::proxy::REMOTING_IN_BROKER;
 use super::{
-    BROKER_PORT, Build, CONTROLLER_PORT, HTTP_PORT, HTTP_PORT_NAME, Kind, NAME_SERVER_PORT, Object,
-    PROXY_PORT, PROXY_REMOTING_PORT,
+    BROKER_PORT, Build, CONTROLLER_PORT, HTTP_PORT, HTTP_PORT_NAME, Kind, Object, PROXY_PORT,
+    PROXY_REMOTING_PORT,
 };
 use crate::ha_keys;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
@@ -26,7 +26,8 @@ const GRPC_BEFORE: i32 = 2;
 const REMOTING_BEFORE: i32 = 3;
 
 pub(super) fn name_server(build: &Build<'_>, owner: &OwnerReference) -> Object {
-    let ports = vec![build.outside(NAME_SERVER_BEFORE, port("remoting", NAME_SERVER_PORT))];
+    let remoting = port("remoting", build.cluster.spec.name_server.port);
+    let ports = vec![build.outside(NAME_SERVER_BEFORE, remoting)];
     let spec = spec(build.selector(Component::NameServer, None), ports);
     let name = build.names().name_server();
     entrance(build, Component::NameServer, name, spec, owner)
@@ -62,7 +63,7 @@ fn entrance(
 
 pub(super) fn name_server_headless(build: &Build<'_>, owner: &OwnerReference) -> Object {
     let ports = vec![
-        port("remoting", NAME_SERVER_PORT),
+        port("remoting", build.cluster.spec.name_server.port),
         port(HTTP_PORT_NAME, HTTP_PORT),
     ];
     service(
@@ -104,6 +105,14 @@ pub(super) fn proxy(build: &Build<'_>, owner: &OwnerReference) -> Object {
     let spec = spec(build.selector(pods, None), ports);
     let name = build.names().proxy();
     entrance(build, Component::Proxy, name, spec, owner)
+}
+
+/// Never given out, whatever the listener is.
+pub(super) fn dashboard(build: &Build<'_>, owner: &OwnerReference) -> Object {
+    let ports = vec![port(super::dashboard::PORT_NAME, super::DASHBOARD_PORT)];
+    let spec = spec(build.selector(Component::Dashboard, None), ports);
+    let name = build.names().dashboard();
+    service(build, (Component::Dashboard, None), name, spec, owner)
 }
 
 pub(super) fn broker_headless(build: &Build<'_>, index: i32, owner: &OwnerReference) -> Object {

@@ -72,6 +72,7 @@ spec:
     pullSecrets: [registry]
   nameServer:
     replicas: 1
+    port: 19876
     config:
       enableTopicList: \"true\"
     resources:
@@ -109,6 +110,9 @@ spec:
       type: NodePort
       port: 30100
       annotations: {example.com/a: b}
+  dashboard:
+    image: registry.example.com/rocketmq-dashboard:2.1.0
+    allowFrom: [{namespaces: {team: shop}}]
   proxy: {replicas: 3, tls: {mode: Required, secretRef: {name: gateway-tls}}}
   networkPolicy:
     allowFrom: [{cidr: 10.0.0.0/8}, {namespaces: {team: shop}}]

@@ -164,12 +164,15 @@ fn leader_of(view: Answer<ControllerBelief>) -> Answer<Option<i32>> {
 pub(crate) async fn brokers(
     admin: &AdminClient,
     cluster: &str,
+    placed: &BTreeSet<String>,
     asked: Vec<BrokerToAsk>,
 ) -> Vec<BrokerSaid> {
     futures::stream::iter(asked)
         .map(|ask| async move {
             let broker = match &ask.address {
-                Ok(address) => answer(twice(|| broker(admin, cluster, address, &ask)).await),
+                Ok(address) => {
+                    answer(twice(|| broker(admin, cluster, placed, address, &ask)).await)
+                }
                 Err(reason) => Answer::Unknown(reason.clone()),
             };
             BrokerSaid {
@@ -206,6 +209,7 @@ fn answer<T>(result: Result<T, AskError>) -> Answer<T> {
 async fn broker(
     admin: &AdminClient,
     cluster: &str,
+    placed: &BTreeSet<String>,
     address: &str,
     ask: &BrokerToAsk,
 ) -> Result<BrokerSeen, AskError> {
@@ -226,7 +230,7 @@ async fn broker(
         address: registered(&config),
         intended_address: ask.intended.clone(),
         version: runtime.version().map(str::to_owned),
-        metadata: Some(metadata.hashes()),
+        metadata: Some(metadata.without(placed).hashes()),
         max_offset: runtime.log_end().unwrap_or_default(),
         disk_used_permille: runtime
             .disk_ratio()
@@ -376,7 +380,7 @@ mod tests {
             intended: None,
             broker_name: "broker-0".to_owned(),
         };
-        let said = brokers(&admin, "c", vec![ask]).await;
+        let said = brokers(&admin, "c", &BTreeSet::new(), vec![ask]).await;
         let reason = || "the pod has no address yet".to_owned();
         assert_eq!(said[0].broker, Answer::Unknown(reason()));
     }

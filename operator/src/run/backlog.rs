@@ -178,12 +178,12 @@ async fn add_newcomers(
     Ok(())
 }
 
-fn sum(counts: impl Iterator<Item = i64>) -> i64 {
+pub(super) fn sum(counts: impl Iterator<Item = i64>) -> i64 {
     counts.fold(0, |sum, count| sum.saturating_add(count.max(0)))
 }
 
 /// `delivered,last` of a delay level: how many messages wait for their time.
-fn still_to_come(text: &str) -> Option<i64> {
+pub(super) fn still_to_come(text: &str) -> Option<i64> {
     let (delivered, last) = text.split_once(',')?;
     let (delivered, last): (i64, i64) = (delivered.trim().parse().ok()?, last.trim().parse().ok()?);
     Some(last.saturating_sub(delivered).max(0))

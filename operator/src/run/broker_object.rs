@@ -80,6 +80,8 @@ pub(crate) struct Outcome {
     pub(crate) differs: Vec<String>,
     /// A broker refused it.
     pub(crate) refused: bool,
+    /// What is still to come on groups that it shall leave.
+    pub(crate) pending: Vec<String>,
 }
 
 impl Outcome {
@@ -90,7 +92,7 @@ impl Outcome {
 
     /// Status, reason and text of the condition `Ready`.
     pub(crate) fn verdict(&self) -> (bool, ConditionReason, String) {
-        if self.failed.is_empty() && self.differs.is_empty() {
+        if self.failed.is_empty() && self.differs.is_empty() && self.pending.is_empty() {
             let all = self.applied.len();
             let text = format!("every one of {all} groups has it");
             return (true, ConditionReason::Applied, text);
@@ -101,6 +103,7 @@ impl Outcome {
                 .iter()
                 .map(|broker| format!("{broker} has it otherwise (managed: AdoptOnly)")),
         );
+        told.extend_from_slice(&self.pending);
         let reason = if self.refused {
             ConditionReason::RefusedByBroker
         } else {

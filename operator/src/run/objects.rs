@@ -9,7 +9,7 @@ use super::context::{Context, ReconcileError};
 use super::observe::{claim_size, ordinal_of, pod_address};
 use crate::apply::Applied;
 use crate::build::config::LEARNER;
-use crate::build::{Build, GroupFacts, Kind, NAME_SERVER_PORT, Object};
+use crate::build::{Build, GroupFacts, Kind, Object};
 use crate::ha_keys;
 use crate::observe::ObjectsState;
 use crate::plan::{Component, candidates_now, members_now};
@@ -77,7 +77,7 @@ impl<'a> Parts<'a> {
         let pod = names.name_server_pod(ordinal);
         let at = ObjectRef::new(&pod).within(self.namespace());
         match self.context.stores.pods.get(&at) {
-            Some(found) => pod_address(&found, NAME_SERVER_PORT),
+            Some(found) => pod_address(&found, self.cluster.spec.name_server.port),
             None => Err(format!("pod {pod} is not there")),
         }
     }

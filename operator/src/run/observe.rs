@@ -8,7 +8,7 @@ use super::ask::{self, BrokerToAsk, NameServerToAsk};
 use super::context::key;
 use super::objects::Parts;
 use super::scope::Stores;
-use super::{backlog, nodes, outside, refused, replicas};
+use super::{backlog, nodes, outside, refused, replicas, topic};
 use crate::build::HTTP_PORT_NAME;
 use crate::build::labels::Component as BuildComponent;
 use crate::ha_keys;
@@ -79,9 +79,10 @@ async fn seen(parts: Parts<'_>) -> Observed {
         })
         .collect();
     let asked = to_ask(parts, &sight, &groups);
+    let placed = topic::placed(context, cluster);
     let (views, said, ruled) = tokio::join!(
         ask::name_servers(&admin, name_servers),
-        ask::brokers(&admin, cluster.cluster_name(), asked.clone()),
+        ask::brokers(&admin, cluster.cluster_name(), &placed, asked.clone()),
         ask::controllers(&admin, controllers, &names)
     );
     for answer in said {

@@ -1,7 +1,10 @@
-//! `Topic`: made and kept as it is written on every broker group of its cluster.
+//! `Topic`: made and kept as it is written on every broker group of its cluster, or on those it names.
 //!
 //! **Invariant:** queues are never taken away behind a user's back: a topic that exists is changed
 //! only with `managed: Full`, and its messages go only with `deletionPolicy: Delete`.
+
+mod departure;
+mod moving;
 
 use super::broker_object::{self, AT_REST, BUSY, Master, Outcome};
 use super::context::{Context, ReconcileError, key};
@@ -11,10 +14,12 @@ use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
 use rmq_admin::{AdminClient, AskError};
 use rmq_operator_api::{
-    ConditionReason, ManagedMode, ObjectDeletionPolicy, RocketMQCluster, Topic, TopicStatus,
+    ConditionReason, LeavingGroup, ManagedMode, ObjectDeletionPolicy, RocketMQCluster, Topic,
+    TopicStatus,
 };
 use rmq_protocol::body::TopicConfig;
 use rmq_types::{ClusterName, TopicName};
+use std::collections::BTreeSet;
 
 /// Attribute of a topic that says what its messages are.
 const MESSAGE_TYPE: &str = "message.type";
@@ -45,6 +50,20 @@ impl Reconcile for Topic {
     }
 }
 
+/// Topics of a cluster that are meant for some groups only: no group gets them because another has them.
+pub(super) fn placed(context: &Context, cluster: &RocketMQCluster) -> BTreeSet<String> {
+    let all = context.stores.topics.state();
+    let all = all.iter().filter_map(|topic| topic.0.as_ref().ok());
+    all.filter(|topic| !topic.spec.groups.is_empty())
+        .filter(|topic| topic.metadata.namespace == cluster.metadata.namespace)
+        .filter(|topic| cluster.metadata.name.as_ref() == Some(&topic.spec.cluster))
+        .map(|topic| topic.topic_name().to_owned())
+        .collect()
+}
+
+/// What came of a look, and the groups that the topic is leaving.
+type Looked = (Outcome, Vec<LeavingGroup>);
+
 /// The other objects of the same namespace that mean the same topic of the same cluster.
 fn namesakes(topic: &Topic, context: &Context) -> Vec<Topic> {
     let all = context.stores.topics.state();
@@ -64,30 +83,42 @@ async fn everywhere(
     topic: &Topic,
     context: &Context,
     cluster: &RocketMQCluster,
-) -> Result<Outcome, (ConditionReason, String)> {
+) -> Result<Looked, (ConditionReason, String)> {
     let name = TopicName::parse(topic.topic_name())
         .map_err(|error| (ConditionReason::InvalidSpec, error.to_string()))?;
     let addresses = Names::of(cluster).name_server_addresses();
     let admin = context.admin.of(&key(cluster), &addresses);
-    let mut outcome = Outcome::default();
-    for Master { broker, address } in broker_object::masters(context, cluster) {
-        let address = match address {
-            Ok(address) => address,
-            Err(reason) => {
-                outcome.failed.push(format!("{broker}: {reason}"));
-                continue;
-            }
+    let masters = broker_object::masters(context, cluster);
+    if !topic.spec.groups.is_empty() {
+        let moving = moving::Moving {
+            topic,
+            name: &name,
+            admin: &admin,
         };
-        match at_broker(topic, &admin, &address, &name).await {
-            Ok(true) => outcome.applied.push(broker),
-            Ok(false) => outcome.differs.push(broker),
-            Err(error) => {
-                outcome.refused |= error.code().is_some();
-                outcome.failed.push(format!("{broker}: {error}"));
+        return Ok(Box::pin(moving.look(context, cluster, masters)).await);
+    }
+    let mut outcome = Outcome::default();
+    for Master { broker, address } in masters {
+        match address {
+            Ok(address) => {
+                let same = at_broker(topic, &admin, &address, &name).await;
+                note(&mut outcome, broker, same);
             }
+            Err(reason) => outcome.failed.push(format!("{broker}: {reason}")),
         }
     }
-    Ok(outcome)
+    Ok((outcome, Vec::new()))
+}
+
+fn note(outcome: &mut Outcome, broker: String, same: Result<bool, AskError>) {
+    match same {
+        Ok(true) => outcome.applied.push(broker),
+        Ok(false) => outcome.differs.push(broker),
+        Err(error) => {
+            outcome.refused |= error.code().is_some();
+            outcome.failed.push(format!("{broker}: {error}"));
+        }
+    }
 }
 
 /// Whether the broker has the topic as it is written, afterwards.
@@ -161,12 +192,12 @@ async fn remove(
 async fn finish(
     topic: &Topic,
     context: &Context,
-    outcome: Result<Outcome, (ConditionReason, String)>,
+    outcome: Result<Looked, (ConditionReason, String)>,
 ) -> Result<Action, ReconcileError> {
     let old = topic.status.clone().unwrap_or_default();
-    let (verdict, outcome) = match outcome {
-        Ok(outcome) => (outcome.verdict(), outcome),
-        Err((reason, text)) => ((false, reason, text), Outcome::default()),
+    let (verdict, (outcome, leaving)) = match outcome {
+        Ok(looked) => (looked.0.verdict(), looked),
+        Err((reason, text)) => ((false, reason, text), Looked::default()),
     };
     let done = verdict.0;
     let generation = topic.metadata.generation;
@@ -175,6 +206,7 @@ async fn finish(
         topic: Some(topic.topic_name().to_owned()),
         summary: outcome.summary(),
         applied: outcome.applied,
+        leaving,
         conditions: vec![broker_object::ready(&old.conditions, generation, verdict)],
     };
     context

@@ -1,5 +1,5 @@
 {{- $cluster := include "cluster.name" . }}
-{{- $servers := printf "%s-namesrv.%s.svc:9876" $cluster .Release.Namespace }}
+{{- $servers := printf "%s-namesrv.%s.svc:%d" $cluster .Release.Namespace (dig "nameServer" "port" 9876 .Values.spec | int) }}
 {{- with (default dict .Values.spec.nameServer).externalRef }}
 {{- $servers = join ";" . }}
 {{- end }}

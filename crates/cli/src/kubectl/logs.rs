@@ -15,8 +15,8 @@ use tokio::task::JoinSet;
 pub(super) struct LogsArgs {
     /// The cluster
     cluster: String,
-    /// Only pods of this part: namesrv, controller, broker or proxy
-    #[arg(long, value_name = "PART", value_parser = ["namesrv", "controller", "broker", "proxy"])]
+    /// Only pods of this part: namesrv, controller, broker, proxy or dashboard
+    #[arg(long, value_name = "PART", value_parser = ["namesrv", "controller", "broker", "proxy", "dashboard"])]
     part: Option<String>,
     /// Only this broker group, counted from 0
     #[arg(long, value_name = "INDEX")]

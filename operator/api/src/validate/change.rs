@@ -43,6 +43,9 @@ pub fn validate_change(old: &RocketMQCluster, new: &RocketMQCluster) -> Vec<Prob
     if old.spec.name_server.storage != new.spec.name_server.storage {
         found.rule("nameServer.storage", rules::NAME_SERVER_DISK);
     }
+    if old.spec.name_server.port != new.spec.name_server.port && !old.spec.operation.hibernated {
+        found.rule("nameServer.port", rules::NAME_SERVER_PORT_CHANGE);
+    }
     if is.groups < was.groups - 1 && new.spec.scale_in.policy != ScaleInPolicy::Force {
         let says = rules::SHRINK_BY_ONE;
         found.add(Field::BrokerGroups, Reason::Rule { says });

@@ -4,6 +4,7 @@
 
 use super::Findings;
 use crate::cluster::brokers::{BrokersSpec, StorageSpec};
+use crate::cluster::dashboard::DashboardSpec;
 use crate::cluster::listener::{ListenerSpec, ListenerType};
 use crate::cluster::pod::{PodTemplate, ResourceAmounts, ResourcesSpec};
 use crate::cluster::{FailoverSpec, RocketMQClusterSpec, policy::PeerSpec};
@@ -37,6 +38,22 @@ pub(super) const PROXY_FLOOR: MemoryFloor = MemoryFloor {
     bytes: defaults::SMALL_MEMORY_MIN,
     says: rules::PROXY_MEMORY,
 };
+
+const DASHBOARD_FLOOR: MemoryFloor = MemoryFloor {
+    bytes: defaults::DASHBOARD_MEMORY_MIN,
+    says: rules::DASHBOARD_MEMORY,
+};
+
+pub(super) fn dashboard(spec: &DashboardSpec, found: &mut Findings) {
+    if spec.image.trim().is_empty() {
+        found.add(Field::Spec("dashboard.image".to_owned()), Reason::Missing);
+    }
+    if !spec.allow_from.iter().all(PeerSpec::is_one_peer) {
+        found.rule("dashboard.allowFrom", rules::ONE_PEER);
+    }
+    let (resources, template) = (spec.resources.as_ref(), spec.pod_template.as_deref());
+    pods("dashboard", resources, template, &DASHBOARD_FLOOR, found);
+}
 
 pub(super) fn external(addresses: &[String], found: &mut Findings) {
     let mut seen = BTreeSet::new();

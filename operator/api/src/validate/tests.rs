@@ -154,7 +154,7 @@ fn a_key_that_another_field_sets_is_refused_and_the_field_named() {
         one("brokers: {config: {flushDiskType: SYNC_FLUSH}}"),
         "spec.brokers.config.flushDiskType: is set by spec.brokers.flush; remove it here"
     );
-    assert!(one("nameServer: {config: {listenPort: \"1\"}}").contains("the NameServer runs"));
+    assert!(one("nameServer: {config: {listenPort: \"1\"}}").contains("spec.nameServer.port"));
 }
 
 #[test]

@@ -112,12 +112,216 @@ spec:
   policyTypes:
   - Ingress
 ---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  annotations:
+    rocketmq.rs/applied-hash: 04bbc1b729f4a5c2
+  labels:
+    app.kubernetes.io/component: dashboard
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: rmq-operator
+    app.kubernetes.io/name: rocketmq
+    app.kubernetes.io/part-of: rocketmq
+    app.kubernetes.io/version: "0.1.0"
+    rocketmq.rs/cluster: shop
+  name: shop-dashboard
+  namespace: mq
+  ownerReferences:
+  - apiVersion: rocketmq.rs/v1alpha1
+    blockOwnerDeletion: true
+    controller: true
+    kind: RocketMQCluster
+    name: shop
+    uid: 0f0f0f0f-0000-0000-0000-000000000001
+spec:
+  ingress:
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          team: shop
+    ports:
+    - port: http
+      protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: dashboard
+      app.kubernetes.io/instance: shop
+      app.kubernetes.io/name: rocketmq
+      rocketmq.rs/cluster: shop
+  policyTypes:
+  - Ingress
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  annotations:
+    rocketmq.rs/applied-hash: 0f73e22297562043
+  labels:
+    app.kubernetes.io/component: dashboard
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: rmq-operator
+    app.kubernetes.io/name: rocketmq
+    app.kubernetes.io/part-of: rocketmq
+    app.kubernetes.io/version: "0.1.0"
+    rocketmq.rs/cluster: shop
+  name: shop-dashboard
+  namespace: mq
+  ownerReferences:
+  - apiVersion: rocketmq.rs/v1alpha1
+    blockOwnerDeletion: true
+    controller: true
+    kind: RocketMQCluster
+    name: shop
+    uid: 0f0f0f0f-0000-0000-0000-000000000001
+---
+apiVersion: v1
+kind: Service
+metadata:
+  annotations:
+    rocketmq.rs/applied-hash: 856256a46afaab68
+  labels:
+    app.kubernetes.io/component: dashboard
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: rmq-operator
+    app.kubernetes.io/name: rocketmq
+    app.kubernetes.io/part-of: rocketmq
+    app.kubernetes.io/version: "0.1.0"
+    rocketmq.rs/cluster: shop
+  name: shop-dashboard
+  namespace: mq
+  ownerReferences:
+  - apiVersion: rocketmq.rs/v1alpha1
+    blockOwnerDeletion: true
+    controller: true
+    kind: RocketMQCluster
+    name: shop
+    uid: 0f0f0f0f-0000-0000-0000-000000000001
+spec:
+  ports:
+  - name: http
+    port: 8080
+    protocol: TCP
+    targetPort: http
+  selector:
+    app.kubernetes.io/component: dashboard
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: rocketmq
+    rocketmq.rs/cluster: shop
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  annotations:
+    rocketmq.rs/applied-hash: 39540bab378c93a2
+  labels:
+    app.kubernetes.io/component: dashboard
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: rmq-operator
+    app.kubernetes.io/name: rocketmq
+    app.kubernetes.io/part-of: rocketmq
+    app.kubernetes.io/version: "0.1.0"
+    rocketmq.rs/cluster: shop
+  name: shop-dashboard
+  namespace: mq
+  ownerReferences:
+  - apiVersion: rocketmq.rs/v1alpha1
+    blockOwnerDeletion: true
+    controller: true
+    kind: RocketMQCluster
+    name: shop
+    uid: 0f0f0f0f-0000-0000-0000-000000000001
+spec:
+  replicas: 1
+  revisionHistoryLimit: 3
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: dashboard
+      app.kubernetes.io/instance: shop
+      app.kubernetes.io/name: rocketmq
+      rocketmq.rs/cluster: shop
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: dashboard
+        app.kubernetes.io/instance: shop
+        app.kubernetes.io/managed-by: rmq-operator
+        app.kubernetes.io/name: rocketmq
+        app.kubernetes.io/part-of: rocketmq
+        app.kubernetes.io/version: "0.1.0"
+        rocketmq.rs/cluster: shop
+    spec:
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: dashboard
+                  app.kubernetes.io/instance: shop
+                  app.kubernetes.io/name: rocketmq
+                  rocketmq.rs/cluster: shop
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+      automountServiceAccountToken: false
+      containers:
+      - env:
+        - name: NAMESRV_ADDR
+          value: shop-namesrv-0.shop-namesrv-hl.mq.svc:19876
+        - name: ROCKETMQ_CONFIG_NAMESRVADDRS
+          value: shop-namesrv-0.shop-namesrv-hl.mq.svc:19876
+        - name: SERVER_PORT
+          value: "8080"
+        - name: JAVA_TOOL_OPTIONS
+          value: -Duser.home=/tmp
+        image: registry.example.com/rocketmq-dashboard:2.1.0
+        imagePullPolicy: Always
+        name: dashboard
+        ports:
+        - containerPort: 8080
+          name: http
+          protocol: TCP
+        readinessProbe:
+          tcpSocket:
+            port: http
+        resources:
+          requests:
+            cpu: 100m
+            memory: 512Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /tmp
+          name: data
+      enableServiceLinks: false
+      imagePullSecrets:
+      - name: registry
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: shop-dashboard
+      terminationGracePeriodSeconds: 10
+      volumes:
+      - emptyDir:
+          sizeLimit: 2Gi
+        name: data
+---
 apiVersion: v1
 kind: Service
 metadata:
   annotations:
     example.com/a: b
-    rocketmq.rs/applied-hash: 9f4f8068d5a7a98a
+    rocketmq.rs/applied-hash: 40cf287e681293f5
   labels:
     app.kubernetes.io/component: namesrv
     app.kubernetes.io/instance: shop
@@ -139,7 +343,7 @@ spec:
   ports:
   - name: remoting
     nodePort: 30099
-    port: 9876
+    port: 19876
     protocol: TCP
     targetPort: remoting
   selector:
@@ -153,7 +357,7 @@ apiVersion: v1
 kind: Service
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 8c0887e91c059bc4
+    rocketmq.rs/applied-hash: ab3b2f72f0930f0f
   labels:
     app.kubernetes.io/component: namesrv
     app.kubernetes.io/instance: shop
@@ -175,7 +379,7 @@ spec:
   clusterIP: None
   ports:
   - name: remoting
-    port: 9876
+    port: 19876
     protocol: TCP
     targetPort: remoting
   - name: http-metrics
@@ -220,7 +424,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 32d43e3c9518c635
+    rocketmq.rs/applied-hash: 42c0cfddf6908399
   labels:
     app.kubernetes.io/component: namesrv
     app.kubernetes.io/instance: shop
@@ -284,7 +488,7 @@ spec:
         - --data
         - /var/lib/rocketmq
         - --listen
-        - 0.0.0.0:9876
+        - 0.0.0.0:19876
         - --http
         - 0.0.0.0:5557
         - --log-format
@@ -322,7 +526,7 @@ spec:
           timeoutSeconds: 5
         name: namesrv
         ports:
-        - containerPort: 9876
+        - containerPort: 19876
           name: remoting
           protocol: TCP
         - containerPort: 5557
@@ -642,12 +846,12 @@ data:
     brokerName=b-0
     brokerPermission=4
     flushDiskType=SYNC_FLUSH
-    namesrvAddr=shop-namesrv-0.shop-namesrv-hl.mq.svc:9876
+    namesrvAddr=shop-namesrv-0.shop-namesrv-hl.mq.svc:19876
     regionId=a\\b #c=d
 kind: ConfigMap
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 8e1f2766259ea896
+    rocketmq.rs/applied-hash: 63a118453fb1564d
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop
@@ -1131,12 +1335,12 @@ data:
     brokerName=b-1
     brokerPermission=4
     flushDiskType=SYNC_FLUSH
-    namesrvAddr=shop-namesrv-0.shop-namesrv-hl.mq.svc:9876
+    namesrvAddr=shop-namesrv-0.shop-namesrv-hl.mq.svc:19876
     regionId=a\\b #c=d
 kind: ConfigMap
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: b7e91cbc1c4f7445
+    rocketmq.rs/applied-hash: c7df78ca4cc05bde
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop
@@ -1552,7 +1756,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: e55ed7a940662824
+    rocketmq.rs/applied-hash: 7684c21c1ac480b3
   labels:
     app.kubernetes.io/component: proxy
     app.kubernetes.io/instance: shop
@@ -1615,7 +1819,7 @@ spec:
       - args:
         - proxy
         - --namesrv-addr
-        - shop-namesrv-0.shop-namesrv-hl.mq.svc:9876
+        - shop-namesrv-0.shop-namesrv-hl.mq.svc:19876
         - --data
         - /var/lib/rocketmq
         - --listen

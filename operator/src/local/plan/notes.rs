@@ -38,6 +38,7 @@ const HONOURED: &[&str] = &[
 const OF_KUBERNETES: &[&str] = &[
     "image",
     "imageCatalogRef",
+    "nameServer.port",
     "nameServer.storage",
     "nameServer.resources",
     "nameServer.podTemplate",
@@ -51,6 +52,7 @@ const OF_KUBERNETES: &[&str] = &[
     "proxy.autoscaling",
     "proxy.resources",
     "proxy.podTemplate",
+    "dashboard",
     "listeners",
     "updateStrategy",
     "scaleIn",

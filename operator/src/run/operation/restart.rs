@@ -5,6 +5,7 @@
 
 use super::{Standing, annotate};
 use crate::build::Kind;
+use crate::build::labels::Component;
 use crate::run::context::{Context, ReconcileError};
 use crate::run::scope::Stores;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -94,11 +95,16 @@ fn meant(operation: &Operation, context: &Context) -> Vec<Arc<Pod>> {
     let met = |wish: Option<&String>, has: Option<&String>| wish.is_none() || wish == has;
     pods.retain(|pod| {
         let label = |key: &str| pod.labels().get(key);
-        label(LABEL_COMPONENT).is_none_or(|component| component != "proxy")
+        !is_of(pod, Component::Proxy)
+            && !is_of(pod, Component::Dashboard)
             && met(group.as_ref(), label(LABEL_GROUP))
             && met(spec.pod.as_ref(), Some(&pod.name_any()))
     });
     pods
+}
+
+pub(super) fn is_of(pod: &Pod, component: Component) -> bool {
+    pod.labels().get(LABEL_COMPONENT).map(String::as_str) == Some(component.as_str())
 }
 
 fn is_asked(pod: &Pod) -> bool {

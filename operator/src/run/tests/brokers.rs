@@ -28,6 +28,8 @@ pub(super) struct Broker {
     pub(super) left: u32,
     /// What it answers instead of the usual, by request code.
     pub(super) says: BTreeMap<i32, String>,
+    /// The one topic that it can have.
+    pub(super) orders: moves::Orders,
 }
 
 impl Broker {
@@ -88,9 +90,11 @@ type Answering = Arc<Mutex<[Broker; 2]>>;
 fn reply(all: &Answering, group: Option<usize>) -> Reply {
     let all = Arc::clone(all);
     Arc::new(move |request| {
+        let mut all = all.lock().unwrap();
         let body = match group {
-            Some(index) => all.lock().unwrap()[index].answer(request),
-            None => name_server(&mut all.lock().unwrap(), request),
+            Some(index) if let Some(answer) = all[index].orders.answer(request) => return answer,
+            Some(index) => all[index].answer(request),
+            None => name_server(&mut all, request),
         };
         Command::success(request.opaque).with_body(body)
     })
@@ -207,6 +211,13 @@ impl Scene {
         let writes = pass(&mut self.world, writes_max).await;
         self.brokers.clone_from(&self.answering.lock().unwrap());
         (!writes.is_empty() || self.brokers != before).then_some(writes)
+    }
+
+    /// One look at the `Topic` called `second`.
+    pub(super) async fn look_at_topic(&mut self) {
+        self.answering.lock().unwrap().clone_from(&self.brokers);
+        foreign::look_at_second(&mut self.world).await;
+        self.brokers.clone_from(&self.answering.lock().unwrap());
     }
 
     pub(super) async fn settle(&mut self) {

@@ -1,0 +1,31 @@
+//! Apache RocketMQ's dashboard, beside a cluster.
+//!
+//! **Invariant:** its image is the user's choice, and nobody reaches it who is not named: as it comes it
+//! asks for no password, and can delete topics.
+
+use super::pod::{PodTemplate, ResourcesSpec};
+use super::policy::PeerSpec;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The dashboard: one pod that always knows the cluster's NameServers.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct DashboardSpec {
+    /// Its image, with a tag or digest, such as `apacherocketmq/rocketmq-dashboard:2.1.0`.
+    #[schemars(length(min = 1, max = 512))]
+    pub image: String,
+
+    /// Who may connect, if `networkPolicy.enabled`; nobody when absent, but for `kubectl port-forward`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub allow_from: Vec<PeerSpec>,
+
+    /// What it asks for and may use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources: Option<ResourcesSpec>,
+
+    /// Additions to its pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_template: Option<Box<PodTemplate>>,
+}

@@ -1,0 +1,169 @@
+//! A topic that goes from one broker group to another.
+
+use super::brokers::Scene;
+use super::*;
+use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
+use rmq_protocol::remoting::{Command, request_code as code, response_code};
+
+/// What a broker has of the topic `orders`, which the consumer group `billing` reads.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Orders {
+    config: Option<TopicConfig>,
+    /// What was changed, in order.
+    changes: Vec<String>,
+}
+
+impl Orders {
+    pub(super) fn answer(&mut self, request: &Command) -> Option<Command> {
+        let field = |name: &str| request.ext.get(name).unwrap();
+        let with = |code: i32| Some(Command::response(request.opaque, code));
+        let success = Command::success(request.opaque);
+        let change = match request.code {
+            code::GET_TOPIC_CONFIG => match &self.config {
+                Some(config) => return Some(success.with_body(config.to_json())),
+                None => return with(response_code::TOPIC_NOT_EXIST),
+            },
+            code::GET_ALL_TOPIC_CONFIG => {
+                let table = json!({"topicConfigTable": {"orders": self.config.as_ref()?}});
+                return Some(success.with_body(table.to_string()));
+            }
+            code::QUERY_CONSUMER_OFFSET => return with(response_code::QUERY_NOT_FOUND),
+            code::UPDATE_AND_CREATE_TOPIC => {
+                let mut config = TopicConfig::named("orders");
+                (config.read_queue_nums, config.write_queue_nums) = (1, 1);
+                config.perm = field("perm").parse().unwrap();
+                if request.ext.get("attributes").is_some() {
+                    config.attributes = [("message.type".into(), "NORMAL".into())].into();
+                }
+                self.config = Some(config);
+                format!("permission {}", field("perm"))
+            }
+            code::DELETE_TOPIC_IN_BROKER => {
+                self.config = None;
+                "deleted".to_owned()
+            }
+            code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => "a consumer group".to_owned(),
+            code::UPDATE_CONSUMER_OFFSET => {
+                format!("{} at {}", field("consumerGroup"), field("commitOffset"))
+            }
+            _ => return None,
+        };
+        self.changes.push(change);
+        Some(success)
+    }
+}
+
+fn place(scene: &mut Scene, spec: &Value) {
+    let object = json!({
+        "apiVersion": "rocketmq.rs/v1alpha1", "kind": "Topic", "metadata": {"name": "second"},
+        "spec": {"cluster": "shop", "topic": "orders", "readQueues": 1, "writeQueues": 1},
+    });
+    scene.world.put(&path(Kind::Topic, "second"), object);
+    let spec = json!({"spec": spec});
+    scene.world.put(&path(Kind::Topic, "second"), spec);
+}
+
+async fn status(scene: &mut Scene) -> Value {
+    scene.look_at_topic().await;
+    scene.world.objects[&path(Kind::Topic, "second")]["status"].clone()
+}
+
+/// The topic is on the first group, with 100 messages that `billing` has not read.
+async fn on_first(deletion: &str) -> Scene {
+    let mut scene = Scene::new("Internal").await;
+    scene.settle().await;
+    place(
+        &mut scene,
+        &json!({"groups": [0], "deletionPolicy": deletion}),
+    );
+    assert_eq!(status(&mut scene).await["applied"], json!(["broker-0"]));
+    assert_eq!(scene.brokers[1].orders, Orders::default());
+    let billing = SubscriptionGroupConfig::named("billing");
+    let groups = json!({"subscriptionGroupTable": {"billing": billing}});
+    let queue = json!({"brokerName": "broker-0", "queueId": 0, "topic": "orders"});
+    let left = format!(r#"{{"offsetTable":{{{queue}:{{"brokerOffset":100}}}}}}"#);
+    scene.brokers[0].says = [
+        (code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, groups.to_string()),
+        (code::GET_CONSUME_STATS, left),
+    ]
+    .into();
+    scene.brokers[0].orders.changes.clear();
+    scene
+}
+
+fn closed_long_ago(scene: &mut Scene) {
+    let first =
+        json!({"broker": "broker-0", "closedAt": "2020-01-01T00:00:00Z", "remainingMessages": 0});
+    let status = json!({"status": {"leaving": [first]}});
+    scene.world.put(&path(Kind::Topic, "second"), status);
+}
+
+#[track_caller]
+fn assert_waits(status: &Value, words: &str) {
+    let ready = &status["conditions"][0];
+    assert_eq!(ready["status"], "False", "{status}");
+    assert!(ready["message"].to_string().contains(words), "{status}");
+}
+
+#[tokio::test]
+async fn a_topic_is_opened_at_its_new_place_and_leaves_the_old_one_when_it_is_consumed() {
+    for (deletion, end) in [("Delete", &["deleted"][..]), ("Retain", &[])] {
+        let mut scene = on_first(deletion).await;
+        place(&mut scene, &json!({"groups": [1]}));
+        let told = status(&mut scene).await;
+        let arrival = [
+            "permission 4",
+            "a consumer group",
+            "billing at 0",
+            "permission 6",
+        ];
+        assert_eq!(scene.brokers[1].orders.changes, arrival);
+        assert_eq!(told["leaving"][0]["remainingMessages"], 100);
+        closed_long_ago(&mut scene);
+        assert_waits(&status(&mut scene).await, "billing has not consumed");
+        scene.brokers[0].says.remove(&code::GET_CONSUME_STATS);
+        let ready = &status(&mut scene).await["conditions"][0];
+        assert_eq!(ready["status"], "True", "{ready}");
+        assert_eq!(
+            scene.brokers[0].orders.changes,
+            [&["permission 4"], end].concat()
+        );
+        assert_eq!(scene.brokers[1].orders.changes, arrival);
+    }
+}
+
+#[tokio::test]
+async fn a_topic_that_somebody_opens_again_is_closed_and_its_producers_are_waited_for_anew() {
+    let mut scene = on_first("Delete").await;
+    scene.brokers[0].says.remove(&code::GET_CONSUME_STATS);
+    place(&mut scene, &json!({"groups": [1]}));
+    closed_long_ago(&mut scene);
+    assert_waits(&status(&mut scene).await, "producers may still have");
+    assert_eq!(scene.brokers[0].orders.changes, ["permission 4"]);
+}
+
+#[tokio::test]
+async fn a_topic_stays_open_while_no_group_that_it_is_meant_for_takes_sends() {
+    let mut scene = on_first("Delete").await;
+    place(&mut scene, &json!({"groups": [1, 2]}));
+    assert_waits(&status(&mut scene).await, "the cluster has no group 2");
+    place(&mut scene, &json!({"groups": [1]}));
+    let closed = json!({"status": {"writable": false}});
+    let group = path(Kind::BrokerGroup, "shop-broker-1");
+    scene.world.put(&group, closed);
+    assert_waits(&status(&mut scene).await, "take no sends yet");
+    assert_eq!(scene.brokers[0].orders.changes, Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn a_group_that_is_added_does_not_get_a_topic_that_is_meant_for_others() {
+    let mut scene = Scene::new("Internal").await;
+    scene.world.edit(&json!({"brokers": {"groups": 1}}));
+    scene.settle().await;
+    place(&mut scene, &json!({"groups": [0]}));
+    scene.look_at_topic().await;
+    scene.world.edit(&json!({"brokers": {"groups": 2}}));
+    scene.settle().await;
+    assert!(scene.brokers[0].orders.config.is_some() && scene.brokers[1].takes_sends());
+    assert_eq!(scene.brokers[1].orders, Orders::default());
+}

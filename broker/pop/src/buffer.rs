@@ -337,6 +337,15 @@ impl CheckpointBuffer {
             .collect()
     }
 
+    /// Writes the acks that wait until the record of their checkpoint counts.
+    pub(crate) fn write_waiting_acks(&mut self, out: &mut Actions) {
+        let others = self.singles.values_mut().chain(self.orphans.values_mut());
+        let all = self.ranges.iter_mut().chain(others);
+        let waiting = all.filter(|one| one.saved == Saved::Writing);
+        let acks = waiting.filter_map(Checkpoint::write_acks);
+        out.extend(acks.map(|acks| Action::WriteAcks(Box::new(acks))));
+    }
+
     /// The record of a checkpoint was written at `revive_offset`.
     pub(crate) fn written(&mut self, key: RecordKey, revive_offset: u64, out: &mut Actions) {
         self.writing = self.writing.saturating_sub(1);

@@ -74,6 +74,31 @@ fn acks_that_come_together_are_judged_one_by_one_and_commit_once() {
 }
 
 #[test]
+fn saving_all_also_writes_acks_of_a_checkpoint_whose_record_is_under_way() {
+    let world = world(2);
+    let (mut queue, mut out) = (Queue::new(Options::default()), Actions::new());
+    let (ask, bounds) = (world.ask(2, 60_000, None), world.bounds(0));
+    let Begin::Read(order) = queue.begin_pop(world.now(), &ask, &bounds, &mut out) else {
+        panic!("nothing to read")
+    };
+    let (offsets, next) = world.read(0, &order);
+    let read = Read {
+        offsets: &offsets,
+        next,
+    };
+    let popped = queue.finish_pop(world.now(), order.ticket, &read, &mut out);
+    let Ok(Popped::Messages(batch)) = popped else {
+        panic!("nothing was popped")
+    };
+    queue.save_all(&mut out);
+    out.clear();
+    queue.ack_batch([offsets[1]], batch.pop_time, &mut out);
+    assert_eq!(out, []);
+    queue.save_all(&mut out);
+    assert!(matches!(&out[..], [Action::WriteAcks(acks)] if acks.messages == [offsets[1]]));
+}
+
+#[test]
 fn acks_later_than_the_buffers_time_are_not_lost() {
     let mut world = world(32);
     let held = world.pop(0, 32, 120_000, None).unwrap();

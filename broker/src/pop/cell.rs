@@ -16,7 +16,10 @@ use rmq_pop::{Options, Queue};
 use rmq_types::{GroupName, QueueOffset, TopicName, pop::PopTopic};
 use rustc_hash::FxHashMap;
 
-use super::marks::{Kept, Marks, Slot};
+use super::{
+    group_marks::Told,
+    marks::{Kept, Marks, Slot},
+};
 use crate::{
     core::{lock, read, write},
     stats::{Counter, Stat, Stats},
@@ -77,6 +80,8 @@ pub(super) struct State {
     pub(super) listed_until: QueueOffset,
     /// When that list was written.
     pub(super) listed_at: u64,
+    /// What replicas know of its mark.
+    pub(super) told: Told,
     /// Its topic or group was deleted.
     pub(super) gone: bool,
 }
@@ -110,6 +115,7 @@ impl Cell {
                 written_at: 0,
                 listed_until: QueueOffset::default(),
                 listed_at: 0,
+                told: Told::Nothing,
                 gone: false,
             }),
             armed: AtomicU64::new(NEVER),

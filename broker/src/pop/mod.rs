@@ -11,8 +11,9 @@
 //! | `waits` | pops that wait |
 //! | `alarms` | the thread that does what is due |
 //! | `marks` | what a killed process had in flight |
+//! | `group_marks` | what a lost master had in flight |
 //! | `orders` | `consumerOrderInfo.json` |
-//! | `role` | what a broker forgets that is not master any more |
+//! | `role` | what a master writes at a fence, and forgets when it is none any more |
 //! | `start` | recovery, and the last writes of a stop |
 //! | `wheel` | what a Java broker's timer still held |
 //!
@@ -24,6 +25,7 @@ mod alarms;
 mod cell;
 mod copies;
 mod figures;
+mod group_marks;
 mod marks;
 mod orders;
 mod revive;
@@ -51,7 +53,7 @@ pub(crate) use alarms::run;
 pub(crate) use cell::{Cell, Place};
 pub(crate) use figures::{Counters, GroupFigures, note_acks};
 pub(crate) use revive::durable;
-pub(crate) use role::{forget_all, forget_former};
+pub(crate) use role::{forget_all, forget_former, save_all};
 pub(crate) use start::{close, recover};
 use step::wake as wake_cell;
 pub(crate) use step::{Carried, step, step_on};
@@ -63,6 +65,7 @@ use rmq_store::Arrival;
 use crate::{config::Settings, core::Core, handler};
 use alarms::Alarms;
 use cell::Cells;
+use group_marks::GroupMarks;
 use marks::Marks;
 use revive::Revive;
 use waits::Waits;
@@ -75,6 +78,8 @@ pub(crate) struct Pops {
     cells: Cells,
     revive: Revive,
     marks: Marks,
+    /// Marks that go from a master to the next one.
+    pub(crate) group_marks: GroupMarks,
     /// Pops that wait.
     pub(crate) waits: Waits,
     /// What is due when.
@@ -109,6 +114,7 @@ impl Pops {
             cells: Cells::default(),
             revive: Revive::new(cluster),
             marks: Marks::open(folder)?,
+            group_marks: GroupMarks::default(),
             waits: Waits::new(limits, waiting),
             alarms: Alarms::default(),
             counters: Counters::default(),

@@ -55,7 +55,7 @@ impl Pops {
     }
 }
 
-fn info_of(state: &OrderState) -> OrderInfo {
+pub(super) fn info_of(state: &OrderState) -> OrderInfo {
     let first = state.messages.first().map_or(0, |one| one.offset.get());
     let (mut commit_bits, mut offsets) = (0, Vec::with_capacity(state.messages.len()));
     let (mut consumed, mut visible) = (BTreeMap::new(), BTreeMap::new());
@@ -83,7 +83,7 @@ fn info_of(state: &OrderState) -> OrderInfo {
     }
 }
 
-fn state_of(info: &OrderInfo) -> Option<OrderState> {
+pub(super) fn state_of(info: &OrderInfo) -> Option<OrderState> {
     let offsets = info.absolute_offsets()?;
     let end = offsets.last()? + 1;
     let invisible = info.invisible_time.unwrap_or(0).clamp(0, u32::MAX.into());

@@ -2,7 +2,16 @@
 
 use rmq_pop::Actions;
 
+use super::step;
 use crate::core::Core;
+
+/// Writes every checkpoint and ack that only memory holds. Who gives messages out or changes their
+/// time asks under the queue's lock whether this broker leads: after a fence none comes behind this.
+pub(crate) fn save_all(core: &Core) {
+    for cell in core.pops.cells.all() {
+        step(core, &cell, |queue, _, out| queue.save_all(out));
+    }
+}
 
 /// This broker is not master any more: what was in flight is the new master's, which finds it in the
 /// log. Nothing is written for it here.
@@ -17,6 +26,7 @@ pub(crate) fn forget_all(core: &Core) {
         state.queue.deleted(&mut Actions::new());
     }
     core.pops.revive.forget_pending();
+    core.pops.group_marks.forget_moved();
 }
 
 /// Another broker is master: the marks of this one say nothing any more, also after its next start.

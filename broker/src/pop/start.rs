@@ -70,8 +70,11 @@ pub(crate) fn recover(core: &Core) -> Result<(), LoadError> {
         *lock(noted) = ReviveQueue::new(from);
         recover_queue(core, number, from, &mut cells)?;
     }
-    let marks = core.pops.marks.take_former();
-    let orders = core.pops.load_orders()?;
+    // Later ones count: this broker's own marks are newer than those in the log, its batches older.
+    let (mut marks, batches) = core.pops.group_marks.take_inherited();
+    marks.extend(core.pops.marks.take_former());
+    let mut orders = core.pops.load_orders()?;
+    orders.extend(batches);
     for former in &marks {
         let place = (former.stored.as_str(), former.group.as_str(), former.queue);
         cell_at(core, place, &mut cells);
@@ -337,11 +340,7 @@ fn finish(core: &Core, mut found: Recovered, marks: &[Former], orders: Vec<Saved
 pub(crate) fn close(core: &Core) {
     let pops = &core.pops;
     let mut left = 0;
-    for cell in pops.cells.all() {
-        let mut out = Actions::new();
-        locked(core, &cell, &mut out, |queue, _, out| queue.save_all(out));
-        carry_out(core, &cell, &mut out, &mut Carried::default());
-    }
+    super::save_all(core);
     if core.store.flush().is_ok() {
         revive::durable(core, core.kept_offset());
     }

@@ -92,6 +92,9 @@ pub(super) fn locked<R>(
         commit(core, cell, offset);
     }
     keep(core, cell, &mut state, now);
+    if core.replication.is_some() {
+        core.pops.group_marks.note(cell, &mut state);
+    }
     result
 }
 
@@ -214,6 +217,7 @@ pub(super) fn void(core: &Core, cell: &Arc<Cell>) {
         let mut state = cell.lock();
         state.gone = true;
         state.queue.deleted(&mut out);
+        core.pops.group_marks.note(cell, &mut state);
     }
     carry_out(core, cell, &mut out, &mut Carried::default());
 }

@@ -354,7 +354,7 @@ fn read_store(core: &Core, request: &ReadRequest<'_>, waits: bool) -> ReadOutcom
     core.store.read(request)
 }
 
-/// `None`: the pop took too long, its messages are another one's.
+/// `None`: the pop took too long, its messages are another one's; or a fence came since it was let in.
 fn finish(
     core: &Core,
     cell: &Arc<Cell>,
@@ -371,6 +371,10 @@ fn finish(
         next: QueueOffset::new(outcome.next.max(0) as u64),
     };
     step(core, cell, |queue, now, out| {
+        if !core.leads() {
+            queue.abandon(order.ticket);
+            return None;
+        }
         let popped = queue.finish_pop(now, order.ticket, &read, out).ok()?;
         let position = queue.figures().position.get();
         Some((popped, outcome.max.saturating_sub(position as i64).max(0)))

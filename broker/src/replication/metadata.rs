@@ -1,4 +1,4 @@
-//! Topics, groups, offsets, delays and request modes of the group.
+//! Topics, groups, offsets, marks of pops, delays and request modes of the group.
 //!
 //! A master appends every change to a system topic of the log, offsets at most 100 ms after they were
 //! committed; replicas take the changes over in the log's order. A replica that follows another master
@@ -59,6 +59,7 @@ const PART_BYTES_MAX: usize = 256 * 1024;
 const GROUPS_MAX: usize = 1000;
 const OFFSETS: &str = "consumerOffset.json";
 const DELAYS: &str = "delayOffset.json";
+const POP_MARKS: &str = "popInFlight";
 /// In question 43: a replica of ours asks. Only a master answers it, and with the resets that are pending.
 pub(crate) const FOR_REPLICA_FIELD: &str = "rmqForReplica";
 /// Up to where the tables on the disk have the changes of the log.
@@ -211,12 +212,18 @@ fn append(core: &Core, topic: &str, change: &Change) -> Result<(), AppendError> 
     Ok(())
 }
 
-/// Notes offsets and delays that moved among the changes.
+/// Notes marks of pops, offsets and delays that moved among the changes, in this order.
 pub(crate) fn note_progress(core: &Core) {
-    let Some(shared) = core.replication.as_ref().map(|one| &one.metadata) else {
+    let Some(replication) = &core.replication else {
         return;
     };
+    let shared = &replication.metadata;
     let _noting = lock(&shared.noting);
+    if let Some(epoch) = replication.with_master(|master, _| master.epoch())
+        && let Some(news) = core.pops.group_marks.take_news(core, epoch)
+    {
+        shared.changes.push(POP_MARKS, news);
+    }
     while let Some(news) = core.offsets.take_news(GROUPS_MAX) {
         shared.changes.push(OFFSETS, news.to_json());
     }
@@ -381,6 +388,7 @@ fn take_changes(core: &Core, topic: &str, taking: &mut Taking) -> Result<(), Per
                 if outcome.status == ReadStatus::OffsetTooSmall || taking.next > end {
                     // Changes may have been passed over: the master is asked for everything.
                     taking.whole_of = None;
+                    core.pops.group_marks.forget();
                 }
                 let moved = outcome.next != taking.next;
                 taking.next = outcome.next;
@@ -435,6 +443,10 @@ fn take(core: &Core, (table, at): (&str, i64), text: &[u8]) -> Result<(), TakeOv
     match table {
         OFFSETS => core.offsets.follow(ConsumerOffsets::from_json(text)?),
         DELAYS => core.delays.take_over(DelayOffsets::from_json(text)?),
+        POP_MARKS => {
+            let at = CommitLogOffset::new(at.unsigned_abs());
+            core.pops.group_marks.follow(text, at)?;
+        }
         REQUEST_MODES_FILE => core
             .modes
             .take_over(MessageRequestModes::from_json(text)?)?,

@@ -119,6 +119,7 @@ fn lead(
         state.followed = false;
         (state.epochs.clone(), state.confirmed, members)
     };
+    let last = epochs.last().map(|last| last.epoch);
     begin_history(&mut epochs, core.store.log_bounds().min, start);
     epochs.push(EpochStart {
         epoch: view.epoch,
@@ -142,6 +143,7 @@ fn lead(
     core.store.bound_reads(None);
     core.store.take_appends(true);
     metadata::lead(core, replication, view.epoch)?;
+    core.pops.group_marks.inherit(last, start);
     pop::recover(core)?;
     if rule != AckRule::Async {
         core.store.bound_reads(Some(confirmed.min(start)));

@@ -33,8 +33,10 @@ impl Queue {
         self.advance_commit(out);
     }
 
-    /// Begins a record for every checkpoint that only memory holds: the process is about to end.
+    /// Begins a record for every checkpoint and ack that only memory holds: the process is about to
+    /// end, or its log to close.
     pub fn save_all(&mut self, out: &mut Actions) {
+        self.buffer.write_waiting_acks(out);
         for place in self.buffer.unsaved_places() {
             let write = self.buffer.begin_write(place);
             out.extend(write.map(|write| Action::WriteCheckpoint(Box::new(write))));

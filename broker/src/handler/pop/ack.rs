@@ -4,7 +4,8 @@
 //!
 //! **Invariant:** an ack of something that is not in flight by its handle (acked before, late, from
 //! before a change, a reset or a restart) changes nothing and is answered as success, as in Java.
-//! What no pop of this broker can have given is refused.
+//! What no pop of this broker can have given is refused, and so is an ack that a fence overtook: the
+//! next master may not hear of it.
 
 use std::{borrow::Cow, sync::Arc, time::Instant};
 
@@ -34,6 +35,11 @@ impl From<HandleError> for Failure {
     fn from(error: HandleError) -> Self {
         Self::new(response_code::MESSAGE_ILLEGAL, error.to_string())
     }
+}
+
+/// The answer to what was let in a moment before this broker lost the right to write.
+pub(super) fn fenced() -> Failure {
+    Failure::system("this broker takes no writes now, try again")
 }
 
 /// What a request says of one message, after its checks.
@@ -151,10 +157,11 @@ impl<'a> Run<'a> {
         step(core, cell, |queue, _, out| {
             queue.ack_each(handles, |outcome| outcomes.push(outcome), out);
         });
+        let leads = core.leads();
         let mut done = 0;
         let mut last = None;
         for (call, outcome) in self.calls.drain(..).zip(self.outcomes.drain(..)) {
-            if outcome == AckOutcome::Stale {
+            if outcome == AckOutcome::Stale || !leads {
                 ack(core, &call, out);
                 continue;
             }
@@ -271,7 +278,7 @@ fn ack_checked(core: &Core, call: &Call<'_>) -> Result<(), Failure> {
         let done = ack_order(core, cell, named.handle)?;
         note_acks(core, cell, u64::from(done));
     }
-    Ok(())
+    core.leads().then_some(()).ok_or_else(fenced)
 }
 
 /// The topic that a handle's message lies in: clients name either the popped topic or that one.
@@ -323,7 +330,7 @@ pub(crate) fn batch_ack(core: &Arc<Core>, call: &Call<'_>) -> Answer {
         ack.group = namespace::joined(&call.header.ext, &ack.group);
         ack_many(core, &ack);
     }
-    Ok(success())
+    core.leads().then(success).ok_or_else(fenced)
 }
 
 /// Offsets outside the queue are passed over.

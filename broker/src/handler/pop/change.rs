@@ -12,7 +12,7 @@ use rmq_protocol::{
 };
 use rmq_types::CommitLogOffset;
 
-use super::ack::{Named, named};
+use super::ack::{Named, fenced, named};
 use crate::{
     answer::{Failure, success},
     arrival,
@@ -104,9 +104,9 @@ fn change(core: &Core, call: &Call<'_>) -> Outcome {
         return change_order(core, &named, ask);
     }
     let (changed, carried) = step_on(core, cell, |queue, now, out| {
-        queue.change_invisible(now, ask, out)
+        core.leads().then(|| queue.change_invisible(now, ask, out))
     });
-    told(&changed?, &carried)
+    told(&changed.ok_or_else(fenced)??, &carried)
 }
 
 fn change_order(core: &Core, named: &Named<'_>, ask: ChangeAsk) -> Outcome {
@@ -118,10 +118,13 @@ fn change_order(core: &Core, named: &Named<'_>, ask: ChangeAsk) -> Outcome {
     };
     core.pops.note_order();
     let (changed, carried) = step_on(core, cell, |queue, now, out| {
+        if !core.leads() {
+            return Err(fenced());
+        }
         if queue.committed().is_some_and(|at| ask.handle.offset < at) {
             return Ok(None);
         }
-        queue.change_order(now, ask, out).map(Some)
+        Ok(Some(queue.change_order(now, ask, out)?))
     });
     match changed? {
         Some(changed) => told(&changed, &carried),

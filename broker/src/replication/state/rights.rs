@@ -11,7 +11,7 @@ use rmq_replica::{FenceError, NotWritable};
 use rmq_types::{BrokerId, CommitLogOffset, MASTER_ID, MasterEpoch};
 
 use super::{Replication, Role, SERVES_MASTER, SERVES_NOBODY, SERVES_REPLICA};
-use crate::{core::Core, replication::metadata};
+use crate::{core::Core, pop, replication::metadata};
 
 /// Readers with an old route find a former master for so long.
 const FORMER_MASTER: Duration = Duration::from_mins(2);
@@ -65,7 +65,10 @@ impl Replication {
     ) -> Option<Result<CommitLogOffset, FenceError>> {
         let fenced = self.with_master(|master, now| master.fence(now, operation, epoch, millis))?;
         if fenced.is_ok() && millis > 0 {
-            // No commit is taken any more; those that were answered go to the next master.
+            // No pop, ack or commit is taken any more; those that were answered go to the next master.
+            if !self.fenced.load(Ordering::Acquire) {
+                pop::save_all(core);
+            }
             metadata::replicate_progress(core);
             // Whoever was let in before has appended when this returns; only then may heartbeats say
             // that nothing is taken any more.

@@ -2,6 +2,7 @@
 
 mod failover;
 mod load;
+mod pop_handover;
 mod popping;
 mod rig;
 mod roles;

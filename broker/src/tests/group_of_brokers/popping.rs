@@ -143,24 +143,25 @@ async fn messages_whose_time_ended_while_the_whole_group_was_down_come_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn messages_whose_checkpoint_was_in_the_lost_masters_memory_alone_are_not_lost() {
-    // With the longest stay it is so however slow the computer.
-    for (lines, invisible) in [("", 5_000), ("popCkStayBufferTime=600000\n", 600_000)] {
-        let mut group = Group::start(2, lines, &[]).await;
-        let first = group.in_sync(1).await;
-        group.brokers[first].group(GROUP).await;
-        group.send_all(TOPIC, 0..6).await;
-        let popped = group.brokers[first].pop(&Ask { invisible, ..ASK }).await;
-        assert_eq!(popped.messages.len(), 6);
-        for message in popped.messages.iter().step_by(2) {
-            ok(group.brokers[first].ack_of(message).await);
-        }
-        group.brokers[first].kill();
-        let second = group.master().await;
-        let mut missing = BTreeSet::from(["1", "3", "5"]);
-        while !missing.is_empty() {
-            let popped = soon(group.brokers[second].pop_waiting(&ASK)).await;
-            missing.retain(|body| !popped.bodies().contains(body));
-        }
+    let mut group = Group::start(2, "popCkStayBufferTime=600000\n", &[]).await;
+    let first = group.in_sync(1).await;
+    group.brokers[first].group(GROUP).await;
+    group.send_all(TOPIC, 0..6).await;
+    let ask = Ask {
+        invisible: 5_000,
+        ..ASK
+    };
+    let popped = group.brokers[first].pop(&ask).await;
+    assert_eq!(popped.messages.len(), 6);
+    for message in popped.messages.iter().step_by(2) {
+        ok(group.brokers[first].ack_of(message).await);
+    }
+    group.brokers[first].kill();
+    let second = group.master().await;
+    let mut missing = BTreeSet::from(["1", "3", "5"]);
+    while !missing.is_empty() {
+        let popped = soon(group.brokers[second].pop_waiting(&ASK)).await;
+        missing.retain(|body| !popped.bodies().contains(body));
     }
 }
 

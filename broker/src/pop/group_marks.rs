@@ -1,0 +1,267 @@
+//! Marks for the next master: what each queue has in flight without a record goes into the log with the
+//! offsets, and every member keeps the newest. A pop or an ack only notes that its queue has moved.
+//!
+//! **Invariant:** a mark is taken before the offsets that follow it in the log, so a queue that is said to
+//! have none has its offset there too. Marks count only for the master right after the one that made them,
+//! and only if its log has all that they rest on. One that is missing brings messages twice and loses none.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
+
+use rmq_pop::{InFlightMark, Queue, Unfinished};
+use rmq_protocol::pop::OrderInfo;
+use rmq_types::{CommitLogOffset, MasterEpoch, QueueOffset, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Cell,
+    cell::State,
+    marks::{BLOCKS_MAX, Former, Kept},
+    orders::{self, Saved},
+};
+use crate::core::{Core, lock};
+
+/// Stored topic, group, queue.
+type Key = (String, String, u32);
+
+/// The mark of one queue, its list of unfinished messages, and its ordered batch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct InFlight {
+    next: u64,
+    until: i64,
+    span: u32,
+    listed: u64,
+    blocks: Vec<(u64, u32)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    order: Option<OrderInfo>,
+}
+
+impl InFlight {
+    fn of(queue: &Queue, blocks_max: usize) -> Option<Self> {
+        let mark = queue.mark()?;
+        let list = queue.unfinished(blocks_max);
+        Some(Self {
+            next: mark.next.get(),
+            until: mark.until.millis(),
+            span: mark.span_millis,
+            listed: list.until.get(),
+            blocks: list.blocks,
+            order: queue.order_state().as_ref().map(orders::info_of),
+        })
+    }
+
+    fn into_former(self, (stored, group, queue): Key) -> Former {
+        let mark = InFlightMark {
+            next: QueueOffset::new(self.next),
+            until: Timestamp::from_millis(self.until),
+            span_millis: self.span,
+        };
+        Former {
+            stored,
+            group,
+            queue,
+            kept: Kept {
+                committed: None,
+                mark: Some(mark),
+                ordered: self.order.is_some(),
+            },
+            unfinished: Some(Unfinished {
+                until: QueueOffset::new(self.listed),
+                blocks: self.blocks,
+            }),
+        }
+    }
+}
+
+/// One change in the log; `None`: the queue has no mark any more.
+#[derive(Debug, Serialize, Deserialize)]
+struct News {
+    epoch: i32,
+    queues: Vec<(Key, Option<InFlight>)>,
+}
+
+/// What the master of one epoch has said: at most one entry for each of its cells.
+#[derive(Debug, Default)]
+struct Table {
+    epoch: MasterEpoch,
+    /// It calls messages finished whose records and copies lie before here.
+    rests_on: CommitLogOffset,
+    queues: BTreeMap<Key, InFlight>,
+}
+
+impl Table {
+    fn begin(&mut self, epoch: MasterEpoch) {
+        if std::mem::replace(&mut self.epoch, epoch) != epoch {
+            self.queues.clear();
+        }
+    }
+
+    /// Says whether that is news.
+    fn set(&mut self, key: &Key, now: Option<&InFlight>) -> bool {
+        let differs = self.queues.get(key) != now;
+        if differs {
+            match now {
+                Some(now) => self.queues.insert(key.clone(), now.clone()),
+                None => self.queues.remove(key),
+            };
+        }
+        differs
+    }
+}
+
+/// How a cell stands with the replicas.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Told {
+    /// They know of no mark.
+    #[default]
+    Nothing,
+    /// They know its mark.
+    Mark,
+    /// It is among those that have moved.
+    Soon,
+}
+
+/// The marks of the group.
+#[derive(Debug, Default)]
+pub(crate) struct GroupMarks {
+    /// Each cell once at most.
+    moved: Mutex<Vec<Arc<Cell>>>,
+    table: Mutex<Table>,
+}
+
+impl GroupMarks {
+    /// A queue had an event; under its lock.
+    pub(super) fn note(&self, cell: &Arc<Cell>, state: &mut State) {
+        let is_news = match state.told {
+            Told::Nothing => state.queue.mark().is_some(),
+            Told::Mark => true,
+            Told::Soon => false,
+        };
+        if is_news {
+            state.told = Told::Soon;
+            lock(&self.moved).push(Arc::clone(cell));
+        }
+    }
+
+    /// This broker is not master any more.
+    pub(super) fn forget_moved(&self) {
+        lock(&self.moved).clear();
+    }
+
+    /// What replicas have not heard yet from the master of `epoch`, as the text of a change.
+    pub(crate) fn take_news(&self, core: &Core, epoch: MasterEpoch) -> Option<Vec<u8>> {
+        let moved = std::mem::take(&mut *lock(&self.moved));
+        // The last word before another master is whole: the machine bounds what only memory holds.
+        let goes_on = core.leads() && !core.is_stopping();
+        let blocks_max = if goes_on { BLOCKS_MAX } else { usize::MAX };
+        let looked = moved.iter().map(|cell| look(core, cell, blocks_max));
+        let mut queues: Vec<_> = looked.collect();
+        let rests_on = core.store.max_offset();
+        let mut table = lock(&self.table);
+        table.begin(epoch);
+        queues.retain(|(key, now)| table.set(key, now.as_ref()));
+        if queues.is_empty() {
+            return None;
+        }
+        table.rests_on = rests_on;
+        let epoch = epoch.get();
+        serde_json::to_vec(&News { epoch, queues }).ok()
+    }
+
+    /// Takes over what [`GroupMarks::take_news`] gave at a master, and stands at `at` of the log.
+    pub(crate) fn follow(&self, text: &[u8], at: CommitLogOffset) -> serde_json::Result<()> {
+        let news: News = serde_json::from_slice(text).inspect_err(|_| self.forget())?;
+        let mut table = lock(&self.table);
+        table.begin(MasterEpoch::new(news.epoch));
+        table.rests_on = at;
+        for (key, now) in &news.queues {
+            table.set(key, now.as_ref());
+        }
+        Ok(())
+    }
+
+    /// Changes were missed: any mark may be an old one.
+    pub(crate) fn forget(&self) {
+        lock(&self.table).queues.clear();
+    }
+
+    /// This broker becomes master of a log that ends at `end`, in the epoch `last`.
+    pub(crate) fn inherit(&self, last: Option<MasterEpoch>, end: CommitLogOffset) {
+        let mut table = lock(&self.table);
+        if last != Some(table.epoch) || table.rests_on > end {
+            table.queues.clear();
+        }
+    }
+
+    /// What the master before left: marks and ordered batches.
+    pub(super) fn take_inherited(&self) -> (Vec<Former>, Vec<Saved>) {
+        let (mut marks, mut batches) = (Vec::new(), Vec::new());
+        for (key, one) in std::mem::take(&mut lock(&self.table).queues) {
+            if let Some(batch) = one.order.as_ref().and_then(orders::state_of) {
+                batches.push((key.0.clone(), key.1.clone(), key.2, batch));
+            }
+            marks.push(one.into_former(key));
+        }
+        (marks, batches)
+    }
+}
+
+/// What is in flight in the place of a cell, which may have been deleted and made again.
+fn look(core: &Core, moved: &Cell, blocks_max: usize) -> (Key, Option<InFlight>) {
+    let place = &moved.place;
+    let key = (
+        place.stored.to_string(),
+        place.group.to_string(),
+        place.queue,
+    );
+    let now = core.pops.cell(&key.0, &key.1, key.2).and_then(|cell| {
+        let mut state = cell.lock();
+        let now = InFlight::of(&state.queue, blocks_max);
+        state.told = now.as_ref().map_or(Told::Nothing, |_| Told::Mark);
+        now
+    });
+    (key, now)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const AT: CommitLogOffset = CommitLogOffset::new(500);
+
+    fn news(epoch: i32, queue: u32, mark: &str) -> Vec<u8> {
+        format!(r#"{{"epoch":{epoch},"queues":[[["t","g",{queue}],{mark}]]}}"#).into_bytes()
+    }
+
+    fn marked(epoch: i32, queue: u32) -> Vec<u8> {
+        let mark = r#"{"next":9,"until":77,"span":5,"listed":9,"blocks":[[0,4]]}"#;
+        news(epoch, queue, mark)
+    }
+
+    /// The queues with a mark at a master that follows epoch 2 with a log up to `end`.
+    fn inherited(changes: &[Vec<u8>], end: u64) -> Vec<u32> {
+        let marks = GroupMarks::default();
+        for text in changes {
+            let _ = marks.follow(text, AT);
+        }
+        marks.inherit(Some(MasterEpoch::new(2)), CommitLogOffset::new(end));
+        let (former, _) = marks.take_inherited();
+        former.iter().map(|one| one.queue).collect()
+    }
+
+    #[test]
+    fn a_new_master_has_the_newest_marks_of_the_one_right_before_it() {
+        let changes = [marked(1, 0), marked(2, 1), marked(2, 2), news(2, 1, "null")];
+        assert_eq!(inherited(&changes, 600), [2]);
+        assert!(inherited(&changes[..1], 600).is_empty());
+    }
+
+    #[test]
+    fn marks_of_a_log_that_was_cut_or_before_a_torn_change_do_not_count() {
+        assert!(inherited(&[marked(2, 0)], 499).is_empty());
+        let torn = [marked(2, 0), b"{".to_vec(), marked(2, 1)];
+        assert_eq!(inherited(&torn, 600), [1]);
+    }
+}

@@ -300,6 +300,40 @@ async fn a_gateway_whose_clock_is_behind_the_brokers_gets_messages() {
 }
 
 #[tokio::test]
+async fn a_handle_expires_by_the_brokers_clock_when_the_gateways_is_ahead() {
+    let mut stage = Stage::new().await;
+    stage.fake.set(|state| state.ahead = -600_000);
+    let handle = one_message(&mut stage, false).await.handle(0);
+    let invalid = Code::InvalidReceiptHandle;
+    for (ahead, no_time, wanted) in [
+        (-600_000, false, Code::Ok),
+        (-600_000, true, invalid),
+        (0, false, invalid),
+    ] {
+        stage
+            .fake
+            .set(|state| (state.ahead, state.no_time) = (ahead, no_time));
+        let answer = stage.client.ack_message(ack(&[&handle])).await.unwrap();
+        assert_eq!(answer.into_inner().status.unwrap().code(), wanted);
+    }
+    assert_eq!(stage.fake.state().acked.len(), 1);
+}
+
+#[tokio::test]
+async fn messages_are_renewed_in_time_whichever_clock_is_ahead() {
+    for ahead in [-600_000, 600_000] {
+        let mut stage = Stage::new().await;
+        stage.fake.set(|state| state.ahead = ahead);
+        let _telemetry = introduced(&mut stage).await;
+        one_message(&mut stage, true).await;
+        for count in 1..=2 {
+            stage.clock.advance(50_000);
+            stage.fake.until(|state| state.changed.len() == count).await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn messages_that_come_for_a_client_after_its_end_become_visible() {
     let mut stage = Stage::new().await;
     let _telemetry = introduced(&mut stage).await;

@@ -37,6 +37,22 @@ async fn waiting_of(broker: &TestBroker, group: &str, queue: &str) -> i32 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_asks_how_many_wait_hears_the_time_that_handles_go_by() {
+    let broker = TestBroker::to_pop(1, "").await;
+    broker.let_pass(Duration::from_hours(1));
+    ok(broker.send(TOPIC, "0").await);
+    let popped_at = broker.pop(&ASK).await.header().pop_time;
+    let fields = [
+        ("consumerGroup", GROUP),
+        ("topic", TOPIC),
+        ("queueId", "-1"),
+    ];
+    let answer = ok(broker.ask_with(code::POLLING_INFO, &fields).await);
+    let told: i64 = answer.ext.get("rmqNow").unwrap().parse().unwrap();
+    assert!(told >= popped_at);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_arrival_wakes_one_waiting_pop_and_a_filter_sleeps_on() {
     let broker = TestBroker::to_pop(1, "").await;
     let tagged = Ask {

@@ -2,7 +2,8 @@
 //!
 //! **Invariant:** a handle that the gateway renewed is replaced by its newest form first; the client
 //! never sees that there are several, also when it has to try again. A handle is checked before a
-//! broker is asked.
+//! broker is asked to do anything with it; it carries its broker's time, so that broker has the last word
+//! on whether it has expired.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,7 +11,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use rmq_protocol::header::{
-    AckMessage, ChangeInvisibleTime, ChangeInvisibleTimeResponse, SendBack,
+    AckMessage, ChangeInvisibleTime, ChangeInvisibleTimeResponse, PollingInfo, SendBack,
 };
 use rmq_protocol::pop::ReceiptHandle;
 use rmq_protocol::remoting::request_code;
@@ -35,6 +36,8 @@ const ENTRIES_MAX: usize = 1_000;
 const AT_A_TIME: usize = 64;
 /// How long a message that is given back stays invisible.
 const GIVEN_BACK: Duration = Duration::from_secs(1);
+/// In the answer to 200055: our brokers say what time it is.
+const NOW_FIELD: &str = "rmqNow";
 
 /// Whether a delivery counts towards those that a group allows.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -234,10 +237,49 @@ impl Gateway {
         })
     }
 
+    /// Reads a handle; one whose time has passed is as bad as one that is none.
+    async fn in_time<'t>(
+        &self,
+        (group, topic): (&str, &str),
+        text: &'t str,
+    ) -> Result<ReceiptHandle<'t>, Refusal> {
+        let handle = handle::parse(text)?;
+        if handle::has_expired(&handle, self.now()) {
+            // Rare, and too large for the future of every ack.
+            let asked = Box::pin(self.time_at(&handle.broker_name, group, topic)).await?;
+            if asked.is_none_or(|now| handle::has_expired(&handle, now)) {
+                let text = "the handle has expired";
+                return Err(Refusal::new(Code::InvalidReceiptHandle, text));
+            }
+        }
+        Ok(handle)
+    }
+
+    /// What a broker's clock says; `None`: it does not tell.
+    async fn time_at(
+        &self,
+        broker: &str,
+        group: &str,
+        topic: &str,
+    ) -> Result<Option<Timestamp>, Refusal> {
+        let addr = self.cluster.master(topic, broker).await?;
+        let header = PollingInfo {
+            consumer_group: group.into(),
+            topic: topic.into(),
+            queue_id: -1,
+        };
+        let cmd = request(request_code::POLLING_INFO, &header);
+        let answer = self.cluster.exchange(&addr, cmd, REQUEST_TIMEOUT).await;
+        self.cluster.heard(topic, &answer);
+        let answer = answer.map_err(|error| Refusal::of_call(&error))?;
+        let now = answer.ext.get(NOW_FIELD).and_then(|now| now.parse().ok());
+        Ok(now.map(Timestamp::from_millis))
+    }
+
     async fn ack(&self, owner: &Owner, topic: &str, first: &str) -> Result<(), Refusal> {
         let claim = self.claim(owner, first).await?;
         {
-            let handle = handle::parse(&claim.newest, self.now())?;
+            let handle = self.in_time((&owner.group, topic), &claim.newest).await?;
             self.ack_parsed(&owner.group, topic, &handle, &claim.newest)
                 .await?;
         }
@@ -264,7 +306,8 @@ impl Gateway {
         self.cluster.ask_of(topic, &addr, cmd).await.map(drop)
     }
 
-    /// Changes the invisible time; the new handle, and when the message becomes visible.
+    /// Changes the invisible time; the new handle, and when the message becomes visible at the earliest,
+    /// by this gateway's clock.
     pub(crate) async fn change(
         &self,
         group: &str,
@@ -283,7 +326,7 @@ impl Gateway {
         invisible: Duration,
         attempt: Attempt,
     ) -> Result<(String, Timestamp), Refusal> {
-        let handle = handle::parse(text, self.now())?;
+        let handle = self.in_time((group, topic), text).await?;
         let addr = self.cluster.master(topic, &handle.broker_name).await?;
         let header = ChangeInvisibleTime {
             consumer_group: group.into(),
@@ -293,13 +336,13 @@ impl Gateway {
             offset: handle.queue_offset.unwrap_or_default(),
             invisible_time: i64::try_from(invisible.as_millis()).unwrap_or(i64::MAX),
         };
+        let visible_at = self.now().plus_millis(header.invisible_time);
         let mut cmd = request(request_code::CHANGE_MESSAGE_INVISIBLETIME, &header);
         if attempt == Attempt::Unused {
             cmd = cmd.with_ext("suspend", "true");
         }
         let answer = self.cluster.ask_of(topic, &addr, cmd).await?;
         let answer: ChangeInvisibleTimeResponse = fields(&answer)?;
-        let visible_at = Timestamp::from_millis(answer.pop_time).plus_millis(answer.invisible_time);
         Ok((handle::changed(&handle, &answer), visible_at))
     }
 
@@ -311,7 +354,7 @@ impl Gateway {
         text: &str,
         message_id: &str,
     ) -> Result<(), Refusal> {
-        let handle = handle::parse(text, self.now())?;
+        let handle = self.in_time((group, topic), text).await?;
         let Some(offset) = handle.commit_log_offset else {
             let text = "the handle does not say where the message lies";
             return Err(Refusal::new(Code::InvalidReceiptHandle, text));

@@ -14,23 +14,20 @@ use rmq_types::pop::PopTopic;
 use crate::proto::v2::Code;
 use crate::rules::refusal::Refusal;
 
-/// Reads a client's handle; one whose time has passed is as bad as one that is none.
-pub(crate) fn parse(text: &str, now: Timestamp) -> Result<ReceiptHandle<'_>, Refusal> {
+/// Reads a client's handle.
+pub(crate) fn parse(text: &str) -> Result<ReceiptHandle<'_>, Refusal> {
     let invalid = |text: String| Refusal::new(Code::InvalidReceiptHandle, text);
     let handle = ReceiptHandle::parse_of_message(text).map_err(|e| invalid(e.to_string()))?;
     // Made by some broker: the check against its own name cannot fail.
     handle
         .check(&handle.broker_name)
         .map_err(|e| invalid(e.to_string()))?;
-    if visible_at(&handle) <= now {
-        return Err(invalid("the handle has expired".to_owned()));
-    }
     Ok(handle)
 }
 
-/// When the handle's message is delivered again.
-pub(crate) fn visible_at(handle: &ReceiptHandle<'_>) -> Timestamp {
-    Timestamp::from_millis(handle.pop_time).plus_millis(handle.invisible_time)
+/// Whether the handle's message is delivered again at `now`.
+pub(crate) fn has_expired(handle: &ReceiptHandle<'_>, now: Timestamp) -> bool {
+    Timestamp::from_millis(handle.pop_time).plus_millis(handle.invisible_time) <= now
 }
 
 /// The stored topic of a handle's message.

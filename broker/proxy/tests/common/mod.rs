@@ -101,6 +101,8 @@ pub struct State {
     pub pops_now: usize,
     /// By how much the brokers' clock is ahead of the gateway's, in milliseconds.
     pub ahead: i64,
+    /// The brokers do not say what time it is, as Java's.
+    pub no_time: bool,
     /// Heartbeats by their line, with the address they went to.
     pub beats: Vec<(usize, String, HeartbeatData)>,
     /// What came over lines of single clients, except heartbeats.
@@ -368,6 +370,11 @@ impl Fake {
                 let answer = self.pop(&cmd).await;
                 self.set(|state| state.pops_now -= 1);
                 answer
+            }
+            req::POLLING_INFO if self.state().no_time => Command::success(0),
+            req::POLLING_INFO => {
+                let now = self.clock.now().millis() + self.state().ahead;
+                Command::success(0).with_ext("rmqNow", now.to_string())
             }
             req::ACK_MESSAGE => self.ack(&cmd),
             req::CHANGE_MESSAGE_INVISIBLETIME => self.change(&cmd),

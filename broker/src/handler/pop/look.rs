@@ -61,7 +61,7 @@ fn write_peeked(
         .record(call.answered(code), call.since.elapsed(), 1);
 }
 
-/// Code 200055.
+/// Code 200055. Ours in the answer: the time by which handles expire, for gateways.
 pub(crate) fn polling_info(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     let mut header: PollingInfo<'_> = call.decode()?;
     namespace::join(&call.header.ext, &mut header.topic);
@@ -87,7 +87,8 @@ pub(crate) fn polling_info(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     let queue = u32::try_from(header.queue_id).ok();
     let waiting = core.pops.waits.waiting_for(&topic, &group, queue);
     let polling_num = i32::try_from(waiting).unwrap_or(i32::MAX);
-    Ok(success().with_header(&PollingInfoResponse { polling_num }))
+    let answer = success().with_header(&PollingInfoResponse { polling_num });
+    Ok(answer.with_ext("rmqNow", core.now().millis().to_string()))
 }
 
 /// Code 200056: there are no records of another kind to move.

@@ -72,23 +72,27 @@ fn texts_that_name_a_queue_twice_are_the_brokers_fault() {
 }
 
 #[test]
-fn forged_cut_and_old_handles_are_invalid() {
-    let now = Timestamp::from_millis(61_000);
+fn forged_and_cut_handles_are_invalid() {
     for text in [
         "",
         "x",
         "40 1000 60000 2 0 b 3",
         "40 1000 60000 2 5 b 3 41",
         "-4 1000 60001 2 0 b 3 41",
-        "40 1000 60000 2 0 b 3 41 7041",
         "40 1000 99999999999999999999 2 0 b 3 41",
     ] {
-        let refusal = parse(text, now).unwrap_err();
+        let refusal = parse(text).unwrap_err();
         assert_eq!(refusal.code, Code::InvalidReceiptHandle, "{text}");
     }
-    assert!(parse("40 1000 60001 2 0 b 3 41 7041", now).is_ok());
+}
+
+#[test]
+fn a_handle_expires_when_its_invisible_time_is_over() {
+    let expired = |text: &str| has_expired(&parse(text).unwrap(), Timestamp::from_millis(61_000));
+    assert!(expired("40 1000 60000 2 0 b 3 41 7041"));
+    assert!(!expired("40 1000 60001 2 0 b 3 41 7041"));
     let eternal = format!("40 {} {} 2 0 b 3 41", i64::MAX, i64::MAX);
-    assert!(parse(&eternal, now).is_ok());
+    assert!(!expired(&eternal));
 }
 
 #[test]

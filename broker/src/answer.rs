@@ -52,6 +52,17 @@ impl Failure {
         Self::new(response_code::SYSTEM_ERROR, remark)
     }
 
+    /// Code 2, for a request that was not begun within its time: `queued` others wait too.
+    pub(crate) fn waited_too_long(millis: i64, queued: usize) -> Self {
+        Self::new(
+            response_code::SYSTEM_BUSY,
+            format!(
+                "[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while, \
+                 period in queue: {millis}ms, size of queue: {queued}"
+            ),
+        )
+    }
+
     /// Code 29.
     pub(crate) fn parameter(remark: impl Into<String>) -> Self {
         Self::new(response_code::INVALID_PARAMETER, remark)
@@ -170,6 +181,9 @@ impl From<&AppendError> for Failure {
             | AppendError::Closed
             | AppendError::ShutDown => response_code::SERVICE_NOT_AVAILABLE,
             AppendError::Allocate(_) => response_code::SYSTEM_ERROR,
+            AppendError::Busy { waited } => {
+                return Self::waited_too_long(waited.as_millis() as i64, 0);
+            }
         };
         Self::new(code, error.to_string())
     }

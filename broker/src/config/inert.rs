@@ -208,7 +208,7 @@ pub(super) const KEYS: &[&str] = &[
     "useSingleRocksDBForAllConfigs", "useStaticSubscription", "userCacheExpiredSecond",
     "userCacheMaxNum", "userCacheRefreshSecond", "waitTimeMillsInAckQueue",
     "waitTimeMillsInHeartbeatQueue", "waitTimeMillsInLitePullQueue", "waitTimeMillsInPullQueue",
-    "waitTimeMillsInSendQueue", "waitTimeMillsInTransactionQueue", "wakeCommitWhenPutMessage",
+    "waitTimeMillsInTransactionQueue", "wakeCommitWhenPutMessage",
     "wakeFlushWhenPutMessage", "warmMapedFileEnable", "writeBufferHighWaterMark",
     "writeBufferLowWaterMark", "writeWithoutMmap",
 ];

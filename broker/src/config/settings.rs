@@ -179,6 +179,7 @@ settings! {
     Live start_accept_send_request_time_stamp: Int<0, { i64::MAX }> = int(0), "startAcceptSendRequestTimeStamp", "Sends are refused before this time.";
     Live admin_queue_capacity: Int<1, 1_000_000> = int(10_000), "adminBrokerThreadPoolQueueCapacity", "Most waiting admin requests.";
     Live wait_time_mills_in_admin_queue: Millis = int(5000), "waitTimeMillsInAdminBrokerQueue", "Longest wait of an admin request.";
+    Live wait_time_mills_in_send_queue: Millis = int(200), "waitTimeMillsInSendQueue", "Longest wait of a send for the append before it.";
     Live held_pulls_max: Int<1, 10_000_000> = int(100_000), "pullThreadPoolQueueCapacity", "Most pulls that wait for a message.";
     Live parked_sends_max: Int<1, 10_000_000> = int(10_000), "sendThreadPoolQueueCapacity", "Most sends that wait for their flush.";
 }

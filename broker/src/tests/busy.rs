@@ -314,3 +314,31 @@ async fn sends_behind_a_stalled_append_are_told_to_come_later() {
     refused(&busy, response_code::SYSTEM_BUSY, "[REJECTREQUEST]");
     broker.send("T", "later").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_send_that_waited_too_long_for_a_stalled_append_is_told_so_and_is_not_stored() {
+    let disk = Arc::new(StalledDisk::default());
+    let broker = TestBroker::start_on(Some(Arc::<StalledDisk>::clone(&disk)), "").await;
+    broker.topic("T", 1).await;
+    broker.group("G").await;
+    let wait_at_most = async |millis: u32| {
+        let text = format!("waitTimeMillsInSendQueue={millis}");
+        ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, text).await);
+    };
+    let (release, until) = mpsc::sync_channel(1);
+    *disk.until.lock().unwrap() = Some(until);
+    let meanwhile = async {
+        soon(disk.reached.notified()).await;
+        wait_at_most(1).await;
+        let busy = broker.send_to(("T", 0), "refused", &[]).await;
+        // The only io thread is free again.
+        wait_at_most(30_000).await;
+        drop(release);
+        busy
+    };
+    // It makes its topic, so it stalls a worker.
+    let (_, busy) = tokio::join!(broker.send("new", "stalled"), meanwhile);
+    refused(&busy, response_code::SYSTEM_BUSY, "[TIMEOUT_CLEAN_QUEUE]");
+    broker.send("T", "later").await;
+    assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["later"]);
+}

@@ -10,8 +10,10 @@
 use std::{
     net::SocketAddr,
     sync::{Arc, atomic::Ordering},
+    time::Duration,
 };
 
+use parking_lot::MutexGuard;
 use rmq_protocol::message::{body_crc, record, record::Record, sys_flag};
 use rmq_types::{CommitLogOffset, QueueOffset, Timestamp, TopicName, limits};
 use smallvec::SmallVec;
@@ -20,7 +22,6 @@ use crate::{
     core::{Core, NOT_APPENDING, UNBOUND},
     error::AppendError,
     held,
-    lock::lock,
     log::Segment,
     mmap::Writer,
     options::{Arrival, FlushMode},
@@ -399,10 +400,23 @@ impl Drop for UnderWay<'_> {
     }
 }
 
+/// Takes the append lock, unless somebody keeps it for longer than `patience`. A free lock costs no look at
+/// a clock.
+fn take_turn(
+    core: &Core,
+    patience: Option<Duration>,
+) -> Result<MutexGuard<'_, Appender>, AppendError> {
+    let Some(waited) = patience else {
+        return Ok(core.appender.lock());
+    };
+    let turn = core.appender.try_lock_for(waited);
+    turn.ok_or(AppendError::Busy { waited })
+}
+
 /// Appends a group; `results` gets one answer per message, in order. The refusals `passed_over` do not count.
 pub(crate) fn append(
     core: &Core,
-    passed_over: u8,
+    (passed_over, patience): (u8, Option<Duration>),
     group: &[Append<'_>],
     results: &mut Vec<Result<Appended, AppendError>>,
 ) {
@@ -419,27 +433,26 @@ pub(crate) fn append(
     }
     let sync = core.options.flush == FlushMode::Sync;
     let (start, end, bounded) = {
-        let mut appender = lock(&core.appender);
+        let mut appender = match take_turn(core, patience) {
+            Ok(appender) => appender,
+            Err(busy) => {
+                results.extend(checked.into_iter().map(|one| one.and(Err(busy.clone()))));
+                return;
+            }
+        };
         // Begins and ceases to bound under this lock.
         let bounded = core.bound.load(Ordering::Relaxed) != UNBOUND;
         let start = appender.at();
         let now = core.clock.now();
         let _under_way = UnderWay::since(core, now);
         for (message, ready) in group.iter().zip(checked.iter_mut()) {
-            let answer = match ready {
-                Err(error) => Err(error.clone()),
-                Ok(ready) => match core.refusal_but(passed_over) {
-                    Some(refusal) => Err(refusal),
-                    None => appender.append_one(core, message, ready, now),
-                },
+            let answer = match (&mut *ready, core.refusal_but(passed_over)) {
+                (Err(error), _) => Err(error.clone()),
+                (Ok(_), Some(refusal)) => Err(refusal),
+                (Ok(ready), None) => appender.append_one(core, message, ready, now),
             };
-            if let (
-                true,
-                Ok(appended),
-                Ok(Ready {
-                    queue: Some(queue), ..
-                }),
-            ) = (sync && !bounded, &answer, &*ready)
+            if let (true, Ok(appended), Ok(ready)) = (sync && !bounded, &answer, &*ready)
+                && let Some(queue) = &ready.queue
                 && sys_flag::enters_queue(message.sys_flag)
             {
                 let arrival = Arrival {

@@ -58,7 +58,8 @@ pub(crate) struct Core {
     pub(crate) disk: Disk,
     pub(crate) chain: Chain,
     pub(crate) table: Table,
-    pub(crate) appender: Mutex<Appender>,
+    /// Not the standard lock, for which nobody can wait with a limit.
+    pub(crate) appender: parking_lot::Mutex<Appender>,
     pub(crate) index: Index,
     /// Behind the last record.
     pub(crate) log_end: AtomicU64,
@@ -132,7 +133,7 @@ impl Core {
             table: parts.table,
             last_stored_at: AtomicI64::new(parts.appender.last_stored_at),
             appending_since: AtomicI64::new(NOT_APPENDING),
-            appender: Mutex::new(parts.appender),
+            appender: parking_lot::Mutex::new(parts.appender),
             index: parts.index,
             log_end: AtomicU64::new(parts.log_end),
             received: AtomicU64::new(parts.log_end),
@@ -302,7 +303,7 @@ impl Core {
             FlushMode::Async { .. } => limit,
         };
         let (target, mut pending) = {
-            let mut appender = lock(&self.appender);
+            let mut appender = self.appender.lock();
             let empty = std::mem::take(&mut *spare);
             (
                 appender.at().min(limit),

@@ -109,7 +109,7 @@ pub(crate) fn cut(core: &Core, to: u64) -> Result<(), CutError> {
         return Ok(());
     }
     // What goes, if anything, is the beginning of a record, which is in memory only.
-    let mut appender = lock(&core.appender);
+    let mut appender = core.appender.lock();
     let begun = (to - appender.at()) as usize;
     appender.torn.truncate(begun);
     core.received.store(to, Ordering::Release);
@@ -123,7 +123,7 @@ struct Refusing<'a>(&'a Core);
 impl<'a> Refusing<'a> {
     fn begin(core: &'a Core) -> Self {
         core.set_refusal(CUTTING, true);
-        drop(lock(&core.appender));
+        drop(core.appender.lock());
         Self(core)
     }
 }
@@ -179,7 +179,7 @@ fn cut_queues(core: &Core, end: u64) -> io::Result<()> {
 
 /// Readers see nothing behind `end` from here on.
 fn hide(core: &Core, end: u64) {
-    let appender = lock(&core.appender);
+    let appender = core.appender.lock();
     let mut held = lock(&core.held);
     held.upto = held.upto.min(end);
     if core.bound.load(Ordering::Relaxed) != UNBOUND {
@@ -238,7 +238,7 @@ fn go_on(
     let writer = segment
         .writer()
         .ok_or_else(|| io::Error::other("the log file has a writer already"))?;
-    let mut appender = lock(&core.appender);
+    let mut appender = core.appender.lock();
     let stored_at = stored_at.unwrap_or(appender.last_stored_at);
     core.last_stored_at.store(stored_at, Ordering::Relaxed);
     // Their queue may have taken the entries back.
@@ -346,7 +346,7 @@ pub(crate) fn seal(core: &Core) -> Result<u64, CutError> {
     if let Some(refusal) = core.refusal_but(OVER_LIMIT | NO_SPACE | CLOSED) {
         return Err(refusal.into());
     }
-    let mut appender = lock(&core.appender);
+    let mut appender = core.appender.lock();
     appender.torn = Vec::new();
     core.received.store(appender.at(), Ordering::Release);
     Ok(appender.at())

@@ -3,7 +3,7 @@
 //! **Invariant:** [`AppendError::class`] tells the caller's fault from a state that passes and from a
 //! store that is broken; corruption is never retried.
 
-use std::{io, path::PathBuf};
+use std::{io, path::PathBuf, time::Duration};
 
 use rmq_types::CommitLogOffset;
 
@@ -129,6 +129,12 @@ pub enum AppendError {
     /// A flush failed earlier: nothing is taken until the store is opened again.
     #[error("the store is broken: {0}")]
     Poisoned(String),
+    /// Another append took longer than the caller would wait.
+    #[error("the store was busy with another append for {waited:?}")]
+    Busy {
+        /// How long the caller waited.
+        waited: Duration,
+    },
     /// The end of the log is being cut, to follow another master.
     #[error("the end of the store's log is being cut")]
     Cutting,
@@ -154,6 +160,7 @@ impl AppendError {
             Self::TopicDeleted
             | Self::DiskFull
             | Self::Allocate(_)
+            | Self::Busy { .. }
             | Self::Cutting
             | Self::Closed
             | Self::ShutDown => ErrorClass::Transient,

@@ -45,7 +45,7 @@ pub(crate) type Arrived = Vec<(Arc<Queue>, Arrival)>;
 /// Lets readers see the log below `to` alone, or all of it.
 pub(crate) fn bound(core: &Core, to: Option<u64>) {
     let Some(to) = to else {
-        let appender = lock(&core.appender);
+        let appender = core.appender.lock();
         if core.bound.load(Ordering::Relaxed) != UNBOUND {
             core.bound.store(UNBOUND, Ordering::Release);
             lock(&core.held).until = appender.at();
@@ -74,7 +74,7 @@ fn begin(core: &Core, to: u64) {
             core.chain.find(to).map_or(0, |segment| segment.base)
         }
     };
-    let mut appender = lock(&core.appender);
+    let mut appender = core.appender.lock();
     let mut held = lock(&core.held);
     let told = core.confirmed();
     // Those that wait for a flush are told from the log now.

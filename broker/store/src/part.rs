@@ -16,7 +16,6 @@ use crate::{
     cut, dispatch,
     error::{AppendError, AppendPartError, ReadAtError},
     held::{self, Arrived},
-    lock::lock,
     log::walk,
     mmap::RecordSlice,
     options::{Arrival, FlushMode},
@@ -78,7 +77,7 @@ pub(crate) fn append(core: &Core, at: u64, bytes: &[u8]) -> Result<(), AppendPar
         cut::begin_at(core, at)?;
     }
     let sync = core.options.flush == FlushMode::Sync;
-    let mut appender = lock(&core.appender);
+    let mut appender = core.appender.lock();
     if let Some(refusal) = core.refusal_but(OVER_LIMIT | CLOSED) {
         return Err(refusal.into());
     }

@@ -66,7 +66,7 @@ impl MessageStore {
     /// Whether the log has no message that is younger than files are kept for.
     pub fn is_expired(&self) -> bool {
         let core = self.core();
-        let newest = lock(&core.appender).last_stored_at;
+        let newest = core.appender.lock().last_stored_at;
         let age = core.clock.now().millis().saturating_sub(newest);
         core.end() == core.chain.min() || age > core.tuned.get().reserved_for.as_millis() as i64
     }
@@ -88,7 +88,7 @@ impl MessageStore {
     pub fn take_appends(&self, taken: bool) {
         let core = self.core();
         core.set_refusal(CLOSED, !taken);
-        drop(lock(&core.appender));
+        drop(core.appender.lock());
     }
 
     /// Before this broker becomes master: forgets the beginning of a record whose rest never came, and
@@ -130,7 +130,7 @@ impl MessageStore {
         let table = &core.table;
         let mut tombstones = lock(&core.tombstones);
         // No message may come between the look at a queue and its end.
-        let appender = lock(&core.appender);
+        let appender = core.appender.lock();
         let ids = table.ids(topic).into_iter();
         let (old, new): (Vec<_>, Vec<_>) = ids
             .filter_map(|id| table.get(topic, id))

@@ -3,7 +3,10 @@
 //! **Invariant:** cheap to clone; the last clone that is dropped without [`MessageStore::shutdown`]
 //! leaves the folder as a crash would, and the next open recovers it.
 
-use std::sync::{Arc, Mutex, atomic::Ordering};
+use std::{
+    sync::{Arc, Mutex, atomic::Ordering},
+    time::Duration,
+};
 
 use rmq_types::{Clock, CommitLogOffset, Timestamp};
 
@@ -125,7 +128,18 @@ impl MessageStore {
 
     /// Appends a group under one lock; `results` is cleared and gets one answer per message.
     pub fn append(&self, group: &[Append<'_>], results: &mut Vec<Result<Appended, AppendError>>) {
-        append::append(self.core(), 0, group, results);
+        append::append(self.core(), (0, None), group, results);
+    }
+
+    /// The same, but if its turn has not come within `patience` nothing is appended: [`AppendError::Busy`].
+    /// An append that has begun takes as long as the disk does.
+    pub fn append_within(
+        &self,
+        patience: Duration,
+        group: &[Append<'_>],
+        results: &mut Vec<Result<Appended, AppendError>>,
+    ) {
+        append::append(self.core(), (0, Some(patience)), group, results);
     }
 
     /// Appends one message.
@@ -142,7 +156,7 @@ impl MessageStore {
     fn append_despite(&self, refusals: u8, message: &Append<'_>) -> Result<Appended, AppendError> {
         let mut results = Vec::with_capacity(1);
         let group = std::slice::from_ref(message);
-        append::append(self.core(), refusals, group, &mut results);
+        append::append(self.core(), (refusals, None), group, &mut results);
         results.pop().unwrap_or(Err(AppendError::ShutDown))
     }
 
@@ -320,7 +334,7 @@ impl MessageStore {
         }
         // Noted before the files go: a crash in between must not bring the topic back.
         let mut tombstones = lock(&core.tombstones);
-        let end = lock(&core.appender).at();
+        let end = core.appender.lock().at();
         tombstones.add(topic, end)?;
         drop(tombstones);
         core.table.delete_files(topic)?;

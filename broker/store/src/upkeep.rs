@@ -218,7 +218,7 @@ fn upkeep_loop(core: &Core, stop: &Stop) {
     let mut ticks = 0u64;
     while !stop.wait(tick) {
         ticks += 1;
-        let waiting = lock(&core.appender).dirty_units;
+        let waiting = core.appender.lock().dirty_units;
         if waiting > WAITING_UNITS_MAX || last_round.elapsed() >= pause {
             let started = Instant::now();
             if let Err(error) = write_paced(core, false, stop) {
@@ -266,7 +266,7 @@ pub(crate) fn write_queues(core: &Core, always: bool) -> io::Result<()> {
 fn write_paced(core: &Core, always: bool, pace: &Stop) -> io::Result<()> {
     let mut rounds = lock(&core.rounds);
     let (dirty, end, time) = {
-        let mut appender = lock(&core.appender);
+        let mut appender = core.appender.lock();
         appender.dirty_units = 0;
         appender.round = appender.round.wrapping_add(1);
         let dirty = std::mem::take(&mut appender.dirty);
@@ -280,7 +280,7 @@ fn write_paced(core: &Core, always: bool, pace: &Stop) -> io::Result<()> {
         .flush_below(end)
         .and_then(|()| write_dirty(core, &mut rounds.unsynced, &dirty, end, pace));
     if let Err(error) = written {
-        let mut appender = lock(&core.appender);
+        let mut appender = core.appender.lock();
         for queue in dirty {
             if queue.has_tail() {
                 appender.dirty.push(queue);

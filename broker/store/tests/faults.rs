@@ -477,7 +477,7 @@ impl rmq_types::Clock for Stall {
 }
 
 #[test]
-fn an_append_that_stalls_holds_up_no_question_about_the_store() {
+fn an_append_that_stalls_holds_up_no_question_and_no_append_beyond_its_patience() {
     let dir = tempfile::tempdir().unwrap();
     let clock = Arc::new(Stall {
         reached: std::sync::Barrier::new(2),
@@ -500,6 +500,11 @@ fn an_append_that_stalls_holds_up_no_question_about_the_store() {
         let state = store.state();
         assert_eq!((state.topics, state.queues), (1, 1));
         assert_eq!(bodies(&store, "T", 0).len(), 1);
+        let (waited, mut results) = (Duration::from_millis(1), Vec::new());
+        let group = [message("T", 0, b"third", b""), message("T", 0, b"x", b"\0")];
+        store.append_within(waited, &group, &mut results);
+        let refusals = [AppendError::Busy { waited }, AppendError::PropertiesTorn];
+        assert_eq!(results, refusals.map(Err));
         clock.over.wait();
     });
     assert_eq!(bodies(&store, "T", 0).len(), 2);

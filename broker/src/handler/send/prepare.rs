@@ -2,7 +2,7 @@
 //!
 //! The texts of a whole group stand in one buffer, so that a send costs no allocation of its own.
 
-use std::{borrow::Cow, ops::Range};
+use std::{borrow::Cow, ops::Range, time::Duration};
 
 use rmq_protocol::{
     header::SendMessageV2,
@@ -452,7 +452,9 @@ impl<'a> Group<'a> {
                     properties: self.texts.get(message.text.clone()).unwrap_or_default(),
                 })
                 .collect();
-            core.store.append(&appends, &mut results);
+            let patience = self.settings.wait_time_mills_in_send_queue.get();
+            let patience = Duration::from_millis(patience.unsigned_abs());
+            core.store.append_within(patience, &appends, &mut results);
         }
         AppendedGroup {
             prepared: self.prepared,

@@ -28,7 +28,7 @@ use rmq_store::{FaultHook, OpenError};
 use rmq_types::{Clock, SystemClock, Timestamp};
 
 use crate::{
-    Broker, StartError,
+    Broker, StartError, Starting,
     config::{Loaded, parse_properties},
 };
 
@@ -43,7 +43,8 @@ const SMALL: &str = "brokerClusterName=c\nbrokerName=b\nbindAddress=127.0.0.1\nb
     listenPort=0\nmappedFileSizeCommitLog=4194304\nmappedFileSizeConsumeQueue=20000\n\
     maxHashSlotNum=1000\nmaxIndexNum=4000\nserverSelectorThreads=1\n\
     diskMaxUsedSpaceRatio=99\ndiskSpaceCleanForciblyRatio=99\ndiskSpaceWarningLevelRatio=99\n\
-    waitTimeMillsInAdminBrokerQueue=30000\nsyncFlushTimeout=30000\nosPageCacheBusyTimeOutMills=30000\n";
+    waitTimeMillsInAdminBrokerQueue=30000\nsyncFlushTimeout=30000\nosPageCacheBusyTimeOutMills=30000\n\
+    waitTimeMillsInSendQueue=30000\n";
 
 /// The computer's clock, so many milliseconds ahead.
 #[derive(Default)]
@@ -184,7 +185,7 @@ impl TestBroker {
         let root = folder.path().display();
         let settings = format!("{SMALL}storePathRootDir={root}\n{lines}");
         let clock = Arc::default();
-        let broker = run(&settings, faults.as_ref(), &clock).await;
+        let (broker, _) = run(&settings, faults.as_ref(), &clock).await;
         let address = broker.local_addr().to_string();
         let client = Client::new(ClientOptions::default());
         Self {
@@ -249,9 +250,15 @@ impl TestBroker {
 
     /// Starts again after [`TestBroker::stop`].
     pub(super) async fn start_again(&mut self) {
-        let broker = run(&self.settings, self.faults.as_ref(), &self.clock).await;
+        self.start_again_watched().await;
+    }
+
+    /// The same; gives what the start told of its progress.
+    pub(super) async fn start_again_watched(&mut self) -> Arc<Starting> {
+        let (broker, starting) = run(&self.settings, self.faults.as_ref(), &self.clock).await;
         self.address = broker.local_addr().to_string();
         self.broker = Some(broker);
+        starting
     }
 
     /// Starts again with a log that is on the disk only, unless temporary files live in memory.
@@ -618,20 +625,27 @@ pub(super) fn heartbeat(client_id: &str, group: &str, topics: &[&str]) -> Heartb
     }
 }
 
-async fn run(settings: &str, faults: Option<&Arc<dyn FaultHook>>, clock: &Arc<Ahead>) -> Broker {
-    soon(try_to_run(settings, faults, clock)).await
+async fn run(
+    settings: &str,
+    faults: Option<&Arc<dyn FaultHook>>,
+    clock: &Arc<Ahead>,
+) -> (Broker, Arc<Starting>) {
+    let starting = Arc::default();
+    let broker = soon(try_to_run(settings, faults, clock, &starting)).await;
+    (broker, starting)
 }
 
 async fn try_to_run(
     settings: &str,
     faults: Option<&Arc<dyn FaultHook>>,
     clock: &Arc<Ahead>,
+    starting: &Arc<Starting>,
 ) -> Broker {
     loop {
         let mut loaded = Loaded::default();
         parse_properties(&mut loaded, settings).unwrap();
         let (clock, faults) = (Arc::clone(clock), faults.cloned());
-        match Broker::start_on(faults, loaded.settings, clock, Arc::default()).await {
+        match Broker::start_on(faults, loaded.settings, clock, Arc::clone(starting)).await {
             // Another test took the free port before the broker did.
             Err(StartError::Bind(_)) => {}
             // The one that was killed still lets go of its folder.

@@ -90,3 +90,24 @@ async fn a_broker_whose_port_is_taken_does_not_start_and_says_which() {
     let mut loaded = Loaded::default();
     assert!(parse_properties(&mut loaded, "listenPort=70000").is_err());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_that_has_to_read_the_log_tells_how_far_it_has_come() {
+    let mut broker = TestBroker::start().await;
+    broker.topic("T", 1).await;
+    broker.group("G").await;
+    let body = "x".repeat(1 << 20);
+    // Three fill a file of 4 MiB.
+    for _ in 0..5 {
+        broker.send("T", &body).await;
+    }
+    broker.stop().await;
+    assert_eq!(broker.start_again_watched().await.to_string(), "starting");
+    broker.stop().await;
+    std::fs::remove_dir_all(broker.folder().join("consumequeue")).unwrap();
+    let told = broker.start_again_watched().await.to_string();
+    // The whole is that of the files, and the next one may have been made ahead.
+    let of = |whole| format!("recovering the log: 6 of {whole} MiB read");
+    assert!(told == of(8) || told == of(12), "{told}");
+    assert_eq!(broker.pull("G", ("T", 0), 4).await.bodies, [body]);
+}

@@ -42,8 +42,8 @@ use crate::{
 
 /// Entries made in memory before they are written.
 const ADDED_MAX: usize = 2_000_000;
-/// Bytes walked between two progress calls.
-const PROGRESS_BYTES: u64 = 256 * 1024 * 1024;
+/// Progress is told four times for each file of the log, but after no fewer bytes than these.
+const PROGRESS_BYTES_MIN: u64 = 1024 * 1024;
 
 /// What opening found and did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -360,7 +360,7 @@ impl Recovery<'_> {
     }
 
     fn progress(&mut self, pass: &mut Pass, at: u64, total: u64) {
-        if at - pass.reported >= PROGRESS_BYTES {
+        if at - pass.reported >= (self.options.segment_bytes / 4).max(PROGRESS_BYTES_MIN) {
             pass.reported = at;
             self.listener.progress(RecoveryProgress {
                 scanned_bytes: at - pass.from,

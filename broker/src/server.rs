@@ -4,12 +4,11 @@ use std::{sync::Arc, time::Instant};
 
 use rmq_net::{Connection, Outbox, Request, Service};
 use rmq_protocol::remoting::{Command, request_code, response_code};
-use rmq_types::Timestamp;
 
 use crate::{
     answer::{Answer, Failure},
     core::{Core, lock},
-    handler::{Call, Handler, Kind, handler_of, pop, pull, send},
+    handler::{self, Call, KeptCall, Kind, handler_of, pop, pull, send},
     metrics::Outcome,
 };
 
@@ -54,69 +53,68 @@ impl Server {
             pop::serve_direct(&self.core, &call, out);
             return;
         }
-        match handler_of(code) {
+        let begun = match handler_of(code) {
             Some(Kind::Quick(handler)) => {
                 let answer = handler(&self.core, &call);
                 reply(&self.core, &call, answer, out);
+                return;
             }
-            Some(Kind::Slow(handler)) => self.run_on_worker(&call, handler, out),
-            None => {
-                let failure = Failure::new(
-                    response_code::REQUEST_CODE_NOT_SUPPORTED,
-                    format!(" request type {code} not supported"),
-                );
-                reply(&self.core, &call, Err(failure), out);
-            }
-        }
-    }
-
-    fn run_on_worker(&self, call: &Call<'_>, handler: Handler, out: &mut Outbox) {
-        let settings = self.core.settings.get();
-        let code = call.header.code;
-        let longest = match code {
-            request_code::HEART_BEAT => 31_000,
-            _ => settings.wait_time_mills_in_admin_queue.get(),
+            Some(Kind::Slow(handler)) => run_on_worker(&self.core, call.kept(), handler),
+            Some(Kind::Reply) => pass_reply_on(&self.core, call.kept()),
+            None => Err(Failure::new(
+                response_code::REQUEST_CODE_NOT_SUPPORTED,
+                format!(" request type {code} not supported"),
+            )),
         };
-        let max = settings.admin_queue_capacity.get() as usize;
-        let (core, conn) = (Arc::clone(&self.core), Arc::clone(call.conn));
-        let header = call.header.clone().into_owned();
-        let body = bytes::Bytes::copy_from_slice(call.body);
-        let (queued_at, since) = (core.now(), call.since);
-        let outcome = self.core.workers.run_holding((max, body.len()), move || {
-            let call = Call {
-                conn: &conn,
-                header: &header,
-                body: &body,
-                since,
-            };
-            let answer = match waited_too_long(&core, queued_at, longest) {
-                Some(failure) => Err(failure),
-                None => core.keep(code, || handler(&core, &call)),
-            };
-            let mut answered = call.answered(code_of(&answer));
-            if let Some(command) = finish(&call, answer) {
-                answered.outcome = Outcome::written(&conn.send(&command));
-            }
-            core.rpc.record(answered, since.elapsed(), 1);
-        });
-        if let Err(failure) = outcome {
-            reply(&self.core, call, Err(failure), out);
+        if let Err(failure) = begun {
+            reply(&self.core, &call, Err(failure), out);
         }
     }
 }
 
-fn waited_too_long(core: &Core, queued_at: Timestamp, longest: i64) -> Option<Failure> {
-    let waited = core.now().since(queued_at);
-    (waited > longest).then(|| {
-        Failure::new(
-            response_code::SYSTEM_BUSY,
-            format!(
-                "[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while, \
-                 period in queue: {waited}ms, size of queue: {}",
-                core.workers.queued()
-            ),
-        )
+/// A worker answers, unless this fails.
+fn run_on_worker(
+    core: &Arc<Core>,
+    kept: KeptCall,
+    handler: impl FnOnce(&Arc<Core>, &Call<'_>) -> Answer + Send + 'static,
+) -> Result<(), Failure> {
+    let settings = core.settings.get();
+    let code = kept.call().header.code;
+    let longest = match code {
+        request_code::HEART_BEAT => 31_000,
+        _ => settings.wait_time_mills_in_admin_queue.get(),
+    };
+    let (workers, bounds) = (&core.workers, bounds(core, &kept));
+    let (core, queued_at) = (Arc::clone(core), core.now());
+    workers.run_holding(bounds, move || {
+        let (call, waited) = (kept.call(), core.now().since(queued_at));
+        let answer = if waited > longest {
+            Err(Failure::waited_too_long(waited, core.workers.queued()))
+        } else {
+            core.keep(code, || handler(&core, &call))
+        };
+        reply_later(&core, &call, answer);
     })
+}
+
+/// A task waits for the requester of a reply, then a worker answers; unless this fails.
+fn pass_reply_on(core: &Arc<Core>, kept: KeptCall) -> Result<(), Failure> {
+    let reply = handler::reply::begin(core, &kept)?;
+    let (workers, bounds) = (&core.workers, bounds(core, &kept));
+    let core = Arc::clone(core);
+    workers.wait_for_peer(bounds, async move {
+        let pushed = reply.push().await;
+        let begun = run_on_worker(&core, kept.clone(), |core, call| pushed.finish(core, call));
+        if let Err(failure) = begun {
+            reply_later(&core, &kept.call(), Err(failure));
+        }
+    })
+}
+
+/// How many requests may wait, and the bytes that this one holds meanwhile.
+fn bounds(core: &Core, kept: &KeptCall) -> (usize, usize) {
+    let max = core.settings.get().admin_queue_capacity.get() as usize;
+    (max, kept.call().body.len())
 }
 
 fn code_of(answer: &Answer) -> i32 {
@@ -131,6 +129,15 @@ fn reply(core: &Core, call: &Call<'_>, answer: Answer, out: &mut Outbox) {
     let answered = call.answered(code_of(&answer));
     if let Some(command) = finish(call, answer) {
         out.send(&command);
+    }
+    core.rpc.record(answered, call.since.elapsed(), 1);
+}
+
+/// Answers from another thread.
+fn reply_later(core: &Core, call: &Call<'_>, answer: Answer) {
+    let mut answered = call.answered(code_of(&answer));
+    if let Some(command) = finish(call, answer) {
+        answered.outcome = Outcome::written(&call.conn.send(&command));
     }
     core.rpc.record(answered, call.since.elapsed(), 1);
 }

@@ -1,5 +1,6 @@
 //! Requests that may wait for a disk or a peer: run off the io threads, bounded.
 //!
+//! What only waits for a peer is a task with a bound of its own, and takes nothing from the others.
 //! Full queue and long waits get the answers of Java's fast failure, so that stock clients back off.
 
 use std::{
@@ -22,7 +23,8 @@ const HELD_BYTES_MAX: usize = 256 * 1024 * 1024;
 #[derive(Debug)]
 pub(crate) struct Workers {
     handle: Handle,
-    shared: Arc<Shared>,
+    jobs: Arc<Shared>,
+    waits: Arc<Shared>,
 }
 
 #[derive(Debug, Default)]
@@ -44,13 +46,40 @@ impl Drop for Slot {
     }
 }
 
+impl Shared {
+    fn admit(self: &Arc<Self>, max: usize, bytes: usize) -> Result<Slot, Failure> {
+        let before = self.queued.fetch_add(1, Ordering::AcqRel);
+        let held = self.bytes.fetch_add(bytes, Ordering::AcqRel) + bytes;
+        let slot = Slot(Arc::clone(self), bytes);
+        // Small ones go on, so that who fills the budget ends nobody's heartbeats.
+        if before >= max || (held > HELD_BYTES_MAX && bytes > HELD_BYTES_MAX / max) {
+            return Err(Failure::new(
+                response_code::SYSTEM_BUSY,
+                "[OVERLOAD]system busy, start flow control for a while",
+            ));
+        }
+        Ok(slot)
+    }
+
+    async fn emptied(&self) {
+        loop {
+            let notified = self.idle.notified();
+            if self.queued.load(Ordering::Acquire) == 0 {
+                return;
+            }
+            notified.await;
+        }
+    }
+}
+
 impl Workers {
     /// Uses the blocking threads of `handle`.
     #[must_use]
     pub(crate) fn new(handle: Handle) -> Self {
         Self {
             handle,
-            shared: Arc::default(),
+            jobs: Arc::default(),
+            waits: Arc::default(),
         }
     }
 
@@ -69,20 +98,25 @@ impl Workers {
         (max, bytes): (usize, usize),
         job: impl FnOnce() + Send + 'static,
     ) -> Result<(), Failure> {
-        let before = self.shared.queued.fetch_add(1, Ordering::AcqRel);
-        let held = self.shared.bytes.fetch_add(bytes, Ordering::AcqRel) + bytes;
-        let slot = Slot(Arc::clone(&self.shared), bytes);
-        // Small ones go on, so that who fills the budget ends nobody's heartbeats.
-        if before >= max || (held > HELD_BYTES_MAX && bytes > HELD_BYTES_MAX / max) {
-            drop(slot);
-            return Err(Failure::new(
-                response_code::SYSTEM_BUSY,
-                "[OVERLOAD]system busy, start flow control for a while",
-            ));
-        }
+        let slot = self.jobs.admit(max, bytes)?;
         self.handle.spawn_blocking(move || {
             let _slot = slot;
             job();
+        });
+        Ok(())
+    }
+
+    /// Runs `wait`, which holds `bytes` of a request, without a thread; refuses when `max` such wait already
+    /// or hold too many bytes. It must end by itself.
+    pub(crate) fn wait_for_peer(
+        &self,
+        (max, bytes): (usize, usize),
+        wait: impl Future<Output = ()> + Send + 'static,
+    ) -> Result<(), Failure> {
+        let slot = self.waits.admit(max, bytes)?;
+        self.handle.spawn(async move {
+            let _slot = slot;
+            wait.await;
         });
         Ok(())
     }
@@ -96,19 +130,15 @@ impl Workers {
     /// Jobs that wait or run.
     #[must_use]
     pub(crate) fn queued(&self) -> usize {
-        self.shared.queued.load(Ordering::Acquire)
+        self.jobs.queued.load(Ordering::Acquire)
     }
 
-    /// Waits until no job is left, at most `limit`.
+    /// Waits until no wait and no job is left, at most `limit`.
     pub(crate) async fn drain(&self, limit: Duration) {
         let idle = async {
-            loop {
-                let notified = self.shared.idle.notified();
-                if self.queued() == 0 {
-                    return;
-                }
-                notified.await;
-            }
+            // A wait may end in a job.
+            self.waits.emptied().await;
+            self.jobs.emptied().await;
         };
         if tokio::time::timeout(limit, idle).await.is_err() {
             tracing::warn!(left = self.queued(), "requests still running at shutdown");
@@ -133,5 +163,21 @@ mod tests {
         drop(go);
         workers.drain(Duration::from_mins(1)).await;
         workers.run_holding(large, || ()).unwrap();
+    }
+
+    #[tokio::test]
+    async fn waits_beyond_their_bound_are_refused_and_take_no_place_of_a_job() {
+        let workers = Workers::new(Handle::current());
+        let (go, gone) = tokio::sync::oneshot::channel::<()>();
+        let wait = async move { gone.await.unwrap() };
+        workers.wait_for_peer((1, HELD_BYTES_MAX), wait).unwrap();
+        for beyond in [(1, 0), (1000, 1 << 20)] {
+            let refused = workers.wait_for_peer(beyond, async {}).unwrap_err();
+            assert!(refused.remark.starts_with("[OVERLOAD]"));
+        }
+        workers.run_holding((1, 1 << 20), || ()).unwrap();
+        go.send(()).unwrap();
+        workers.drain(Duration::from_mins(1)).await;
+        workers.wait_for_peer((1, 0), async {}).unwrap();
     }
 }

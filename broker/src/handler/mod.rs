@@ -16,10 +16,11 @@ pub(crate) mod send;
 pub(crate) mod send_back;
 mod table;
 
-pub(crate) use table::{Handler, Kind, handler_of};
+pub(crate) use table::{Kind, handler_of};
 
 use std::{sync::Arc, time::Instant};
 
+use bytes::Bytes;
 use rmq_net::Connection;
 use rmq_protocol::{
     header::{DecodeHeader, FieldError},
@@ -41,7 +42,38 @@ pub(crate) struct Call<'a> {
     pub(crate) since: Instant,
 }
 
+/// A request that outlives the buffer of its connection.
+#[derive(Clone, Debug)]
+pub(crate) struct KeptCall {
+    conn: Arc<Connection>,
+    header: Header<'static>,
+    body: Bytes,
+    since: Instant,
+}
+
+impl KeptCall {
+    /// As a handler sees it.
+    pub(crate) fn call(&self) -> Call<'_> {
+        Call {
+            conn: &self.conn,
+            header: &self.header,
+            body: &self.body,
+            since: self.since,
+        }
+    }
+}
+
 impl<'a> Call<'a> {
+    /// A copy, for another thread.
+    pub(crate) fn kept(&self) -> KeptCall {
+        KeptCall {
+            conn: Arc::clone(self.conn),
+            header: self.header.clone().into_owned(),
+            body: Bytes::copy_from_slice(self.body),
+            since: self.since,
+        }
+    }
+
     /// How it was answered at once: nothing held it up.
     pub(crate) fn answered(&self, response: i32) -> Answered {
         Answered {

@@ -1,7 +1,10 @@
 //! Replies of request/reply (codes 324 and 325): pushed to the client that asked (code 326), found
 //! by its id among the producers, and stored in the reply topic when settings say so.
+//!
+//! **Invariant:** no thread waits for a requester. [`begin`] touches memory only, [`Reply::push`] is a task,
+//! and only [`Pushed::finish`], which appends, needs a worker.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use rmq_protocol::{
     header::{PushReplyMessage, SendMessageResponse, SendMessageV1, SendMessageV2},
@@ -11,10 +14,10 @@ use rmq_protocol::{
 use rmq_store::Append;
 use rmq_types::system;
 
-use super::{Call, send};
+use super::{Call, KeptCall, send};
 use crate::{
     answer::{Answer, Failure, success},
-    core::{Core, lock},
+    core::{Channel, Core, lock},
     metrics::MessageType,
     namespace,
 };
@@ -22,55 +25,112 @@ use crate::{
 /// How long the asking client may take to confirm.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Codes 324 and 325.
-pub(crate) fn send_reply(core: &Arc<Core>, call: &Call<'_>) -> Answer {
-    let mut header: SendMessageV2<'_> = if call.header.code == request_code::SEND_REPLY_MESSAGE {
-        call.decode::<SendMessageV1<'_>>()?.into()
+/// A reply that is fit to be pushed and stored.
+#[derive(Debug)]
+pub(crate) struct Reply {
+    /// Its properties, with the broker's own.
+    text: Vec<u8>,
+    push: Result<Push, Failure>,
+}
+
+#[derive(Debug)]
+struct Push {
+    asker: String,
+    channel: Channel,
+    command: Command,
+}
+
+/// A reply whose requester has confirmed it, or will not.
+#[derive(Debug)]
+pub(crate) struct Pushed {
+    text: Vec<u8>,
+    outcome: Result<(), Failure>,
+}
+
+fn decode<'a>(call: &Call<'a>) -> Result<SendMessageV2<'a>, Failure> {
+    let mut header: SendMessageV2<'a> = if call.header.code == request_code::SEND_REPLY_MESSAGE {
+        call.decode::<SendMessageV1<'a>>()?.into()
     } else {
         call.decode()?
     };
     namespace::join(&call.header.ext, &mut header.topic);
+    Ok(header)
+}
+
+/// Codes 324 and 325: checks a reply and finds its requester.
+pub(crate) fn begin(core: &Core, kept: &KeptCall) -> Result<Reply, Failure> {
+    let header = decode(&kept.call())?;
     let settings = core.settings.get();
-    let (bytes, max) = (call.body.len(), settings.max_message_size.get() as usize);
+    let (bytes, max) = (kept.body.len(), settings.max_message_size.get() as usize);
     if bytes > max {
         return Err((&rmq_store::AppendError::BodyTooLong { bytes, max }).into());
     }
     let (region, trace) = (settings.region_id.as_str(), settings.trace_on.to_string());
-    let text = header.properties.as_deref().unwrap_or_default().as_bytes();
-    let mut marked = Vec::with_capacity(text.len() + 64);
-    properties::copy_without(text, &[names::MSG_REGION, names::TRACE_ON], &mut marked);
-    properties::push(&mut marked, names::MSG_REGION, region.as_bytes());
-    properties::push(&mut marked, names::TRACE_ON, trace.as_bytes());
-    let text = marked.as_slice();
-    let pushed = push(core, call, &header, text);
-    let reply_topic = format!("{}{}", core.identity.cluster, system::REPLY_TOPIC_SUFFIX);
-    let stored = if settings.store_reply_message_enable {
-        Some(store(core, call, &header, &reply_topic, text)?)
-    } else {
-        None
-    };
-    pushed?;
-    let answer = match stored {
-        Some(answer) => answer,
-        None => success().with_header(&SendMessageResponse {
-            msg_id: "0".into(),
-            queue_id: 0,
-            queue_offset: 0,
-            transaction_id: None,
-            batch_uniq_id: None,
-            recall_handle: None,
-        }),
-    };
-    let answer = answer.with_ext(names::MSG_REGION, region.to_owned());
-    Ok(answer.with_ext(names::TRACE_ON, trace))
+    let sent = header.properties.as_deref().unwrap_or_default().as_bytes();
+    let mut text = Vec::with_capacity(sent.len() + 64);
+    properties::copy_without(sent, &[names::MSG_REGION, names::TRACE_ON], &mut text);
+    properties::push(&mut text, names::MSG_REGION, region.as_bytes());
+    properties::push(&mut text, names::TRACE_ON, trace.as_bytes());
+    let push = push_of(core, kept, &header, &text);
+    Ok(Reply { text, push })
 }
 
-fn push(
-    core: &Arc<Core>,
-    call: &Call<'_>,
+impl Reply {
+    /// Pushes it and waits for the requester. Of one that has too many pushes to confirm, or too many bytes to
+    /// read, its connection says so at once.
+    pub(crate) async fn push(self) -> Pushed {
+        let outcome = match self.push {
+            Ok(push) => push.confirmed().await,
+            Err(failure) => Err(failure),
+        };
+        let text = self.text;
+        Pushed { text, outcome }
+    }
+}
+
+impl Push {
+    async fn confirmed(self) -> Result<(), Failure> {
+        let reason = match self.channel.call(self.command, PUSH_TIMEOUT).await {
+            Ok(answer) if answer.code == response_code::SUCCESS => return Ok(()),
+            Ok(answer) => answer.remark.unwrap_or_default(),
+            Err(error) => error.to_string(),
+        };
+        let asker = self.asker;
+        Err(Failure::system(format!(
+            "push reply message to {asker} fail: {reason}"
+        )))
+    }
+}
+
+impl Pushed {
+    /// Stores the reply, whatever came of the push, and answers. Not on an io thread.
+    pub(crate) fn finish(self, core: &Core, call: &Call<'_>) -> Answer {
+        let settings = core.settings.get();
+        let answer = if settings.store_reply_message_enable {
+            let topic = format!("{}{}", core.identity.cluster, system::REPLY_TOPIC_SUFFIX);
+            store(core, call, &decode(call)?, &topic, &self.text)?
+        } else {
+            success().with_header(&SendMessageResponse {
+                msg_id: "0".into(),
+                queue_id: 0,
+                queue_offset: 0,
+                transaction_id: None,
+                batch_uniq_id: None,
+                recall_handle: None,
+            })
+        };
+        self.outcome?;
+        let answer = answer.with_ext(names::MSG_REGION, settings.region_id.clone());
+        Ok(answer.with_ext(names::TRACE_ON, settings.trace_on.to_string()))
+    }
+}
+
+fn push_of(
+    core: &Core,
+    kept: &KeptCall,
     header: &SendMessageV2<'_>,
     text: &[u8],
-) -> Result<(), Failure> {
+) -> Result<Push, Failure> {
     let asker = properties::get_str(text, names::REPLY_TO_CLIENT)
         .ok_or_else(|| Failure::system("reply message has no REPLY_TO_CLIENT property"))?;
     let producer = lock(&core.producers).by_client_id(asker);
@@ -99,29 +159,20 @@ fn push(
             properties: Some(String::from_utf8_lossy(&properties)),
             reconsume_times: Some(header.reconsume_times.unwrap_or(0)),
             unit_mode: header.unit_mode,
-            born_host: call.conn.peer_addr().to_string().into(),
+            born_host: kept.conn.peer_addr().to_string().into(),
             store_host: core.identity.advertised().into(),
             store_timestamp: now.millis(),
         })
-        .with_body(call.body.to_vec());
-    let answer = core
-        .workers
-        .handle()
-        .block_on(producer.channel.call(command, PUSH_TIMEOUT));
-    match answer {
-        Ok(answer) if answer.code == response_code::SUCCESS => Ok(()),
-        Ok(answer) => Err(Failure::system(format!(
-            "push reply message to {asker} fail: {}",
-            answer.remark.unwrap_or_default()
-        ))),
-        Err(error) => Err(Failure::system(format!(
-            "push reply message to {asker} fail: {error}"
-        ))),
-    }
+        .with_body(kept.body.clone());
+    Ok(Push {
+        asker: asker.to_owned(),
+        channel: producer.channel,
+        command,
+    })
 }
 
 fn store(
-    core: &Arc<Core>,
+    core: &Core,
     call: &Call<'_>,
     header: &SendMessageV2<'_>,
     topic: &str,

@@ -7,7 +7,7 @@ use rmq_protocol::{
     remoting::request_code as code,
 };
 
-use super::{Call, admin, client, offset, pop, queue_lock, reply, send_back};
+use super::{Call, admin, client, offset, pop, queue_lock, send_back};
 use crate::{answer::Answer, core::Core, replication};
 
 /// A handler.
@@ -20,6 +20,8 @@ pub(crate) enum Kind {
     Quick(Handler),
     /// On a worker: it may wait for a disk or a peer.
     Slow(Handler),
+    /// In the steps of [`super::reply`]: it waits for its requester without a thread.
+    Reply,
 }
 
 /// The handler of a code; sends and pulls are not here, they write their answers themselves.
@@ -42,7 +44,7 @@ pub(crate) fn handler_of(request_code: i32) -> Option<Kind> {
         code::BATCH_ACK_MESSAGE => Quick(pop::batch_ack),
         code::POLLING_INFO => Quick(pop::polling_info),
         code::POP_ROLLBACK => Quick(pop::rollback),
-        code::SEND_REPLY_MESSAGE | code::SEND_REPLY_MESSAGE_V2 => Slow(reply::send_reply),
+        code::SEND_REPLY_MESSAGE | code::SEND_REPLY_MESSAGE_V2 => Kind::Reply,
         code::NOTIFY_BROKER_ROLE_CHANGED => Quick(replication::role_changed),
         REPORT_NOW => Quick(replication::report_now),
         FENCE_WRITES => Slow(replication::fence),

@@ -1,13 +1,16 @@
 //! Request and reply: a reply (324, 325) is pushed (326) to the client that asked.
 
+use std::{sync::Arc, time::Duration};
+
+use rmq_net::{Client, ClientOptions, Connection, Outbox, Request, Service};
 use rmq_protocol::{
     header::{SendMessageV1, SendMessageV2},
     message::properties,
     remoting::{Command, request_code as code, response_code},
 };
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, task::JoinSet};
 
-use super::{TestBroker, ok, refused, soon};
+use super::{TestBroker, fixture::heartbeat, ok, refused, soon};
 
 fn reply(asker: &str) -> SendMessageV1<'static> {
     let mut text = Vec::new();
@@ -96,4 +99,55 @@ async fn a_reply_that_nobody_takes_is_refused_with_the_reason() {
             .bodies
             .is_empty()
     );
+}
+
+/// A requester that confirms nothing; it tells on which connection each push came.
+struct Frozen(mpsc::Sender<Arc<Connection>>);
+
+impl Service for Frozen {
+    fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], _out: &mut Outbox) {
+        for _ in requests.iter().filter(|request| request.wants_reply()) {
+            self.0.try_send(Arc::clone(conn)).unwrap();
+        }
+    }
+}
+
+/// The test takes the broker's only worker: whatever happens meanwhile needs none.
+#[test]
+fn replies_wait_for_a_frozen_requester_without_a_worker() {
+    const REPLIES: usize = 8;
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    let runtime = runtime.worker_threads(2).max_blocking_threads(1);
+    runtime.enable_all().build().unwrap().block_on(async {
+        let broker = Arc::new(TestBroker::start().await);
+        broker.group("G").await;
+        let (pushed, mut pushes) = mpsc::channel(REPLIES);
+        let requester = Client::new(ClientOptions {
+            on_request: Some(Arc::new(Frozen(pushed))),
+            ..ClientOptions::default()
+        });
+        let beat = heartbeat("frozen", "G", &[]).to_json();
+        let beat = Command::request(code::HEART_BEAT).with_body(beat);
+        let beat = requester.call(broker.address(), beat, Duration::from_mins(1));
+        ok(beat.await.unwrap());
+        let (release, held) = std::sync::mpsc::sync_channel::<()>(1);
+        let worker = tokio::task::spawn_blocking(move || held.recv());
+        let mut answers = JoinSet::new();
+        for _ in 0..REPLIES {
+            let broker = Arc::clone(&broker);
+            let command = Command::request(code::SEND_REPLY_MESSAGE).with_header(&reply("frozen"));
+            answers.spawn(async move { broker.call(command.with_body("yes")).await });
+        }
+        for _ in 1..REPLIES {
+            soon(pushes.recv()).await.unwrap();
+        }
+        soon(pushes.recv()).await.unwrap().close();
+        release.send(()).unwrap();
+        worker.await.unwrap().unwrap();
+        for answer in answers.join_all().await {
+            refused(&answer, response_code::SYSTEM_ERROR, "frozen fail");
+        }
+        let stored = broker.pull("G", ("c_REPLY_TOPIC", 0), 0).await;
+        assert_eq!(stored.bodies, ["yes"; REPLIES]);
+    });
 }

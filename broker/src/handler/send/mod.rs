@@ -106,27 +106,13 @@ pub(crate) fn serve(
 
 /// Runs one send on a worker, where its topic may be made.
 fn defer(core: &Arc<Core>, call: &Call<'_>, out: &mut Outbox) {
-    let owned = (
-        Arc::clone(core),
-        Arc::clone(call.conn),
-        call.header.clone().into_owned(),
-    );
-    let since = call.since;
-    let body = bytes::Bytes::copy_from_slice(call.body);
+    let (shared, kept) = (Arc::clone(core), call.kept());
     let queue_max = core.settings.get().admin_queue_capacity.get() as usize;
-    let outcome = core.workers.run_holding((queue_max, body.len()), move || {
-        let (core, conn, header) = owned;
-        let call = Call {
-            conn: &conn,
-            header: &header,
-            body: &body,
-            since,
-        };
-        serve_off_thread(&core, &call);
-    });
+    let job = move || serve_off_thread(&shared, &kept.call());
+    let outcome = core.workers.run_holding((queue_max, call.body.len()), job);
     if let Err(failure) = outcome {
         let answered = call.answered(failure.code);
-        core.rpc.record(answered, since.elapsed(), 1);
+        core.rpc.record(answered, call.since.elapsed(), 1);
         if !call.header.is_oneway() {
             write_failure(out.buffer(), call.header.opaque, &failure);
         }
@@ -176,7 +162,7 @@ fn refusal(core: &Core, settings: &Settings, now: Timestamp) -> Option<Failure> 
     if let Some(failure) = core.refuses_sends() {
         return Some(failure);
     }
-    // Who joins a stalled append stalls all connections of its io thread.
+    // Who waits for a stalled append keeps all connections of its io thread waiting.
     if core.store.appending_for(now) > settings.append_busy_timeout.get() {
         return Some(busy());
     }

@@ -62,7 +62,8 @@ pub(crate) enum Pending {
 /// The table.
 #[derive(Debug)]
 pub(crate) struct OffsetTable {
-    path: PathBuf,
+    /// Locked while the file is written; before `state`.
+    path: Mutex<PathBuf>,
     state: Mutex<State>,
 }
 
@@ -85,7 +86,7 @@ impl OffsetTable {
             progress.reset = Some(offset);
         });
         Ok(Self {
-            path,
+            path: Mutex::new(path),
             state: Mutex::new(state),
         })
     }
@@ -454,8 +455,9 @@ impl OffsetTable {
         }
     }
 
-    /// Writes the file if anything moved since the last time.
+    /// Writes the file if anything moved since the last time; waits for a write that is under way.
     pub(crate) fn flush(&self, now: Timestamp) -> Result<(), PersistError> {
+        let path = self.path.lock().unwrap_or_else(PoisonError::into_inner);
         {
             let mut state = self.lock();
             if !std::mem::take(&mut state.changed) {
@@ -465,8 +467,7 @@ impl OffsetTable {
         }
         let mut file = self.snapshot();
         file.pull_offset_table.clear();
-        files::replace(&self.path, &file.to_json_pretty())
-            .inspect_err(|_| self.lock().changed = true)
+        files::replace(&path, &file.to_json_pretty()).inspect_err(|_| self.lock().changed = true)
     }
 }
 
@@ -547,6 +548,24 @@ mod tests {
         table.flush(Timestamp::from_millis(1)).unwrap();
         let again = OffsetTable::open(folder.path()).unwrap();
         assert_eq!(again.committed("t", "%RETRY%g", 3), Some(7));
+    }
+
+    #[test]
+    fn flushes_of_several_threads_take_turns() {
+        let (folder, table) = table();
+        let commit_and_flush = |queue| {
+            for offset in 1..=5 {
+                table.commit("t", "g", queue, offset);
+                table.flush(Timestamp::from_millis(1)).unwrap();
+            }
+        };
+        std::thread::scope(|scope| {
+            for queue in 0..4 {
+                scope.spawn(move || commit_and_flush(queue));
+            }
+        });
+        let again = OffsetTable::open(folder.path()).unwrap();
+        assert!((0..4).all(|queue| again.committed("t", "g", queue) == Some(5)));
     }
 
     #[test]

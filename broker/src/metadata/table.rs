@@ -38,8 +38,8 @@ pub(crate) trait Kind: 'static {
     type Extra: Clone + Default + PartialEq + Serialize + DeserializeOwned + Send + Sync;
     /// File name under `config/`.
     const FILE: &'static str;
-    /// Most bytes of all settings as JSON.
-    const BYTES_MAX: usize = usize::MAX;
+    /// Most bytes of all settings as JSON; without a bound they are not counted.
+    const BYTES_MAX: Option<usize> = None;
     /// The name that settings carry.
     fn name(value: &Self::Value) -> &str;
     /// Reads the file.
@@ -83,7 +83,7 @@ impl Kind for TopicConfig {
     type Extra = ();
     const FILE: &'static str = "topics.json";
     /// A registration is one frame: a broker with more would lose all its routes.
-    const BYTES_MAX: usize = limits::FRAME_BYTES_MAX - 1024 * 1024;
+    const BYTES_MAX: Option<usize> = Some(limits::FRAME_BYTES_MAX - 1024 * 1024);
     fn name(value: &Self) -> &str {
         &value.topic_name
     }
@@ -143,7 +143,7 @@ struct State<V, X> {
     map: FxHashMap<Box<str>, Arc<V>>,
     version: DataVersion,
     extra: X,
-    /// Of `map` as JSON.
+    /// Of `map` as JSON, if there is a bound.
     bytes: usize,
     /// It is a master's, or may be: this broker changes nothing in it.
     copy: bool,
@@ -381,7 +381,7 @@ impl<K: Kind> ConfigTable<K> {
     fn check_room(&self, values: &[K::Value]) -> Result<(), PersistError> {
         let new = values.iter().filter(|value| !self.contains(K::name(value)));
         let more: usize = new.map(bytes_of::<K>).sum();
-        if more > 0 && self.read().bytes + more > K::BYTES_MAX {
+        if more > 0 && K::BYTES_MAX.is_some_and(|max| self.read().bytes + more > max) {
             return Err(self.refusal("the table is full: delete what nobody uses"));
         }
         Ok(())
@@ -472,8 +472,11 @@ impl<K: Kind> ConfigTable<K> {
     }
 }
 
-/// What settings take in a table as JSON, where their name is the key.
+/// What settings take of a table's bound: their JSON, where their name is the key.
 fn bytes_of<K: Kind>(value: &K::Value) -> usize {
+    if K::BYTES_MAX.is_none() {
+        return 0;
+    }
     let text = serde_json::to_vec(value).unwrap_or_default();
     text.len() + K::name(value).len() + r#""":,"#.len()
 }

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     answer::{Answer, Failure, success},
-    core::{Core, lock},
+    core::Core,
     handler::Call,
     namespace, pop,
 };
@@ -137,7 +137,6 @@ pub(super) fn delete(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     pop::group_deleted(core, group);
     if header.clean_offset {
         core.offsets.remove_group(group);
-        let _one_at_a_time = lock(&core.writing);
         core.offsets.flush(core.now())?;
     }
     core.stats.forget(group);

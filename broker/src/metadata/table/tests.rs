@@ -129,12 +129,21 @@ fn a_table_of_topics_never_outgrows_a_frame_and_takes_others_when_some_are_gone(
 fn a_table_that_is_full_still_takes_the_topics_that_a_broker_needs() {
     let folder = tempfile::tempdir().unwrap();
     let table = Topics::open(folder.path()).unwrap();
-    let filler = TopicConfig::named("a".repeat(TopicConfig::BYTES_MAX / 2));
+    let filler = TopicConfig::named("a".repeat(TopicConfig::BYTES_MAX.unwrap() / 2));
     table.put_own(vec![filler], NOW).unwrap();
     assert!(table.put(vec![TopicConfig::named("b")], NOW).is_err());
     let settings = crate::config::Settings::default();
     crate::metadata::add_system_topics(&table, &settings, NOW).unwrap();
     assert!(table.contains(rmq_types::system::SCHEDULE_TOPIC));
+}
+
+#[test]
+fn a_table_without_a_bound_counts_no_bytes() {
+    let folder = tempfile::tempdir().unwrap();
+    let table = ConfigTable::<SubscriptionGroupConfig>::open(folder.path()).unwrap();
+    let group = SubscriptionGroupConfig::named("g");
+    table.put(vec![group], NOW).unwrap();
+    assert_eq!((table.len(), table.read().bytes), (1, 0));
 }
 
 #[test]

@@ -55,6 +55,20 @@ async fn a_delayed_message_comes_to_its_topic_after_its_level_and_not_before() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_that_wait_are_told_before_the_first_of_their_level_was_delivered() {
+    let broker = TestBroker::start_with("messageDelayLevel=1d 2d").await;
+    broker.topic("T", 1).await;
+    ok(broker.send_to(("T", 0), "later", &[("DELAY", "2")]).await);
+    let runtime = ok(broker.ask_with(code::GET_BROKER_RUNTIME_INFO, &[]).await);
+    let told = String::from_utf8_lossy(&runtime.body).into_owned();
+    assert!(
+        told.contains(r#""scheduleMessageOffset_2":"0,1""#),
+        "{told}"
+    );
+    assert!(!told.contains("scheduleMessageOffset_1"), "{told}");
+}
+
 /// A due time that counts from when the send was read is too early by what the send waited for.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_message_is_due_its_level_after_the_store_time_in_its_record_also_after_a_rebuild() {

@@ -195,17 +195,18 @@ fn queues(core: &Core, table: &mut Table) {
     table.put("queryThreadPoolQueueCapacity", admin);
 }
 
+/// Java tells of a level from its first delivery on. Whoever asks if messages still wait needs it before.
 fn delays(core: &Core, table: &mut Table) {
-    for (level, offset) in core.delays.snapshot().offset_table {
-        let queue = u32::try_from(level - 1).unwrap_or(u32::MAX);
-        let max = core
-            .store
-            .max_queue_offset(system::SCHEDULE_TOPIC, queue)
+    let delivered = core.delays.snapshot().offset_table;
+    let last = delivered.keys().copied().max().unwrap_or(0);
+    for level in 1..=core.delays.clamp(i32::MAX).max(last) {
+        let max = crate::schedule::queue_of(level)
+            .and_then(|queue| core.store.max_queue_offset(system::SCHEDULE_TOPIC, queue))
             .unwrap_or(0);
-        table.put(
-            &format!("scheduleMessageOffset_{level}"),
-            format!("{offset},{max}"),
-        );
+        if let Some(offset) = delivered.get(&level).or((max > 0).then_some(&0)) {
+            let key = format!("scheduleMessageOffset_{level}");
+            table.put(&key, format!("{offset},{max}"));
+        }
     }
 }
 

@@ -28,10 +28,12 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// The same without these topics.
+    /// What every group that takes sends needs: not the topics that are `placed` on chosen groups, nor those
+    /// that take no sends here, which may be what is left of one that has moved away.
     #[must_use]
-    pub fn without(mut self, topics: &BTreeSet<String>) -> Self {
-        self.topics.retain(|name, _| !topics.contains(name));
+    pub fn shared(mut self, placed: &BTreeSet<String>) -> Self {
+        self.topics
+            .retain(|name, topic| topic.perm & PERM_WRITE != 0 && !placed.contains(name));
         self
     }
 
@@ -52,6 +54,7 @@ impl Metadata {
     }
 }
 
+const PERM_WRITE: i32 = 2;
 const FNV_START: u64 = 0xcbf2_9ce4_8422_2325;
 
 fn fnv(state: u64, bytes: &[u8]) -> u64 {
@@ -191,6 +194,18 @@ mod tests {
             assert!(is_own_topic(own, "shop", "broker-0"), "{own}");
         }
         assert!(!is_own_topic("orders", "shop", "broker-0"));
+    }
+
+    #[test]
+    fn a_topic_that_is_placed_or_takes_no_sends_is_not_shared() {
+        let mut all = Metadata::default();
+        for (name, perm) in [("open", 6), ("placed", 6), ("left", 4)] {
+            let mut topic = TopicConfig::named(name);
+            topic.perm = perm;
+            all.topics.insert(name.to_owned(), topic);
+        }
+        let shared = all.shared(&["placed".to_owned()].into());
+        assert_eq!(Vec::from_iter(shared.topics.keys()), ["open"]);
     }
 
     #[test]

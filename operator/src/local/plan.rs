@@ -5,7 +5,7 @@
 //!
 //! | role | clients | health and metrics |
 //! |---|---|---|
-//! | NameServer *i* | 9876 + *i* | 9976 + *i* |
+//! | NameServer *i* | 9876 (`nameServer.port`) + *i* | 9976 + *i* |
 //! | controller *i* | 9878 + *i*, after the last NameServer if that is later | 100 above |
 //! | gateway | 8081; 8080 for clients of the 4.x protocol | 5557 |
 //! | broker *n*, counted over all groups | 10911 + 10 *n* (fast channel two below, HA one above) | 10910 + 10 *n* |
@@ -293,13 +293,14 @@ fn name_server(cluster: &RocketMQCluster, placement: &Placement, index: u16) -> 
     for (key, value) in &cluster.spec.name_server.config {
         line(&mut config, key, value);
     }
+    let first = u16::try_from(cluster.spec.name_server.port).unwrap_or(NAME_SERVER_PORT);
     ProcessPlan {
         role: Role::NameServer,
         dir: placement.data_dir.join(&name),
         name,
         group: None,
         id: None,
-        listen: address(placement, NAME_SERVER_PORT + index),
+        listen: address(placement, first.saturating_add(index)),
         health: address(placement, NAME_SERVER_HEALTH_PORT + index),
         config,
     }

@@ -208,6 +208,8 @@ pub struct GroupSeen {
     pub objects: ObjectsState,
     /// Whether clients are to send to it no more, although it stays (annotation of the `BrokerGroup`).
     pub cordoned: bool,
+    /// A `Topic` that names this group, which is to go, and none that stays.
+    pub last_home_of: Option<String>,
     /// Whether its `BrokerGroup` or its set is there; what else is left after them goes by itself.
     pub has_objects: bool,
     /// Its StatefulSet.

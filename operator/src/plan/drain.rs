@@ -29,6 +29,13 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
         let component = Component::Group(index);
         draft.step(Step::Apply { component });
     }
+    if let Some(topic) = &seen.last_home_of
+        && draft.desired.scale_in.policy != ScaleInPolicy::Force
+    {
+        let reason = format!("Topic {topic} is on no group that stays: change its spec.groups");
+        draft.wait(Component::Group(index), None, WaitKind::Drain, &reason);
+        return;
+    }
     if close(draft, index, seen) {
         return;
     }

@@ -230,7 +230,7 @@ async fn broker(
         address: registered(&config),
         intended_address: ask.intended.clone(),
         version: runtime.version().map(str::to_owned),
-        metadata: Some(metadata.without(placed).hashes()),
+        metadata: Some(metadata.shared(placed).hashes()),
         max_offset: runtime.log_end().unwrap_or_default(),
         disk_used_permille: runtime
             .disk_ratio()

@@ -50,12 +50,35 @@ pub(crate) fn cluster_of<K: Resource>(
 /// The master of every group of a cluster, as its status names it: any member may be it.
 pub(crate) fn masters(context: &Context, cluster: &RocketMQCluster) -> Vec<Master> {
     let parts = Parts { context, cluster };
-    (0..cluster.spec.brokers.groups)
-        .map(|index| Master {
-            broker: parts.build().names().broker_name(index),
-            address: master_address(parts, index),
-        })
-        .collect()
+    let all = 0..cluster.spec.brokers.groups;
+    all.map(|index| master(parts, index)).collect()
+}
+
+/// The masters of the groups that are being removed and not drained yet.
+pub(crate) fn masters_that_go(context: &Context, cluster: &RocketMQCluster) -> Vec<Master> {
+    let parts = Parts { context, cluster };
+    let going = undrained(parts).split_off(&cluster.spec.brokers.groups);
+    going.into_iter().map(|at| master(parts, at)).collect()
+}
+
+fn master(parts: Parts<'_>, index: i32) -> Master {
+    Master {
+        broker: parts.build().names().broker_name(index),
+        address: master_address(parts, index),
+    }
+}
+
+/// Groups that have a `BrokerGroup` and may have messages.
+fn undrained(parts: Parts<'_>) -> BTreeSet<i32> {
+    let (stores, name) = (&parts.context.stores, parts.cluster.name_any());
+    let groups = Stores::select(&stores.groups, parts.namespace(), &name);
+    let undrained = groups.iter().filter_map(|group| {
+        let group = group.0.as_ref().ok()?;
+        let drain = group.status.as_ref().and_then(|s| s.drain.as_ref());
+        let drained = drain.is_some_and(|drain| drain.phase >= DrainPhase::Drained);
+        (!drained).then_some(group.spec.index)
+    });
+    undrained.collect()
 }
 
 fn master_address(parts: Parts<'_>, index: i32) -> Result<String, String> {
@@ -145,19 +168,8 @@ pub(crate) fn passed_over(
     cluster: &RocketMQCluster,
     asked: &Answers<()>,
 ) -> Option<String> {
-    let parts = Parts { context, cluster };
-    let groups = Stores::select(
-        &context.stores.groups,
-        parts.namespace(),
-        &cluster.name_any(),
-    );
-    let undrained = groups.iter().filter_map(|group| {
-        let group = group.0.as_ref().ok()?;
-        let drain = group.status.as_ref().and_then(|s| s.drain.as_ref());
-        let drained = drain.is_some_and(|drain| drain.phase >= DrainPhase::Drained);
-        (!drained).then_some(group.spec.index)
-    });
-    let indexes: BTreeSet<i32> = (0..cluster.spec.brokers.groups).chain(undrained).collect();
+    let mut indexes = undrained(Parts { context, cluster });
+    indexes.extend(0..cluster.spec.brokers.groups);
     let missing: Vec<String> = indexes
         .into_iter()
         .map(|index| cluster.spec.brokers.broker_name(index))

@@ -1,18 +1,19 @@
 //! One loop for one kind: which object is looked at when.
 //!
 //! **Invariant:** an object is never looked at twice at the same time; one that does not parse, or
-//! whose look fails, is put aside and holds up no other.
+//! whose look fails, is put aside and holds up no other. Those that wait are looked at in their order.
 
 use super::context::{Context, ReconcileError};
 use super::scope::{Guarded, Queue, Watched};
 use futures::StreamExt as _;
 use kube::runtime::applier;
 use kube::runtime::controller::{Action, Config, ReconcileRequest};
-use kube::runtime::reflector::Store;
+use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Resource, ResourceExt};
 use rmq_operator_api::EventReason;
 use std::convert::Infallible;
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 /// What is done with an object of a kind.
@@ -31,14 +32,34 @@ pub(crate) async fn run<K: Reconcile>(
     context: Arc<Context>,
     stop: impl Future<Output = ()> + Send,
 ) {
-    let config = Config::default().concurrency(context.options.concurrency);
+    // Not kube's own limit: that takes those that wait in the order of their hashes, so some never.
+    let turns = Arc::new(Semaphore::new(match context.options.concurrency {
+        0 => Semaphore::MAX_PERMITS,
+        most => usize::from(most),
+    }));
+    let stop = async {
+        stop.await;
+        turns.close();
+    };
     let queue = futures::stream::unfold(queue, |mut queue| async move {
         let next = queue.recv().await?;
         Some((Ok::<_, Infallible>(ReconcileRequest::from(next)), queue))
     });
     let queue = Box::pin(queue).take_until(Box::pin(stop));
-    let begin = |object, context| Box::pin(look::<K>(object, context));
-    let done = applier(begin, failed::<K>, context, store, queue, config);
+    let objects = store.clone();
+    let begin = |object: Arc<Guarded<K>>, context| {
+        let (turns, objects) = (Arc::clone(&turns), objects.clone());
+        let name = ObjectRef::from_obj(&*object);
+        Box::pin(async move {
+            let turn = turns.acquire().await;
+            // As it is now, after the wait.
+            match (&turn, objects.get(&name)) {
+                (Ok(_), Some(object)) => look::<K>(object, context).await,
+                _ => Ok(Action::await_change()),
+            }
+        })
+    };
+    let done = applier(begin, failed::<K>, context, store, queue, Config::default());
     let mut done = std::pin::pin!(done);
     while let Some(result) = done.next().await {
         if let Err(error) = result {

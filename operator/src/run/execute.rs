@@ -327,7 +327,7 @@ impl<'a> Hands<'a> {
             admin.metadata(&source, cluster, &source_name),
             admin.metadata(&target, cluster, &target_name)
         )?;
-        let all = all.without(&super::topic::placed(self.context(), self.parts.cluster));
+        let all = all.shared(&super::topic::placed(self.context(), self.parts.cluster));
         let copied = admin.copy_metadata(&target, &has, &all).await?;
         tracing::info!(from, to, copied, "copied topics and consumer groups");
         Ok(())

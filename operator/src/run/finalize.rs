@@ -1,14 +1,14 @@
 //! The finalizer of a cluster: whether a deletion comes to us first.
 //!
-//! **Invariant:** the list is changed with the version that was read: whoever else changes it
-//! meanwhile wins, and we look again. What a deletion does is decided by the plan.
+//! **Invariant:** nobody else's entry is lost. Ours is added by the API server, whatever others write meanwhile;
+//! it is taken out with the version that was read. What a deletion does is decided by the plan.
 
 use super::context::{Context, ReconcileError};
 use crate::apply::ApplyError;
 use crate::build::Kind;
 use kube::ResourceExt as _;
 use rmq_operator_api::RocketMQCluster;
-use rmq_operator_api::keys::FINALIZER_CLUSTER;
+use rmq_operator_api::keys::{FINALIZER_CLUSTER, MANAGER_OBJECTS};
 use serde_json::json;
 
 /// Sees to it that a deletion comes here first.
@@ -23,9 +23,16 @@ pub(crate) async fn add(
     {
         return Ok(());
     }
-    let mut finalizers = cluster.finalizers().to_vec();
-    finalizers.push(FINALIZER_CLUSTER.to_owned());
-    set(context, cluster, &finalizers).await
+    // With its UID: a cluster that is gone is not made again by this.
+    let part = json!({"metadata": {"uid": cluster.uid(), "finalizers": [FINALIZER_CLUSTER]}});
+    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
+    let object = (Kind::RocketMQCluster, name.as_str());
+    let writer = &context.writer;
+    writer
+        .apply_part(&namespace, object, MANAGER_OBJECTS, part)
+        .await?;
+    context.metrics.wrote("RocketMQCluster");
+    Ok(())
 }
 
 /// Lets the object go; what it owns is collected after it.

@@ -224,6 +224,7 @@ async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
             let word = group.annotations().get(ANNOTATION_CORDON);
             word.is_some_and(|word| word == "true")
         }),
+        last_home_of: topic::homeless(parts.context, parts.cluster, index),
         has_objects: object.is_some() || set.is_some(),
         set,
         members_next: (!drained).then(|| parts.members(index)),

@@ -4,18 +4,16 @@
 //! only with `managed: Full`, and its messages go only with `deletionPolicy: Delete`.
 
 mod departure;
-mod moving;
+mod placement;
 
-use super::broker_object::{self, AT_REST, BUSY, Master, Outcome};
+use super::broker_object::{self, AT_REST, BUSY, Outcome};
 use super::context::{Context, ReconcileError, key};
 use super::control::Reconcile;
 use crate::build::{Kind, Names};
 use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
-use rmq_admin::{AdminClient, AskError};
 use rmq_operator_api::{
-    ConditionReason, LeavingGroup, ManagedMode, ObjectDeletionPolicy, RocketMQCluster, Topic,
-    TopicStatus,
+    ConditionReason, LeavingGroup, ObjectDeletionPolicy, RocketMQCluster, Topic, TopicStatus,
 };
 use rmq_protocol::body::TopicConfig;
 use rmq_types::{ClusterName, TopicName};
@@ -52,12 +50,35 @@ impl Reconcile for Topic {
 
 /// Topics of a cluster that are meant for some groups only: no group gets them because another has them.
 pub(super) fn placed(context: &Context, cluster: &RocketMQCluster) -> BTreeSet<String> {
+    of_placed(context, cluster, |topic| {
+        Some(topic.topic_name().to_owned())
+    })
+}
+
+/// A `Topic` that would be on no group once group `index` has gone.
+pub(super) fn homeless(context: &Context, cluster: &RocketMQCluster, index: i32) -> Option<String> {
+    let goes = |group: &i32| *group >= cluster.spec.brokers.groups;
+    if !goes(&index) {
+        return None;
+    }
+    let mut names = of_placed(context, cluster, |topic| {
+        let groups = &topic.spec.groups;
+        (groups.contains(&index) && groups.iter().all(goes)).then(|| topic.name_any())
+    });
+    names.pop_first()
+}
+
+fn of_placed(
+    context: &Context,
+    cluster: &RocketMQCluster,
+    name: impl Fn(&Topic) -> Option<String>,
+) -> BTreeSet<String> {
     let all = context.stores.topics.state();
     let all = all.iter().filter_map(|topic| topic.0.as_ref().ok());
     all.filter(|topic| !topic.spec.groups.is_empty())
         .filter(|topic| topic.metadata.namespace == cluster.metadata.namespace)
         .filter(|topic| cluster.metadata.name.as_ref() == Some(&topic.spec.cluster))
-        .map(|topic| topic.topic_name().to_owned())
+        .filter_map(name)
         .collect()
 }
 
@@ -88,55 +109,12 @@ async fn everywhere(
         .map_err(|error| (ConditionReason::InvalidSpec, error.to_string()))?;
     let addresses = Names::of(cluster).name_server_addresses();
     let admin = context.admin.of(&key(cluster), &addresses);
-    let masters = broker_object::masters(context, cluster);
-    if !topic.spec.groups.is_empty() {
-        let moving = moving::Moving {
-            topic,
-            name: &name,
-            admin: &admin,
-        };
-        return Ok(Box::pin(moving.look(context, cluster, masters)).await);
-    }
-    let mut outcome = Outcome::default();
-    for Master { broker, address } in masters {
-        match address {
-            Ok(address) => {
-                let same = at_broker(topic, &admin, &address, &name).await;
-                note(&mut outcome, broker, same);
-            }
-            Err(reason) => outcome.failed.push(format!("{broker}: {reason}")),
-        }
-    }
-    Ok((outcome, Vec::new()))
-}
-
-fn note(outcome: &mut Outcome, broker: String, same: Result<bool, AskError>) {
-    match same {
-        Ok(true) => outcome.applied.push(broker),
-        Ok(false) => outcome.differs.push(broker),
-        Err(error) => {
-            outcome.refused |= error.code().is_some();
-            outcome.failed.push(format!("{broker}: {error}"));
-        }
-    }
-}
-
-/// Whether the broker has the topic as it is written, afterwards.
-async fn at_broker(
-    topic: &Topic,
-    admin: &AdminClient,
-    address: &str,
-    name: &TopicName,
-) -> Result<bool, AskError> {
-    let has = admin.topic_config(address, name).await?;
-    let wanted = wanted(topic, has.as_ref());
-    match &has {
-        Some(has) if *has == wanted => return Ok(true),
-        Some(_) if topic.spec.managed == ManagedMode::AdoptOnly => return Ok(false),
-        _ => {}
-    }
-    admin.put_topic_config(address, &wanted).await?;
-    Ok(admin.topic_config(address, name).await?.as_ref() == Some(&wanted))
+    let placement = placement::Placement {
+        topic,
+        name: &name,
+        admin: &admin,
+    };
+    Ok(Box::pin(placement.look(context, cluster)).await)
 }
 
 /// Pure: the topic as it is written, over what a broker has.
@@ -197,7 +175,7 @@ async fn finish(
     let old = topic.status.clone().unwrap_or_default();
     let (verdict, (outcome, leaving)) = match outcome {
         Ok(looked) => (looked.0.verdict(), looked),
-        Err((reason, text)) => ((false, reason, text), Looked::default()),
+        Err((reason, text)) => ((false, reason, text), (Outcome::default(), old.leaving)),
     };
     let done = verdict.0;
     let generation = topic.metadata.generation;

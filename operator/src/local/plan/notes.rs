@@ -15,6 +15,7 @@ const HONOURED: &[&str] = &[
     "version",
     "clusterName",
     "nameServer.replicas",
+    "nameServer.port",
     "nameServer.externalRef",
     "nameServer.config",
     "brokers.groups",
@@ -38,7 +39,6 @@ const HONOURED: &[&str] = &[
 const OF_KUBERNETES: &[&str] = &[
     "image",
     "imageCatalogRef",
-    "nameServer.port",
     "nameServer.storage",
     "nameServer.resources",
     "nameServer.podTemplate",

@@ -84,6 +84,10 @@ async fn on_first(deletion: &str) -> Scene {
     let left = format!(r#"{{"offsetTable":{{{queue}:{{"brokerOffset":100}}}}}}"#);
     scene.brokers[0].says = [
         (code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, groups.to_string()),
+        (
+            code::QUERY_TOPIC_CONSUME_BY_WHO,
+            json!({"groupList": ["billing"]}).to_string(),
+        ),
         (code::GET_CONSUME_STATS, left),
     ]
     .into();
@@ -166,4 +170,51 @@ async fn a_group_that_is_added_does_not_get_a_topic_that_is_meant_for_others() {
     scene.settle().await;
     assert!(scene.brokers[0].orders.config.is_some() && scene.brokers[1].takes_sends());
     assert_eq!(scene.brokers[1].orders, Orders::default());
+}
+
+#[tokio::test]
+async fn a_topic_is_not_opened_and_its_time_not_forgotten_while_its_readers_are_unknown() {
+    let mut scene = on_first("Delete").await;
+    let says = scene.brokers[0].says.clone();
+    let garbled = (code::QUERY_TOPIC_CONSUME_BY_WHO, "?".to_owned());
+    scene.brokers[0].says.extend([garbled.clone()]);
+    place(&mut scene, &json!({"groups": [1]}));
+    assert_waits(&status(&mut scene).await, "broker-0 does not say who reads");
+    assert_eq!(scene.brokers[1].orders, Orders::default());
+    scene.brokers[0].says = says;
+    scene.look_at_topic().await;
+    closed_long_ago(&mut scene);
+    scene.brokers[0].says.extend([garbled]);
+    let told = status(&mut scene).await;
+    assert_eq!(told["leaving"][0]["closedAt"], "2020-01-01T00:00:00Z");
+}
+
+#[tokio::test]
+async fn messages_that_have_expired_are_not_waited_for() {
+    let mut scene = on_first("Delete").await;
+    place(&mut scene, &json!({"groups": [1]}));
+    let queue = json!({"brokerName": "broker-0", "queueId": 0, "topic": "orders"});
+    let stored = format!(r#"{{"offsetTable":{{{queue}:{{"minOffset":93,"maxOffset":100}}}}}}"#);
+    scene.brokers[0]
+        .says
+        .insert(code::GET_TOPIC_STATS_INFO, stored);
+    assert_eq!(
+        status(&mut scene).await["leaving"][0]["remainingMessages"],
+        7
+    );
+}
+
+#[tokio::test]
+async fn the_last_group_of_a_topic_is_not_closed_until_the_topic_names_another() {
+    let mut scene = Scene::new("Internal").await;
+    scene.settle().await;
+    place(&mut scene, &json!({"groups": [1]}));
+    scene.world.edit(&json!({"brokers": {"groups": 1}}));
+    scene.settle().await;
+    assert!(scene.brokers[1].takes_sends());
+    let told = scene.status().to_string();
+    assert!(told.contains("Topic second is on no group that"), "{told}");
+    place(&mut scene, &json!({"groups": [0]}));
+    scene.settle().await;
+    assert!(!scene.brokers[1].runs);
 }

@@ -1,16 +1,67 @@
 //! Our servers against the Java ones: the same loads by `rocketmq bench compare`, in one table.
 //!
-//! **Invariant:** both sides run at the same time with their release defaults, on the same disk, and
-//! take turns under each load; a load with failures on our side is never shown as a success.
+//! **Invariant:** both sides run with their release defaults, on the same disk, and take turns under each
+//! load; a load with failures on our side is never shown as a success. They run at the same time, but for
+//! the rows that need a broker of its own ([`alone`]).
 
+mod alone;
 mod expire;
+mod idle;
+mod open_loop;
+mod restart;
+mod topics;
 
 use crate::cluster::{Cluster, program};
 use crate::java::{JavaServer, JavaTools};
 use anyhow::Context as _;
 use serde::Deserialize;
-use std::io::Write as _;
+use std::io::Write;
 use std::process::{Command, Stdio};
+use std::time::Duration;
+
+/// Which rows are measured, and how large.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Only rows whose names hold this, such as: send, pull, "open loop", topics, idle, kill
+    #[arg(long)]
+    only: Option<String>,
+    /// Our runs of each load, each between two of the Java server; also the number of kills
+    #[arg(short = 'n', long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
+    /// How long one run is measured, as `rocketmq bench` takes it
+    #[arg(short, long, default_value = "4s")]
+    duration: String,
+    /// How long each run warms up
+    #[arg(long, default_value = "1s")]
+    warmup: String,
+    /// How many topics of 8 queues are created
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(2..))]
+    topics: u32,
+    /// When a broker is cut off that creates them, and again one that makes their queues' files
+    #[arg(long, default_value_t = 180)]
+    limit_seconds: u64,
+    /// How long an idle broker rests, and then how long it is watched
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..))]
+    idle_seconds: u64,
+    /// How much log a broker has when it is killed
+    #[arg(long, default_value_t = 10_240)]
+    log_mib: u32,
+}
+
+impl Options {
+    fn wants(&self, row: &str) -> bool {
+        self.only.as_ref().is_none_or(|part| row.contains(part))
+    }
+}
+
+/// The rows for which both sides run at the same time.
+fn rows_side_by_side() -> impl Iterator<Item = &'static str> {
+    let loads = LOADS.iter().map(|load| load.name);
+    loads.chain([open_loop::NAME, expire::NAME])
+}
+
+/// All others.
+const ROWS_ALONE: [&str; 3] = [idle::NAME, topics::NAME, restart::NAME];
 
 /// Which servers a load is for.
 enum Role {
@@ -83,11 +134,13 @@ const FIGURES: [&str; 6] = [
     "resident MiB",
 ];
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 struct Outcome {
     pairs: usize,
     clean: bool,
     figures: Vec<Figure>,
+    runs: Vec<open_loop::Run>,
+    reference_runs: Vec<open_loop::Run>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -119,44 +172,82 @@ impl Figure {
     }
 }
 
-/// Starts both, runs the loads whose names hold `only`, and prints ours divided by Java's. Answers
-/// whether ours was ahead in every figure of every load.
-pub fn compare_java(
-    only: Option<&str>,
-    rounds: u32,
-    duration: &str,
-    warmup: &str,
-) -> anyhow::Result<bool> {
+/// Measures the rows that are wanted, ours and Java's. Answers whether ours was ahead in every figure of
+/// every row.
+pub fn compare_java(options: &Options) -> anyhow::Result<bool> {
+    let rows: Vec<_> = rows_side_by_side().chain(ROWS_ALONE).collect();
+    let is_known = rows.iter().any(|row| options.wants(row));
+    anyhow::ensure!(is_known, "no such row; there are: {}", rows.join("; "));
     let tools = JavaTools::prepare_for_measurements()?;
-    let mut java = JavaServer::start_with(&tools, &[])?;
+    let mut out = std::io::stdout().lock();
+    writeln!(out, "Ours is {}.", program()?.display())?;
+    let mut behind = Vec::new();
+    if rows_side_by_side().any(|row| options.wants(row)) {
+        behind = side_by_side(&mut out, &tools, options)?;
+    }
+    for name in ROWS_ALONE.into_iter().filter(|row| options.wants(row)) {
+        let row = (name, &tools);
+        let is_ahead = match name {
+            idle::NAME => {
+                let time = Duration::from_secs(options.idle_seconds);
+                alone::in_turn(&mut out, row, |broker| idle::measure(broker, time))
+            }
+            topics::NAME => {
+                alone::in_turn(&mut out, row, |broker| topics::measure(broker, options))
+            }
+            _ => alone::in_turn(&mut out, row, |broker| {
+                restart::measure(broker, u64::from(options.log_mib) << 20, options.rounds)
+            }),
+        };
+        behind.extend((!is_ahead?).then(|| name.to_owned()));
+    }
+    if behind.is_empty() {
+        writeln!(out, "ahead in every figure")?;
+    } else {
+        writeln!(out, "not ahead: {}", behind.join("; "))?;
+    }
+    Ok(behind.is_empty())
+}
+
+/// Starts both and runs the loads at them in turn; answers where ours was not ahead.
+fn side_by_side(
+    out: &mut impl Write,
+    tools: &JavaTools,
+    options: &Options,
+) -> anyhow::Result<Vec<String>> {
+    let mut java = JavaServer::start_with(tools, &[])?;
     let ours = Cluster::up()?;
     let brokers = (ours.broker().to_owned(), java.broker().to_owned());
-    let rounds = rounds.to_string();
+    let (rounds, duration, warmup) = (
+        options.rounds.to_string(),
+        &options.duration,
+        &options.warmup,
+    );
     let run = ["-n", &rounds, "-d", duration, "--warmup", warmup];
     let behind_gateways = ["--broker", &brokers.0, "--against-broker", &brokers.1];
     let run = [&run[..], &behind_gateways[..]].concat();
-    let mut out = std::io::stdout().lock();
-    writeln!(
-        out,
-        "Ours divided by Java's ({}); more is better in the first column, less in the others.",
-        program()?.display()
-    )?;
-    writeln!(out, "{}", line("load", &FIGURES.map(ToOwned::to_owned)))?;
-    let wanted = |load: &&Load| only.is_none_or(|part| load.name.contains(part));
+    let loads: Vec<_> = LOADS.iter().filter(|it| options.wants(it.name)).collect();
+    if !loads.is_empty() {
+        writeln!(
+            out,
+            "Ours divided by Java's; more is better in the first column, less in the others."
+        )?;
+        writeln!(out, "{}", line("load", &FIGURES.map(ToOwned::to_owned)))?;
+    }
     let mut behind = Vec::new();
-    for load in LOADS.iter().filter(wanted) {
+    for load in loads {
         let flushing;
         let (our, their) = match load.server {
             Role::Broker => brokers.clone(),
             Role::FlushingBroker => {
-                flushing = with_sync_flush(&tools)?;
+                flushing = with_sync_flush(tools)?;
                 let (ours, java) = &flushing;
                 (ours.broker().to_owned(), java.broker().to_owned())
             }
             Role::NameServer => (ours.name_servers(), java.name_servers().to_owned()),
             Role::Gateway => (ours.gateway().to_owned(), java.gateway()?),
         };
-        let outcome = compare(load, (&our, &their), &run)
+        let outcome = compare(load.arguments, (&our, &their), &run)
             .with_context(|| format!("{}; our log: {}", load.name, ours.log_tail()))?;
         writeln!(out, "{}", line(load.name, &cells(&outcome)))?;
         let slower = outcome.figures.iter().filter(|figure| !figure.is_ahead());
@@ -165,19 +256,17 @@ pub fn compare_java(
             behind.push(format!("{}: requests failed", load.name));
         }
     }
-    if only.is_none_or(|part| expire::NAME.contains(part)) {
-        let (text, is_ahead) = expire::compare((&brokers.0, &brokers.1))?;
+    let brokers = (brokers.0.as_str(), brokers.1.as_str());
+    for name in [open_loop::NAME, expire::NAME] {
+        let (text, is_ahead) = match name {
+            _ if !options.wants(name) => continue,
+            open_loop::NAME => open_loop::measure(brokers, &run).context(name)?,
+            _ => expire::compare(brokers)?,
+        };
         writeln!(out, "{text}")?;
-        if !is_ahead {
-            behind.push(expire::NAME.to_owned());
-        }
+        behind.extend((!is_ahead).then(|| name.to_owned()));
     }
-    if behind.is_empty() {
-        writeln!(out, "ahead in every figure")?;
-    } else {
-        writeln!(out, "not ahead: {}", behind.join("; "))?;
-    }
-    Ok(behind.is_empty())
+    Ok(behind)
 }
 
 fn with_sync_flush(tools: &JavaTools) -> anyhow::Result<(Cluster, JavaServer)> {
@@ -189,12 +278,12 @@ fn with_sync_flush(tools: &JavaTools) -> anyhow::Result<(Cluster, JavaServer)> {
     Ok((Cluster::up_manifest(manifest.path())?, java))
 }
 
-fn compare(load: &Load, (ours, java): (&str, &str), run: &[&str]) -> anyhow::Result<Outcome> {
+fn compare(load: &[&str], (ours, java): (&str, &str), run: &[&str]) -> anyhow::Result<Outcome> {
     let output = Command::new(program()?)
         .args(["bench", "-o", "json", "compare"])
-        .args(load.arguments.iter().take(1))
+        .args(load.iter().take(1))
         .args([ours, "--against", java])
-        .args(load.arguments.iter().skip(1))
+        .args(load.iter().skip(1))
         .args(run)
         // A Java server drifts more than a computer that is disturbed.
         .args(["--drift", "50"])
@@ -254,11 +343,18 @@ mod tests {
     }
 
     #[test]
+    fn each_row_outside_the_table_can_be_chosen_alone() {
+        for word in ["open loop", "nobody", "topics", "idle", "kill"] {
+            let rows = rows_side_by_side().chain(ROWS_ALONE);
+            assert_eq!(rows.filter(|row| row.contains(word)).count(), 1, "{word}");
+        }
+    }
+
+    #[test]
     fn each_figure_stands_in_its_column() {
         let outcome = Outcome {
-            pairs: 1,
-            clean: true,
             figures: vec![figure("CPU µs/message", 0.5), figure("messages/s", 2.0)],
+            ..Outcome::default()
         };
         let cells = cells(&outcome);
         assert_eq!(

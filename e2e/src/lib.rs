@@ -20,7 +20,7 @@ pub mod suite;
 mod target;
 
 pub use cluster::Cluster;
-pub use compare_java::compare_java;
+pub use compare_java::{Options as CompareOptions, compare_java};
 pub use control::{Control, send_command};
 pub use java::{JavaServer, JavaTools};
 pub use poll::until;

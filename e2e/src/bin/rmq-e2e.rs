@@ -7,7 +7,7 @@
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use rmq_e2e::suite::{self, Outcome, Results, Suite};
-use rmq_e2e::{Against, compare_java, send_command};
+use rmq_e2e::{Against, CompareOptions, compare_java, send_command};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -46,20 +46,7 @@ enum Command {
     ///
     /// Measures the newest build there is, or the one in ROCKETMQ_BIN: build with --release first,
     /// and leave the computer alone. Succeeds if ours are ahead in every row.
-    CompareJava {
-        /// Only loads whose names hold this
-        #[arg(long)]
-        only: Option<String>,
-        /// Our runs of each load, each between two of the Java server
-        #[arg(short = 'n', long, default_value_t = 5)]
-        rounds: u32,
-        /// How long one run is measured, as `rocketmq bench` takes it
-        #[arg(short, long, default_value = "4s")]
-        duration: String,
-        /// How long each run warms up
-        #[arg(long, default_value = "1s")]
-        warmup: String,
-    },
+    CompareJava(CompareOptions),
     /// Move, freeze and kill the master of a group of three, ours and Java's, and print what it cost
     ///
     /// Measures the same build as compare-java. Succeeds if ours lose nothing and pause less in every
@@ -82,12 +69,7 @@ enum Command {
 fn main() -> ExitCode {
     let result = match Cli::parse().command {
         Command::Restart { socket, how } => send_command(&socket, &how).map(|()| true),
-        Command::CompareJava {
-            only,
-            rounds,
-            duration,
-            warmup,
-        } => compare_java(only.as_deref(), rounds, &duration, &warmup),
+        Command::CompareJava(options) => compare_java(&options),
         Command::CompareFailover { only } => suite::compare_failover(only.as_deref()),
         Command::Run {
             suite,

@@ -1,0 +1,273 @@
+//! A broker with its NameServer and nothing beside them, for rows that need a fresh one or end it.
+//!
+//! **Invariant:** both sides are started from the same `broker.conf`, each by its own main program, and
+//! count as started when they have accepted a send.
+
+use crate::cluster::program;
+use crate::java::{self, JavaTools, path_text};
+use crate::poll::until_every;
+use crate::ports;
+use crate::process::{End, Process};
+use anyhow::Context as _;
+use rmq_net::{Client, ClientOptions};
+use rmq_protocol::header::SendMessageV2;
+use rmq_protocol::message::OffsetId;
+use rmq_protocol::remoting::{self, request_code, response_code};
+use serde::Deserialize;
+use std::fmt::Display;
+use std::io::Write;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+use tokio::runtime::Runtime;
+
+const START: Duration = Duration::from_mins(5);
+/// Between two sends to a broker that starts.
+const AGAIN: Duration = Duration::from_millis(10);
+const ANSWER: Duration = Duration::from_secs(30);
+
+/// Whose broker.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Side<'a> {
+    Ours,
+    Java(&'a JavaTools),
+}
+
+/// What a row found of one side.
+pub(super) trait Found: Display {
+    fn is_ahead_of(&self, other: &Self) -> bool;
+}
+
+/// Measures ours, then Java's, and prints each as soon as it is known. Answers whether ours was ahead.
+pub(super) fn in_turn<T: Found>(
+    out: &mut impl Write,
+    (name, tools): (&str, &JavaTools),
+    measure: impl Fn(&mut Alone<'_>) -> anyhow::Result<T>,
+) -> anyhow::Result<bool> {
+    writeln!(out, "{name}")?;
+    let mut show = |whose, side| -> anyhow::Result<T> {
+        let mut alone = Alone::start(side)?;
+        let found = measure(&mut alone)
+            .with_context(|| format!("{name}, {whose}; its log: {}", alone.broker.log_tail()))?;
+        writeln!(out, "  {whose}: {found}")?;
+        Ok(found)
+    };
+    let ours = show("ours", Side::Ours)?;
+    Ok(ours.is_ahead_of(&show("Java", Side::Java(tools))?))
+}
+
+/// What `rocketmq bench` says of one run.
+#[derive(Debug, Deserialize)]
+pub(super) struct Run {
+    pub(super) rate: f64,
+    /// Failures by response code.
+    pub(super) errors: std::collections::BTreeMap<String, u64>,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Alone<'a> {
+    pub(super) side: Side<'a>,
+    pub(super) address: String,
+    pub(super) runtime: Runtime,
+    broker: Process,
+    _name_server: Process,
+    // Dropped last: the servers write into it.
+    folder: tempfile::TempDir,
+}
+
+impl<'a> Alone<'a> {
+    fn start(side: Side<'a>) -> anyhow::Result<Self> {
+        let folder = tempfile::tempdir().context("no temporary folder")?;
+        let (name_server, its_address) = match side {
+            Side::Ours => our_name_server(folder.path())?,
+            Side::Java(tools) => java::start_name_server(tools, folder.path())?,
+        };
+        let (port, store) = (ports::free()?, folder.path().join("store"));
+        let own = [
+            ("brokerName", "alone".to_owned()),
+            ("namesrvAddr", its_address),
+        ];
+        let conf = java::broker_conf(port, &store, &own);
+        std::fs::write(folder.path().join("broker.conf"), conf)?;
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let alone = Self {
+            side,
+            address: format!("127.0.0.1:{port}"),
+            runtime: runtime.enable_all().build()?,
+            broker: launch(side, folder.path())?,
+            _name_server: name_server,
+            folder,
+        };
+        alone.log_end()?;
+        Ok(alone)
+    }
+
+    pub(super) fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// Sends until a message is accepted; answers where it stands in the log.
+    pub(super) fn log_end(&self) -> anyhow::Result<u64> {
+        let mut last = Err(anyhow::anyhow!("not tried"));
+        let waited = until_every(AGAIN, START, "an accepted send", || {
+            last = self.runtime.block_on(self.send_one());
+            Ok(last.is_ok())
+        });
+        last.with_context(|| format!("{waited:?}; its log: {}", self.broker.log_tail()))
+    }
+
+    async fn send_one(&self) -> anyhow::Result<u64> {
+        let client = Client::new(ClientOptions::default());
+        let answer = client.call(&self.address, send("probe", 0), ANSWER).await?;
+        let (code, remark) = (answer.code, &answer.remark);
+        anyhow::ensure!(code == response_code::SUCCESS, "code {code}: {remark:?}");
+        let id = answer.ext.get("msgId").context("an answer without msgId")?;
+        Ok(OffsetId::parse(id)?.offset.try_into()?)
+    }
+
+    /// Kills the broker and starts it again; answers the time from that start to an accepted send, and where
+    /// the message stands in the log.
+    pub(super) fn kill_and_start(&mut self) -> anyhow::Result<(Duration, u64)> {
+        self.broker.end(End::Kill)?;
+        let begun = Instant::now();
+        self.broker = launch(self.side, self.folder.path())?;
+        let end = self.log_end()?;
+        Ok((begun.elapsed(), end))
+    }
+
+    /// `rocketmq bench VERB` at this broker.
+    pub(super) fn bench(&self, verb: &str, arguments: &[&str]) -> anyhow::Result<Run> {
+        let output = Command::new(program()?)
+            .args(["bench", "-o", "json", verb, &self.address])
+            .args(arguments)
+            .stderr(Stdio::inherit())
+            .output()
+            .context("cannot start rocketmq bench")?;
+        // It also ends with a failure when it has a report of failed requests.
+        let runs = serde_json::from_slice::<Vec<Run>>(&output.stdout).ok();
+        let run = runs.and_then(|mut runs| runs.pop());
+        run.with_context(|| format!("bench {verb} ended with {} and no report", output.status))
+    }
+
+    /// What the broker's process has used so far.
+    pub(super) fn usage(&self) -> anyhow::Result<Usage> {
+        let read = |file| std::fs::read_to_string(format!("/proc/{}/{file}", self.broker.pid()));
+        Usage::parse(&read("stat")?, &read("status")?).context("the broker has ended")
+    }
+}
+
+fn our_name_server(folder: &Path) -> anyhow::Result<(Process, String)> {
+    let address = format!("127.0.0.1:{}", ports::free()?);
+    let mut command = Command::new(program()?);
+    command
+        .args(["namesrv", "--ready-line", "--listen", &address])
+        .args(["--http", "127.0.0.1:0", "--data"])
+        .arg(folder.join("namesrv"));
+    let mut process = Process::start("our NameServer", command, &folder.join("namesrv.err"))?;
+    process.wait_for_line(START, "ready line", |_| Some(()))?;
+    Ok((process.disposable(), address))
+}
+
+/// Starts a broker and waits for nothing.
+fn launch(side: Side<'_>, folder: &Path) -> anyhow::Result<Process> {
+    let mut command = match side {
+        Side::Ours => {
+            let mut command = Command::new(program()?);
+            command.args(["broker", "--http", "127.0.0.1:0"]);
+            command
+        }
+        // Not the tests' driver, whose client would be counted with the broker.
+        Side::Java(tools) => {
+            let main = "org.apache.rocketmq.broker.BrokerStartup";
+            tools.program(folder, "broker", main, &[])
+        }
+    };
+    command.args(["-c", path_text(&folder.join("broker.conf"))?]);
+    Ok(Process::start("broker", command, &folder.join("broker.err"))?.disposable())
+}
+
+/// A send of one byte, which may make its topic.
+pub(super) fn send(topic: &str, queue_id: i32) -> remoting::Command {
+    let header = SendMessageV2 {
+        producer_group: "compare".into(),
+        topic: topic.into(),
+        default_topic: "TBW102".into(),
+        default_topic_queue_nums: 1,
+        queue_id,
+        sys_flag: 0,
+        born_timestamp: jiff::Timestamp::now().as_millisecond(),
+        flag: 0,
+        properties: None,
+        reconsume_times: Some(0),
+        unit_mode: false,
+        max_reconsume_times: None,
+        batch: false,
+        broker_name: None,
+    };
+    let command = remoting::Command::request(request_code::SEND_MESSAGE_V2);
+    command.with_header(&header).with_body("x")
+}
+
+/// The middle one, or the mean of the middle two.
+pub(super) fn median(values: &[f64]) -> f64 {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    let at = |index: usize| sorted.get(index).copied().unwrap_or(f64::NAN);
+    f64::midpoint(at(sorted.len().saturating_sub(1) / 2), at(sorted.len() / 2))
+}
+
+/// Processor time and memory of a process.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Usage {
+    pub(super) cpu_seconds: f64,
+    pub(super) resident_mib: f64,
+    /// The part of it that no file stands behind.
+    pub(super) anonymous_mib: f64,
+}
+
+impl Usage {
+    /// Of `/proc/PID/stat`, whose fields 14 and 15 count hundredths of a second, and `/proc/PID/status`.
+    fn parse(stat: &str, status: &str) -> Option<Self> {
+        let fields = stat.rsplit_once(')')?.1.split_ascii_whitespace();
+        let ticks = fields.skip(11).take(2).map(|it| it.parse::<f64>().ok());
+        let mib = |key: &str| {
+            let line = status.lines().find_map(|line| line.strip_prefix(key))?;
+            Some(line.split_ascii_whitespace().next()?.parse::<f64>().ok()? / 1024.0)
+        };
+        Some(Self {
+            cpu_seconds: ticks.sum::<Option<f64>>()? / 100.0,
+            resident_mib: mib("VmRSS:")?,
+            anonymous_mib: mib("RssAnon:")?,
+        })
+    }
+
+    pub(super) fn memory(&self) -> String {
+        let (resident, anonymous) = (self.resident_mib, self.anonymous_mib);
+        format!("{resident:.0} MiB resident, {anonymous:.0} of them anonymous")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn usage_is_read_of_a_process_that_lives_and_of_no_other() {
+        let stat = "7 (a (b) c) S 1 7 7 0 -1 4194304 1 0 0 0 125 25 9 9 20 0 9 0 1 2 3";
+        let usage = Usage {
+            cpu_seconds: 1.5,
+            resident_mib: 3.0,
+            anonymous_mib: 1.0,
+        };
+        let status = "VmRSS:\t 3072 kB\nRssAnon:\t 1024 kB\n";
+        assert_eq!(Usage::parse(stat, status), Some(usage));
+        assert_eq!(Usage::parse(stat, "State:\tZ (zombie)\n"), None);
+    }
+
+    #[test]
+    fn the_median_of_an_even_number_lies_between_the_middle_two() {
+        let medians = [median(&[10.0, 1.0, 2.0]), median(&[10.0, 1.0, 4.0, 2.0])];
+        assert_eq!(format!("{medians:?}"), "[2.0, 3.0]");
+    }
+}

@@ -221,7 +221,7 @@ struct Lane<'a> {
 }
 
 impl Lane<'_> {
-    fn begin<K: Reconcile>(&mut self, store: Store<Guarded<K>>, queue: Queue<K>) {
+    fn begin<K: Reconcile>(&mut self, store: Store<Guarded<K>>, mut queue: Queue<K>) {
         let (context, stop) = (Arc::clone(self.context), self.stop.clone());
         let mut ready = self.ready.clone();
         self.loops.spawn(async move {
@@ -229,6 +229,7 @@ impl Lane<'_> {
                 biased;
                 () = stopped(stop.clone()) => return,
                 known = ready.wait_for(|known| *known) => if known.is_err() { return },
+                () = queue.gather() => return,
             }
             Box::pin(control::run::<K>(store, queue, context, stopped(stop))).await;
         });

@@ -7,6 +7,7 @@ use super::guarded::Guarded;
 use super::metrics::Metrics;
 use super::scope::Watched;
 use kube::runtime::reflector::ObjectRef;
+use std::collections::HashSet;
 use tokio::sync::mpsc::{self, error::SendError};
 
 /// Looks that may wait to be begun.
@@ -22,6 +23,8 @@ pub(crate) struct Sender<K: Watched> {
 /// The end of a queue at which names are taken.
 pub(crate) struct Queue<K: Watched> {
     names: mpsc::Receiver<ObjectRef<Guarded<K>>>,
+    /// What came before the loop began: each name once, so no more than there are objects.
+    early: HashSet<ObjectRef<Guarded<K>>>,
     metrics: Metrics,
 }
 
@@ -34,6 +37,7 @@ pub(crate) fn queue<K: Watched>(metrics: &Metrics) -> (Sender<K>, Queue<K>) {
     };
     let queue = Queue {
         names: receiver,
+        early: HashSet::new(),
         metrics: metrics.clone(),
     };
     (sender, queue)
@@ -49,9 +53,23 @@ impl<K: Watched> Sender<K> {
 }
 
 impl<K: Watched> Queue<K> {
+    /// Puts names aside until it is dropped or no watch is left. A loop begins when the watches have listed
+    /// everything, which they never would if they were held up.
+    pub(crate) async fn gather(&mut self) {
+        while let Some(name) = self.names.recv().await {
+            if !self.early.insert(name) {
+                self.metrics.queued(&K::kind(&()), -1);
+            }
+        }
+    }
+
     /// The next name; none once no watch is left.
     pub(crate) async fn recv(&mut self) -> Option<ObjectRef<Guarded<K>>> {
-        let next = self.names.recv().await?;
+        let early = self.early.extract_if(|_| true).next();
+        let next = match early {
+            Some(name) => name,
+            None => self.names.recv().await?,
+        };
         self.metrics.queued(&K::kind(&()), -1);
         Some(next)
     }
@@ -61,6 +79,23 @@ impl<K: Watched> Queue<K> {
 mod tests {
     use super::*;
     use rmq_operator_api::Topic;
+
+    #[tokio::test]
+    async fn more_names_than_it_holds_come_before_the_loop_begins_and_each_is_given_once() {
+        let (sender, mut queue) = queue::<Topic>(&Metrics::new().unwrap());
+        let list = async move {
+            for number in 0..3 * MAX {
+                let name = ObjectRef::new(&format!("t{}", number % (2 * MAX)));
+                sender.send(name).await.unwrap();
+            }
+        };
+        tokio::join!(list, queue.gather());
+        let mut given = 0;
+        while queue.recv().await.is_some() {
+            given += 1;
+        }
+        assert_eq!(given, 2 * MAX);
+    }
 
     #[tokio::test]
     async fn what_waits_is_counted_over_all_namespaces_and_nothing_is_left_at_rest() {

@@ -12,8 +12,9 @@ use rmq_operator_api::keys::{
 use rmq_operator_api::{ConditionReason, MemberRole};
 use rmq_types::Timestamp;
 
-/// How long a state that every start goes through is not called stuck.
-pub const STUCK_AFTER_MILLIS: i64 = 30_000;
+/// How long a state that every start goes through is not called stuck: so that, with the time until the
+/// next look, it is told within half a minute.
+pub const STUCK_AFTER_MILLIS: i64 = 20_000;
 /// How long a started container may be unready before that is called a fault.
 pub const UNREADY_AFTER_MILLIS: i64 = 600_000;
 /// Restarts of a container from which a waiting one is called a crash loop.

@@ -85,13 +85,13 @@ fn a_crash_loop_is_told_apart_from_a_kill_for_memory() {
 }
 
 #[test]
-fn a_pod_that_no_node_takes_is_named_after_thirty_seconds() {
+fn a_pod_that_no_node_takes_is_named_after_twenty_seconds() {
     let status = json!({"conditions": [{
         "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "message": "0/3 nodes are available",
     }]});
-    assert_eq!(reason(&status, 29), None);
-    let stuck = seen(&status, 30, &[]).stuck.unwrap();
+    assert_eq!(reason(&status, 19), None);
+    let stuck = seen(&status, 20, &[]).stuck.unwrap();
     assert_eq!(stuck.reason, StuckReason::Unschedulable);
     assert!(stuck.message.contains("0/3 nodes"));
     let lost = json!({"conditions": [{

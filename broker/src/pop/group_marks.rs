@@ -161,7 +161,8 @@ impl GroupMarks {
         let rests_on = core.store.max_offset();
         let mut table = lock(&self.table);
         table.begin(epoch);
-        queues.retain(|(key, now)| table.set(key, now.as_ref()));
+        // It repeats what has not changed, too: a replica may have been started since it was said.
+        queues.retain(|(key, now)| table.set(key, now.as_ref()) || (!goes_on && now.is_some()));
         if queues.is_empty() {
             return None;
         }
@@ -199,10 +200,11 @@ impl GroupMarks {
     pub(super) fn take_inherited(&self) -> (Vec<Former>, Vec<Saved>) {
         let (mut marks, mut batches) = (Vec::new(), Vec::new());
         for (key, one) in std::mem::take(&mut lock(&self.table).queues) {
-            if let Some(batch) = one.order.as_ref().and_then(orders::state_of) {
-                batches.push((key.0.clone(), key.1.clone(), key.2, batch));
+            match one.order.as_ref().and_then(orders::state_of) {
+                // Without its mark, which has the longest time that it ever had and would outdate it.
+                Some(batch) => batches.push((key.0, key.1, key.2, batch)),
+                None => marks.push(one.into_former(key)),
             }
-            marks.push(one.into_former(key));
         }
         (marks, batches)
     }

@@ -77,6 +77,18 @@ async fn an_acked_middle_one_does_not_come_again_and_the_others_do_in_order_with
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_attempt_with_a_name_too_long_to_keep_is_refused_and_holds_nothing() {
+    let broker = with_messages("").await;
+    let long = Ask {
+        attempt: Some("x".repeat(257).leak()),
+        ..ORDER
+    };
+    let remark = broker.pop(&long).await.command.remark.unwrap();
+    assert!(remark.contains("attemptId is longer"), "{remark}");
+    assert!(!broker.pop(&ORDER).await.messages.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_same_attempt_gets_the_same_messages_again_and_another_waits() {
     let broker = with_messages("").await;
     let mine = Ask {

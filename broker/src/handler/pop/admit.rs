@@ -23,6 +23,9 @@ use crate::{
     session::subscription::TagFilter,
 };
 
+/// Official clients send a UUID. It is kept with an ordered batch, on disk and at every replica.
+const ATTEMPT_ID_BYTES_MAX: usize = 256;
+
 /// A request that may be served.
 #[derive(Debug)]
 pub(super) struct Admitted {
@@ -61,6 +64,10 @@ pub(super) fn admit(core: &Core, call: &Call<'_>) -> Result<Option<Admitted>, Fa
     };
     let invisible = Invisible::of_pop(header.invisible_time)
         .map_err(|error| Failure::parameter(error.to_string()))?;
+    if (header.attempt_id.as_ref()).is_some_and(|id| id.len() > ATTEMPT_ID_BYTES_MAX) {
+        let text = format!("attemptId is longer than {ATTEMPT_ID_BYTES_MAX} bytes");
+        return Err(Failure::parameter(text));
+    }
     let wish = Wish {
         topic,
         group,

@@ -66,15 +66,18 @@ async fn switch_over(group: &Group, first: usize) -> usize {
     group.until(moved).await
 }
 
-/// Kills the master when the replica has its progress: a deletion is answered only then.
-async fn fail_over(group: &mut Group, first: usize) -> usize {
-    let master = &mut group.brokers[first];
+/// Returns when the replica has the master's progress: a deletion is answered only then.
+async fn replicate_progress(master: &TestBroker) {
     master.group("Other").await;
     let other = [("groupName", "Other")];
     ok(master
         .ask_with(code::DELETE_SUBSCRIPTIONGROUP, &other)
         .await);
-    master.kill();
+}
+
+async fn fail_over(group: &mut Group, first: usize) -> usize {
+    replicate_progress(&group.brokers[first]).await;
+    group.brokers[first].kill();
     group.master().await
 }
 
@@ -126,6 +129,36 @@ async fn the_batch_of_an_ordered_group_holds_its_queue_at_the_next_master_until_
         broker.ack_all(&batch).await;
         assert_eq!(soon(broker.pop_waiting(&ORDERED)).await.bodies(), ["2"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_ordered_batch_whose_time_was_cut_short_comes_again_at_the_next_master() {
+    let (group, first) = with_messages(1).await;
+    let long = Ask {
+        invisible: 3_600_000,
+        ..ORDERED
+    };
+    let batch = group.brokers[first].pop(&long).await;
+    let changed = group.brokers[first].change(&batch.messages[0], 1_000).await;
+    ok(changed.0);
+    let broker = &group.brokers[switch_over(&group, first).await];
+    assert_eq!(soon(broker.pop_waiting(&ORDERED)).await.bodies(), ["0"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_replica_that_was_started_after_an_ordered_pop_is_told_of_its_batch_at_the_fence() {
+    let (mut group, first) = with_messages(1).await;
+    let long = Ask {
+        invisible: 3_600_000,
+        ..ORDERED
+    };
+    assert_eq!(group.brokers[first].pop(&long).await.bodies(), ["0"]);
+    replicate_progress(&group.brokers[first]).await;
+    group.brokers[1 - first].restart().await;
+    assert_eq!(group.in_sync(1).await, first);
+    replicate_progress(&group.brokers[first]).await;
+    let broker = &group.brokers[switch_over(&group, first).await];
+    assert!(broker.pop(&ORDERED).await.messages.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

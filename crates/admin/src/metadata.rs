@@ -205,7 +205,7 @@ mod tests {
             all.topics.insert(name.to_owned(), topic);
         }
         let shared = all.shared(&["placed".to_owned()].into());
-        assert_eq!(Vec::from_iter(shared.topics.keys()), ["open"]);
+        assert_eq!(shared.topics.keys().collect::<Vec<_>>(), ["open"]);
     }
 
     #[test]

@@ -154,6 +154,15 @@ async fn a_replica_that_was_started_after_an_ordered_pop_is_told_of_its_batch_at
     };
     assert_eq!(group.brokers[first].pop(&long).await.bodies(), ["0"]);
     replicate_progress(&group.brokers[first]).await;
+    // Changes that its file has not passed it would take over again at its start.
+    let changes = [("topic", "rmq_sys_SYNC_BROKER_MEMBER_b"), ("queueId", "0")];
+    let file = (group.brokers[1 - first].folder()).join("config/replicatedChanges.json");
+    let passed = async || {
+        let end = group.brokers[first].ask_with(code::GET_MAX_OFFSET, &changes);
+        let (end, mark) = (ok(end.await), std::fs::read_to_string(&file).ok()?);
+        (end.ext.get("offset") == Some(&mark)).then_some(())
+    };
+    group.until(passed).await;
     group.brokers[1 - first].restart().await;
     assert_eq!(group.in_sync(1).await, first);
     replicate_progress(&group.brokers[first]).await;

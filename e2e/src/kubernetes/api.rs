@@ -29,7 +29,9 @@ const PLACES: &[(&str, &str, &str)] = &[
     ("service", "api/v1", "services"),
     ("serviceaccount", "api/v1", "serviceaccounts"),
     ("configmap", "api/v1", "configmaps"),
+    ("event", "api/v1", "events"),
     ("statefulset", "apis/apps/v1", "statefulsets"),
+    ("deployment", "apis/apps/v1", "deployments"),
     ("lease", "apis/coordination.k8s.io/v1", "leases"),
 ];
 

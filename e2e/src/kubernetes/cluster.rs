@@ -135,7 +135,8 @@ impl KubeCluster {
         self.load(&archive)
     }
 
-    fn load(&self, archive: &Path) -> anyhow::Result<()> {
+    /// Puts the image of an archive into every node.
+    pub(super) fn load(&self, archive: &Path) -> anyhow::Result<()> {
         self.progress.say("the product's image into every node");
         let loaded = side_by_side(&self.nodes, |node| load_into_node(node, archive));
         loaded.into_iter().collect()

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** one release in one namespace; a run that finds it upgrades it.
 
+use super::api::path_of;
 use super::cluster::KubeCluster;
 use super::command;
 use serde_json::Value;
@@ -24,15 +25,20 @@ pub(super) fn install(cluster: &KubeCluster) -> anyhow::Result<()> {
         "charts/operator-crds",
         "--wait",
     ])?;
+    upgrade(cluster, &[])
+}
+
+/// The shared release with these further options of helm.
+pub(super) fn upgrade(cluster: &KubeCluster, options: &[&str]) -> anyhow::Result<()> {
     // All promises wait for it, so it gets more of busy cores than a broker.
-    let values = "watch.mode=all,resources.requests.cpu=250m";
-    release(cluster, NAMESPACE, &["--set", values])
+    let values = ["--set", "watch.mode=all,resources.requests.cpu=250m"];
+    release(cluster, (NAMESPACE, RELEASE), &[&values, options].concat())
 }
 
 /// A release of the operator's chart with the tests' image and these options of helm.
 pub(super) fn release(
     cluster: &KubeCluster,
-    namespace: &str,
+    (namespace, name): (&str, &str),
     options: &[&str],
 ) -> anyhow::Result<()> {
     let (repository, tag) = cluster.image();
@@ -41,7 +47,7 @@ pub(super) fn release(
     let words = [
         "upgrade",
         "--install",
-        RELEASE,
+        name,
         "charts/operator",
         "--namespace",
         namespace,
@@ -97,4 +103,13 @@ pub(super) fn pods(cluster: &KubeCluster) -> anyhow::Result<Vec<Value>> {
     let mut pods = cluster.list(NAMESPACE, "pods", "pod-template-hash")?;
     pods.retain(|pod| pod["metadata"]["deletionTimestamp"].is_null());
     Ok(pods)
+}
+
+/// The sum of the lines that begin with `figure` in the metrics of an operator's pod.
+pub(super) fn figure(cluster: &KubeCluster, pod: &str, figure: &str) -> anyhow::Result<u64> {
+    let pods = path_of(NAMESPACE, "pod")?;
+    let metrics = cluster.text(&format!("{pods}/{pod}:5557/proxy/metrics"))?;
+    let lines = metrics.lines().filter(|line| line.starts_with(figure));
+    let values = lines.filter_map(|line| line.rsplit(' ').next());
+    Ok(values.map(str::parse::<u64>).sum::<Result<_, _>>()?)
 }

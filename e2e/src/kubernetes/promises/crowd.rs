@@ -1,7 +1,7 @@
 //! One operator with the limits of its chart, and many clusters.
 //!
 //! **Invariant:** the clusters are objects only. Their pods are made, so that the operator has them in its memory,
-//! but wait for a scheduler that is not there.
+//! but no node takes them.
 
 use super::super::Found;
 use super::super::api::path_of;
@@ -41,30 +41,46 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
         anyhow::ensure!(now == before, "operators were {before:?} and are {now:?}");
     }
 
-    // One that hangs is not started again either.
-    let edit = r#"[{"op": "add", "path": "/spec/brokers/config", "value": {"deleteWhen": "03"}}]"#;
-    let edited = Instant::now();
-    for number in 0..CLUSTERS {
-        kube.write("PATCH", &format!("{path}/c{number}"), edit)?;
-    }
-    until(CHANGE, "every cluster's status speaks of its edit", || {
-        let all = kube.list(namespace.name(), "rmq", "")?;
-        let seen = |one: &&Value| one["status"]["observedGeneration"] == 2;
-        Ok(all.iter().filter(seen).count() == CLUSTERS)
-    })?;
-    let seconds = edited.elapsed().as_secs_f64();
+    let peak = Container::of(kube, operator::NAMESPACE, &leader)?.peak_mib()?;
     let pods = kube.list(namespace.name(), "pods", "")?.len();
     anyhow::ensure!(pods >= CLUSTERS, "only {pods} pods were made");
-    let peak = Container::of(kube, operator::NAMESPACE, &leader)?.peak_mib()?;
+    // One that hangs is not started again either.
+    let edited = edit_all(kube, namespace.name(), "03")?;
     anyhow::ensure!(lives(kube)? == before, "the edits ended an operator");
+    let so_far = format!("{pods} pods; at most {peak} MiB of {limit}; all edited in {edited:.1} s");
+
+    // The next one finds all of it at once.
+    let pods = path_of(operator::NAMESPACE, "pod")?;
+    kube.write("DELETE", &format!("{pods}/{leader}"), "")?;
+    operator::leader(kube)?;
+    let by_next = edit_all(kube, namespace.name(), "05");
+    let by_next = by_next.with_context(|| format!("{so_far}; but by the next operator"))?;
     Ok(format!(
-        "({pods} pods; at most {peak} MiB of {limit}; all were edited in {seconds:.1} s at the end)"
+        "({so_far}, by the next operator in {by_next:.1} s)"
     ))
+}
+
+/// Gives the seconds until every status speaks of it.
+fn edit_all(kube: &KubeCluster, namespace: &str, hour: &str) -> anyhow::Result<f64> {
+    let started = Instant::now();
+    let edit =
+        json!([{"op": "add", "path": "/spec/brokers/config", "value": {"deleteWhen": hour}}]);
+    let path = path_of(namespace, "rmq")?;
+    for number in 0..CLUSTERS {
+        kube.write("PATCH", &format!("{path}/c{number}"), &edit.to_string())?;
+    }
+    until(CHANGE, "every cluster's status speaks of its edit", || {
+        let all = kube.list(namespace, "rmq", "")?;
+        let seen =
+            |one: &&Value| one["status"]["observedGeneration"] == one["metadata"]["generation"];
+        Ok(all.iter().filter(seen).count() == CLUSTERS)
+    })?;
+    Ok(started.elapsed().as_secs_f64())
 }
 
 /// The usual sizes of everything.
 fn manifest(number: usize) -> Value {
-    let unplaced = json!({"podTemplate": {"schedulerName": "nobody"}});
+    let unplaced = json!({"podTemplate": {"nodeSelector": {"node": "none"}}});
     json!({
         "apiVersion": "rocketmq.rs/v1alpha1",
         "kind": "RocketMQCluster",

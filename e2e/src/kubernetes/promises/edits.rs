@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 /// What the design promises of a live key.
 const LIVE: Duration = Duration::from_secs(10);
 /// What the design promises of a pod that cannot run.
-const TOLD: Duration = Duration::from_secs(30);
+pub(super) const TOLD: Duration = Duration::from_secs(30);
 
 /// A key that brokers take while they run, then one that they read when they start.
 pub(super) fn configuration(group: &Group<'_>) -> Found {

@@ -75,7 +75,7 @@ pub(super) fn readme(kube: &KubeCluster) -> Found {
     };
     let example = tools::workspace().join("examples/quickstart.yaml");
     operator::without(kube, || {
-        operator::release(kube, namespace, &[])?;
+        operator::release(kube, (namespace, operator::RELEASE), &[])?;
         kube.kubectl(&["-n", namespace, "apply", "-f", &example.to_string_lossy()])?;
         let limit = timeout(CHANGE);
         kubectl(&format!(

@@ -3,6 +3,7 @@
 //! **Invariant:** a promise leaves nothing behind that the next one could see, but for the operator
 //! and the [`stage`] that they share; one that touches more than its namespaces is alone meanwhile.
 
+mod attach;
 mod crowd;
 mod deletion;
 mod disks;
@@ -16,14 +17,17 @@ mod gateway;
 mod image;
 mod install;
 mod isolation;
+mod labels;
 mod loss;
 mod many_edits;
 mod masters;
 mod memory;
+mod moves;
 mod objects;
 mod operations;
 mod operators;
 mod outside;
+mod overlap;
 mod quorum;
 mod reads;
 mod refusals;
@@ -35,6 +39,7 @@ mod scale;
 mod stage;
 mod two;
 mod under_load;
+mod upgrade;
 
 use super::Found;
 use super::cluster::KubeCluster;
@@ -172,7 +177,13 @@ pub(super) const EARLY: &[Promise] = &[
     ),
     on(
         &stage::CALM,
-        &[42, 45],
+        &[42],
+        "an upgrade of the operator restarts no pod of a cluster",
+        upgrade::check,
+    ),
+    on(
+        &stage::CALM,
+        &[45],
         "an operator that is uninstalled and installed again disturbs no cluster",
         operators::reinstalled,
     ),
@@ -224,8 +235,14 @@ pub(super) const TOGETHER: &[Promise] = &[
     on(
         &stage::MOVED,
         &[28],
-        "replicas come and go, and no master with them",
+        "replicas come and go, and no master with them; a learner copies and is never in sync",
         replicas::scaled,
+    ),
+    on(
+        &stage::HURT,
+        &[40],
+        "two operators that both lead roll a cluster as one would",
+        overlap::check,
     ),
     on(
         &stage::HURT,
@@ -329,6 +346,12 @@ pub(super) const TOGETHER: &[Promise] = &[
     ),
     on(
         &stage::BROKEN,
+        &[46],
+        "a disk that another node holds is told within half a minute and stops the roll at one pod",
+        attach::check,
+    ),
+    on(
+        &stage::BROKEN,
         &[21],
         "a roll waits for a pod that is down, says so, and goes on by itself",
         faults::pod_down,
@@ -363,6 +386,17 @@ pub(super) const TOGETHER: &[Promise] = &[
         &[45],
         "helm makes a cluster that passes its test, and whose disk stays for the next of its name",
         install::cluster,
+    ),
+    promise(
+        &[],
+        "NameServers listen at another port, and a dashboard follows them",
+        moves::name_servers,
+    ),
+    on(
+        &stage::SHRUNK,
+        &[38],
+        "a topic moves to another group, and leaves the old one when it is consumed",
+        moves::topic,
     ),
     on(
         &stage::SHRUNK,
@@ -413,6 +447,11 @@ pub(super) const TOGETHER: &[Promise] = &[
         &[],
         "a cluster registers at the NameServers of another one, and kubectl scale adds a group",
         first_cluster::with_foreign_name_servers,
+    ),
+    promise(
+        &[],
+        "labels that a user writes ten times a second are all kept, and disturb nothing",
+        labels::check,
     ),
     promise(
         &[2],

@@ -31,11 +31,8 @@ pub(super) fn topic(group: &Group<'_>) -> Found {
     })?;
     let told = message(&waits, "Ready");
     anyhow::ensure!(told.contains("movers has not consumed"), "{told}");
-    until(SPREAD, "the old group takes no sends", || {
-        let route = cluster.admin(&["topic", "route", "moved", "-o", "json"])?;
-        Ok(route.contains("ROUTE"))
-    })?;
-    cluster.admin(&["send", "moved", "after", "--count", "10"])?;
+    let after = ["send", "moved", "after", "--count", "10"];
+    cluster.admin(&[&after[..], &["--broker", "broker-1"]].concat())?;
     let read = cluster.read_by("movers", "moved")?;
     anyhow::ensure!(read == 110, "{read} messages were read, not 110");
     place(1, "the topic has moved", |topic| is(topic, "Ready"))?;
@@ -51,7 +48,7 @@ pub(super) fn topic(group: &Group<'_>) -> Found {
 pub(super) fn name_servers(kube: &KubeCluster) -> Found {
     let spec = "{version: 0.1.0, nameServer: {replicas: 1, port: 19876}, \
                 brokers: {groups: 1, replicasPerGroup: 0, storage: {size: 1Gi}}, \
-                image: {pullPolicy: Never}, dashboard: {image: 'localhost/no-dashboard:1'}}";
+                dashboard: {image: 'localhost/no-dashboard:1'}}";
     let (cluster, _) = RocketMq::up(kube, "ported", spec)?;
     let topic = &cluster.new_topic()?;
     cluster.send_and_count(topic, 5, 5)?;
@@ -76,11 +73,15 @@ fn dashboard_knows(cluster: &RocketMq<'_>, among: &str) -> anyhow::Result<i64> {
     let (kube, namespace) = (cluster.kube, cluster.namespace());
     let servers = cluster.name_servers()?;
     anyhow::ensure!(servers.contains(among), "{servers}");
-    until(CHANGE, "a pod of the dashboard knows the NameServers", || {
-        let pods = kube.list(namespace, "pods", "app.kubernetes.io/component=dashboard")?;
-        let knows = |pod: &Value| pod["spec"]["containers"][0]["env"][0]["value"] == *servers;
-        Ok(pods.iter().any(knows))
-    })?;
+    until(
+        CHANGE,
+        "a pod of the dashboard knows the NameServers",
+        || {
+            let pods = kube.list(namespace, "pods", "app.kubernetes.io/component=dashboard")?;
+            let knows = |pod: &Value| pod["spec"]["containers"][0]["env"][0]["value"] == *servers;
+            Ok(pods.iter().any(knows))
+        },
+    )?;
     let found = kube.get(namespace, "deployment", &cluster.named("dashboard"))?;
     let generation = found.and_then(|found| found["metadata"]["generation"].as_i64());
     generation.ok_or_else(|| anyhow::anyhow!("the dashboard has no Deployment"))

@@ -242,7 +242,7 @@ pub(super) fn rolled(group: &Group<'_>) -> Found {
     Ok(String::new())
 }
 
-/// Replicas 1 → 2 → 1; the member that is to go is master, and hands over first.
+/// Replicas 1 → 2 → 1; the member that is to go is master, and hands over first. Then a learner comes.
 pub(super) fn scaled(group: &Group<'_>) -> Found {
     let cluster = &group.cluster;
     let topic = &cluster.new_topic()?;
@@ -260,7 +260,22 @@ pub(super) fn scaled(group: &Group<'_>) -> Found {
     }
     let status = group.until_moved(CHANGE, &cluster.named("broker-0-2"))?;
     anyhow::ensure!(status["history"][0]["planned"] == true, "{status}");
+    with_learner(group, topic)?;
     Ok(String::new())
+}
+
+/// A third member that has every message and may be read, but is not among those in sync.
+fn with_learner(group: &Group<'_>, topic: &str) -> anyhow::Result<()> {
+    let cluster = &group.cluster;
+    cluster.patch(r#"{"spec":{"brokers":{"learnersPerGroup":1}}}"#)?;
+    cluster.until_ready(CHANGE)?;
+    cluster.send_and_count(topic, 5, 20)?;
+    group.until(CHANGE, "the learner follows, and only that", |status| {
+        let learner = &status["members"][2];
+        let follows = learner["readable"] == true && learner["lagBytes"] == 0;
+        follows && learner["inSync"] == false && status["summary"]["inSync"] == "2/3"
+    })?;
+    Ok(())
 }
 
 /// The master's node is drained: another member is master before the pod goes, and the drain ends.

@@ -57,10 +57,16 @@ pub(super) fn among_others(kube: &KubeCluster) -> Found {
     let writes = Writes::count(kube, cluster.namespace())?;
     let group = Group::up_in(cluster, "rest", (WHOLE_SPEC, "3/3"))?;
     until_quiesced(&group.cluster)?;
-    anyhow::ensure!(writes.so_far()? > 0, "what made it was not counted");
-    watch(kube, WATCHED_LONG, || {
+    let found = watch(kube, WATCHED_LONG, || {
         Ok(vec![("by the operator".to_owned(), writes.so_far()?)])
-    })
+    })?;
+    // An operator that hangs writes nothing either, and a count that is broken stands still.
+    let at_rest = writes.so_far()?;
+    let edit = r#"{"spec":{"brokers":{"config":{"fileReservedTime":"17"}}}}"#;
+    group.cluster.patch(edit)?;
+    until_quiesced(&group.cluster)?;
+    anyhow::ensure!(writes.so_far()? > at_rest, "an edit was not counted");
+    Ok(found)
 }
 
 fn until_quiesced(cluster: &RocketMq<'_>) -> anyhow::Result<()> {

@@ -345,6 +345,7 @@ spec:
                       enum:
                       - Master
                       - Replica
+                      - Learner
                       - Joining
                       - Fenced
                       - Unknown

@@ -106,6 +106,8 @@ words! {
         Master,
         /// Copies from the master.
         Replica,
+        /// Copies from the master and may be read, but is never in sync nor elected.
+        Learner,
         /// Is catching up for the first time.
         Joining,
         /// Copies from the master, and somebody took it out of service.

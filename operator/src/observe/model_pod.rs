@@ -229,7 +229,8 @@ impl PodSeen {
 pub const fn role_label(role: MemberRole) -> &'static str {
     match role {
         MemberRole::Master => "master",
-        MemberRole::Replica => "replica",
+        // Both are read, through one Service.
+        MemberRole::Replica | MemberRole::Learner => "replica",
         MemberRole::Joining => "joining",
         MemberRole::Fenced => "fenced",
         MemberRole::Unknown => "unhealthy",

@@ -4,8 +4,9 @@
 //! could ask keeps its labels, unless another one is master by now.
 
 use super::{Draft, Step};
+use crate::build::config::LEARNER;
 use crate::observe::model_pod::role_label;
-use crate::observe::{GroupSeen, PodSeen};
+use crate::observe::{BrokerSeen, GroupSeen, PodSeen};
 use rmq_operator_api::MemberRole;
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
@@ -29,11 +30,17 @@ pub(crate) fn role(seen: &GroupSeen, ordinal: i32) -> MemberRole {
         MemberRole::Unknown
     } else if seen.master() == Some(ordinal) {
         MemberRole::Master
+    } else if seen.broker(ordinal).is_some_and(learns) {
+        MemberRole::Learner
     } else if seen.sync.is_some() && !seen.in_sync(ordinal) {
         MemberRole::Joining
     } else {
         MemberRole::Replica
     }
+}
+
+fn learns(broker: &BrokerSeen) -> bool {
+    broker.config.get(LEARNER).is_some_and(|is| is == "true")
 }
 
 fn label(index: i32, seen: &GroupSeen, pod: &PodSeen) -> Option<Step> {

@@ -14,7 +14,7 @@ use crate::build::labels::Component as BuildComponent;
 use crate::ha_keys;
 use crate::observe::{
     Answer, ClusterSeen, ControllersSeen, GroupSeen, NameServersSeen, Observed, PodSeen,
-    ProxiesSeen, SetSeen, VolumeSeen,
+    ProxiesSeen, SetSeen, StuckReason, VolumeSeen,
 };
 use crate::plan::Component;
 use crate::status::is_being_made;
@@ -295,7 +295,7 @@ async fn pods(
         }
         let first = PodSeen::of(pod, &[], sight.now);
         let waits = !first.ready
-            && first.stuck.is_none()
+            && (first.stuck.as_ref()).is_none_or(|stuck| stuck.reason == StuckReason::NotReady)
             && !first.deleting
             && sight.now.since(first.created_at) > ASK_EVENTS_AFTER_MILLIS;
         let mut found = if waits {

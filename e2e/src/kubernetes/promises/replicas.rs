@@ -272,7 +272,8 @@ fn with_learner(group: &Group<'_>, topic: &str) -> anyhow::Result<()> {
     cluster.send_and_count(topic, 5, 20)?;
     group.until(CHANGE, "the learner follows, and only that", |status| {
         let learner = &status["members"][2];
-        let follows = learner["readable"] == true && learner["lagBytes"] == 0;
+        let follows =
+            learner["role"] == "Learner" && learner["readable"] == true && learner["lagBytes"] == 0;
         follows && learner["inSync"] == false && status["summary"]["inSync"] == "2/3"
     })?;
     Ok(())

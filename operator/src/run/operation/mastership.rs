@@ -75,10 +75,18 @@ fn next(operation: &Operation, chosen: Option<(&str, i64)>, group: &BrokerGroupS
     }
     let master = group.current_master.as_ref().map(|master| &master.pod);
     let Some((pod, epoch)) = chosen else {
+        let learns = |pod: &str| {
+            let mut members = group.members.iter();
+            members.any(|member| member.pod == pod && member.role == MemberRole::Learner)
+        };
         let wanted = operation.spec.pod.clone().or_else(|| fittest(group));
         return Next::Is(match wanted {
             Some(pod) if Some(&pod) == master && group.writable => {
                 Standing::Succeeded(format!("pod {pod} is master already"))
+            }
+            Some(pod) if operation.spec.kind == OperationType::Switchover && learns(&pod) => {
+                let text = format!("pod {pod} is a learner, which is never elected");
+                Standing::Failed(ConditionReason::InvalidSpec, text)
             }
             Some(pod) => Standing::Chosen {
                 pod,
@@ -194,6 +202,14 @@ mod tests {
         nobody.current_master = None;
         let waits = next(&named, Some(("c-2", 4)), &nobody);
         assert!(matches!(waits, Next::Is(Standing::Running(_))));
+    }
+
+    #[test]
+    fn a_switchover_to_a_learner_is_refused_at_once() {
+        let mut group = group(4, 0);
+        group.members[2].role = MemberRole::Learner;
+        let refused = next(&operation(Some("c-2")), None, &group);
+        assert!(matches!(refused, Next::Is(Standing::Failed(_, text)) if text.contains("learner")));
     }
 
     #[test]

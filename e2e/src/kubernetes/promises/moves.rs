@@ -4,7 +4,7 @@
 
 use super::super::Found;
 use super::super::cluster::KubeCluster;
-use super::super::command::until;
+use super::super::command::{timeout, until};
 use super::super::rocketmq::{CHANGE, RocketMq, SPREAD, is, message};
 use super::replicas::Group;
 use serde_json::Value;
@@ -41,6 +41,9 @@ pub(super) fn topic(group: &Group<'_>) -> Found {
         Ok(route.contains("broker-1") && !route.contains("broker-0"))
     })?;
     cluster.send_and_count("moved", 1, 11)?;
+    // Its group could not be removed by the next promise.
+    let delete = ["-n", namespace, "delete", "rmqt/moved", &timeout(CHANGE)];
+    cluster.kube.slow_kubectl(&delete)?;
     Ok(String::new())
 }
 

@@ -27,6 +27,26 @@ fn ordered(messages: usize) -> World {
     world
 }
 
+/// A queue whose messages were all popped at once; their offsets, and when that was.
+fn all_popped(count: usize) -> (Queue, Vec<QueueOffset>, Timestamp) {
+    let world = world(count);
+    let (mut queue, mut out) = (Queue::new(Options::default()), Actions::new());
+    let (ask, bounds) = (world.ask(count, 60_000, None), world.bounds(0));
+    let Begin::Read(order) = queue.begin_pop(world.now(), &ask, &bounds, &mut out) else {
+        panic!("nothing to read")
+    };
+    let (offsets, next) = world.read(0, &order);
+    let read = Read {
+        offsets: &offsets,
+        next,
+    };
+    let popped = queue.finish_pop(world.now(), order.ticket, &read, &mut out);
+    let Ok(Popped::Messages(batch)) = popped else {
+        panic!("nothing was popped")
+    };
+    (queue, offsets, batch.pop_time)
+}
+
 fn ids(list: &[world::Held]) -> Vec<u32> {
     list.iter().map(|held| held.id).collect()
 }
@@ -46,25 +66,11 @@ fn a_checkpoint_that_is_acked_while_buffered_costs_no_record() {
 
 #[test]
 fn acks_that_come_together_are_judged_one_by_one_and_commit_once() {
-    let world = world(4);
-    let (mut queue, mut out) = (Queue::new(Options::default()), Actions::new());
-    let (ask, bounds) = (world.ask(4, 60_000, None), world.bounds(0));
-    let Begin::Read(order) = queue.begin_pop(world.now(), &ask, &bounds, &mut out) else {
-        panic!("nothing to read")
-    };
-    let (offsets, next) = world.read(0, &order);
-    let read = Read {
-        offsets: &offsets,
-        next,
-    };
-    let popped = queue.finish_pop(world.now(), order.ticket, &read, &mut out);
-    let Ok(Popped::Messages(batch)) = popped else {
-        panic!("nothing was popped")
-    };
-    out.clear();
+    let (mut queue, _, pop_time) = all_popped(4);
+    let mut out = Actions::new();
     let handles = [0, 0, 9, 1].map(|offset| Handle {
         offset: QueueOffset::new(offset),
-        pop_time: batch.pop_time,
+        pop_time,
     });
     let mut told = Vec::new();
     queue.ack_each(&handles, |outcome| told.push(outcome), &mut out);
@@ -75,24 +81,11 @@ fn acks_that_come_together_are_judged_one_by_one_and_commit_once() {
 
 #[test]
 fn saving_all_also_writes_acks_of_a_checkpoint_whose_record_is_under_way() {
-    let world = world(2);
-    let (mut queue, mut out) = (Queue::new(Options::default()), Actions::new());
-    let (ask, bounds) = (world.ask(2, 60_000, None), world.bounds(0));
-    let Begin::Read(order) = queue.begin_pop(world.now(), &ask, &bounds, &mut out) else {
-        panic!("nothing to read")
-    };
-    let (offsets, next) = world.read(0, &order);
-    let read = Read {
-        offsets: &offsets,
-        next,
-    };
-    let popped = queue.finish_pop(world.now(), order.ticket, &read, &mut out);
-    let Ok(Popped::Messages(batch)) = popped else {
-        panic!("nothing was popped")
-    };
+    let (mut queue, offsets, pop_time) = all_popped(2);
+    let mut out = Actions::new();
     queue.save_all(&mut out);
     out.clear();
-    queue.ack_batch([offsets[1]], batch.pop_time, &mut out);
+    queue.ack_batch([offsets[1]], pop_time, &mut out);
     assert_eq!(out, []);
     queue.save_all(&mut out);
     assert!(matches!(&out[..], [Action::WriteAcks(acks)] if acks.messages == [offsets[1]]));

@@ -1,15 +1,11 @@
 //! The topics a broker makes at its start (`TopicConfigManager.init`).
 
-use rmq_protocol::body::TopicConfig;
+use rmq_protocol::body::{PERM_READ, PERM_WRITE, TopicConfig};
 use rmq_types::{Timestamp, system};
 
 use super::{ConfigTable, PersistError};
 use crate::config::Settings;
 
-/// May be read.
-pub(crate) const PERM_READ: i32 = 4;
-/// May be written.
-pub(crate) const PERM_WRITE: i32 = 2;
 /// Other topics may inherit its settings.
 pub(crate) const PERM_INHERIT: i32 = 1;
 

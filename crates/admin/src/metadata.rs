@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_protocol::{
-    body::{SubscriptionGroupConfig, TopicConfig, TopicConfigWrapper, TopicFilterType},
+    body::{PERM_WRITE, SubscriptionGroupConfig, TopicConfig, TopicConfigWrapper, TopicFilterType},
     header::CreateTopic,
     remoting::{Command, request_code},
 };
@@ -54,7 +54,6 @@ impl Metadata {
     }
 }
 
-const PERM_WRITE: i32 = 2;
 const FNV_START: u64 = 0xcbf2_9ce4_8422_2325;
 
 fn fnv(state: u64, bytes: &[u8]) -> u64 {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use rmq_protocol::{
-    body::{BrokerData, QueueData, TopicRouteData},
+    body::{BrokerData, PERM_READ, PERM_WRITE, QueueData, TopicRouteData},
     header::GetRoute,
     remoting::{request_code, response_code},
 };
@@ -20,8 +20,6 @@ use crate::{
 
 /// Time between two looks for a route that is to appear.
 const ROUTE_POLL: Duration = Duration::from_millis(50);
-const PERM_WRITE: i32 = 2;
-const PERM_READ: i32 = 4;
 
 /// One queue of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -7,7 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_protocol::{
-    body::{BrokerData, ClusterInfo, EpochEntryCache, HaRuntimeInfo, ReplicasInfo, TopicRouteData},
+    body::{
+        BrokerData, ClusterInfo, EpochEntryCache, HaRuntimeInfo, PERM_READ, PERM_WRITE,
+        ReplicasInfo, TopicRouteData,
+    },
     header::GetRoute,
     remoting::{Command, request_code},
 };
@@ -19,8 +22,6 @@ use crate::{
     client::{body, request},
 };
 
-const PERM_WRITE: i32 = 2;
-const PERM_READ: i32 = 4;
 const MASTER: i64 = 0;
 
 /// What all servers said.

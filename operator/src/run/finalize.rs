@@ -46,14 +46,6 @@ pub(crate) async fn release(
     if finalizers.len() == before {
         return Ok(());
     }
-    set(context, cluster, &finalizers).await
-}
-
-async fn set(
-    context: &Context,
-    cluster: &RocketMQCluster,
-    finalizers: &[String],
-) -> Result<(), ReconcileError> {
     let patch = json!({"metadata": {
         "resourceVersion": cluster.resource_version(),
         "finalizers": finalizers,

@@ -286,9 +286,8 @@ async fn pods(
     let label = group.map(|index| index.to_string());
     let mut seen = Vec::new();
     for pod in &sight.pods {
-        let labels = pod.labels();
-        if labels.get(LABEL_GROUP) != label.as_ref()
-            || labels.get(LABEL_COMPONENT).map(String::as_str) != Some(component.as_str())
+        if pod.labels().get(LABEL_GROUP) != label.as_ref()
+            || !is_of(pod, component)
             || (component == BuildComponent::Proxy && is_over(pod))
         {
             continue;
@@ -309,6 +308,10 @@ async fn pods(
     }
     seen.sort_by(|a, b| (a.ordinal, &a.name).cmp(&(b.ordinal, &b.name)));
     seen
+}
+
+pub(super) fn is_of(pod: &Pod, component: BuildComponent) -> bool {
+    pod.labels().get(LABEL_COMPONENT).map(String::as_str) == Some(component.as_str())
 }
 
 /// What a Deployment leaves of an evicted pod for long after it has made another one.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use rmq_protocol::header::{
-    AckMessage, ChangeInvisibleTime, ChangeInvisibleTimeResponse, PollingInfo, SendBack,
+    AckMessage, ChangeInvisibleTime, ChangeInvisibleTimeResponse, NOW_FIELD, PollingInfo, SendBack,
 };
 use rmq_protocol::pop::ReceiptHandle;
 use rmq_protocol::remoting::request_code;
@@ -36,8 +36,6 @@ const ENTRIES_MAX: usize = 1_000;
 const AT_A_TIME: usize = 64;
 /// How long a message that is given back stays invisible.
 const GIVEN_BACK: Duration = Duration::from_secs(1);
-/// In the answer to 200055: our brokers say what time it is.
-const NOW_FIELD: &str = "rmqNow";
 
 /// Whether a delivery counts towards those that a group allows.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -5,15 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use rmq_protocol::body::{QueueData, TopicRouteData};
+use rmq_protocol::body::{PERM_READ, PERM_WRITE, QueueData, TopicRouteData};
 use rmq_types::{java_hash, limits};
 
 use crate::proto::v2::{Assignment, Broker, Code, Endpoints, MessageQueue, Permission, Resource};
 use crate::rules::kind::TopicKind;
 use crate::rules::refusal::Refusal;
-
-const PERM_READ: i32 = 4;
-const PERM_WRITE: i32 = 2;
 
 /// A queue that takes messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use rmq_net::Outbox;
 use rmq_protocol::{
-    header::{PollingInfo, PollingInfoResponse},
+    header::{NOW_FIELD, PollingInfo, PollingInfoResponse},
     remoting::response_code,
 };
 use rmq_store::RecordSlice;
@@ -88,7 +88,7 @@ pub(crate) fn polling_info(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     let waiting = core.pops.waits.waiting_for(&topic, &group, queue);
     let polling_num = i32::try_from(waiting).unwrap_or(i32::MAX);
     let answer = success().with_header(&PollingInfoResponse { polling_num });
-    Ok(answer.with_ext("rmqNow", core.now().millis().to_string()))
+    Ok(answer.with_ext(NOW_FIELD, core.now().millis().to_string()))
 }
 
 /// Code 200056: there are no records of another kind to move.

@@ -15,6 +15,7 @@ use super::{
         soon,
     },
     Group,
+    popping::buffers_none,
 };
 
 const ONE: Ask = Ask { max: 1, ..ASK };
@@ -95,10 +96,7 @@ async fn after_a_switchover_young_pops_have_records_and_what_was_acked_stays_awa
     let (group, first) = with_messages(6).await;
     let open = pop_and_ack_odd(&group.brokers[first], 6).await;
     let second = switch_over(&group, first).await;
-    let page = group.brokers[second].metrics();
-    let mut lines = page.lines();
-    let buffered = lines.find(|line| line.starts_with("rocketmq_pop_checkpoint_buffer_size"));
-    assert!(buffered.unwrap().ends_with(" 0"), "{buffered:?}");
+    assert!(buffers_none(&group.brokers[second]));
     goes_on(&group, second, &open).await;
 }
 

@@ -6,39 +6,50 @@ use rmq_protocol::remoting::response_code;
 
 use super::{
     super::{
-        ok,
+        TestBroker, ok,
         pop_client::{ASK, Ask, GROUP, TOPIC},
         soon,
     },
     Group,
 };
 
+const SHORT: Ask = Ask {
+    invisible: 5_000,
+    ..ASK
+};
+
+/// Whether no checkpoint is in the broker's memory alone.
+pub(super) fn buffers_none(broker: &TestBroker) -> bool {
+    let page = broker.metrics();
+    let mut lines = page.lines();
+    let buffered = lines.find(|line| line.starts_with("rocketmq_pop_checkpoint_buffer_size"));
+    buffered.is_some_and(|line| line.ends_with(" 0"))
+}
+
 /// Waits until every checkpoint is in the log.
 async fn all_recorded(group: &Group, broker: usize) {
-    let recorded = async || {
-        let page = group.brokers[broker].metrics();
-        let mut lines = page.lines();
-        let buffered = lines.find(|line| line.starts_with("rocketmq_pop_checkpoint_buffer_size"));
-        buffered?.ends_with(" 0").then_some(())
-    };
+    let recorded = async || buffers_none(&group.brokers[broker]).then_some(());
     group.until(recorded).await;
+}
+
+/// Two brokers with these settings and `count` messages, all popped for 5 s and every other one acked; also
+/// gives the master.
+async fn half_acked(lines: &str, count: u32) -> (Group, usize) {
+    let group = Group::start(2, lines, &[]).await;
+    let first = group.in_sync(1).await;
+    group.brokers[first].group(GROUP).await;
+    group.send_all(TOPIC, 0..count).await;
+    let popped = group.brokers[first].pop(&SHORT).await;
+    assert_eq!(popped.messages.len(), count as usize);
+    for message in popped.messages.iter().step_by(2) {
+        ok(group.brokers[first].ack_of(message).await);
+    }
+    (group, first)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn messages_in_flight_come_again_at_the_next_master_and_those_acked_do_not() {
-    let mut group = Group::start(2, "popCkStayBufferTime=10\n", &[]).await;
-    let first = group.in_sync(1).await;
-    group.brokers[first].group(GROUP).await;
-    group.send_all(TOPIC, 0..10).await;
-    let ask = Ask {
-        invisible: 5_000,
-        ..ASK
-    };
-    let popped = group.brokers[first].pop(&ask).await;
-    assert_eq!(popped.messages.len(), 10);
-    for message in popped.messages.iter().step_by(2) {
-        ok(group.brokers[first].ack_of(message).await);
-    }
+    let (mut group, first) = half_acked("popCkStayBufferTime=10\n", 10).await;
     // The records are in the log, and what is acknowledged behind them is so with them.
     all_recorded(&group, first).await;
     group.send(TOPIC, "last").await;
@@ -47,7 +58,7 @@ async fn messages_in_flight_come_again_at_the_next_master_and_those_acked_do_not
     let wanted = BTreeSet::from(["1", "3", "5", "7", "9", "last"].map(str::to_owned));
     let mut seen = BTreeSet::new();
     while !wanted.is_subset(&seen) {
-        let popped = group.brokers[second].pop_waiting(&ask).await;
+        let popped = group.brokers[second].pop_waiting(&SHORT).await;
         group.brokers[second].ack_all(&popped).await;
         seen.extend(popped.messages.into_iter().map(|one| one.body));
     }
@@ -143,19 +154,7 @@ async fn messages_whose_time_ended_while_the_whole_group_was_down_come_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn messages_whose_checkpoint_was_in_the_lost_masters_memory_alone_are_not_lost() {
-    let mut group = Group::start(2, "popCkStayBufferTime=600000\n", &[]).await;
-    let first = group.in_sync(1).await;
-    group.brokers[first].group(GROUP).await;
-    group.send_all(TOPIC, 0..6).await;
-    let ask = Ask {
-        invisible: 5_000,
-        ..ASK
-    };
-    let popped = group.brokers[first].pop(&ask).await;
-    assert_eq!(popped.messages.len(), 6);
-    for message in popped.messages.iter().step_by(2) {
-        ok(group.brokers[first].ack_of(message).await);
-    }
+    let (mut group, first) = half_acked("popCkStayBufferTime=600000\n", 6).await;
     group.brokers[first].kill();
     let second = group.master().await;
     let mut missing = BTreeSet::from(["1", "3", "5"]);

@@ -101,6 +101,7 @@ pub use stats::{
     OffsetWrapper, QueueTimeSpan, TopicOffset, TopicStatsTable,
 };
 pub use topic::{
-    TopicConfig, TopicConfigFile, TopicConfigList, TopicConfigWrapper, TopicFilterType,
+    PERM_READ, PERM_WRITE, TopicConfig, TopicConfigFile, TopicConfigList, TopicConfigWrapper,
+    TopicFilterType,
 };
 pub use version::DataVersion;

@@ -7,6 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::{DataVersion, TopicQueueMappingDetail, TopicQueueMappingInfo, json_body, json_file};
 use crate::json::de::java_enum;
 
+/// Bit of a topic's or broker's permission: it may be read.
+pub const PERM_READ: i32 = 4;
+/// Bit of a topic's or broker's permission: it may be written.
+pub const PERM_WRITE: i32 = 2;
+
 java_enum! {
     /// How many tags a message of the topic may carry.
     pub enum TopicFilterType {

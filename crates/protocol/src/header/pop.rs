@@ -8,6 +8,8 @@ use std::borrow::Cow;
 
 use super::field::headers;
 
+/// Ours, beside [`PollingInfoResponse`]: the broker's time, by which handles expire, in milliseconds.
+pub const NOW_FIELD: &str = "rmqNow";
 /// `initMode` of a pop: a new group begins at the queue's first message.
 pub const POP_INIT_MIN: i32 = 0;
 /// `initMode` of a pop: a new group begins at the queue's last message.

@@ -15,7 +15,7 @@ mod restart;
 use super::broker_object;
 use super::context::{Context, ReconcileError};
 use super::control::Reconcile;
-use super::observe::is_over;
+use super::observe::{is_of, is_over};
 use super::scope::Stores;
 use crate::build::labels::Component;
 use crate::build::{Kind, Names};
@@ -235,7 +235,7 @@ async fn restart(
     }
     let name = cluster.name_any();
     let mut pods = Stores::select(&context.stores.pods, &namespace, &name);
-    pods.retain(|pod| !is_over(pod) && !restart::is_of(pod, Component::Dashboard));
+    pods.retain(|pod| !is_over(pod) && !is_of(pod, Component::Dashboard));
     let done = pods.iter().filter(|pod| is_done(pod, &token)).count();
     // One that was deleted a moment ago is in no list.
     let made = restart::made(context, &namespace, &name, None) + gateways(context, cluster);

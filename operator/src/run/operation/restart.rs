@@ -7,13 +7,14 @@ use super::{Standing, annotate};
 use crate::build::Kind;
 use crate::build::labels::Component;
 use crate::run::context::{Context, ReconcileError};
+use crate::run::observe::is_of;
 use crate::run::scope::Stores;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use rmq_operator_api::Operation;
-use rmq_operator_api::keys::{ANNOTATION_RESTART_POD, LABEL_COMPONENT, LABEL_GROUP};
+use rmq_operator_api::keys::{ANNOTATION_RESTART_POD, LABEL_GROUP};
 use std::sync::Arc;
 
 /// One look at an operation that began at `started`.
@@ -101,10 +102,6 @@ fn meant(operation: &Operation, context: &Context) -> Vec<Arc<Pod>> {
             && met(spec.pod.as_ref(), Some(&pod.name_any()))
     });
     pods
-}
-
-pub(super) fn is_of(pod: &Pod, component: Component) -> bool {
-    pod.labels().get(LABEL_COMPONENT).map(String::as_str) == Some(component.as_str())
 }
 
 fn is_asked(pod: &Pod) -> bool {

@@ -13,13 +13,10 @@ use crate::run::objects::Parts;
 use crate::status::{rounded, time, timestamp};
 use rmq_admin::{AdminClient, AskError, Groups};
 use rmq_operator_api::{LeavingGroup, ManagedMode, ObjectDeletionPolicy, RocketMQCluster, Topic};
-use rmq_protocol::body::TopicConfig;
+use rmq_protocol::body::{PERM_WRITE, TopicConfig};
 use rmq_types::pop::PopTopic;
 use rmq_types::{Clock as _, GroupName, QueueOffset, SystemClock, Timestamp, TopicName, system};
 use std::time::Duration;
-
-/// The bit of a topic's permission that tells producers to send.
-const WRITE: i32 = 2;
 
 /// One topic, and who asks its brokers.
 #[derive(Clone, Copy)]
@@ -140,7 +137,7 @@ impl Placement<'_> {
     fn is_new(self, home: &Found) -> bool {
         let closed = |has: &TopicConfig| {
             let changes = self.topic.spec.managed == ManagedMode::Full;
-            changes && has.perm & WRITE == 0 && *has != wanted(self.topic, Some(has))
+            changes && has.perm & PERM_WRITE == 0 && *has != wanted(self.topic, Some(has))
         };
         home.config.as_ref().is_none_or(closed)
     }
@@ -182,7 +179,7 @@ impl Placement<'_> {
         }
         if changes && self.is_new(home) && !readers.is_empty() {
             let mut closed = wanted.clone();
-            closed.perm &= !WRITE;
+            closed.perm &= !PERM_WRITE;
             admin.put_topic_config(at, &closed).await?;
             self.seat(at, readers, closed.read_queue_nums).await?;
         }
@@ -224,7 +221,7 @@ impl Placement<'_> {
             *told = None;
             return Ok(None);
         };
-        if config.perm & WRITE != 0 {
+        if config.perm & PERM_WRITE != 0 {
             *told = None;
         }
         if self.topic.spec.managed == ManagedMode::AdoptOnly {
@@ -233,7 +230,7 @@ impl Placement<'_> {
         if !may_close {
             return waits("the groups that are meant take no sends yet");
         }
-        let closed = self.topic.spec.permission.bits() & !WRITE;
+        let closed = self.topic.spec.permission.bits() & !PERM_WRITE;
         if config.perm != closed {
             config.perm = closed;
             self.admin.put_topic_config(&address, &config).await?;

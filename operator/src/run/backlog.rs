@@ -8,7 +8,7 @@ use super::objects::Parts;
 use crate::observe::{Answer, Backlog, GroupSeen, Observed};
 use crate::status::rounded;
 use futures::{StreamExt as _, TryStreamExt as _};
-use rmq_admin::{AdminClient, AskError, QueueProgress, TopicLags};
+use rmq_admin::{AdminClient, AskError, QueueProgress, TOOLS_GROUP, TopicLags};
 use rmq_operator_api::ScaleInPolicy;
 use rmq_protocol::remoting::response_code::TOPIC_NOT_EXIST;
 use rmq_types::{GroupName, TopicName, system};
@@ -131,6 +131,8 @@ async fn backlog(
 /// broker counts the queues that are written; asked about one, those that are read. Either may be more.
 async fn lags(admin: &AdminClient, address: &str) -> Result<TopicLags, AskError> {
     let mut lags = admin.topic_lags_at(address).await?;
+    // Somebody had a look at a topic, and does not come back for the rest.
+    lags.remove(TOOLS_GROUP);
     let groups: Vec<GroupName> = lags
         .keys()
         .filter_map(|group| GroupName::parse(group).ok())

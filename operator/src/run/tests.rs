@@ -23,6 +23,7 @@ mod refused;
 mod replace;
 mod replicas;
 mod restart;
+mod turns;
 
 use super::Operator;
 use super::context::Context;

@@ -64,3 +64,17 @@ async fn no_group_is_called_drained_while_another_cannot_say_who_reads_there() {
     scene.world.put(&pod, json!({"status": status}));
     assert_goes(&mut scene).await;
 }
+
+#[tokio::test]
+async fn what_a_tool_has_not_read_after_a_look_at_a_topic_is_not_waited_for() {
+    let mut scene = running().await;
+    let left = of_queue(0, &json!({"brokerOffset": 9, "consumerOffset": 4}));
+    let of = |group: &str| {
+        let stats = format!(r#"{{"consumeStatsList":[{{"{group}":[{left}]}}]}}"#);
+        [(code::GET_BROKER_CONSUME_STATS, stats)].into()
+    };
+    scene.brokers[1].says = of("billing");
+    assert_eq!(kept(&mut scene).await["drain"]["remainingMessages"], 5);
+    scene.brokers[1].says = of(rmq_admin::TOOLS_GROUP);
+    assert_goes(&mut scene).await;
+}

@@ -186,6 +186,8 @@ words! {
         RefusedByBroker,
         /// The cluster an object names is not there.
         ClusterNotFound,
+        /// The cluster an object names is paused.
+        ClusterPaused,
         /// Two objects mean the same topic or consumer group.
         NameConflict,
         /// An operation needs a controller, and there is none.
@@ -237,6 +239,7 @@ const READY: &[R] = &[
     R::PartlyApplied,
     R::RefusedByBroker,
     R::ClusterNotFound,
+    R::ClusterPaused,
     R::NameConflict,
     R::NeedsController,
 ];

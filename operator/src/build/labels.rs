@@ -13,6 +13,12 @@ pub const MANAGED_BY: &str = "rmq-operator";
 pub const MANAGED_LABEL: &str = "app.kubernetes.io/managed-by";
 /// Selects everything the operator makes.
 pub const MANAGED_SELECTOR: &str = "app.kubernetes.io/managed-by=rmq-operator";
+/// Selects the pods of every cluster by what their sets select them by: a pod that loses one of these labels
+/// is no member any more. The cluster's label alone is not enough: clients carry it to pass NetworkPolicies.
+pub const POD_SELECTOR: &str = "rocketmq.rs/cluster,app.kubernetes.io/name=rocketmq,\
+    app.kubernetes.io/instance,\
+    app.kubernetes.io/component in (namesrv,broker,controller,proxy,dashboard)";
+
 /// A part of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {

@@ -19,6 +19,21 @@ use std::collections::BTreeMap;
 
 /// What the operator's chart calls its pods, whatever the release is called.
 const OPERATOR: &str = "rocketmq-operator";
+/// Label that Kubernetes gives every namespace.
+const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
+
+/// The namespace from which a policy lets the operator in, if it names one.
+pub(crate) fn operator_namespace(policy: &NetworkPolicy) -> Option<String> {
+    let label = |selector: Option<&LabelSelector>, key: &str| {
+        selector?.match_labels.as_ref()?.get(key).cloned()
+    };
+    let rules = policy.spec.as_ref()?.ingress.iter().flatten();
+    let mut peers = rules.flat_map(|rule| rule.from.iter().flatten());
+    let operator = peers.find(|peer| {
+        label(peer.pod_selector.as_ref(), "app.kubernetes.io/name").as_deref() == Some(OPERATOR)
+    })?;
+    label(operator.namespace_selector.as_ref(), NAMESPACE_NAME)
+}
 
 pub(super) fn name_server(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
     let rules = vec![
@@ -96,7 +111,7 @@ impl Build<'_> {
     fn family(&self) -> Vec<NetworkPolicyPeer> {
         let own = BTreeMap::from([(LABEL_CLUSTER.to_owned(), self.names().cluster().to_owned())]);
         let operator = BTreeMap::from([(
-            "kubernetes.io/metadata.name".to_owned(),
+            NAMESPACE_NAME.to_owned(),
             self.site.operator_namespace.clone(),
         )]);
         let name = BTreeMap::from([("app.kubernetes.io/name".to_owned(), OPERATOR.to_owned())]);

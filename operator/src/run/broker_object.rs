@@ -3,7 +3,7 @@
 //!
 //! **Invariant:** an object is applied to the brokers of groups that are there now; each look goes
 //! over all of them again, so that a group that comes later gets it too. Nothing is deleted on a
-//! broker without `deletionPolicy: Delete`.
+//! broker without `deletionPolicy: Delete`, and nothing is written to one while its cluster is paused.
 
 use super::addresses::broker_address;
 use super::context::{Context, ReconcileError};
@@ -16,7 +16,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Resource, ResourceExt};
 use rmq_admin::Answers;
-use rmq_operator_api::keys::{ANNOTATION_SKIP_CLEANUP, FINALIZER_BROKER_OBJECT};
+use rmq_operator_api::keys::{ANNOTATION_PAUSE, ANNOTATION_SKIP_CLEANUP, FINALIZER_BROKER_OBJECT};
 use rmq_operator_api::{ConditionReason, ConditionType, DrainPhase, RocketMQCluster};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -45,6 +45,19 @@ pub(crate) fn cluster_of<K: Resource>(
 ) -> Option<RocketMQCluster> {
     let namespace = object.meta().namespace.as_deref().unwrap_or_default();
     context.stores.cluster(namespace, name)
+}
+
+/// What is said of an object while its cluster is paused. It is not ready then, so it is looked at every
+/// [`BUSY`] and goes on that soon after the pause.
+pub(crate) fn paused(cluster: &RocketMQCluster) -> Option<(ConditionReason, String)> {
+    let word = cluster.annotations().get(ANNOTATION_PAUSE);
+    (cluster.spec.operation.paused || word.is_some_and(|word| word == "true")).then(|| {
+        let text = format!(
+            "RocketMQCluster {} is paused: nothing is changed or deleted on its brokers until it is resumed",
+            cluster.name_any()
+        );
+        (ConditionReason::ClusterPaused, text)
+    })
 }
 
 /// The master of every group of a cluster, as its status names it: any member may be it.

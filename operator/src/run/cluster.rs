@@ -179,7 +179,7 @@ pub(super) fn desired(parts: Parts<'_>) -> Desired {
 
 /// The manifest with the controllers that are there, and how many there shall be. Without a section they
 /// stay as many as they are; those that are too many run until the others have let them go.
-fn with_controllers<'a>(
+pub(super) fn with_controllers<'a>(
     cluster: &'a RocketMQCluster,
     context: &Context,
 ) -> (Cow<'a, RocketMQCluster>, i32) {

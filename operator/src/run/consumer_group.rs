@@ -116,6 +116,9 @@ async fn everywhere(
 ) -> Result<Outcome, (ConditionReason, String)> {
     let name = GroupName::parse(group.group_name())
         .map_err(|error| (ConditionReason::InvalidSpec, error.to_string()))?;
+    if let Some(why) = broker_object::paused(cluster) {
+        return Err(why);
+    }
     let addresses = Names::of(cluster).name_server_addresses();
     let admin = context.admin.of(&key(cluster), &addresses);
     let mut outcome = Outcome::default();
@@ -206,6 +209,9 @@ async fn remove(
             ClusterName::parse(cluster.cluster_name()),
         )
     {
+        if let Some(why) = broker_object::paused(cluster) {
+            return finish(group, context, Err(why), &Use::default()).await;
+        }
         let addresses = Names::of(cluster).name_server_addresses();
         let admin = context.admin.of(&key(cluster), &addresses);
         let gone = admin

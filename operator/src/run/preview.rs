@@ -3,24 +3,24 @@
 //! **Invariant:** reads only, from the API server alone: brokers are not asked, since whoever asks here
 //! may not reach them. What is named is what would be written; the operator still waits where it must.
 
+mod changes;
+
 use super::catalog;
-use super::cluster::{desired, problems};
+use super::cluster::{desired, problems, with_controllers};
 use super::context::Context;
 use super::metrics::Metrics;
 use super::objects::Parts;
 use super::options::OperatorOptions;
 use super::scope::Stores;
-use crate::apply::difference;
-use crate::build::{GroupFacts, Kind, Object};
+use crate::build::{GroupFacts, Kind, Object, network};
 use crate::config_files::merged;
 use crate::observe::{Observed, PodSeen};
 use crate::plan;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Client, Resource as _, ResourceExt as _};
-use rmq_operator_api::keys::LABEL_GROUP;
+use rmq_operator_api::keys::{ANNOTATION_RESTART, LABEL_GROUP};
 use rmq_operator_api::{BrokerGroupStatus, MemberRole, Problem, RocketMQCluster, validate_change};
 use rmq_types::Timestamp;
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -52,6 +52,8 @@ pub struct Preview {
     pub held: Option<String>,
     /// Objects that would be written, in the order in which they are.
     pub changes: Vec<ObjectChange>,
+    /// Objects that would be deleted, besides those of groups that go.
+    pub deleted: Vec<String>,
     /// Live keys that would be sent, by broker name.
     pub live: BTreeMap<String, Vec<String>>,
     /// Pods that would be restarted, in their order.
@@ -86,21 +88,17 @@ pub async fn preview(
     if let Some(old) = &old {
         cluster.metadata.uid.clone_from(&old.metadata.uid);
         cluster.status.clone_from(&old.status);
-        if let Some(repository) = repository(&stores, namespace, name) {
-            options.site.image_repository = repository;
+        // No manifest has it, so an apply leaves it; pods would be restarted without it.
+        if let Some(token) = old.annotations().get(ANNOTATION_RESTART) {
+            let kept = cluster
+                .annotations_mut()
+                .entry(ANNOTATION_RESTART.to_owned());
+            kept.or_insert_with(|| token.clone());
         }
-        // Who carries it out may be of another version than this program.
-        let status = old.status.as_ref();
-        if let Some(version) = status.and_then(|status| status.operator_version.clone()) {
-            options.version = version;
-        }
+        learn(&mut options, &stores, old);
     }
     let context = Context::new(client, stores, Metrics::new()?, Arc::new(options));
-    let (cluster, missing) = match catalog::resolve(&cluster, &context).await {
-        Ok((cluster, missing)) => (cluster.into_owned(), missing),
-        Err(error) => (cluster, Some(catalog::problem(error.to_string()))),
-    };
-    let cluster = merged(&cluster);
+    let (cluster, missing) = resolved(&cluster, &context).await;
     let mut found = problems(&cluster, &context);
     found.extend(missing);
     found.extend(old.iter().flat_map(|old| validate_change(old, &cluster)));
@@ -112,7 +110,7 @@ pub async fn preview(
     }
     let parts = Parts {
         context: &context,
-        cluster: &cluster,
+        cluster: &settled(cluster, &context),
     };
     if let Some(why) = held(parts) {
         return Ok(Preview {
@@ -120,7 +118,51 @@ pub async fn preview(
             ..Preview::default()
         });
     }
+    let old = match old {
+        Some(old) => Some(settled(resolved(&old, &context).await.0, &context)),
+        None => None,
+    };
     Ok(look(parts, old.as_ref()))
+}
+
+/// Takes from what the operator wrote what only it knows.
+fn learn(options: &mut OperatorOptions, stores: &Stores, old: &RocketMQCluster) {
+    let (namespace, name) = (old.namespace().unwrap_or_default(), old.name_any());
+    if let Some(repository) = repository(stores, &namespace, &name) {
+        options.site.image_repository = repository;
+    }
+    let policies = Stores::select(&stores.policies, &namespace, &name);
+    if let Some(own) = policies
+        .iter()
+        .find_map(|policy| network::operator_namespace(policy))
+    {
+        options.site.operator_namespace = own;
+    }
+    // Who carries it out may be of another version than this program.
+    let status = old.status.as_ref();
+    if let Some(version) = status.and_then(|status| status.operator_version.clone()) {
+        options.version = version;
+    }
+}
+
+/// A manifest with the image of its catalog and the keys of its files, and what is wrong with the catalog.
+async fn resolved(
+    cluster: &RocketMQCluster,
+    context: &Context,
+) -> (RocketMQCluster, Option<Problem>) {
+    let (cluster, missing) = match catalog::resolve(cluster, context).await {
+        Ok((cluster, missing)) => (cluster.into_owned(), missing),
+        Err(error) => (cluster.clone(), Some(catalog::problem(error.to_string()))),
+    };
+    (merged(&cluster).into_owned(), missing)
+}
+
+/// Controllers stay as many as they are unless the manifest has a section for them.
+fn settled(cluster: RocketMQCluster, context: &Context) -> RocketMQCluster {
+    if cluster.spec.controller.is_some() {
+        return cluster;
+    }
+    with_controllers(&cluster, context).0.into_owned()
 }
 
 /// Why the operator does nothing of the manifest, by what is known of the brokers' pods.
@@ -164,20 +206,22 @@ fn repository(stores: &Stores, namespace: &str, name: &str) -> Option<String> {
 }
 
 fn look(parts: Parts<'_>, old: Option<&RocketMQCluster>) -> Preview {
-    let mut preview = Preview::default();
+    let wanted = objects(parts);
+    let earlier = old.map_or_else(Vec::new, |cluster| objects(Parts { cluster, ..parts }));
+    let mut preview = Preview {
+        deleted: changes::deleted(parts, &wanted, &earlier),
+        ..Preview::default()
+    };
     let mut rolled = Vec::new();
-    for object in objects(parts) {
-        let stores = &parts.context.stores;
-        let live = stores.live(object.kind, parts.namespace(), &object.name);
-        let field = live.as_ref().and_then(|live| changed(&object, live));
+    for object in &wanted {
+        let before = changes::find(&earlier, object.kind, &object.name);
+        let live = changes::live(parts, object, before);
+        let changed = |part| changes::field(object, before, live.as_ref()?, part);
+        let field = changed("");
         if live.is_some() && field.is_none() {
             continue;
         }
-        let template = |value: &Value| value.pointer("/spec/template").cloned();
-        if object.kind == Kind::StatefulSet
-            && let (Some(wanted), Some(has)) = (template(&object.value), live.as_ref())
-            && template(has).is_some_and(|has| difference(&wanted, &has).is_some())
-        {
+        if object.kind == Kind::StatefulSet && changed("/spec/template").is_some() {
             rolled.push(object.name.clone());
         }
         preview.changes.push(ObjectChange {
@@ -224,23 +268,6 @@ fn objects(parts: Parts<'_>) -> Vec<Object> {
     objects
 }
 
-/// The first field that would be written. What only the operator knows does not count: who owns an
-/// object, its own namespace in policies, hashes of what it wrote.
-fn changed(object: &Object, live: &Value) -> Option<String> {
-    let mut wanted = object.value.clone();
-    if let Some(metadata) = wanted
-        .pointer_mut("/metadata")
-        .and_then(Value::as_object_mut)
-    {
-        metadata.remove("ownerReferences");
-        metadata.remove("annotations");
-    }
-    if matches!(object.kind, Kind::NetworkPolicy) {
-        return None;
-    }
-    difference(&wanted, live)
-}
-
 /// Pods of a set in the order of a roll: the master last.
 fn pods_of(parts: Parts<'_>, set: &str) -> Vec<String> {
     let (namespace, name) = (parts.namespace(), parts.cluster.name_any());
@@ -265,7 +292,7 @@ fn pods_of(parts: Parts<'_>, set: &str) -> Vec<String> {
 /// Keys that running brokers would be told, by broker name.
 fn live_keys(parts: Parts<'_>, old: &RocketMQCluster) -> BTreeMap<String, Vec<String>> {
     let before = desired(Parts {
-        cluster: &merged(old),
+        cluster: old,
         ..parts
     });
     let after = desired(parts);

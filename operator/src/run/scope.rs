@@ -34,7 +34,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use crate::build::Kind;
-use crate::build::labels::MANAGED_SELECTOR;
+use crate::build::labels::{MANAGED_SELECTOR, POD_SELECTOR};
 
 pub(crate) use super::guarded::Guarded;
 pub(crate) use super::queue::{Queue, Sender};
@@ -88,7 +88,8 @@ impl Watches<'_> {
         let (topics, of_topics) = queue(&self.metrics);
         let (groups, of_groups) = queue(&self.metrics);
         let (operations, of_operations) = queue(&self.metrics);
-        let pods: Store<Pod> = self.made(&clusters);
+        // Nobody puts back a label that is taken from a pod.
+        let pods: Store<Pod> = self.labelled(POD_SELECTOR, &clusters);
         let nodes = self.nodes.then(|| {
             nodes::watch(
                 self.client.clone(),
@@ -169,7 +170,7 @@ impl Watches<'_> {
         store
     }
 
-    /// A kind that is made by us, or by Kubernetes for us.
+    /// A kind that is made by us.
     fn made<K: Watched>(&mut self, queue: &Sender<RocketMQCluster>) -> Store<K> {
         self.labelled(MANAGED_SELECTOR, queue)
     }
@@ -315,7 +316,7 @@ impl Stores {
             autoscalers: made.list().await?,
             budgets: made.list().await?,
             policies: made.list().await?,
-            pods: made.list().await?,
+            pods: ask(POD_SELECTOR).list().await?,
             claims: ask(LABEL_CLUSTER).list().await?,
             monitors: Monitors::default(),
             nodes: None,

@@ -107,6 +107,9 @@ async fn everywhere(
 ) -> Result<Looked, (ConditionReason, String)> {
     let name = TopicName::parse(topic.topic_name())
         .map_err(|error| (ConditionReason::InvalidSpec, error.to_string()))?;
+    if let Some(why) = broker_object::paused(cluster) {
+        return Err(why);
+    }
     let addresses = Names::of(cluster).name_server_addresses();
     let admin = context.admin.of(&key(cluster), &addresses);
     let placement = placement::Placement {
@@ -148,6 +151,9 @@ async fn remove(
             ClusterName::parse(cluster.cluster_name()),
         )
     {
+        if let Some(why) = broker_object::paused(cluster) {
+            return finish(topic, context, Err(why)).await;
+        }
         let addresses = Names::of(cluster).name_server_addresses();
         let admin = context.admin.of(&key(cluster), &addresses);
         let gone = admin.delete_topic(&name, Some(&cluster_name)).await;

@@ -35,7 +35,7 @@ struct Cli {
 
 #[derive(Debug, Args)]
 struct Place {
-    /// Namespace; the one of the context when not given
+    /// Namespace; the one of a manifest, or of the context, when not given
     #[arg(short = 'n', long, global = true, value_name = "NAME")]
     namespace: Option<String>,
     /// Context of the kubeconfig
@@ -138,6 +138,8 @@ fn run(cli: Cli) -> anyhow::Result<()> {
 struct Server {
     client: Client,
     namespace: String,
+    /// Whether `-n` named it, and not the context.
+    is_named: bool,
 }
 
 impl Server {
@@ -149,11 +151,16 @@ impl Server {
         let config = Config::from_kubeconfig(&options)
             .await
             .context("no Kubernetes cluster: the kubeconfig names none")?;
+        let is_named = place.namespace.is_some();
         let namespace = place
             .namespace
             .unwrap_or_else(|| config.default_namespace.clone());
         let client = Client::try_from(config).context("cannot speak to the API server")?;
-        Ok(Self { client, namespace })
+        Ok(Self {
+            client,
+            namespace,
+            is_named,
+        })
     }
 
     fn api<K>(&self) -> Api<K>

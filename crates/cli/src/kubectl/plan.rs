@@ -6,7 +6,7 @@ use super::Server;
 use crate::operator;
 use anyhow::Context as _;
 use rmq_operator::run::{ObjectChange, Preview, preview};
-use rmq_operator_api::parse_manifest;
+use rmq_operator_api::{RocketMQCluster, parse_manifest};
 use std::path::PathBuf;
 
 /// `kubectl rmq plan`
@@ -33,10 +33,27 @@ pub(super) async fn show(server: &Server, args: &PlanArgs) -> anyhow::Result<Str
         .as_ref()
         .and_then(|manifest| manifest.metadata.name.clone());
     let name = name.or_else(|| args.cluster.clone()).unwrap_or_default();
-    let place = (server.namespace.as_str(), name.as_str());
-    let options = operator::for_preview(&server.namespace);
+    let namespace = namespace(manifest.as_ref(), &server.namespace, server.is_named)?;
+    let place = (namespace.as_str(), name.as_str());
+    let options = operator::for_preview(&namespace);
     let found = Box::pin(preview(server.client.clone(), options, place, manifest)).await?;
     Ok(text(&found))
+}
+
+/// Where `kubectl apply` would put a manifest: its own namespace wins over that of the context, and must be the
+/// one that `-n` names.
+fn namespace(
+    manifest: Option<&RocketMQCluster>,
+    usual: &str,
+    is_named: bool,
+) -> anyhow::Result<String> {
+    let own = manifest.and_then(|manifest| manifest.metadata.namespace.as_deref());
+    let own = own.filter(|own| !own.is_empty()).unwrap_or(usual);
+    anyhow::ensure!(
+        !is_named || own == usual,
+        "the manifest is for namespace {own}, but -n says {usual}"
+    );
+    Ok(own.to_owned())
 }
 
 fn text(preview: &Preview) -> String {
@@ -60,6 +77,12 @@ fn text(preview: &Preview) -> String {
         Some(field) => format!("change  {} ({field})", change.object),
     };
     lines.extend(preview.changes.iter().map(change));
+    lines.extend(
+        preview
+            .deleted
+            .iter()
+            .map(|object| format!("delete  {object}")),
+    );
     let live = preview.live.iter();
     lines.extend(live.map(|(broker, keys)| format!("tell    {broker}: {}", keys.join(", "))));
     lines.extend(preview.restarts.iter().map(|pod| format!("restart {pod}")));
@@ -86,6 +109,25 @@ mod tests {
     }
 
     #[test]
+    fn the_namespace_of_a_manifest_wins_over_the_context_and_must_be_the_one_that_is_named() {
+        let of = |metadata: &str, usual: &str, is_named: bool| {
+            let text = format!(
+                "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\n\
+                 metadata: {{name: shop, {metadata}}}\nspec: {{version: 0.1.0}}"
+            );
+            let manifest = parse_manifest(&text).unwrap();
+            namespace(Some(&manifest), usual, is_named).map_err(|error| error.to_string())
+        };
+        assert_eq!(of("namespace: mq", "default", false).unwrap(), "mq");
+        assert_eq!(of("namespace: mq", "mq", true).unwrap(), "mq");
+        assert_eq!(of("", "test", true).unwrap(), "test");
+        assert_eq!(
+            of("namespace: mq", "test", true).unwrap_err(),
+            "the manifest is for namespace mq, but -n says test"
+        );
+    }
+
+    #[test]
     fn a_plan_is_a_line_for_each_thing_that_would_be_done() {
         let mut preview = Preview::default();
         assert_eq!(text(&preview), "nothing would be done");
@@ -97,13 +139,14 @@ mod tests {
             object("Service a", None),
             object("StatefulSet b", Some("spec.replicas")),
         ];
+        preview.deleted = vec!["Deployment c".to_owned()];
         let keys = vec!["fileReservedTime".to_owned()];
         preview.live = [("broker-0".to_owned(), keys)].into();
         preview.restarts = vec!["b-1".to_owned()];
         preview.removed = vec!["broker-2".to_owned()];
         assert_eq!(
             text(&preview),
-            "make    Service a\nchange  StatefulSet b (spec.replicas)\n\
+            "make    Service a\nchange  StatefulSet b (spec.replicas)\ndelete  Deployment c\n\
              tell    broker-0: fileReservedTime\nrestart b-1\nremove  broker-2, once it is empty"
         );
     }

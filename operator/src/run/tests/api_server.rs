@@ -39,7 +39,10 @@ impl Request {
             value
                 .replace("%3D", "=")
                 .replace("%2F", "/")
-                .replace("%2C", ","),
+                .replace("%2C", ",")
+                .replace("%28", "(")
+                .replace("%29", ")")
+                .replace('+', " "),
         )
     }
 }
@@ -226,12 +229,24 @@ impl Scope {
             && self
                 .selector
                 .iter()
-                .flat_map(|all| all.split(','))
-                .all(|one| match one.split_once('=') {
-                    Some((key, value)) => metadata["labels"][key] == value,
-                    None => metadata["labels"].get(one).is_some(),
-                })
+                .all(|all| selects(all, &metadata["labels"]))
     }
+}
+
+/// Knows `key`, `key=value` and `key in (one,other)`.
+fn selects(selector: &str, labels: &Value) -> bool {
+    let mut in_list = false;
+    let mut terms = selector.split(|sign| {
+        in_list = sign == '(' || (in_list && sign != ')');
+        sign == ',' && !in_list
+    });
+    terms.all(|term| {
+        let Some((key, values)) = term.split_once('=').or_else(|| term.split_once(" in ")) else {
+            return labels.get(term).is_some();
+        };
+        let mut values = values.trim_matches(['(', ')']).split(',');
+        values.any(|value| labels[key] == value)
+    })
 }
 
 impl State {

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 const NAMESPACE: &str = "/apis/rocketmq.rs/v1alpha1/namespaces/mq";
 
 /// A client of `server`, as a process has one.
-fn client(server: &ApiServer) -> Client {
+pub(super) fn client(server: &ApiServer) -> Client {
     let server = server.clone();
     let service = tower::service_fn(move |request: http::Request<kube::client::Body>| {
         let server = server.clone();

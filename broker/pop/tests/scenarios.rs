@@ -755,3 +755,22 @@ fn a_pop_waits_no_longer_than_it_asked_for_whatever_its_clock_says() {
     assert!(!is_late(now, 0, 15_000) && !is_late(now, wall, i64::MAX));
     assert_eq!(Timestamp::from_millis(wall), now.wall);
 }
+
+#[test]
+fn a_group_that_turns_ordered_after_a_crash_first_gets_what_was_in_doubt() {
+    let mut world = world(5);
+    let held = world.pop(0, 4, 5_000, None).unwrap();
+    assert!(world.ack(held[2]));
+    world.keep_unfinished(8);
+    world.crash(0);
+    world.ordered = true;
+    world.advance(5_000);
+    for wanted in [0, 1, 3, 4] {
+        let (bounds, order) = (world.bounds(0), world.ask(1, 5_000, None).order);
+        assert!(world.queues[&0].is_ready(world.now(), &bounds, order));
+        let held = world.pop(0, 1, 5_000, None).unwrap();
+        assert_eq!(ids(&held), [wanted]);
+        assert!(world.ack(held[0]));
+    }
+    assert_eq!(world.committed(0), 5);
+}

@@ -62,6 +62,7 @@ struct Raw {
     grpc_server_port: Option<u16>,
     remoting_listen_port: Option<u16>,
     remoting_access_addr: Option<String>,
+    remoting_request_bytes_max: Option<u64>,
     grpc_max_inbound_message_size: Option<u64>,
     grpc_shutdown_time_seconds: Option<u64>,
     max_message_size: Option<u64>,
@@ -105,6 +106,8 @@ pub struct Limits {
     pub registered_max: usize,
     /// Bytes of popped messages that clients have not taken yet.
     pub delivery_bytes_max: usize,
+    /// Bytes of requests of all 4.x clients that are not answered yet; beyond it: `SYSTEM_BUSY`.
+    pub remoting_bytes_max: usize,
     /// Messages that are kept invisible for push consumers.
     pub renewed_max: usize,
 }
@@ -121,6 +124,7 @@ impl Default for Limits {
             clients_max: 50_000,
             registered_max: 10_000,
             delivery_bytes_max: 256 * 1024 * 1024,
+            remoting_bytes_max: 256 * 1024 * 1024,
             renewed_max: 500_000,
         }
     }
@@ -211,7 +215,7 @@ impl Options {
     }
 
     /// As [`Options::parse`], for a process that may use `memory_bytes`: deliveries take at most a quarter
-    /// of them, unless the text says how much.
+    /// of them, and so do requests of 4.x clients, unless the text says how much.
     pub fn parse_within(text: &str, memory_bytes: u64) -> Result<Self, ConfigError> {
         let raw: Raw = if text.trim().is_empty() {
             Raw::default()
@@ -281,6 +285,10 @@ impl Options {
             (
                 "grpcDeliveryBytesMax",
                 limits.delivery_bytes_max.to_string(),
+            ),
+            (
+                "remotingRequestBytesMax",
+                limits.remoting_bytes_max.to_string(),
             ),
             ("renewedMessagesMax", limits.renewed_max.to_string()),
             (
@@ -432,6 +440,11 @@ impl Raw {
             self.grpc_delivery_bytes_max,
             (limits.delivery_bytes_max as u64).min(memory_bytes / 4) as usize,
         )?;
+        limits.remoting_bytes_max = bytes(
+            "remotingRequestBytesMax",
+            self.remoting_request_bytes_max,
+            (limits.remoting_bytes_max as u64).min(memory_bytes / 4) as usize,
+        )?;
         limits.connections_max = count(
             "grpcConnectionsMax",
             self.grpc_connections_max,
@@ -506,6 +519,7 @@ mod tests {
     fn deliveries_take_a_quarter_of_a_small_memory_unless_told_otherwise() {
         let limits = |text, memory| Options::parse_within(text, memory).unwrap().limits;
         assert_eq!(limits("", 128 << 20).delivery_bytes_max, 32 << 20);
+        assert_eq!(limits("", 128 << 20).remoting_bytes_max, 32 << 20);
         assert_eq!(limits("", 8 << 30), Limits::default());
         let told = limits("grpcDeliveryBytesMax: 100000000", 128 << 20);
         assert_eq!(told.delivery_bytes_max, 100_000_000);

@@ -8,6 +8,7 @@
 #![warn(missing_docs)]
 
 mod backend;
+mod clocks;
 mod config;
 mod front;
 mod incoming;
@@ -23,6 +24,7 @@ mod upkeep;
 mod wire;
 
 pub use backend::{Answer, Peer, Reply, Upstream};
+pub use clocks::Clocks;
 pub use config::{AccessAddr, ConfigError, Limits, Options, RemotingPort};
 pub use server::{Probe, Proxy, StartError};
 pub use tls::{TlsError, TlsFiles, TlsMode, TlsOptions, make_certificate};

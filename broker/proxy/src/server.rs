@@ -1,8 +1,8 @@
 //! A running gateway: its port, its loop, its end.
 //!
 //! **Invariant:** the port is taken before [`Proxy::start`] returns, and free again when
-//! [`Proxy::shutdown`] has returned. A stop ends streams first, then waits for calls, then for what
-//! they left to be done, all within the patience of the options.
+//! [`Proxy::shutdown`] has returned. A stop ends streams first, then waits for calls, then gives
+//! renewed messages back and waits for what calls left to be done, all within the patience of the options.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,6 +18,7 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 
 use crate::backend::{Cluster, Upstream};
+use crate::clocks::{Clocks, Running};
 use crate::config::{ConfigError, Options};
 use crate::front::Front;
 use crate::incoming::Incoming;
@@ -81,13 +82,13 @@ impl Proxy {
             outbound_bytes_kept: UPSTREAM_BYTES_KEPT,
             ..ClientOptions::default()
         }));
-        Self::start_with(options, clock, upstream).await
+        Self::start_with(options, Arc::new(Running::new(clock)), upstream).await
     }
 
-    /// Starts a gateway with this way to brokers.
+    /// Starts a gateway with these clocks and this way to brokers.
     pub async fn start_with(
         options: Options,
-        clock: Arc<dyn Clock>,
+        clock: Arc<dyn Clocks>,
         upstream: Arc<dyn Upstream>,
     ) -> Result<Self, StartError> {
         options.check()?;
@@ -182,11 +183,17 @@ impl Proxy {
             .set_not_serving::<MessagingServiceServer<Rpc>>()
             .await;
         self.gateway.stopping.send_replace(true);
-        match tokio::time::timeout_at(deadline, &mut self.serving).await {
+        // A call that hangs is not to take the time in which messages are given back.
+        let calls_until = match self.gateway.renewals().len() {
+            0 => deadline,
+            _ => deadline - patience / 10,
+        };
+        match tokio::time::timeout_at(calls_until, &mut self.serving).await {
             Ok(Ok(Ok(()))) => {}
             Ok(ended) => tracing::warn!(?ended, "serving ended with a failure"),
             Err(_) => self.serving.abort(),
         }
+        self.gateway.release_renewed();
         if let Some(port) = self.remoting.take() {
             port.close().await;
         }

@@ -58,7 +58,7 @@ pub(crate) async fn watch(gateway: Arc<Gateway>, tls: Arc<Tls>) {
 
 /// One beat.
 pub(crate) fn beat(gateway: &Arc<Gateway>) {
-    let now = gateway.now();
+    let now = gateway.steady();
     for (owner, parcels) in gateway.deliveries.stalled(now) {
         tracing::info!(
             client = owner.client,
@@ -92,7 +92,7 @@ pub(crate) fn beat(gateway: &Arc<Gateway>) {
                 .await;
         });
     }
-    let due = gateway.renewals().due(now);
+    let due = gateway.renewals().due(gateway.now());
     if !due.is_empty() {
         let renewing = Arc::clone(gateway);
         gateway.tasks.spawn(async move {

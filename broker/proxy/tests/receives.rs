@@ -9,8 +9,7 @@ use std::time::Duration;
 use common::{Received, Stage, call, call_of, connect, consumer, named, receive, received, record};
 use rmq_protocol::body::SubscriptionGroupConfig;
 use rmq_proxy::proto::v2::{self, Code, FilterExpression, FilterType};
-use rmq_proxy::{Options, Proxy, RemotingPort, Upstream};
-use rmq_types::Clock;
+use rmq_proxy::{Clocks, Options, Proxy, RemotingPort, Upstream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -482,7 +481,7 @@ async fn acks_are_judged_one_by_one() {
 async fn a_message_is_acknowledged_through_another_gateway_than_it_came_by() {
     let mut stage = Stage::new().await;
     let got = one_message(&mut stage, true).await;
-    let (way, time): (Arc<dyn Upstream>, Arc<dyn Clock>) = (stage.fake.clone(), stage.clock);
+    let (way, time): (Arc<dyn Upstream>, Arc<dyn Clocks>) = (stage.fake.clone(), stage.clock);
     let options = Options {
         listen: ([127, 0, 0, 1], 0).into(),
         name_servers: vec!["ns:9876".into()],
@@ -593,4 +592,65 @@ async fn a_handle_that_a_lost_gateway_renewed_is_refused_by_another_which_acks_t
         assert_eq!(answer.unwrap().into_inner().status.unwrap().code(), wanted);
     }
     assert_eq!(other.fake.state().acked.len(), 1);
+}
+
+#[tokio::test]
+async fn a_route_serves_on_after_a_brokers_failure_while_no_name_server_answers() {
+    let mut stage = Stage::new().await;
+    let handle = one_message(&mut stage, false).await.handle(0);
+    stage.fake.set(|state| {
+        state.down.push("ns:9876".into());
+        state.ack_code = Some(1);
+    });
+    for wanted in [Code::InternalServerError, Code::Ok] {
+        let answer = stage.client.ack_message(ack(&[&handle])).await.unwrap();
+        assert_eq!(answer.into_inner().status.unwrap().code(), wanted);
+    }
+}
+
+#[tokio::test]
+async fn an_ack_whose_broker_cannot_be_looked_up_is_no_fault_of_its_client() {
+    let mut stage = Stage::new().await;
+    stage.fake.set(|state| state.down.push("ns:9876".into()));
+    let handle = format!("0 {} 30000 1 0 a 0 1 1001", common::NOW);
+    let answer = stage.client.ack_message(ack(&[&handle])).await.unwrap();
+    let code = answer.into_inner().status.unwrap().code();
+    assert_eq!(code, Code::InternalServerError);
+}
+
+#[tokio::test]
+async fn a_stop_makes_renewed_messages_visible_and_leaves_those_whose_handles_still_count() {
+    let mut stage = Stage::new().await;
+    let telemetry = introduced(&mut stage).await;
+    one_message(&mut stage, true).await;
+    stage.clock.advance(50_000);
+    stage.fake.until(|state| state.changed.len() == 1).await;
+    one_message(&mut stage, true).await;
+    drop(telemetry);
+    stage.proxy.shutdown().await;
+    let newest = common::Given {
+        topic: "t".into(),
+        handle: format!("5 {} 60000 2 0 a 0 5 1005", common::NOW + 50_000),
+        invisible: 1_000,
+    };
+    assert_eq!(stage.fake.state().changed[1..], [newest]);
+}
+
+#[tokio::test]
+async fn a_wall_clock_that_is_set_forward_ends_no_session_and_no_stream() {
+    let mut stage = Stage::new().await;
+    let _telemetry = introduced(&mut stage).await;
+    one_message(&mut stage, true).await;
+    let body = vec![7; 3 << 20];
+    let large = (0..6).map(|offset| record(offset, "", &body));
+    stage.fake.set(|state| state.waiting.extend(large));
+    let stream = stage.client.receive_message(call(receive("g", "t"))).await;
+    let mut stream = stream.unwrap().into_inner();
+    assert!(stream.message().await.unwrap().is_some());
+    stage.fake.set(|state| state.ahead = -600_000);
+    stage.clock.step(600_000);
+    // The renewal shows that the gateway has looked at all since.
+    stage.fake.until(|state| !state.changed.is_empty()).await;
+    assert_eq!(stage.fake.state().changed[0].invisible, 60_000);
+    while stream.message().await.unwrap().is_some() {}
 }

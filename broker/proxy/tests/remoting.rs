@@ -9,7 +9,7 @@ use std::time::Duration;
 use common::Stage;
 use rmq_net::{Client, ClientOptions, Connection, Outbox, Request, Service};
 use rmq_protocol::body::{HeartbeatData, TopicRouteData};
-use rmq_protocol::header::SendMessageV2;
+use rmq_protocol::header::{PopMessage, SendMessageV2};
 use rmq_protocol::remoting::{Command, request_code as req, response_code as resp};
 use rmq_proxy::{AccessAddr, RemotingPort};
 
@@ -216,4 +216,42 @@ async fn a_route_names_the_access_address_where_there_is_one() {
     let answer = client.call(&addr, ask, WITHIN).await.unwrap();
     let route = TopicRouteData::from_json(&answer.body).unwrap();
     assert_eq!(route.broker_datas[0].broker_addrs[&0], "mq.test:30908");
+}
+
+#[tokio::test]
+async fn bytes_that_one_client_has_waiting_make_the_gateway_busy_for_all_until_they_are_answered() {
+    let stage = Stage::with(&[("a", "h:1")], |options| {
+        options.remoting = RemotingPort::At(0);
+        options.limits.remoting_bytes_max = 100_000;
+    })
+    .await;
+    let addr = stage.proxy.remoting_addr().unwrap().to_string();
+    let [one, other] = [(); 2].map(|()| Client::new(ClientOptions::default()));
+    let code = async |client: &Client, cmd: Command, bytes: usize| {
+        let answer = client.call(&addr, cmd.with_body(vec![7; bytes]), WITHIN);
+        answer.await.unwrap().code
+    };
+    let waiting = Command::request(req::POP_MESSAGE).with_header(&PopMessage {
+        consumer_group: "g".into(),
+        topic: "t".into(),
+        queue_id: -1,
+        max_msg_nums: 1,
+        invisible_time: 60_000,
+        poll_time: 60_000,
+        born_time: 0,
+        init_mode: 0,
+        exp_type: None,
+        exp: None,
+        order: false,
+        attempt_id: None,
+    });
+    let meanwhile = async {
+        stage.fake.until(|state| state.pops_now == 1).await;
+        assert_eq!(code(&other, send(None), 60_000).await, resp::SYSTEM_BUSY);
+        assert_eq!(code(&other, send(None), 100).await, resp::SUCCESS);
+        stage.fake.set(|state| state.no_wait = true);
+    };
+    tokio::join!(code(&one, waiting, 60_000), meanwhile);
+    // Alone, even one beyond the bound.
+    assert_eq!(code(&other, send(None), 200_000).await, resp::SUCCESS);
 }

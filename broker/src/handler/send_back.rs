@@ -77,7 +77,8 @@ pub(crate) fn send_back(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     if core.settings.get().broker_permission.get() as i32 & PERM_WRITE == 0 {
         return Err(Failure::no_permission("the broker is not writable"));
     }
-    if config.retry_queue_nums <= 0 {
+    // A dead letter needs no retry queue, and who asks for one acks the message next.
+    if config.retry_queue_nums <= 0 && header.delay_level >= 0 {
         return Ok(success());
     }
     let offset = u64::try_from(header.offset).map_err(|_| {

@@ -295,13 +295,6 @@ impl OffsetTable {
         }
     }
 
-    /// Copies the committed offsets of one group to another.
-    pub(crate) fn clone_group(&self, topic: &str, from: &str, to: &str) {
-        for (queue, offset) in self.of_group(topic, from) {
-            self.commit(topic, to, queue, offset);
-        }
-    }
-
     /// The table as code 43 and the file have it.
     #[must_use]
     pub(crate) fn snapshot(&self) -> ConsumerOffsets {

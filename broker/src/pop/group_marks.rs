@@ -36,6 +36,9 @@ struct InFlight {
     blocks: Vec<(u64, u32)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     order: Option<OrderInfo>,
+    /// The mark is of an ordered pop, also where a crash left no batch.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    ordered: bool,
 }
 
 impl InFlight {
@@ -49,6 +52,7 @@ impl InFlight {
             listed: list.until.get(),
             blocks: list.blocks,
             order: queue.order_state().as_ref().map(orders::info_of),
+            ordered: queue.is_ordered(),
         })
     }
 
@@ -65,7 +69,7 @@ impl InFlight {
             kept: Kept {
                 committed: None,
                 mark: Some(mark),
-                ordered: self.order.is_some(),
+                ordered: self.ordered || self.order.is_some(),
             },
             unfinished: Some(Unfinished {
                 until: QueueOffset::new(self.listed),
@@ -258,6 +262,31 @@ mod tests {
         let changes = [marked(1, 0), marked(2, 1), marked(2, 2), news(2, 1, "null")];
         assert_eq!(inherited(&changes, 600), [2]);
         assert!(inherited(&changes[..1], 600).is_empty());
+    }
+
+    #[test]
+    fn the_mark_of_an_ordered_pop_whose_batch_was_lost_stays_ordered_for_the_next_master() {
+        let mut queue = Queue::new(rmq_pop::Options::default());
+        let now = rmq_pop::Now {
+            wall: Timestamp::from_millis(75),
+            steady: rmq_types::Moment::default(),
+        };
+        let with = rmq_pop::Recovery {
+            committed: Some(QueueOffset::new(0)),
+            mark: Some(InFlightMark {
+                next: QueueOffset::new(2),
+                until: Timestamp::from_millis(77),
+                span_millis: 5,
+            }),
+            unfinished: None,
+            ordered: true,
+        };
+        queue.recovered(now, &with, &mut Vec::new());
+        let mark = serde_json::to_string(&InFlight::of(&queue, BLOCKS_MAX)).unwrap();
+        let marks = GroupMarks::default();
+        marks.follow(&news(2, 0, &mark), AT).unwrap();
+        let kept = marks.take_inherited().0[0].kept;
+        assert_eq!((kept.mark, kept.ordered), (with.mark, true));
     }
 
     #[test]

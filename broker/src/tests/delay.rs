@@ -267,3 +267,18 @@ async fn a_delayed_message_comes_although_messages_as_long_are_not_taken_any_mor
     assert_ne!(broker.send_to(("T", 0), &long, &[]).await.code, 0);
     assert_eq!(broker.pull_for("G", ("T", 0), 0, SOON).await.bodies, [long]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_without_retry_queues_still_gets_the_dead_letter_that_it_asks_for() {
+    let broker = TestBroker::with_backlog().await;
+    let group = r#"{"groupName":"G","retryQueueNums":0}"#;
+    ok(broker
+        .ask_body(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, group)
+        .await);
+    let offsets = broker.pull("G", ("T", 0), 0).await.offsets;
+    for (at, level) in offsets.iter().zip(["0", "-1"]) {
+        ok(broker.send_back("G", &at.to_string(), level).await);
+    }
+    let dead = broker.pull_for("G", ("%DLQ%G", 0), 0, SOON).await;
+    assert_eq!(dead.bodies, ["2"]);
+}

@@ -194,6 +194,21 @@ async fn after_a_kill_an_ordered_group_waits_and_gets_its_messages_again_in_orde
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_two_kills_without_a_file_of_batches_an_ordered_group_skips_nothing() {
+    let mut broker = with_messages("").await;
+    let first = broker.pop(&Ask { max: 2, ..SHORT }).await;
+    assert_eq!(first.bodies(), ["1", "2"]);
+    for _ in 0..2 {
+        broker.kill();
+        // On a slow computer it was written.
+        let _ = std::fs::remove_file(broker.folder().join("config/consumerOrderInfo.json"));
+        broker.start_again().await;
+    }
+    let again = broker.pop_waiting(&ORDER).await;
+    assert_eq!(again.bodies(), ["1", "2", "3", "4"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_comes_again_in_parts_no_larger_than_asked_for_each_after_the_acks_of_the_last() {
     let broker = TestBroker::to_pop(1, "").await;
     // The one that is filtered out lets a read run further than the part.

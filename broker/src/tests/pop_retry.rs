@@ -1,6 +1,8 @@
 //! Messages whose invisible time is over: they come again through a retry topic, at last as dead
 //! letters.
 
+use std::time::Duration;
+
 use rmq_protocol::{message::properties::names, remoting::request_code as code};
 use rmq_types::limits::PROPERTIES_BYTES_MAX;
 
@@ -219,4 +221,35 @@ async fn a_message_that_is_given_back_unseen_keeps_its_only_attempt() {
         }
         assert_eq!(soon(dead_letter(&broker)).await, "a");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_message_whose_log_file_has_expired_is_dropped_and_no_neighbour_comes_in_its_place() {
+    let mut broker = TestBroker::to_pop(1, "fileReservedTime=1").await;
+    broker.topic("Large", 1).await;
+    broker.send(TOPIC, "1").await;
+    // More than a file of the log.
+    for _ in 0..5 {
+        broker.send("Large", &"x".repeat(1 << 20)).await;
+    }
+    for body in ["2", "3"] {
+        broker.send(TOPIC, body).await;
+    }
+    let invisible = 3 * 3_600_000;
+    let first = broker.pop(&Ask { invisible, ..ASK }).await;
+    assert_eq!(first.bodies(), ["1", "2", "3"]);
+    broker.let_pass(Duration::from_hours(2));
+    ok(broker.ask(code::DELETE_EXPIRED_COMMITLOG).await);
+    // Only a start goes by the clock that a test can set.
+    broker.let_pass(Duration::from_hours(2));
+    broker.restart().await;
+    let mut bodies = Vec::new();
+    while bodies.len() < 2 {
+        let popped = broker.pop_waiting(&ASK).await;
+        bodies.extend(popped.messages.into_iter().map(|one| one.body));
+    }
+    bodies.sort();
+    assert_eq!(bodies, ["2", "3"]);
+    assert_eq!(broker.pop(&ASK).await.command.code, 210);
+    broker.comes_to(TOPIC, "3").await;
 }

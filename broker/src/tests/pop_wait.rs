@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::{
+    body::TopicConfig,
     header::{DecodeHeader, PollingInfoResponse},
     remoting::{Command, request_code as code},
 };
@@ -253,5 +254,32 @@ async fn woken_pops_that_find_no_room_on_their_connection_take_nothing_and_close
             _ => read(answer),
         };
         assert_eq!(popped.messages.len(), 1, "{group}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pop_that_was_forbidden_while_it_waited_gets_no_message() {
+    for what in ["broker", "topic", "group"] {
+        let broker = TestBroker::to_pop(1, "").await;
+        let forbidding = async {
+            while waiting(&broker, "-1").await != 1 {}
+            let write_only = TopicConfig {
+                perm: 2,
+                ..TopicConfig::named(TOPIC)
+            };
+            let disabled = r#"{"groupName":"G","consumeEnable":false}"#;
+            let (settings, groups) = (
+                code::UPDATE_BROKER_CONFIG,
+                code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
+            );
+            ok(match what {
+                "broker" => broker.ask_body(settings, "brokerPermission=2").await,
+                "topic" => broker.put_topic(write_only, None).await,
+                _ => broker.ask_body(groups, disabled).await,
+            });
+            broker.send(TOPIC, "a").await;
+        };
+        let (popped, ()) = tokio::join!(broker.pop(&LONG), forbidding);
+        refused(&popped.command, 16, what);
     }
 }

@@ -5,7 +5,7 @@ use rmq_protocol::{
     remoting::{Command, request_code as code},
 };
 
-use super::{TestBroker, ok, refused};
+use super::{TestBroker, ok, pop_client::ASK, refused};
 
 fn reset(fields: &[(&'static str, &str)]) -> Command {
     let mut command =
@@ -131,4 +131,17 @@ async fn offsets_are_cloned_for_one_topic_or_for_all() {
         29,
         "group",
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_pops_goes_back_to_a_cloned_offset() {
+    let broker = TestBroker::with_backlog().await;
+    broker.group("H").await;
+    broker.commit("H", ("T", 0), 0).await;
+    let popped = broker.pop(&ASK).await;
+    assert_eq!(popped.bodies(), ["2", "3"]);
+    ok(broker.ack_of(&popped.messages[0]).await);
+    let fields = [("srcGroup", "H"), ("destGroup", "G"), ("offline", "true")];
+    ok(broker.ask_with(code::CLONE_GROUP_OFFSET, &fields).await);
+    assert_eq!(broker.pop(&ASK).await.bodies(), ["1", "2", "3"]);
 }

@@ -141,10 +141,10 @@ impl Queue {
         QueueOffset::new(self.position())
     }
 
-    /// Whether a batch of an ordered pop is in flight.
+    /// Whether the mark is of an ordered pop: of its batch, or of one that a crash left unknown.
     #[must_use]
     pub fn is_ordered(&self) -> bool {
-        self.order.is_some()
+        self.order.is_some() || self.has_former_mark()
     }
 
     /// Whether forgetting this state loses nothing but the position: nothing is in flight.

@@ -177,12 +177,12 @@ impl Queue {
             retry_max: order.retry_max,
         };
         let Some(batch) = &mut self.order else {
-            let from = self.position.unwrap_or(0);
+            let (from, until) = self.next_in_order(self.position.unwrap_or(0));
             if ask.max == 0 || bounds.is_at_end(from) {
                 return Begin::Nothing(Nothing::Empty);
             }
             let max = ask.max.min(MESSAGES_MAX);
-            return Begin::Read(self.take_lock(now, ask, (from, None), max, Some(lock)));
+            return Begin::Read(self.take_lock(now, ask, (from, until), max, Some(lock)));
         };
         batch.retry_max = order.retry_max;
         lock.same = order.attempt.is_some() && order.attempt == batch.attempt.as_deref();
@@ -209,6 +209,14 @@ impl Queue {
         Begin::Read(self.take_lock(now, ask, (from, Some(until)), max, Some(lock)))
     }
 
+    /// Where a new batch is read, and how far: what a crash left in doubt comes before what is new.
+    fn next_in_order(&self, position: u64) -> (u64, Option<u64>) {
+        match self.again.first() {
+            Some((start, end)) if start < position => (start, Some(end)),
+            _ => (position, None),
+        }
+    }
+
     /// Whether [`Queue::begin_order`] would read, from `position` on if no batch is in flight.
     pub(super) fn is_order_ready(
         &self,
@@ -219,7 +227,7 @@ impl Queue {
         let open = self.order.as_ref().and_then(OrderBatch::first_open);
         if self.buffer.in_flight() > 0
             || now.steady < self.order_from
-            || bounds.is_at_end(open.unwrap_or(position))
+            || bounds.is_at_end(open.unwrap_or(self.next_in_order(position).0))
         {
             return false;
         }
@@ -269,7 +277,7 @@ impl Queue {
         };
         if batch.members.is_empty() {
             self.advance_commit(out);
-            let moved = self.position > Some(lock.from());
+            let moved = batch.end > lock.from();
             return if moved {
                 Popped::Again
             } else {
@@ -303,7 +311,8 @@ impl Queue {
         let last = offsets.last().map_or(lock.from(), |&last| last + 1);
         let full = offsets.len() >= lock.max();
         let end = if full { last } else { next.max(last) };
-        self.position = Some(end);
+        self.position = self.position.max(Some(end));
+        self.again.drop_before(end);
         let member = |&offset: &u64| Member {
             offset,
             acked: false,

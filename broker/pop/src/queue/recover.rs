@@ -432,6 +432,11 @@ impl Queue {
         list
     }
 
+    /// Whether the mark is still that of an ordered pop of the process before.
+    pub(super) fn has_former_mark(&self) -> bool {
+        self.mark.former.is_some() && self.buffer.unsaved() == 0
+    }
+
     /// The mark to keep now; `None` when every message in flight has its record.
     #[must_use]
     pub fn mark(&self) -> Option<InFlightMark> {

@@ -194,11 +194,6 @@ impl<V: Clone + Send + 'static> Cache<V> {
             held.doubted = true;
         }
     }
-
-    /// Forgets a key, because what it says turned out to be wrong.
-    pub(super) fn forget(&self, key: &str) {
-        self.lock().remove(key);
-    }
 }
 
 fn is_answer<V>(value: &Result<V, Refusal>) -> bool {
@@ -292,7 +287,7 @@ mod tests {
         assert_eq!(cache.get("d", now, || async { Ok(4) }).await, Ok(4));
         assert_eq!(cache.get("b", now, || async { Ok(9) }).await, Ok(1));
         assert_eq!(cache.lock().len(), 2);
-        cache.forget("b");
+        cache.doubt("b");
         assert_eq!(cache.get("b", now, || async { Ok(9) }).await, Ok(9));
     }
 

@@ -150,7 +150,8 @@ impl Cluster {
     }
 
     /// Hears what a master of the topic's route said: if nothing, or that it does not serve, another
-    /// one may be master now, and the route is asked anew next time.
+    /// one may be master now, and the route is asked anew next time. It still serves while no
+    /// NameServer answers.
     pub(crate) fn heard(&self, topic: &str, answer: &Result<Command, CallError>) {
         let may_be_old = match answer {
             Ok(answer) => matches!(
@@ -167,7 +168,7 @@ impl Cluster {
             Err(_) => true,
         };
         if may_be_old {
-            self.routes.forget(topic);
+            self.routes.doubt(topic);
             self.doubt_masters();
         }
     }
@@ -287,9 +288,16 @@ impl Cluster {
         topic: &str,
         broker: &str,
     ) -> Result<String, Refusal> {
+        let mut failure = None;
         for name in [topic, broker] {
-            let Ok(route) = self.route(name).await else {
-                continue;
+            let route = match self.route(name).await {
+                Ok(route) => route,
+                Err(refusal) if refusal.code == Code::TopicNotFound => continue,
+                // Nobody has said that there is no such broker: the client is to try again.
+                Err(refusal) => {
+                    failure = Some(refusal);
+                    continue;
+                }
             };
             if let Some(addr) = route.master(broker) {
                 return Ok(addr.to_owned());
@@ -299,7 +307,7 @@ impl Cluster {
             }
         }
         let text = format!("there is no broker {broker}");
-        Err(Refusal::new(Code::BadRequest, text))
+        Err(failure.unwrap_or_else(|| Refusal::new(Code::BadRequest, text)))
     }
 }
 

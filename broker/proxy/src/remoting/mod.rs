@@ -2,7 +2,8 @@
 //!
 //! **Invariant:** each client's connection has connections of its own to brokers behind it, so
 //! brokers know it, share queues with it and can ask it as if it were there itself. They end with it.
-//! A client may have [`QUEUE`] requests that were not begun; one more is answered as busy.
+//! A client may have [`QUEUE`] requests that were not begun; one more is answered as busy. So is one
+//! for whose bytes there is no room among those of all clients that are not answered yet.
 
 mod tunnel;
 
@@ -16,7 +17,7 @@ use rmq_net::{
     Service,
 };
 use rmq_protocol::remoting::{Command, response_code};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::config::RemotingPort;
 use crate::rpc::Gateway;
@@ -24,6 +25,12 @@ use crate::server::StartError;
 use crate::tasks::Tasks;
 
 const QUEUE: usize = 1_024;
+/// What a request takes in memory beside its texts and its body, and so does each of its fields.
+const REQUEST_BYTES: usize = 512;
+const FIELD_BYTES: usize = 64;
+
+/// A request, and the room that it takes until it is answered.
+type Admitted = (Command, OwnedSemaphorePermit);
 
 /// An open port.
 #[derive(Debug)]
@@ -50,6 +57,7 @@ impl Port {
         let front = Arc::new(Front {
             gateway: Arc::clone(gateway),
             tunnels: Mutex::default(),
+            room: Arc::new(Semaphore::new(gateway.options.limits.remoting_bytes_max)),
             tasks: Tasks::default(),
         });
         let options = ListenOptions {
@@ -82,13 +90,30 @@ impl Port {
 /// What listens there.
 struct Front {
     gateway: Arc<Gateway>,
-    tunnels: Mutex<HashMap<ConnectionId, mpsc::Sender<Command>>>,
+    tunnels: Mutex<HashMap<ConnectionId, mpsc::Sender<Admitted>>>,
+    /// One permit for each byte.
+    room: Arc<Semaphore>,
     tasks: Tasks,
 }
 
 impl Front {
-    fn lock(&self) -> MutexGuard<'_, HashMap<ConnectionId, mpsc::Sender<Command>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<ConnectionId, mpsc::Sender<Admitted>>> {
         self.tunnels.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Copies a request, if there is room for it.
+    fn admit(&self, request: &Request<'_>) -> Option<Admitted> {
+        let header = &request.header;
+        let fields = header.ext.iter();
+        let fields = fields.map(|(name, value)| FIELD_BYTES + name.len() + value.len());
+        let remark = header.remark.as_deref().map_or(0, str::len);
+        let bytes = REQUEST_BYTES + fields.sum::<usize>() + remark + request.body.len();
+        // One that is larger than all the room passes alone, or it never would.
+        let bytes = bytes.min(self.gateway.options.limits.remoting_bytes_max);
+        let room = Arc::clone(&self.room).try_acquire_many_owned(bytes.try_into().ok()?);
+        let room = room.ok()?;
+        let body = Bytes::copy_from_slice(request.body);
+        Some((Command::from_parts(header.clone(), body), room))
     }
 }
 
@@ -103,14 +128,21 @@ impl Service for Front {
     fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
         let tunnel = self.lock().get(&conn.id()).cloned();
         for request in requests {
-            let body = Bytes::copy_from_slice(request.body);
-            let command = Command::from_parts(request.header.clone(), body);
-            let taken = tunnel
-                .as_ref()
-                .is_some_and(|it| it.try_send(command).is_ok());
-            if !taken && request.wants_reply() {
+            let why = match self.admit(request) {
+                None => "too many bytes of requests wait in the gateway already",
+                Some(admitted) => {
+                    if tunnel
+                        .as_ref()
+                        .is_some_and(|it| it.try_send(admitted).is_ok())
+                    {
+                        continue;
+                    }
+                    "too many requests of this client wait already"
+                }
+            };
+            if request.wants_reply() {
                 let busy = Command::response(request.header.opaque, response_code::SYSTEM_BUSY);
-                out.send(&busy.with_remark("too many requests of this client wait already"));
+                out.send(&busy.with_remark(why));
             }
         }
     }

@@ -16,6 +16,7 @@ use rmq_types::java_hash;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::coop::unconstrained;
 
+use super::Admitted;
 use crate::backend::{Peer, Reply, Upstream};
 use crate::proto::v2::Code;
 use crate::rpc::Gateway;
@@ -33,7 +34,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 pub(super) async fn run(
     gateway: Arc<Gateway>,
     conn: Arc<Connection>,
-    mut requests: mpsc::Receiver<Command>,
+    mut requests: mpsc::Receiver<Admitted>,
 ) {
     let line = gateway.cluster.line(Arc::new(Client(Arc::clone(&conn))));
     let local = conn.local_addr();
@@ -100,7 +101,7 @@ struct Tunnel {
 
 impl Tunnel {
     /// The answer to a request, if it wants one.
-    async fn exchange(self: Arc<Self>, request: Command) -> Option<Command> {
+    async fn exchange(self: Arc<Self>, (request, _room): Admitted) -> Option<Command> {
         let (opaque, wanted) = (request.opaque, !request.is_oneway());
         let mut answer = match self.forward(request).await {
             Ok(answer) => answer,

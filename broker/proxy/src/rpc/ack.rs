@@ -432,6 +432,23 @@ impl Gateway {
         });
     }
 
+    /// For a stop: makes the messages visible again that were renewed, since no other gateway takes the
+    /// handles that their clients have. The others can still be acknowledged anywhere.
+    pub(crate) fn release_renewed(self: &Arc<Self>) {
+        let renewed = self.renewals().renewed();
+        let gateway = Arc::clone(self);
+        self.tasks.spawn(async move {
+            let gateway = &gateway;
+            let release = |(owner, topic, first): (Owner, String, String)| async move {
+                gateway
+                    .make_visible(&owner, &topic, &first, Attempt::Made)
+                    .await;
+            };
+            let renewed = futures::stream::iter(renewed);
+            renewed.for_each_concurrent(AT_A_TIME, release).await;
+        });
+    }
+
     async fn make_visible(&self, owner: &Owner, topic: &str, first: &str, attempt: Attempt) {
         let Ok(claim) = self.claim(owner, first).await else {
             return;

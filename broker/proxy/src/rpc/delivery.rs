@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use rmq_types::Timestamp;
+use rmq_types::{Moment, Timestamp};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_stream::Stream;
 
@@ -23,7 +23,7 @@ use crate::rules::incoming::timestamp;
 use crate::rules::renewal::Owner;
 
 /// A client that takes nothing for so long does not read.
-pub(crate) const STALL_MILLIS: i64 = 10_000;
+pub(crate) const STALL_MILLIS: u64 = 10_000;
 
 /// A message for a client, and what is needed to give it back.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl Parcel {
 #[derive(Debug)]
 struct State {
     parcels: VecDeque<Parcel>,
-    moved_at: Timestamp,
+    moved_at: Moment,
 }
 
 #[derive(Debug)]
@@ -91,7 +91,7 @@ impl Deliveries {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn begin(&self, owner: Owner, parcels: Vec<Parcel>, now: Timestamp) -> (u64, Arc<Shared>) {
+    fn begin(&self, owner: Owner, parcels: Vec<Parcel>, now: Moment) -> (u64, Arc<Shared>) {
         let bytes = parcels.iter().map(Parcel::bytes).sum();
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         let shared = Arc::new(Shared {
@@ -112,7 +112,7 @@ impl Deliveries {
     }
 
     /// Takes the messages of streams that do not move.
-    pub(crate) fn stalled(&self, now: Timestamp) -> Vec<(Owner, Vec<Parcel>)> {
+    pub(crate) fn stalled(&self, now: Moment) -> Vec<(Owner, Vec<Parcel>)> {
         let mut stalled = Vec::new();
         for shared in self.lock().values() {
             let mut state = shared.lock();
@@ -193,7 +193,7 @@ impl Delivery {
         parcels: Vec<Parcel>,
         seat: OwnedSemaphorePermit,
     ) -> Self {
-        let now = gateway.now();
+        let now = gateway.steady();
         let due = parcels.len();
         Self {
             gateway: Arc::clone(gateway),
@@ -201,7 +201,7 @@ impl Delivery {
             open: Some(gateway.deliveries.begin(owner, parcels, now)),
             due,
             stage: Stage::Head,
-            began: now,
+            began: gateway.now(),
             _seat: Some(seat),
         }
     }
@@ -212,7 +212,7 @@ impl Delivery {
         }
         let (_, shared) = self.open.as_ref()?;
         let mut state = shared.lock();
-        state.moved_at = self.gateway.now();
+        state.moved_at = self.gateway.steady();
         let Some(parcel) = state.parcels.pop_front() else {
             self.due = 0;
             let text = "the stream stood still, its messages were taken back";

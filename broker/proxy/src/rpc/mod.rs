@@ -19,12 +19,13 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rmq_types::{Clock, Timestamp};
+use rmq_types::{Moment, Timestamp};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_stream::Stream;
 use tonic::{Request, Response, Streaming};
 
 use crate::backend::Cluster;
+use crate::clocks::Clocks;
 use crate::config::Options;
 use crate::incoming::Seats;
 use crate::metrics::{Gauges, Metrics};
@@ -77,7 +78,7 @@ pub(crate) struct Gateway {
 
 /// The clock, which is nothing to print.
 #[derive(Clone)]
-pub(crate) struct SharedClock(pub(crate) Arc<dyn Clock>);
+pub(crate) struct SharedClock(pub(crate) Arc<dyn Clocks>);
 
 impl std::fmt::Debug for SharedClock {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -86,7 +87,7 @@ impl std::fmt::Debug for SharedClock {
 }
 
 impl Gateway {
-    pub(crate) fn new(cluster: Cluster, options: Options, clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(cluster: Cluster, options: Options, clock: Arc<dyn Clocks>) -> Self {
         let limits = &options.limits;
         Self {
             cluster: Arc::new(cluster),
@@ -115,6 +116,10 @@ impl Gateway {
 
     pub(crate) fn now(&self) -> Timestamp {
         self.clock.0.now()
+    }
+
+    pub(crate) fn steady(&self) -> Moment {
+        self.clock.0.steady()
     }
 
     pub(crate) fn renewals(&self) -> MutexGuard<'_, Renewals> {

@@ -148,7 +148,7 @@ async fn plan(
     if request.batch_size < 1 {
         return Err(Refusal::new(Code::BadRequest, "the batch size is below 1"));
     }
-    let session = gateway.sessions.seen(&context.client, gateway.now());
+    let session = gateway.sessions.seen(&context.client, gateway.steady());
     // Nobody would notice that a client without settings is gone: what it has comes again by itself.
     let renew = request.auto_renew && session.is_some();
     let timeout = session.map_or(REQUEST_TIMEOUT, |settings| request_timeout(&settings));

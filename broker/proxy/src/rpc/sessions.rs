@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rmq_protocol::remoting::Language;
-use rmq_types::Timestamp;
+use rmq_types::{Moment, Timestamp};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc};
 
@@ -17,12 +17,12 @@ use crate::rules::refusal::Refusal;
 
 /// A client without a stream that says nothing for so long is gone, in milliseconds: Java clients
 /// send heartbeats every 10 s and open a lost stream again within seconds.
-const SILENCE: i64 = 60_000;
+const SILENCE: u64 = 60_000;
 /// So is one with a stream after so long, as in Java: Go's clients end without a word and leave
 /// their stream open as long as their process runs.
-const STREAM_SILENCE: i64 = 120_000;
+const STREAM_SILENCE: u64 = 120_000;
 /// Brokers hear of a client this often, in milliseconds; they forget one after 120 s.
-const BEAT: i64 = 30_000;
+const BEAT: u64 = 30_000;
 
 /// Where commands for a client go.
 pub(crate) type Sender = mpsc::Sender<Result<TelemetryCommand, tonic::Status>>;
@@ -55,9 +55,9 @@ pub(crate) struct Client {
 #[derive(Debug)]
 struct Session {
     client: Client,
-    seen: Timestamp,
+    seen: Moment,
     /// Last heartbeat to brokers.
-    beaten: Timestamp,
+    beaten: Moment,
     channels: Vec<Channel>,
 }
 
@@ -90,7 +90,7 @@ impl Sessions {
         client: &str,
         (settings, language): (Settings, Language),
         channel: &Channel,
-        now: Timestamp,
+        (wall, now): (Timestamp, Moment),
     ) -> Result<(), Refusal> {
         let mut table = self.lock();
         if !table.contains_key(client) && table.len() >= self.max {
@@ -101,8 +101,8 @@ impl Sessions {
             client: Client {
                 settings: Arc::clone(&settings),
                 language,
-                since: now,
-                changed: now,
+                since: wall,
+                changed: wall,
                 line: None,
             },
             seen: now,
@@ -110,7 +110,7 @@ impl Sessions {
             channels: Vec::new(),
         });
         if session.client.settings != settings {
-            session.client.changed = now;
+            session.client.changed = wall;
         }
         session.client.settings = settings;
         session.client.language = language;
@@ -123,7 +123,7 @@ impl Sessions {
     }
 
     /// A stream has ended.
-    pub(crate) fn stream_ended(&self, client: &str, channel: u64, now: Timestamp) {
+    pub(crate) fn stream_ended(&self, client: &str, channel: u64, now: Moment) {
         if let Some(session) = self.lock().get_mut(client) {
             session.channels.retain(|known| known.id != channel);
             session.seen = now;
@@ -131,7 +131,7 @@ impl Sessions {
     }
 
     /// The client's settings, if it told them; it is heard of now.
-    pub(crate) fn seen(&self, client: &str, now: Timestamp) -> Option<Arc<Settings>> {
+    pub(crate) fn seen(&self, client: &str, now: Moment) -> Option<Arc<Settings>> {
         let mut table = self.lock();
         let session = table.get_mut(client)?;
         session.seen = now;
@@ -169,7 +169,7 @@ impl Sessions {
     }
 
     /// Clients of which brokers should hear again; the next time is a beat away.
-    pub(crate) fn due(&self, now: Timestamp) -> Vec<String> {
+    pub(crate) fn due(&self, now: Moment) -> Vec<String> {
         let mut table = self.lock();
         let due = table
             .iter_mut()
@@ -187,7 +187,7 @@ impl Sessions {
     }
 
     /// Takes out the clients that are gone, and ends their streams.
-    pub(crate) fn gone(&self, now: Timestamp) -> Vec<String> {
+    pub(crate) fn gone(&self, now: Moment) -> Vec<String> {
         let mut table = self.lock();
         let is_gone = |session: &Session| {
             let patience = if session.channels.is_empty() {
@@ -217,7 +217,8 @@ mod tests {
 
     use super::*;
 
-    const T0: Timestamp = Timestamp::from_millis(0);
+    const T0: Moment = Moment::from_millis(0);
+    const BEGIN: (Timestamp, Moment) = (Timestamp::from_millis(0), T0);
 
     fn channel(
         id: u64,
@@ -232,7 +233,7 @@ mod tests {
 
     fn tell(sessions: &Sessions, client: &str, id: u64) -> Result<(), Refusal> {
         let told = (Settings::default(), Language::Java);
-        sessions.told(client, told, &channel(id).0, T0)
+        sessions.told(client, told, &channel(id).0, BEGIN)
     }
 
     #[test]
@@ -252,7 +253,7 @@ mod tests {
         let sessions = Sessions::new(1);
         let (open, _receiver) = channel(1);
         let told = (Settings::default(), Language::Go);
-        sessions.told("a", told, &open, T0).unwrap();
+        sessions.told("a", told, &open, BEGIN).unwrap();
         let heartbeat = T0.plus_millis(STREAM_SILENCE);
         assert!(sessions.seen("a", heartbeat).is_some());
         let last = heartbeat.plus_millis(STREAM_SILENCE);
@@ -288,8 +289,8 @@ mod tests {
         let sessions = Sessions::new(1);
         let told = || (Settings::default(), Language::Java);
         let ((old, mut first), (new, mut second)) = (channel(1), channel(2));
-        sessions.told("a", told(), &old, T0).unwrap();
-        sessions.told("a", told(), &new, T0).unwrap();
+        sessions.told("a", told(), &old, BEGIN).unwrap();
+        sessions.told("a", told(), &new, BEGIN).unwrap();
         assert!(sessions.tell("a", TelemetryCommand::default()));
         assert!(second.try_recv().is_ok() && first.try_recv().is_err());
         assert!(sessions.tell("a", TelemetryCommand::default()));

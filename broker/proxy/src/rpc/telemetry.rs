@@ -102,7 +102,7 @@ impl Telemetry {
             }
         }
         if self.told {
-            let now = self.gateway.now();
+            let now = self.gateway.steady();
             let sessions = &self.gateway.sessions;
             sessions.stream_ended(&self.client, self.channel.id, now);
         }
@@ -134,7 +134,9 @@ impl Telemetry {
             }
             _ if !self.told => Err(Refusal::new(Code::BadRequest, "settings come first")),
             answer => {
-                self.gateway.sessions.seen(&self.client, self.gateway.now());
+                self.gateway
+                    .sessions
+                    .seen(&self.client, self.gateway.steady());
                 let nonce = match &answer {
                     Some(Command::ThreadStackTrace(it)) => it.nonce.clone(),
                     Some(Command::VerifyMessageResult(it)) => it.nonce.clone(),
@@ -165,7 +167,7 @@ impl Telemetry {
                 settings::for_consumer(told.clone(), &terms)
             }
         };
-        let now = self.gateway.now();
+        let now = (self.gateway.now(), self.gateway.steady());
         let sessions = &self.gateway.sessions;
         let told = (told, self.language);
         sessions.told(&self.client, told, &self.channel, now)?;
@@ -192,7 +194,7 @@ pub(super) async fn heartbeat(
     request: HeartbeatRequest,
 ) -> Result<HeartbeatResponse, Refusal> {
     // First of all: a client lives also when its heartbeat is refused.
-    let known = gateway.sessions.seen(&context.client, gateway.now());
+    let known = gateway.sessions.seen(&context.client, gateway.steady());
     match request.client_type() {
         ClientType::Producer => {}
         ClientType::PushConsumer | ClientType::SimpleConsumer => {

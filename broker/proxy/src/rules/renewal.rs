@@ -235,6 +235,20 @@ impl Renewals {
         }
     }
 
+    /// The messages whose newest handle only this gateway has, or is about to get: the owner, the topic and
+    /// the client's handle of each.
+    pub(crate) fn renewed(&self) -> Vec<(Owner, String, String)> {
+        let mut renewed = Vec::new();
+        for (owner, entries) in &self.owners {
+            for (first, entry) in entries {
+                if entry.renewals > 0 || entry.busy && !entry.over {
+                    renewed.push((owner.clone(), entry.kept.topic.clone(), first.clone()));
+                }
+            }
+        }
+        renewed
+    }
+
     /// Takes out all messages of a client that is gone, and gives those that it worked on. What a
     /// broker is asked about, and what the client was done with, comes again when its time has passed.
     pub(crate) fn leave(&mut self, client: &str) -> Vec<(Owner, Kept)> {

@@ -26,25 +26,41 @@ use rmq_protocol::message::Record;
 use rmq_protocol::remoting::{Command, request_code as req, response_code as resp};
 use rmq_proxy::proto::v2::messaging_service_client::MessagingServiceClient;
 use rmq_proxy::proto::v2::{self, Code};
-use rmq_proxy::{Answer, Options, Peer, Proxy, RemotingPort, Upstream};
-use rmq_types::{Clock, Timestamp};
+use rmq_proxy::{Answer, Clocks, Options, Peer, Proxy, RemotingPort, Upstream};
+use rmq_types::{Clock, Moment, Timestamp};
 use tokio::sync::watch;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 /// The clock of a test: it stands until it is moved.
-#[derive(Debug)]
-pub struct TestClock(AtomicI64);
+#[derive(Debug, Default)]
+pub struct TestClock {
+    passed: AtomicI64,
+    /// By how much the wall clock was set.
+    stepped: AtomicI64,
+}
 
 impl TestClock {
     pub fn advance(&self, millis: i64) {
-        self.0.fetch_add(millis, Ordering::SeqCst);
+        self.passed.fetch_add(millis, Ordering::SeqCst);
+    }
+
+    /// Sets the wall clock; no time passes.
+    pub fn step(&self, millis: i64) {
+        self.stepped.fetch_add(millis, Ordering::SeqCst);
     }
 }
 
 impl Clock for TestClock {
     fn now(&self) -> Timestamp {
-        Timestamp::from_millis(self.0.load(Ordering::SeqCst))
+        let moved = self.passed.load(Ordering::SeqCst) + self.stepped.load(Ordering::SeqCst);
+        Timestamp::from_millis(NOW + moved)
+    }
+}
+
+impl Clocks for TestClock {
+    fn steady(&self) -> Moment {
+        Moment::from_millis(self.passed.load(Ordering::SeqCst).unsigned_abs())
     }
 }
 
@@ -139,7 +155,7 @@ impl Fake {
     pub fn new(brokers: &[(&'static str, &'static str)]) -> Arc<Self> {
         Arc::new_cyclic(|own| Self {
             state: Mutex::default(),
-            clock: Arc::new(TestClock(AtomicI64::new(NOW))),
+            clock: Arc::default(),
             changes: watch::Sender::new(0),
             brokers: brokers.to_vec(),
             peers: Mutex::default(),
@@ -509,7 +525,7 @@ impl Stage {
             ..Options::default()
         };
         change(&mut options);
-        let (way, time): (Arc<dyn Upstream>, Arc<dyn Clock>) = (fake.clone(), clock.clone());
+        let (way, time): (Arc<dyn Upstream>, Arc<dyn Clocks>) = (fake.clone(), clock.clone());
         let proxy = Proxy::start_with(options, time, way).await.unwrap();
         let client = connect(proxy.local_addr()).await;
         Self {

@@ -60,9 +60,7 @@ pub(super) fn reset(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     }
     let mut body = ResetOffsetBody::default();
     for (queue_id, offset) in targets {
-        core.offsets.set_reset(topic, group, queue_id, offset);
-        pop::reset(core, topic, group, queue_id as u32);
-        wake(core, topic, group, queue_id);
+        move_to(core, (topic, group, queue_id), offset);
         let queue = MessageQueue {
             broker_name: core.identity.name.to_string(),
             queue_id,
@@ -77,6 +75,13 @@ pub(super) fn reset(core: &Arc<Core>, call: &Call<'_>) -> Answer {
         "offsets reset"
     );
     Ok(success().with_body(body.to_json()))
+}
+
+/// Sets the pending reset of a queue, voids what is in flight, and tells who waits.
+fn move_to(core: &Core, (topic, group, queue_id): (&str, &str, i32), offset: i64) {
+    core.offsets.set_reset(topic, group, queue_id, offset);
+    pop::reset(core, topic, group, queue_id as u32);
+    wake(core, topic, group, queue_id);
 }
 
 /// A time below 0 is the end of the queue.
@@ -137,8 +142,19 @@ pub(super) fn clone_offsets(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     };
     for topic in topics.iter().filter(|topic| core.topics.contains(topic)) {
         if header.offline || !is_left_behind(core, from, topic) {
-            core.offsets.clone_group(topic, from, to);
+            clone_topic(core, topic, from, to);
         }
     }
     Ok(success())
+}
+
+fn clone_topic(core: &Core, topic: &str, from: &str, to: &str) {
+    for (queue_id, offset) in core.offsets.of_group(topic, from) {
+        // A queue that is popped has its own position, which no commit takes back.
+        if from != to && core.pops.cell(topic, to, queue_id as u32).is_some() {
+            move_to(core, (topic, to, queue_id), offset);
+        } else {
+            core.offsets.commit(topic, to, queue_id, offset);
+        }
+    }
 }

@@ -158,24 +158,14 @@ fn check(
     (topic, group): (&str, &str),
     (queue, messages): (i32, i32),
 ) -> Result<Found, Failure> {
-    let settings = core.settings.get();
-    if settings.broker_permission.get() as i32 & PERM_READ == 0 {
-        return Err(Failure::no_permission(format!(
-            "the broker[{}] pop message is forbidden",
-            settings.broker_ip1
-        )));
-    }
+    check_broker(core)?;
     if !(1..=POP_MESSAGES_MAX as i32).contains(&messages) {
         return Err(Failure::parameter(format!(
             "maxMsgNums {messages} is not within 1 to {POP_MESSAGES_MAX}"
         )));
     }
     let config = core.topic(topic)?;
-    if config.perm & PERM_READ == 0 {
-        return Err(Failure::no_permission(format!(
-            "the topic[{topic}] pop message is forbidden"
-        )));
-    }
+    check_topic(&config)?;
     if queue >= config.read_queue_nums {
         return Err(Failure::parameter(format!(
             "queueId[{queue}] is illegal, topic:[{topic}] topicConfig.readQueueNums:[{}] \
@@ -186,14 +176,48 @@ fn check(
     }
     let Some(group_config) = core.groups.get(group) else {
         let may_be_made =
-            settings.auto_create_subscription_group && GroupName::check(group).is_ok();
+            core.settings.get().auto_create_subscription_group && GroupName::check(group).is_ok();
         return if may_be_made {
             Ok(None)
         } else {
             Err(Failure::no_group(group))
         };
     };
-    if !group_config.consume_enable {
+    check_group(core, &group_config, topic)?;
+    Ok(Some((config, group_config)))
+}
+
+/// For one that has waited: what it was allowed then may be forbidden now.
+pub(super) fn check_again(core: &Core, wish: &Wish) -> Result<(), Failure> {
+    check_broker(core)?;
+    check_topic(&wish.topic)?;
+    check_group(core, &wish.group, &wish.topic.topic_name)
+}
+
+fn check_broker(core: &Core) -> Result<(), Failure> {
+    let settings = core.settings.get();
+    if settings.broker_permission.get() as i32 & PERM_READ == 0 {
+        return Err(Failure::no_permission(format!(
+            "the broker[{}] pop message is forbidden",
+            settings.broker_ip1
+        )));
+    }
+    Ok(())
+}
+
+fn check_topic(config: &TopicConfig) -> Result<(), Failure> {
+    let topic = &config.topic_name;
+    if config.perm & PERM_READ == 0 {
+        return Err(Failure::no_permission(format!(
+            "the topic[{topic}] pop message is forbidden"
+        )));
+    }
+    Ok(())
+}
+
+fn check_group(core: &Core, config: &SubscriptionGroupConfig, topic: &str) -> Result<(), Failure> {
+    let group = &config.group_name;
+    if !config.consume_enable {
         return Err(Failure::no_permission(format!(
             "subscription group no permission, {group}"
         )));
@@ -203,7 +227,7 @@ fn check(
             "the consumer group[{group}] is forbidden for topic[{topic}]"
         )));
     }
-    Ok(Some((config, group_config)))
+    Ok(())
 }
 
 fn filter_of(header: &PopMessage<'_>) -> Result<TagFilter, Failure> {

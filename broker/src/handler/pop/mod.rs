@@ -31,7 +31,7 @@ use crate::{
     metrics::{Answered, Outcome},
     pop::{Held, OnDisk, Wish, WishKind, is_ready, take},
 };
-use admit::{Admitted, admit, group_of};
+use admit::{Admitted, admit, check_again, group_of};
 use change::change_invisible;
 use look::peek;
 
@@ -378,7 +378,13 @@ fn look_again(core: &Core, asker: &Asker, mut wish: Wish, until: Option<Moment>)
         }
         (Some(topic), Some(group)) => {
             (wish.topic, wish.group) = (topic, group);
-            attempt(core, asker, wish, until, &mut out);
+            match check_again(core, &wish) {
+                Ok(()) => attempt(core, asker, wish, until, &mut out),
+                Err(failure) => {
+                    write_failure(&mut out, asker.opaque, &failure);
+                    note(core, asker, failure.code);
+                }
+            }
         }
         (None, _) => {
             let failure = Failure::no_topic(name);

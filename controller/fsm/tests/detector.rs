@@ -441,6 +441,45 @@ fn a_fenced_master_is_replaced_at_once() {
 }
 
 #[test]
+fn after_the_death_of_a_fenced_master_the_others_are_heard_anew() {
+    let mut leader = Leader::new(AckPolicy::Quorum(2));
+    let report = |leader: &mut Leader, now: u64, ends: &[(u64, i64)]| {
+        let round = leader.tick(now).iter().find_map(|action| match action {
+            Action::AskReports { round, .. } => Some(*round),
+            _ => None,
+        });
+        for (broker, max_offset) in ends.iter().copied() {
+            let ours = OurHeartbeat {
+                fenced: broker == 1,
+                ..one(round.unwrap())
+            };
+            let heartbeat = Heartbeat {
+                max_offset,
+                ..leader.beat(broker, Some(ours))
+            };
+            leader
+                .detector
+                .heartbeat(at(now), &leader.state, &heartbeat);
+        }
+    };
+    let waits = |leader: &mut Leader, now: u64| {
+        matches!(leader.ask(now, Trigger::Designated(id(2))), Asked::Wait(_))
+    };
+    leader.hear_all(1000);
+    assert!(waits(&mut leader, 1100));
+    // Between their reports and its fence the master acknowledged up to 200, together with 3.
+    report(&mut leader, 1110, &[(2, 100), (3, 100), (1, 200)]);
+    leader
+        .detector
+        .closed(at(1111), &leader.state, ConnectionId(1));
+    assert!(waits(&mut leader, 1112), "2 lacks what was acknowledged");
+    report(&mut leader, 4001, &[(2, 100), (3, 200)]);
+    assert!(waits(&mut leader, 4002), "3 has more");
+    report(&mut leader, 4010, &[(2, 200), (3, 200)]);
+    assert!(!waits(&mut leader, 4011));
+}
+
+#[test]
 fn asking_for_a_broker_that_is_unknown_dead_or_out_of_sync_costs_the_master_no_lease() {
     let mut leader = Leader::new(AckPolicy::Quorum(2));
     let shrink = rig::alter(1, (1, 2), &[1, 2], &[1, 2, 3]);

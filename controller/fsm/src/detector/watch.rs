@@ -322,7 +322,7 @@ impl Watch {
             self.begin_round(now, round);
         }
         self.lapse(now, round);
-        let standing = self.standing(group);
+        let standing = self.standing(now, group);
         let alive = self.alive(now);
         let opened = self.round.map_or(now, |(_, since)| since);
         let awaited = alive.values().any(|facts| !facts.fresh);
@@ -395,24 +395,26 @@ impl Watch {
 
     /// The master can take no write and gets no lease: its last one is over, or it said since the
     /// release began that it is fenced. It may then still acknowledge what it took before; its own
-    /// report covers that, and whoever follows it must reach it.
-    fn released(&self) -> bool {
+    /// report covers that, and whoever follows it must reach it. An election sees only the reports of
+    /// the living: after its death the others are heard anew, once the lease is over.
+    fn released(&self, now: Moment) -> bool {
         let Phase::Releasing { lapsed, .. } = self.phase else {
             return false;
         };
         let master = self.master().and_then(|id| self.members.get(&id));
-        let said = master.and_then(|master| master.ours);
+        let living = master.filter(|master| master.is_alive(now));
+        let said = living.and_then(|master| master.ours);
         let round = self.round.map_or(u64::MAX, |(round, _)| round);
         lapsed || said.is_some_and(|ours| ours.fenced && ours.round >= round)
     }
 
-    fn standing(&self, group: &BrokerGroup) -> MasterStanding {
+    fn standing(&self, now: Moment, group: &BrokerGroup) -> MasterStanding {
         if group.master().is_none() {
             return MasterStanding::Lost;
         }
         match self.phase {
             Phase::Lost { .. } => MasterStanding::Lost,
-            _ if self.released() => MasterStanding::Released,
+            _ if self.released(now) => MasterStanding::Released,
             _ => MasterStanding::Holding,
         }
     }
@@ -424,10 +426,10 @@ impl Watch {
 
     pub(super) fn alive(&self, now: Moment) -> BTreeMap<BrokerId, ReplicaFacts> {
         let round = self.round;
-        let living = self.members.iter().filter(|(_, member)| {
-            let until = member.heard_at.plus_millis(member.timeout_millis);
-            member.connected && now <= until
-        });
+        let living = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.is_alive(now));
         living
             .map(|(id, member)| (*id, member.facts(round)))
             .collect()
@@ -574,6 +576,10 @@ impl Election {
 }
 
 impl Member {
+    fn is_alive(&self, now: Moment) -> bool {
+        self.connected && now <= self.heard_at.plus_millis(self.timeout_millis)
+    }
+
     fn facts(&self, round: Option<(u64, Moment)>) -> ReplicaFacts {
         let fresh = round.is_some_and(|(round, since)| match self.ours {
             Some(ours) => ours.round >= round,

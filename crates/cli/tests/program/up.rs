@@ -509,6 +509,53 @@ fn controllers_come_and_go_with_the_manifest_and_the_cluster_keeps_what_it_has()
     assert_eq!(cluster.terminate().code(), Some(0));
 }
 
+/// Waits until the page of a process answers with this code, and gives the JSON.
+#[track_caller]
+fn page(process: &Value, path: &str, code: u16) -> Value {
+    let mut answer = None;
+    eventually(&format!("{path} of {process} is {code}"), || {
+        answer = get(text(process, "/health"), path).filter(|answer| answer.0 == code);
+        answer.is_some()
+    });
+    serde_json::from_str(&answer.unwrap().1).unwrap()
+}
+
+#[test]
+fn brokers_and_controllers_say_whether_they_may_be_stopped_and_whether_they_are_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = ruled(&dir, 3);
+    let report = cluster.json();
+    let brokers = report["brokers"].as_array().unwrap();
+    let controllers = report["controllers"].as_array().unwrap();
+    for process in brokers.iter().chain(controllers) {
+        assert_eq!(page(process, "/recovery", 200)["percent"], 100);
+        let safety = page(process, "/restart-safety", 200);
+        assert_eq!(safety["safe"], true);
+        assert_eq!(safety["blocking"], serde_json::json!([]));
+    }
+    let with_role = |role: &str| {
+        let has_it = |broker: &&Value| page(broker, "/recovery", 200)["role"] == role;
+        brokers.iter().find(has_it).unwrap()
+    };
+    let (master, replica) = (with_role("master"), with_role("replica"));
+    // Nobody starts them again.
+    signal(cluster.child.id(), Signal::STOP);
+    signal(pid(replica, "/pid"), Signal::KILL);
+    eventually("the master is the last one in sync", || {
+        page(master, "/restart-safety", 503)["blocking"][0]["class"] == "lastInSync"
+    });
+    signal(pid(&controllers[0], "/pid"), Signal::KILL);
+    assert_eq!(page(&controllers[2], "/restart-safety", 503)["safe"], false);
+    // Without a majority of the controllers the master has no lease.
+    signal(pid(&controllers[1], "/pid"), Signal::KILL);
+    assert_eq!(page(master, "/recovery", 503)["percent"], 99);
+    signal(cluster.child.id(), Signal::CONT);
+    for process in [master, &controllers[2]] {
+        assert_eq!(page(process, "/recovery", 200)["percent"], 100);
+    }
+    assert_eq!(cluster.terminate().code(), Some(0));
+}
+
 #[test]
 fn a_cluster_goes_on_when_nobody_reads_what_it_says() {
     let dir = tempfile::tempdir().unwrap();

@@ -25,7 +25,7 @@ pub(crate) struct Follower {
     pub(crate) sent: CommitLogOffset,
     /// What it was told to be acknowledged.
     pub(crate) told: CommitLogOffset,
-    /// Where an empty replica was begun with.
+    /// Where an empty replica was begun with in this epoch: it has nothing before.
     pub(crate) base: CommitLogOffset,
     pub(crate) heard_at: Moment,
     pub(crate) sent_at: Moment,
@@ -66,7 +66,6 @@ impl Follower {
         self.acked = None;
         self.told = CommitLogOffset::default();
         self.in_transfer = false;
-        self.base = CommitLogOffset::default();
         self.heard_at = now;
         self.sent_at = now;
         self.lost_at = None;
@@ -77,6 +76,10 @@ impl Follower {
         if !self.in_transfer {
             self.in_transfer = true;
             self.sent = offset;
+            if offset < self.base {
+                // It is not the log that was begun there.
+                self.base = CommitLogOffset::default();
+            }
         }
         self.acked = Some(offset);
         self.sent = self.sent.max(offset);

@@ -260,6 +260,12 @@ impl Replica {
         matches!(self.phase, Phase::Streaming)
     }
 
+    /// Whether its master answered over the present link, whatever action is under way.
+    #[must_use]
+    pub fn hears_master(&self) -> bool {
+        self.link.is_some() && self.phase != Phase::AwaitHandshake
+    }
+
     /// A link to the master is there and the handshake was sent over it.
     pub fn linked(&mut self, now: Moment, link: LinkId) {
         self.link = Some(link);
@@ -512,6 +518,8 @@ impl Replica {
             return Err(FollowError::OutOfTurn);
         };
         self.end = end;
+        // The others may have acknowledged these bytes before they came here.
+        self.confirmed = self.confirmed.max(self.told.min(end));
         if self.link.is_none() {
             self.phase = Phase::Unlinked;
             return Ok(None);

@@ -9,7 +9,7 @@
 
 use rmq_types::{BrokerId, CommitLogOffset, MASTER_ID, Moment};
 
-use crate::master::Master;
+use crate::{master::Master, replica::Replica};
 
 /// Java's default of `whichBrokerWhenConsumeSlowly`: nobody chose it.
 const JAVA_DEFAULT_SLOW: u64 = 1;
@@ -121,7 +121,12 @@ impl Master {
         }
         let candidates = self.read_candidates(now, options);
         let fit = candidates.iter().filter(|candidate| candidate.fit);
-        let fit: Vec<BrokerId> = fit.map(|candidate| candidate.broker).collect();
+        let reaches_back = |id: &BrokerId| {
+            let follower = self.followers.get(id);
+            follower.is_some_and(|follower| follower.base <= reader.next)
+        };
+        let fit = fit.map(|candidate| candidate.broker);
+        let fit: Vec<BrokerId> = fit.filter(reaches_back).collect();
         let wanted = BrokerId::new(reader.when_slow);
         if reader.when_slow != JAVA_DEFAULT_SLOW && fit.contains(&wanted) {
             return Choice {
@@ -134,6 +139,29 @@ impl Master {
             broker: *id,
             reason: Reason::Spread,
         })
+    }
+}
+
+impl Replica {
+    /// Whether this replica keeps a reader whose next message is at `next` (`None`), or names the master.
+    /// `end` is the end of what it shows; `counts`: it is in the set, or a learner.
+    #[must_use]
+    pub fn suggest(
+        &self,
+        options: &RoutingOptions,
+        counts: bool,
+        (end, next): (CommitLogOffset, CommitLogOffset),
+    ) -> Option<BrokerId> {
+        if self.hears_master() {
+            // Only the master knows a better one, and a reader that stays never asks it.
+            if !counts || self.behind() > options.lag_bytes_max {
+                return Some(MASTER_ID);
+            }
+            if options.preferred {
+                return None;
+            }
+        }
+        suggest_at_replica(options.slow_bytes, end, next)
     }
 }
 

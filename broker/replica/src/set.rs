@@ -118,9 +118,14 @@ impl Master {
         }
     }
 
-    /// The proposal was refused by the state machine: it will not be applied.
-    pub fn set_refused(&mut self, now: Moment) {
+    /// The proposal to replace the set of `set_epoch` was refused by the state machine: it will not be
+    /// applied.
+    pub fn set_refused(&mut self, now: Moment, set_epoch: SyncStateSetEpoch) {
         let change = &mut self.change;
+        // A late answer says nothing of what was proposed since.
+        if set_epoch != change.epoch {
+            return;
+        }
         let asked = change.asked.take();
         change.quiet_until = now.plus_millis(RETRY_MILLIS);
         // Unless the answer to an earlier one was lost, which may be the same proposal.
@@ -129,8 +134,11 @@ impl Master {
         }
     }
 
-    /// The answer to the proposal was lost.
-    pub fn set_unknown(&mut self, now: Moment) {
+    /// The answer to the proposal to replace the set of `set_epoch` was lost.
+    pub fn set_unknown(&mut self, now: Moment, set_epoch: SyncStateSetEpoch) {
+        if set_epoch != self.change.epoch {
+            return;
+        }
         self.change.asked = None;
         self.change.in_doubt = true;
         self.change.quiet_until = now.plus_millis(RETRY_MILLIS);
@@ -169,7 +177,7 @@ impl Master {
             if now.since(asked) <= ANSWER_MILLIS_MAX {
                 return actions;
             }
-            self.set_unknown(now);
+            self.set_unknown(now, self.change.epoch);
             return actions;
         }
         if self.change.in_doubt {

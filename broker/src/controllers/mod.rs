@@ -56,7 +56,7 @@ const JAVA_LEASE_MILLIS: u64 = 3000;
 enum Done {
     Beat(String, Result<Option<Heard>, Unheard>),
     Members(Option<BTreeMap<BrokerId, String>>),
-    Set(MasterEpoch, Result<Command, CallError>),
+    Set((MasterEpoch, SyncStateSetEpoch), Result<Command, CallError>),
     Elected,
     Fenced,
     Told,
@@ -256,7 +256,7 @@ impl Loop {
                     self.replication.set_members(members);
                 }
             }
-            Done::Set(epoch, outcome) => self.take_set(epoch, outcome),
+            Done::Set(epochs, outcome) => self.take_set(epochs, outcome),
             Done::Elected => {
                 self.elects = false;
                 self.beat();
@@ -370,23 +370,27 @@ impl Loop {
         let Some(proposal) = self.replication.take_proposal() else {
             return;
         };
-        let epoch = proposal.master_epoch;
+        let epochs = (proposal.master_epoch, proposal.set_epoch);
         let (Some(leader), Some(command)) = (
             self.leader.clone(),
             ask::alter_set(&self.core, &self.replication, &proposal),
         ) else {
             // It never left.
-            self.replication.set_refused(epoch, false);
+            self.replication.set_refused(epochs, false);
             return;
         };
         let Proposal { set, .. } = proposal;
         tracing::debug!(?set, "asks for another SyncStateSet");
         let client = self.client.clone();
         self.calls
-            .spawn(async move { Done::Set(epoch, client.call(&leader, command, ASK_MAX).await) });
+            .spawn(async move { Done::Set(epochs, client.call(&leader, command, ASK_MAX).await) });
     }
 
-    fn take_set(&mut self, epoch: MasterEpoch, outcome: Result<Command, CallError>) {
+    fn take_set(
+        &mut self,
+        epochs: (MasterEpoch, SyncStateSetEpoch),
+        outcome: Result<Command, CallError>,
+    ) {
         let replication = &self.replication;
         match outcome {
             Ok(answer) if answer.code == response_code::SUCCESS => {
@@ -398,22 +402,22 @@ impl Loop {
                             .filter_map(|id| u64::try_from(*id).ok());
                         let set_epoch = SyncStateSetEpoch::new(set.sync_state_set_epoch);
                         let altered = (ids.map(BrokerId::new).collect(), set_epoch);
-                        replication.set_altered(&self.core, epoch, altered);
+                        replication.set_altered(&self.core, epochs.0, altered);
                     }
-                    Err(_) => replication.set_refused(epoch, true),
+                    Err(_) => replication.set_refused(epochs, true),
                 }
             }
             // It may still be applied.
             Ok(answer) if answer.code == response_code::SYSTEM_ERROR => {
-                replication.set_refused(epoch, true);
+                replication.set_refused(epochs, true);
             }
             Ok(answer) => {
                 tracing::debug!(code = answer.code, remark = ?answer.remark, "the set stays");
-                replication.set_refused(epoch, false);
+                replication.set_refused(epochs, false);
             }
             Err(error) => {
                 tracing::debug!(%error, "it is not known whether the set was changed");
-                replication.set_refused(epoch, true);
+                replication.set_refused(epochs, true);
             }
         }
     }

@@ -49,6 +49,9 @@ pub(crate) const ANSWER_BYTES_MAX: usize = rmq_types::limits::FRAME_BYTES_MAX - 
 /// Longest wait of a pull; clients ask for 15 to 30 seconds.
 const SUSPEND_MILLIS_MAX: i64 = 300_000;
 
+/// Wait of a pull for what only a master may have, while there is none.
+const MASTERLESS_MILLIS_MAX: i64 = 1000;
+
 struct Admitted<'a> {
     header: PullMessage<'a>,
     filter: TagFilter,
@@ -87,11 +90,21 @@ fn answer(
         fetch(core, settings, call, admitted, &outcome, out);
         return;
     }
-    let code = code_of(&outcome, header.queue_offset);
+    // Without a master the client would be back here at once.
+    let masterless = is_left_to_master(&outcome, header.queue_offset)
+        && core
+            .replication
+            .as_ref()
+            .is_some_and(|it| !it.hears_master());
+    let code = if masterless {
+        response_code::PULL_NOT_FOUND
+    } else {
+        code_of(&outcome, header.queue_offset)
+    };
     let waits = code == response_code::PULL_NOT_FOUND
         && header.sys_flag & PULL_SUSPEND != 0
         && header.suspend_timeout_millis > 0;
-    if waits && hold(core, settings, call, admitted) {
+    if waits && hold(core, settings, call, admitted, masterless) {
         return;
     }
     note(core, header, &outcome);
@@ -415,11 +428,25 @@ fn request<'a>(
 }
 
 /// In a group a reader may be ahead of what this broker may show yet: it was served by another one, or
-/// waits for messages that are on their way. It must not be moved back for that.
+/// waits for messages that are on their way. It must not be moved back for that. Nor does a replica move
+/// it forward: the master's log may begin earlier.
 fn stay_in_place(core: &Core, header: &PullMessage<'_>, outcome: &mut ReadOutcome) {
     let Some(replication) = &core.replication else {
         return;
     };
+    let too_early = match outcome.status {
+        ReadStatus::OffsetTooSmall => true,
+        ReadStatus::NoMatchedLogicQueue | ReadStatus::NoMessageInQueue => {
+            let old = &replication.metadata.old_queues;
+            header.queue_offset < old.end_of(&header.topic, header.queue_id as u32)
+        }
+        _ => false,
+    };
+    if too_early && !replication.is_master() {
+        outcome.status = ReadStatus::OffsetTooSmall;
+        outcome.next = header.queue_offset;
+        return;
+    }
     let ahead = match outcome.status {
         ReadStatus::OffsetOverflowBadly => true,
         ReadStatus::NoMatchedLogicQueue | ReadStatus::NoMessageInQueue => header.queue_offset > 0,
@@ -437,12 +464,18 @@ fn stay_in_place(core: &Core, header: &PullMessage<'_>, outcome: &mut ReadOutcom
     }
 }
 
+/// Whether a replica left a reader where it is, before the first message that it has.
+fn is_left_to_master(outcome: &ReadOutcome, asked: i64) -> bool {
+    outcome.status == ReadStatus::OffsetTooSmall && outcome.next == asked
+}
+
 /// Whom the reader should ask next.
 fn suggest(core: &Core, header: &PullMessage<'_>, outcome: &ReadOutcome) -> i64 {
     let Some(replication) = &core.replication else {
         return 0;
     };
-    if replication.is_master() && !core.settings.get().slave_read_enable {
+    let keeps_all = replication.is_master() && !core.settings.get().slave_read_enable;
+    if keeps_all || is_left_to_master(outcome, header.queue_offset) {
         return 0;
     }
     let queue = header.queue_id as u32;
@@ -492,6 +525,7 @@ fn code_of(outcome: &ReadOutcome, asked: i64) -> i32 {
         ReadStatus::NoMatchedMessage | ReadStatus::MessageWasRemoving | ReadStatus::NotInMemory => {
             response_code::PULL_RETRY_IMMEDIATELY
         }
+        _ if is_left_to_master(outcome, asked) => response_code::PULL_RETRY_IMMEDIATELY,
         ReadStatus::NoMatchedLogicQueue | ReadStatus::NoMessageInQueue if asked == 0 => {
             response_code::PULL_NOT_FOUND
         }
@@ -514,11 +548,23 @@ fn longest_wait(settings: &Settings, asked: i64) -> i64 {
 }
 
 /// Lets a pull wait; `false`: it must be answered now.
-fn hold(core: &Arc<Core>, settings: &Settings, call: &Call<'_>, admitted: &Admitted<'_>) -> bool {
+fn hold(
+    core: &Arc<Core>,
+    settings: &Settings,
+    call: &Call<'_>,
+    admitted: &Admitted<'_>,
+    masterless: bool,
+) -> bool {
     let header = &admitted.header;
     let longest = longest_wait(settings, header.suspend_timeout_millis);
+    let (offset, longest) = if masterless {
+        // No message that comes here is the one it waits for.
+        (i64::MAX, longest.min(MASTERLESS_MILLIS_MAX))
+    } else {
+        (header.queue_offset, longest)
+    };
     let waiter = Waiter {
-        offset: header.queue_offset,
+        offset,
         deadline: core.now().plus_millis(longest),
         connection: call.conn.id().0,
         what: held(call, admitted),

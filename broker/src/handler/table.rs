@@ -49,6 +49,7 @@ pub(crate) fn handler_of(request_code: i32) -> Option<Kind> {
         REPORT_NOW => Quick(replication::report_now),
         FENCE_WRITES => Slow(replication::fence),
         code::EXCHANGE_BROKER_HA_INFO => Quick(replication::exchange_ha),
+        replication::QUEUE_ENDS => Slow(replication::queue_ends),
         code::GET_BROKER_HA_STATUS => Quick(replication::ha_status),
         code::GET_BROKER_EPOCH_CACHE => Quick(replication::epoch_cache),
         other => return admin::handler_of(other),

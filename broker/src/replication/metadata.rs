@@ -38,7 +38,11 @@ use rmq_store::{Append, AppendError, ReadRequest, ReadStatus};
 use rmq_types::{CommitLogOffset, MasterEpoch, system};
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::Replication;
+use super::{
+    Replication,
+    old_queues::{Ends, OldQueues},
+    requests::{LOG_MIN_FIELD, QUEUE_ENDS},
+};
 use crate::{
     core::{Core, lock, unless_nested},
     metadata::{Change, Changes, ConfigTable, PersistError, REQUEST_MODES_FILE, TakeOverError},
@@ -70,6 +74,8 @@ const MARK_FILE: &str = "replicatedChanges.json";
 pub(crate) struct Shared {
     /// Changes of this master that are not in the log yet.
     pub(crate) changes: Arc<Changes>,
+    /// Where queues ended before this log began.
+    pub(crate) old_queues: OldQueues,
     topic: String,
     mark_file: PathBuf,
     /// What that file says.
@@ -95,6 +101,9 @@ struct Taking {
     /// Whose whole tables were taken, and when somebody was asked last.
     whole_of: Option<MasterEpoch>,
     asked_at: Option<Instant>,
+    /// The same of the ends of old queues.
+    ends_of: Option<MasterEpoch>,
+    ends_asked_at: Option<Instant>,
 }
 
 /// The first parts of a change.
@@ -132,6 +141,8 @@ enum AskError {
     Refused { code: i32, answer: i32 },
     #[error(transparent)]
     Text(#[from] JsonError),
+    #[error("the ends of queues cannot be read: {0}")]
+    Ends(#[from] serde_json::Error),
     #[error(transparent)]
     Table(#[from] TakeOverError),
     #[error(transparent)]
@@ -147,6 +158,7 @@ impl Shared {
         let next = read_json(&mark_file, parse).ok().flatten().unwrap_or(0);
         Self {
             changes: Arc::default(),
+            old_queues: OldQueues::open(folder),
             topic: format!("{}{name}", system::SYNC_MEMBER_TOPIC_PREFIX),
             mark_file,
             marked: AtomicI64::new(next),
@@ -259,6 +271,9 @@ pub(crate) async fn run(core: Arc<Core>) {
         {
             tracing::debug!(master, %error, "the master's tables were not taken over");
         }
+        if let Err(error) = take_ends(&core, &replication).await {
+            tracing::debug!(%error, "the ends of old queues were not taken over");
+        }
         let (core, replication) = (Arc::clone(&core), Arc::clone(&replication));
         // Both wait for the disk.
         let work = tokio::task::spawn_blocking(move || {
@@ -338,8 +353,47 @@ async fn take_whole(
     taken.await.unwrap_or(Ok(()))
 }
 
+/// Asks each master once where the queues ended before this log. Not with the whole tables: those may be
+/// taken before the first bytes say where the log begins.
+async fn take_ends(core: &Arc<Core>, replication: &Arc<Replication>) -> Result<(), AskError> {
+    let (min, epoch) = (core.store.log_bounds().min, replication.epoch());
+    let java = replication.follows_java.load(Ordering::Acquire);
+    let wanted = min.get() > 0 && !java && replication.hears_master();
+    let Some(master) = replication.master_address().filter(|_| wanted) else {
+        return Ok(());
+    };
+    {
+        let mut taking = lock(&replication.metadata.taking);
+        let rests = taking
+            .ends_asked_at
+            .is_some_and(|at| at.elapsed() < ASK_AGAIN);
+        if rests || taking.ends_of == Some(epoch) {
+            return Ok(());
+        }
+        taking.ends_asked_at = Some(Instant::now());
+    }
+    let question = Command::request(QUEUE_ENDS).with_ext(LOG_MIN_FIELD, min.get().to_string());
+    let ends: Ends = serde_json::from_slice(&call(core, &master, question).await?)?;
+    let (core, replication) = (Arc::clone(core), Arc::clone(replication));
+    let taken = tokio::task::spawn_blocking(move || -> Result<(), AskError> {
+        let shared = &replication.metadata;
+        let mut taking = lock(&shared.taking);
+        if replication.epoch() == epoch && core.store.log_bounds().min == min {
+            shared.old_queues.take_over(&core.store, ends)?;
+            taking.ends_of = Some(epoch);
+        }
+        Ok(())
+    });
+    taken.await.unwrap_or(Ok(()))
+}
+
 async fn ask(core: &Core, master: &str, code: i32) -> Result<bytes::Bytes, AskError> {
     let question = Command::request(code).with_ext(FOR_REPLICA_FIELD, "true");
+    call(core, master, question).await
+}
+
+async fn call(core: &Core, master: &str, question: Command) -> Result<bytes::Bytes, AskError> {
+    let code = question.code;
     let answer = core.peers.call(master, question, ASK_MAX).await?;
     if answer.code != response_code::SUCCESS {
         let answer = answer.code;
@@ -467,6 +521,14 @@ fn take(core: &Core, (table, at): (&str, i64), text: &[u8]) -> Result<(), TakeOv
 /// have another topic of the same name.
 fn delete_queues(core: &Core, topic: &str, at: i64) {
     let at = CommitLogOffset::new(at.unsigned_abs());
+    if let Some(replication) = &core.replication
+        && let Err(error) = replication
+            .metadata
+            .old_queues
+            .keep(|old, _, _| old != topic)
+    {
+        tracing::warn!(topic, %error, "the ends of a deleted topic's queues are left");
+    }
     match core.store.delete_topic_below(topic, at) {
         Ok(true) => core.stats.forget(topic),
         Ok(false) => {}
@@ -494,14 +556,15 @@ pub(super) fn lead(
     add_system_topics(&core.topics, &settings, now)?;
     align_template(&core.topics, &settings, now)?;
     crate::stranded::warn(core);
-    begin_old_queues(core);
+    begin_old_queues(core, &replication.metadata.old_queues);
     core.take_progress_back();
     Ok(())
 }
 
 /// Queues whose last message was deleted before this broker began to copy the log have nothing here.
-/// Each goes on where the group is that has read most of it: new messages must not lie before anybody.
-fn begin_old_queues(core: &Core) {
+/// Each goes on where a master said that it ended. A Java master does not say, so also not before the
+/// group that has read most of it: new messages must not lie before anybody.
+fn begin_old_queues(core: &Core, old: &OldQueues) {
     let store = &core.store;
     let known = |topic: &str, queue: i32| {
         let queue = u32::try_from(queue).ok();
@@ -520,6 +583,12 @@ fn begin_old_queues(core: &Core) {
     for (level, place) in core.delays.snapshot().offset_table {
         if let Some(queue) = queue_of(level) {
             begin(system::SCHEDULE_TOPIC, queue, place);
+        }
+    }
+    // Of two beginnings the greater one counts.
+    for (topic, queues) in old.all() {
+        for (queue, end) in queues {
+            begin(&topic, queue, end);
         }
     }
 }
@@ -544,6 +613,13 @@ pub(crate) fn store_mark(core: &Core, mark: i64) -> Result<(), PersistError> {
     let shared = &replication.metadata;
     if shared.marked.load(Ordering::Acquire) == mark {
         return Ok(());
+    }
+    if replication.is_master() {
+        // It began every old queue: one that is shorter now was deleted with its topic.
+        let next = |topic: &str, queue| core.store.next_queue_offset(topic, queue);
+        shared
+            .old_queues
+            .keep(|topic, queue, end| next(topic, queue) >= Some(end))?;
     }
     write_json(&shared.mark_file, mark.to_string().as_bytes())?;
     shared.marked.store(mark, Ordering::Release);

@@ -15,6 +15,7 @@
 //! | `requests` | what controllers, replicas and tools ask |
 //! | `status`, `safety` | how it stands, and whether it may be stopped |
 //! | `metadata` | topics, groups, offsets and the rest, as a replica takes them over |
+//! | `old_queues` | where queues ended whose messages are all older than this log |
 //!
 //! **Invariant:** roles change on the replication thread alone, which also does every action of a
 //! replica and reports it before anything else happens there. The machine's lock is never held while
@@ -24,6 +25,7 @@ mod behind;
 mod duties;
 mod epoch_file;
 mod metadata;
+mod old_queues;
 mod options;
 mod release;
 mod requests;
@@ -41,7 +43,9 @@ use std::time::Duration;
 
 pub(crate) use metadata::{FOR_REPLICA_FIELD, mark, note_progress, replicate, store_mark};
 pub(crate) use options::Options;
-pub(crate) use requests::{epoch_cache, exchange_ha, fence, ha_status, report_now, role_changed};
+pub(crate) use requests::{
+    QUEUE_ENDS, epoch_cache, exchange_ha, fence, ha_status, queue_ends, report_now, role_changed,
+};
 pub(crate) use safety::{recovery, restart_safety};
 pub(crate) use start::{Running, listen, open, start};
 pub(crate) use state::{Heard, Proposal, Replication, Report};

@@ -10,9 +10,9 @@ use rmq_protocol::{
     header::{FenceWrites, FenceWritesResponse, ReportNow},
     remoting::response_code,
 };
-use rmq_types::MasterEpoch;
+use rmq_types::{CommitLogOffset, MasterEpoch};
 
-use super::{Replication, status};
+use super::{Replication, old_queues, status};
 use crate::{
     answer::{Answer, Failure, success},
     core::Core,
@@ -25,6 +25,8 @@ pub(super) const HELLO_FIELD: &str = "rmqHello";
 pub(super) const JAVA_UNTIL_FIELD: &str = "rmqJavaUntil";
 /// In the same answer: where the master's log begins.
 pub(super) const LOG_MIN_FIELD: &str = "rmqLogMin";
+/// Replica to master, ours: where each queue ended at the offset of the log in [`LOG_MIN_FIELD`].
+pub(crate) const QUEUE_ENDS: i32 = 10_905;
 
 fn member(core: &Core) -> Result<&Arc<Replication>, Failure> {
     let none = || Failure::system("this broker has no controllers and no replicas");
@@ -84,6 +86,18 @@ pub(crate) fn exchange_ha(core: &Arc<Core>, _call: &Call<'_>) -> Answer {
         .with_ext(HELLO_FIELD, "true")
         .with_ext(LOG_MIN_FIELD, core.store.log_bounds().min.get().to_string())
         .with_ext(JAVA_UNTIL_FIELD, java_until.to_string()))
+}
+
+/// Ours: where the queues ended before the log of a replica begins. May wait for the disk.
+pub(crate) fn queue_ends(core: &Arc<Core>, call: &Call<'_>) -> Answer {
+    if !member(core)?.is_master() {
+        return Err(Failure::system("this broker is not master"));
+    }
+    let min = call.header.ext.get(LOG_MIN_FIELD);
+    let min = min.and_then(|min| min.parse().ok());
+    let min = min.ok_or_else(|| Failure::parameter(format!("{LOG_MIN_FIELD} is no offset")))?;
+    let ends = old_queues::ends_at(&core.store, CommitLogOffset::new(min));
+    Ok(success().with_body(serde_json::json!(ends).to_string()))
 }
 
 /// 907: master and replicas with their lag.

@@ -175,21 +175,26 @@ impl Replication {
             .routing(&core.settings.get(), core.memory_window);
         let (now, end) = (self.now(), core.store.max_offset());
         let state = self.state();
-        match &state.role {
+        let back = match &state.role {
             Role::Master(master) => {
                 let Choice { broker, reason } = master.suggest(now, &routing, reader);
                 self.note_choice(reader.group, broker, reason);
-                broker
+                return broker;
             }
-            Role::Replica(replica) if routing.preferred && replica.is_streaming() => {
-                state.id.unwrap_or_default()
+            Role::Replica(replica) => {
+                let known = state.view.as_ref().zip(state.id);
+                let in_set = known.is_some_and(|(view, id)| view.set.contains(&id));
+                replica.suggest(&routing, in_set || self.options.learner, (end, reader.next))
             }
-            Role::Nobody | Role::Replica(_) => {
-                let back = rmq_replica::suggest_at_replica(core.memory_window, end, reader.next);
-                // `None`: it may stay here.
-                back.or(state.id).unwrap_or_default()
-            }
-        }
+            Role::Nobody => rmq_replica::suggest_at_replica(core.memory_window, end, reader.next),
+        };
+        // `None`: it may stay here.
+        back.or(state.id).unwrap_or_default()
+    }
+
+    /// Whether this is a replica whose master is there.
+    pub(crate) fn hears_master(&self) -> bool {
+        self.with_replica(|replica, _| replica.hears_master()) == Some(true)
     }
 }
 

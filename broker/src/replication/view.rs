@@ -58,9 +58,12 @@ impl View {
         })
     }
 
-    /// Whether `other` says something later.
-    pub(crate) fn is_older_than(&self, other: &Self) -> bool {
-        (self.epoch, self.set_epoch) < (other.epoch, other.set_epoch)
+    /// Whether `other`, which was heard after this one, says something later. A Java master that is back
+    /// at another address goes on in its epochs.
+    pub(crate) fn gives_way_to(&self, other: &Self) -> bool {
+        let (known, told) = ((self.epoch, self.set_epoch), (other.epoch, other.set_epoch));
+        let moved = other.master.is_some() && other.master != self.master;
+        known < told || (known == told && moved)
     }
 }
 
@@ -106,6 +109,20 @@ mod tests {
     #[test]
     fn an_answer_without_an_epoch_is_of_a_java_controller() {
         assert_eq!(answer(""), None);
+    }
+
+    #[test]
+    fn a_masters_new_address_is_taken_in_the_same_epochs_but_not_from_older_ones() {
+        let known = answer("masterEpoch=3 masterBrokerId=2 masterAddress=a:1").unwrap();
+        for (text, taken) in [
+            ("masterEpoch=3 masterBrokerId=2 masterAddress=b:1", true),
+            ("masterEpoch=3 masterBrokerId=2 masterAddress=a:1", false),
+            ("masterEpoch=2 masterBrokerId=2 masterAddress=b:1", false),
+            ("masterEpoch=3", false),
+            ("masterEpoch=4", true),
+        ] {
+            assert_eq!(known.gives_way_to(&answer(text).unwrap()), taken, "{text}");
+        }
     }
 
     #[test]

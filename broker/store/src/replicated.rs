@@ -101,6 +101,13 @@ impl MessageStore {
         cut::seal(self.core()).map(CommitLogOffset::new)
     }
 
+    /// Where a queue ended when the log ended at `at`; `None` if there is no such queue. May wait for the
+    /// disk.
+    pub fn queue_end_at(&self, topic: &str, queue_id: u32, at: CommitLogOffset) -> Option<i64> {
+        let table = &self.core().table;
+        Some(table.get(topic, queue_id)?.visible(&table.files, at.get()) as i64)
+    }
+
     /// Before this broker becomes master: lets a queue that has no message go on at `index`. Its messages
     /// were deleted before this log began, so the log does not say how many there were. A queue that has
     /// or had messages here stays as it is.

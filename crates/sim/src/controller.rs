@@ -12,7 +12,7 @@ use rmq_controller_fsm::{
     detector::{Action, ConnectionId, Heartbeat, LastHeard},
     settings_of,
 };
-use rmq_types::{BrokerId, BrokerName, Moment, Timestamp};
+use rmq_types::{BrokerId, BrokerName, Moment, SyncStateSetEpoch, Timestamp};
 
 use crate::{
     bug::Bug,
@@ -34,7 +34,8 @@ pub(crate) struct HeartbeatAnswer {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SetAnswer {
     Altered,
-    Refused,
+    /// With the epoch of the set that was to be replaced.
+    Refused(SyncStateSetEpoch),
 }
 
 /// What a controller sends to brokers.
@@ -108,10 +109,12 @@ impl Controller {
                 detector.settle_decided(&settle.group);
             }
             let asked = self.asked.remove(&self.applied).flatten();
-            if let (Some(to), Some(outcome)) = (asked, outcome) {
+            if let (Some(to), Some(outcome), Some(Command::AlterSyncStateSet(alter))) =
+                (asked, outcome, &entry.command)
+            {
                 let answer = match outcome {
                     Outcome::SetAltered { .. } => SetAnswer::Altered,
-                    _ => SetAnswer::Refused,
+                    _ => SetAnswer::Refused(alter.set_epoch),
                 };
                 answers.push((to, FromController::Set(answer)));
             }
@@ -195,7 +198,7 @@ impl Controller {
         mut command: AlterSyncStateSet,
     ) -> Option<FromController> {
         let Some((_, detector)) = &self.detector else {
-            return Some(FromController::Set(SetAnswer::Refused));
+            return Some(FromController::Set(SetAnswer::Refused(command.set_epoch)));
         };
         command.alive = detector.alive(now, &self.state, &command.group);
         let index = self

@@ -186,8 +186,8 @@ impl World {
                 broker.round = broker.round.max(round);
                 self.beat(node);
             }
-            FromController::Set(SetAnswer::Refused) => {
-                self.with_master(node, |master| master.set_refused(now));
+            FromController::Set(SetAnswer::Refused(set_epoch)) => {
+                self.with_master(node, |master| master.set_refused(now, set_epoch));
             }
             // What is in force comes with the next heartbeat's answer; the real answer brings it.
             FromController::Set(SetAnswer::Altered) => {}

@@ -127,13 +127,13 @@ fn a_refused_proposal_counts_no_more_but_one_whose_answer_was_lost_counts_until_
     lease(&mut master, 0);
     follow(&mut master, 1, 2, 100);
     proposal(&mut master, 2).unwrap();
-    master.set_refused(at(3));
+    master.set_refused(at(3), master.set_epoch());
     grow(&mut master, 200);
     assert_eq!(master.acknowledge(at(4)), offset(200));
     // Now the answer is lost, and the replica with it.
     master.acked(at(5), LinkId(2), offset(200)).unwrap();
     assert_eq!(proposal(&mut master, 600), Some((vec![1, 2], false)));
-    master.set_unknown(at(601));
+    master.set_unknown(at(601), master.set_epoch());
     master.unlinked(at(602), LinkId(2));
     grow(&mut master, 300);
     lease(&mut master, 2000);
@@ -143,6 +143,31 @@ fn a_refused_proposal_counts_no_more_but_one_whose_answer_was_lost_counts_until_
     assert!(asked.is_some(), "the epoch of the set must move on");
     master.set_altered(ids(&[1]), SyncStateSetEpoch::new(6));
     assert_eq!(master.acknowledge(at(2002)), offset(300));
+}
+
+#[test]
+fn a_late_answer_to_an_older_proposal_takes_no_newer_one_back() {
+    let mut master = master(options(AckRule::AllInSync), &[1]);
+    lease(&mut master, 0);
+    follow(&mut master, 1, 2, 100);
+    proposal(&mut master, 2).unwrap();
+    let older = master.set_epoch();
+    master.set_learned(epoch(2), ids(&[1]), SyncStateSetEpoch::new(6));
+    assert_eq!(proposal(&mut master, 3), Some((vec![1, 2], false)));
+    master.set_refused(at(4), older);
+    grow(&mut master, 200);
+    assert_eq!(
+        master.acknowledge(at(5)),
+        offset(100),
+        "2 may be in the set"
+    );
+    master.set_unknown(at(6), older);
+    master.set_refused(at(7), master.set_epoch());
+    assert_eq!(
+        master.acknowledge(at(8)),
+        offset(200),
+        "nothing is in doubt"
+    );
 }
 
 #[test]

@@ -394,3 +394,20 @@ fn entries_beyond_the_end_that_a_crash_left_are_forgotten_at_the_start() {
     assert_eq!(*replica.epochs(), epochs(&[(1, 0), (2, 100)]));
     assert_eq!(replica.confirmed(), offset(120));
 }
+
+#[test]
+fn bytes_that_were_acknowledged_before_they_came_are_read_as_soon_as_they_are_appended() {
+    for (told, shown) in [(110, 110), (200, 120)] {
+        let list = [(1, 0), (3, 100)];
+        let mut replica = replica(&list, 100);
+        replica
+            .handshake(at(1), LINK, epochs(&list), offset(200))
+            .unwrap();
+        replica
+            .transfer(at(2), LINK, transfer(100, 20, (3, 100), told))
+            .unwrap();
+        assert_eq!(replica.confirmed(), offset(100));
+        replica.appended(at(2)).unwrap();
+        assert_eq!(replica.confirmed(), offset(shown));
+    }
+}

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::machine::{at, follow, grow, id, master, offset, options};
-use crate::{AckRule, LinkId, Master, Reader, Reason, RoutingOptions, suggest_at_replica};
+use super::machine::{at, epoch, epochs, follow, grow, handshake, id, master, offset, options};
+use crate::{
+    AckRule, LinkId, Master, Reader, Reason, Replica, ReplicaHandshake, ReplicaOptions,
+    RoutingOptions, Transfer, suggest_at_replica,
+};
 
 const OPTIONS: RoutingOptions = RoutingOptions {
     enabled: true,
@@ -132,4 +135,53 @@ fn a_replica_sends_a_reader_back_once_it_is_well_inside_the_memory() {
         suggest_at_replica(1000, offset(5000), offset(9000)),
         Some(id(0))
     );
+}
+
+#[test]
+fn a_replica_whose_log_begins_behind_a_reader_is_not_named_also_after_a_new_link() {
+    let mut master = master(options(AckRule::AllInSync), &[1, 2]);
+    master.log(offset(0), offset(3000), offset(5000));
+    let late = ReplicaHandshake {
+        from_last_file: true,
+        ..handshake(2)
+    };
+    master.linked(at(0), LinkId(9), late).unwrap();
+    master.acked(at(0), LinkId(9), offset(0)).unwrap();
+    master.next_transfer(at(0), LinkId(9)).unwrap();
+    master.acked(at(0), LinkId(9), offset(5000)).unwrap();
+    let named = |master: &Master| {
+        [2999, 3000].map(|next| master.suggest(at(1), &OPTIONS, reader("g", next)).broker)
+    };
+    assert_eq!(named(&master), [id(0), id(2)]);
+    follow(&mut master, 1, 2, 5000);
+    assert_eq!(named(&master), [id(0), id(2)]);
+}
+
+#[test]
+fn a_preferred_replica_gives_its_readers_back_when_it_lags_or_is_out_of_the_set() {
+    let preferred = RoutingOptions {
+        preferred: true,
+        ..OPTIONS
+    };
+    let (list, end) = (epochs(&[(2, 0)]), offset(100));
+    let mut replica = Replica::new(ReplicaOptions::default(), list.clone(), end, end);
+    replica.follow(id(1), epoch(2));
+    replica.linked(at(0), LinkId(1));
+    replica
+        .handshake(at(0), LinkId(1), list.clone(), end)
+        .unwrap();
+    for (told, counts, named) in [
+        (600, true, None),
+        (600, false, Some(id(0))),
+        (601, true, Some(id(0))),
+    ] {
+        let sign = Transfer {
+            offset: end,
+            bytes: 0,
+            epoch: list.last().unwrap(),
+            confirm: offset(told),
+        };
+        replica.transfer(at(1), LinkId(1), sign).unwrap();
+        assert_eq!(replica.suggest(&preferred, counts, (end, end)), named);
+    }
 }

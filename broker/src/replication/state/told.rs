@@ -1,6 +1,6 @@
 //! What this broker and the controllers tell each other.
 //!
-//! **Invariant:** a view is replaced only by a later one, and a heartbeat is stamped before it is written.
+//! **Invariant:** the epochs of the view never go back, and a heartbeat is stamped before it is written.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -96,7 +96,7 @@ impl Replication {
         if state
             .view
             .as_ref()
-            .is_none_or(|known| known.is_older_than(&view))
+            .is_none_or(|known| known.gives_way_to(&view))
         {
             state.view = Some(view);
             self.wake.notify_one();
@@ -182,14 +182,19 @@ impl Replication {
         lock(&self.proposal).take()
     }
 
-    /// A proposal will not be applied, or (`in_doubt`) nobody knows what became of it.
-    pub(crate) fn set_refused(&self, epoch: MasterEpoch, in_doubt: bool) {
+    /// A proposal will not be applied, or (`in_doubt`) nobody knows what became of it. It is known by
+    /// the epochs in which it was made.
+    pub(crate) fn set_refused(
+        &self,
+        (epoch, set_epoch): (MasterEpoch, SyncStateSetEpoch),
+        in_doubt: bool,
+    ) {
         self.with_master(|master, now| {
             if master.epoch() != epoch {
             } else if in_doubt {
-                master.set_unknown(now);
+                master.set_unknown(now, set_epoch);
             } else {
-                master.set_refused(now);
+                master.set_refused(now, set_epoch);
             }
         });
     }

@@ -146,7 +146,7 @@ async fn a_group_that_was_stopped_starts_in_any_order_with_all_it_had() {
 }
 
 /// The offset that the answer to a send names.
-async fn placed(group: &Group, broker: usize, topic: &str) -> i64 {
+pub(super) async fn placed(group: &Group, broker: usize, topic: &str) -> i64 {
     let command = Command::request(code::SEND_MESSAGE_V2)
         .with_header(&send_header((topic, 0)))
         .with_body("x");

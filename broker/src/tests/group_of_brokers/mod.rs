@@ -1,6 +1,7 @@
 //! Whole brokers with replicas and a real controller, in one process on free ports.
 
 mod failover;
+mod late_replica;
 mod load;
 mod pop_handover;
 mod popping;

@@ -143,6 +143,10 @@ async fn a_slow_replica_leaves_the_set_and_sends_go_on_until_it_has_caught_up() 
     relays.spawn(Arc::clone(&links).relay(listener, port));
     assert_eq!(group.in_sync(2).await, master);
     let slow = links.seen.load(Ordering::Acquire);
+    group.brokers[master].group("G").await;
+    group.send("T", "made").await;
+    let replicas: Vec<usize> = (0..3).filter(|broker| *broker != master).collect();
+    let slow_one = with_id(&group, &replicas, slow).await;
     links.slow.store(slow, Ordering::Release);
     // More than the slow link carries while the master is patient; nobody waits for these.
     let large = "x".repeat(16 << 10);
@@ -162,9 +166,12 @@ async fn a_slow_replica_leaves_the_set_and_sends_go_on_until_it_has_caught_up() 
     });
     let suggested = suggested.await;
     assert_ne!(suggested, slow);
-    let replicas: Vec<usize> = (0..3).filter(|broker| *broker != master).collect();
     let replica = with_id(&group, &replicas, suggested).await;
     group.has_all(replica, "T", 0..5).await;
+    // The slow one gives back those that it has.
+    group
+        .until(async || named_by(&group, slow_one).await.filter(|named| *named == 0))
+        .await;
     links.slow.store(0, Ordering::Release);
     assert_eq!(group.in_sync(2).await, master);
     group.has_all(master, "T", 0..5).await;

@@ -190,6 +190,11 @@ spec:
                 description: How far its removal has come.
                 nullable: true
                 properties:
+                  closedAt:
+                    description: Since when routes offer it for no sends.
+                    format: date-time
+                    nullable: true
+                    type: string
                   phase:
                     description: How far.
                     enum:
@@ -200,7 +205,9 @@ spec:
                     - Removed
                     type: string
                   remainingMessages:
-                    description: Messages that consumers have left, rounded up to two digits.
+                    description: >-
+                      Messages that consumers have left, rounded up to two digits. Never 0 while
+                      producers may send more.
                     format: int64
                     nullable: true
                     type: integer

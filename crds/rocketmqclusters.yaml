@@ -6165,6 +6165,7 @@ spec:
               scaleIn:
                 default:
                   policy: WaitConsumed
+                  quietPeriod: 40s
                   timeout: 24h
                 description: What must hold before a removed group goes.
                 properties:
@@ -6175,6 +6176,15 @@ spec:
                     - WaitConsumed
                     - WaitRetention
                     - Force
+                    type: string
+                  quietPeriod:
+                    default: 40s
+                    description: |-
+                      How long no message must have come to a group that drains, or to a topic that leaves one, since it was
+                      closed. Producers send until they ask for routes again: choose more than the time between two of
+                      their questions.
+                    maxLength: 12
+                    pattern: ^[0-9]{1,9}(ms|s|m|h)$
                     type: string
                   timeout:
                     default: 24h

@@ -32,26 +32,35 @@ impl Metadata {
     /// that take no sends here, which may be what is left of one that has moved away.
     #[must_use]
     pub fn shared(mut self, placed: &BTreeSet<String>) -> Self {
-        self.topics
-            .retain(|name, topic| topic.perm & PERM_WRITE != 0 && !placed.contains(name));
+        self.topics.retain(|_, topic| is_shared(topic, placed));
         self
     }
 
-    /// A hash of each topic and group with its settings: a broker has all that another has exactly
-    /// when its hashes hold the other's.
+    /// Those of which `other` has none of the same name.
     #[must_use]
-    pub fn hashes(&self) -> BTreeSet<u64> {
-        let hash = |kind: &[u8], json: Vec<u8>| fnv(fnv(FNV_START, kind), &json);
-        let topics = self
-            .topics
-            .values()
-            .map(|topic| hash(b"t", topic.to_json()));
-        let groups = self
-            .groups
-            .values()
-            .map(|group| hash(b"g", group.to_json()));
+    pub fn missing_in(mut self, other: &Self) -> Self {
+        (self.topics).retain(|name, _| !other.topics.contains_key(name));
+        (self.groups).retain(|name, _| !other.groups.contains_key(name));
+        self
+    }
+
+    /// By a hash of each topic's and group's name, a hash of its settings; none for a topic that is not
+    /// [`Self::shared`].
+    #[must_use]
+    pub fn hashes(&self, placed: &BTreeSet<String>) -> BTreeMap<u64, Option<u64>> {
+        let named = |kind: &[u8], name: &str| fnv(fnv(FNV_START, kind), name.as_bytes());
+        let topics = self.topics.iter().map(|(name, topic)| {
+            let settings = is_shared(topic, placed).then(|| fnv(FNV_START, &topic.to_json()));
+            (named(b"t", name), settings)
+        });
+        let groups = (self.groups.iter())
+            .map(|(name, group)| (named(b"g", name), Some(fnv(FNV_START, &group.to_json()))));
         topics.chain(groups).collect()
     }
+}
+
+fn is_shared(topic: &TopicConfig, placed: &BTreeSet<String>) -> bool {
+    topic.perm & PERM_WRITE != 0 && !placed.contains(&topic.topic_name)
 }
 
 const FNV_START: u64 = 0xcbf2_9ce4_8422_2325;
@@ -203,22 +212,27 @@ mod tests {
             topic.perm = perm;
             all.topics.insert(name.to_owned(), topic);
         }
-        let shared = all.shared(&["placed".to_owned()].into());
+        let placed = ["placed".to_owned()].into();
+        let hashes = all.hashes(&placed);
+        assert_eq!((hashes.len(), hashes.values().flatten().count()), (3, 1));
+        let shared = all.shared(&placed);
         assert_eq!(shared.topics.keys().collect::<Vec<_>>(), ["open"]);
     }
 
     #[test]
-    fn hashes_tell_any_difference() {
+    fn other_settings_are_told_from_another_name() {
         let mut one = Metadata::default();
         one.topics.insert("a".to_owned(), TopicConfig::named("a"));
         let mut other = one.clone();
-        assert_eq!(one.hashes(), other.hashes());
-        if let Some(topic) = other.topics.get_mut("a") {
-            topic.read_queue_nums = 4;
-        }
-        assert!(one.hashes().is_disjoint(&other.hashes()));
+        let hashes = |of: &Metadata| of.hashes(&BTreeSet::new());
+        assert_eq!(hashes(&one), hashes(&other));
+        other.topics.get_mut("a").unwrap().read_queue_nums = 4;
+        assert_ne!(hashes(&one), hashes(&other));
+        assert!(hashes(&one).keys().eq(hashes(&other).keys()));
         let group = SubscriptionGroupConfig::named("a");
         other.groups.insert("a".to_owned(), group);
-        assert_eq!(other.hashes().len(), 2);
+        assert_eq!(hashes(&other).len(), 2);
+        let missing = other.missing_in(&one);
+        assert_eq!((missing.topics.len(), missing.groups.len()), (0, 1));
     }
 }

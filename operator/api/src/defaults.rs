@@ -81,6 +81,8 @@ pub const EXPAND_STEP: &str = "10Gi";
 pub const CANARY_SOAK_SECONDS: u32 = 60;
 /// `scaleIn.timeout`.
 pub const SCALE_IN_TIMEOUT: &str = "24h";
+/// `scaleIn.quietPeriod`: clients ask for routes every 30 s.
+pub const SCALE_IN_QUIET_SECONDS: u32 = 40;
 /// `listeners[].port`.
 pub const LISTENER_PORT: i32 = 10_911;
 /// Most `listeners`: a broker registers one address.

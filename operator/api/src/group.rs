@@ -350,7 +350,10 @@ pub struct DrainStatus {
     pub phase: DrainPhase,
     /// Since when it is being removed.
     pub since: Time,
-    /// Messages that consumers have left, rounded up to two digits.
+    /// Since when routes offer it for no sends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closed_at: Option<Time>,
+    /// Messages that consumers have left, rounded up to two digits. Never 0 while producers may send more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining_messages: Option<i64>,
     /// The consumer group with the most left.

@@ -7,6 +7,7 @@
 use super::object::hash;
 use super::{Build, GroupFacts, KeyClass};
 use crate::ha_keys;
+use crate::observe::model::PERMISSION_NEW;
 use rmq_operator_api::Flush;
 use rmq_protocol::java_properties;
 use std::collections::BTreeMap;
@@ -49,7 +50,7 @@ impl Build<'_> {
         set("flushDiskType", flush.to_owned());
         // A broker without topics and consumer groups must not take sends. It is opened over the
         // wire, which its disk remembers; an empty disk is a closed broker again.
-        set("brokerPermission", READ_ONLY.to_owned());
+        set("brokerPermission", PERMISSION_NEW.to_string());
         let replication = ha_keys::broker(&self.cluster.spec, ordinal);
         if replication.is_empty() {
             set("brokerId", "0".to_owned());

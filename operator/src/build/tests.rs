@@ -285,7 +285,7 @@ fn every_broker_starts_without_the_permission_to_write() {
     let file = config.value["data"]["shop-broker-0-0.conf"]
         .as_str()
         .unwrap();
-    assert!(file.contains("brokerPermission=4\n"), "{file}");
+    assert!(file.contains("brokerPermission=5\n"), "{file}");
 }
 
 #[test]

@@ -3,7 +3,8 @@
 //! **Invariant:** pure, and the same answer for the plan, which copies what is missing, and for the
 //! guard, which is asked again with a fresh look right before the group is opened: a topic may have
 //! been made since the copy. Between that look and the opening no one can know; what is made then
-//! reaches the group as it reaches every open one, by whoever makes it.
+//! reaches the group as it reaches every open one, by whoever makes it. A group that is opened again needs
+//! every name, but keeps its settings: fewer queues would hide messages.
 
 use crate::observe::Observed;
 use crate::plan::Desired;
@@ -34,12 +35,16 @@ pub(crate) fn metadata(observed: &Observed, desired: &Desired, index: i32) -> Me
         })
         // A group that is wanted is the better source; one that drains is better than none.
         .min_by_key(|(other, _)| (!desired.groups.contains_key(other), *other));
+    let own = seen.has_own_settings();
+    let is_there = |(name, settings): (&u64, &Option<u64>)| {
+        settings.is_none() || has.get(name).is_some_and(|here| own || here == settings)
+    };
     match reference {
-        Some((_, all)) if all.is_subset(has) => Metadata::Complete,
+        Some((_, all)) if all.iter().all(is_there) => Metadata::Complete,
         Some((from, _)) => Metadata::MissingFrom(from),
         None if !observed.opened_once() => Metadata::Complete,
         // It was open, and what it has is its own; or there is nobody else at all.
-        None if seen.opened && !has.is_empty() => Metadata::Complete,
+        None if seen.opened && has.values().any(Option::is_some) => Metadata::Complete,
         None if others().all(|(_, group)| !group.opened) => Metadata::Complete,
         None => Metadata::Unknown("no open group answers from which topics could be copied"),
     }

@@ -137,7 +137,7 @@ fn build(
             Answer::Known(BrokerSeen {
                 broker_id: i64::from(ordinal),
                 config,
-                metadata: Some(BTreeSet::new()),
+                metadata: Some(BTreeMap::new()),
                 recovered: true,
                 ..BrokerSeen::default()
             })

@@ -112,6 +112,8 @@ pub struct NameServersSeen {
 pub struct NameServerView {
     /// Registered brokers: name to id to address.
     pub brokers: BTreeMap<String, BTreeMap<i64, String>>,
+    /// Broker names that other clusters have there, with the cluster of each.
+    pub foreign: BTreeMap<String, String>,
     /// Its configuration.
     pub config: BTreeMap<String, String>,
 }
@@ -239,6 +241,8 @@ pub struct GroupSeen {
     pub drain_phase: Option<DrainPhase>,
     /// `BrokerGroup.status.drain.since`.
     pub drain_since: Option<Timestamp>,
+    /// `BrokerGroup.status.drain.closedAt`.
+    pub closed_at: Option<Timestamp>,
 }
 
 /// What a broker says.
@@ -255,9 +259,9 @@ pub struct BrokerSeen {
     pub version: Option<String>,
     /// The keys in force.
     pub config: BTreeMap<String, String>,
-    /// A hash of each topic and consumer group with its settings, without the system's own; none
-    /// when they could not be read.
-    pub metadata: Option<BTreeSet<u64>>,
+    /// Its topics and consumer groups without the system's own, as [`rmq_admin::Metadata::hashes`] gives
+    /// them; none when they could not be read.
+    pub metadata: Option<BTreeMap<u64, Option<u64>>>,
     /// Live keys that it refused, with the values.
     pub rejected: BTreeMap<String, String>,
     /// End of its log, bytes.
@@ -353,7 +357,7 @@ pub struct Backlog {
     pub remaining: i64,
     /// The consumer group with the most.
     pub slowest_group: Option<String>,
-    /// When the newest message was stored; none without messages.
+    /// When the newest message was stored; none without messages, and while some remain that decide alone.
     pub newest_at: Option<Timestamp>,
     /// Hours messages are kept (`fileReservedTime`).
     pub retention_hours: i64,
@@ -407,6 +411,9 @@ pub const NO_ID: i64 = -1;
 pub const DISK_FULL_PERMILLE: u32 = 900;
 /// The permission bit that lets clients send.
 pub const PERMISSION_WRITE: i32 = 2;
+/// The permission that a broker begins with: 4 and a bit that means nothing to it. Its disk remembers any
+/// other that it is given, so this one says that it never was opened on this disk.
+pub const PERMISSION_NEW: i32 = 5;
 /// `brokerPermission`: 4 reads, 2 writes.
 pub const KEY_PERMISSION: &str = "brokerPermission";
 /// `namesrvAddr`: NameServers, separated by semicolons.
@@ -547,6 +554,26 @@ impl GroupSeen {
             .is_some_and(|broker| {
                 broker.recovered && broker.takes_sends() && !broker.fenced && !broker.store_closed
             })
+    }
+
+    /// Whether it took sends on the disk that its master has now: then somebody may have chosen other
+    /// settings for its topics and consumer groups than for those of other groups.
+    #[must_use]
+    pub fn has_own_settings(&self) -> bool {
+        let master = self.master().and_then(|ordinal| self.broker(ordinal));
+        self.opened && master.is_some_and(|master| master.permission() != PERMISSION_NEW)
+    }
+
+    /// Whether producers may still send to it: like Java's, a closed broker takes sends that come by a route
+    /// from before. They have ended when nothing came for `quiet_millis` after it was closed.
+    #[must_use]
+    pub fn may_get_sends(&self, now: Timestamp, quiet_millis: i64) -> bool {
+        let backlog = self.backlog.as_ref().and_then(Answer::known);
+        let newest = backlog.and_then(|backlog| backlog.newest_at);
+        let closed = self.closed_at.unwrap_or(now);
+        now.since(newest.map_or(closed, |newest| newest.max(closed)))
+            .max(0)
+            < quiet_millis
     }
 
     /// Whether clients can read.

@@ -152,6 +152,8 @@ pub struct ScaleInWanted {
     pub policy: ScaleInPolicy,
     /// After which time draining is called late, milliseconds.
     pub timeout_millis: i64,
+    /// How long nothing must have come to a closed group, milliseconds.
+    pub quiet_millis: i64,
     /// Groups that are not waited for, by index.
     pub skip: BTreeSet<i32>,
     /// Whether disks of removed groups go.
@@ -249,6 +251,7 @@ impl Desired {
             },
             scale_in: ScaleInWanted {
                 policy: spec.scale_in.policy,
+                quiet_millis: whole_millis(spec.scale_in.quiet_period.get()),
                 timeout_millis: whole_millis(spec.scale_in.timeout.get()),
                 skip: skipped(
                     annotation(ANNOTATION_SKIP_DRAIN_CHECK),

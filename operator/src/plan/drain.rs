@@ -111,9 +111,13 @@ fn drained(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> Result<(), String
         None => return Err("what is left was not asked yet".to_owned()),
     };
     match draft.desired.scale_in.policy {
-        ScaleInPolicy::WaitRetention => expired(backlog, draft.now),
-        ScaleInPolicy::WaitConsumed | ScaleInPolicy::Force => consumed(backlog),
+        ScaleInPolicy::WaitRetention => expired(backlog, draft.now)?,
+        ScaleInPolicy::WaitConsumed | ScaleInPolicy::Force => consumed(backlog)?,
     }
+    if seen.may_get_sends(draft.now, draft.desired.scale_in.quiet_millis) {
+        return Err("producers may still have the old route (scaleIn.quietPeriod)".to_owned());
+    }
+    Ok(())
 }
 
 fn consumed(backlog: &Backlog) -> Result<(), String> {

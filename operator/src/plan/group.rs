@@ -11,7 +11,7 @@ use super::{
 };
 use crate::guard::{self, Metadata};
 use crate::observe::model::KEY_NAME_SERVERS;
-use crate::observe::{BrokerSeen, GroupSeen};
+use crate::observe::{BrokerSeen, GroupSeen, Observed};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
@@ -41,6 +41,16 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
         );
         return;
     }
+    if let (None, Some(other)) = (&seen.set, name_holder(observed, seen)) {
+        let reason = format!(
+            "cluster {other} has a group {} at the same NameServers: make this one anew with \
+             another brokers.namePrefix",
+            seen.broker_name
+        );
+        let component = Component::Group(index);
+        draft.wait(component, None, WaitKind::Provisioning, &reason);
+        return;
+    }
     if seen.set.is_none() && !desired.hibernated && !controllers::some_leads(draft) {
         let reason = "no controller leads: nobody could make a broker master";
         let component = Component::Group(index);
@@ -61,6 +71,12 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
     open(draft, index, seen);
     members::plan(draft, index, seen, wanted);
     fence::plan(draft, index, seen, wanted);
+}
+
+/// Another cluster that has the group's name: routes know groups by that alone.
+fn name_holder<'a>(observed: &'a Observed, seen: &GroupSeen) -> Option<&'a String> {
+    let mut views = observed.name_servers.views.values();
+    views.find_map(|view| view.known()?.foreign.get(&seen.broker_name))
 }
 
 fn waiting_for_pods(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWanted) {

@@ -46,15 +46,16 @@ pub(crate) struct NameServerToAsk {
     pub(crate) address: Result<String, String>,
 }
 
-/// Asks every NameServer.
+/// Asks every NameServer about the brokers of `cluster`.
 pub(crate) async fn name_servers(
     admin: &AdminClient,
+    cluster: &str,
     asked: Vec<NameServerToAsk>,
 ) -> BTreeMap<String, Answer<NameServerView>> {
     futures::stream::iter(asked)
         .map(|ask| async move {
             let view = match &ask.address {
-                Ok(address) => answer(twice(|| name_server(admin, address)).await),
+                Ok(address) => answer(twice(|| name_server(admin, address, cluster)).await),
                 Err(reason) => Answer::Unknown(reason.clone()),
             };
             (ask.name, view)
@@ -64,17 +65,28 @@ pub(crate) async fn name_servers(
         .await
 }
 
-async fn name_server(admin: &AdminClient, address: &str) -> Result<NameServerView, AskError> {
+async fn name_server(
+    admin: &AdminClient,
+    address: &str,
+    cluster: &str,
+) -> Result<NameServerView, AskError> {
     let (info, config) = tokio::try_join!(
         admin.cluster_info_at(address),
         admin.name_server_config(address)
     )?;
-    let brokers = info
-        .broker_addr_table
-        .into_iter()
-        .map(|(name, data)| (name, data.broker_addrs.into_iter().collect()))
-        .collect();
-    Ok(NameServerView { brokers, config })
+    let mut view = NameServerView {
+        config,
+        ..NameServerView::default()
+    };
+    for (name, data) in info.broker_addr_table {
+        if data.cluster == cluster {
+            view.brokers
+                .insert(name, data.broker_addrs.into_iter().collect());
+        } else {
+            view.foreign.insert(name, data.cluster);
+        }
+    }
+    Ok(view)
 }
 
 /// What controllers said.
@@ -230,7 +242,7 @@ async fn broker(
         address: registered(&config),
         intended_address: ask.intended.clone(),
         version: runtime.version().map(str::to_owned),
-        metadata: Some(metadata.shared(placed).hashes()),
+        metadata: Some(metadata.hashes(placed)),
         max_offset: runtime.log_end().unwrap_or_default(),
         disk_used_permille: runtime
             .disk_ratio()
@@ -369,7 +381,7 @@ mod tests {
                 name: n.to_string(),
                 address,
             });
-        let views = name_servers(&admin, asked.collect()).await;
+        let views = name_servers(&admin, "shop", asked.collect()).await;
         assert!(matches!(&views["0"], Answer::Unknown(reason) if !reason.is_empty()));
         assert_eq!(views["1"], Answer::Unknown("its pod is away".to_owned()));
         let ask = BrokerToAsk {

@@ -114,13 +114,15 @@ async fn backlog(
     let later = sum(levels
         .filter(|(key, _)| key.starts_with("scheduleMessageOffset_"))
         .filter_map(|(_, value)| still_to_come(value)));
-    let newest_at = if policy == ScaleInPolicy::WaitRetention {
+    let remaining = unread.saturating_add(later);
+    // Last: whatever was sent meanwhile shows here.
+    let newest_at = if policy == ScaleInPolicy::WaitRetention || remaining == 0 {
         admin.newest_message_at(address).await?
     } else {
         None
     };
     Ok(Backlog {
-        remaining: unread.saturating_add(later),
+        remaining,
         slowest_group: slowest,
         newest_at,
         retention_hours: number(&config, "fileReservedTime").unwrap_or_default(),

@@ -106,7 +106,8 @@ impl Reconcile for RocketMQCluster {
         if refused {
             return Ok(context.refused(self));
         }
-        Ok(context.succeeded(self, Some(again(&plan, &observed, now))))
+        let quiet_millis = desired.scale_in.quiet_millis;
+        Ok(context.succeeded(self, Some(again(&plan, &observed, now, quiet_millis))))
     }
 }
 
@@ -138,9 +139,13 @@ fn told_of((step, error): &(Step, StepError)) -> Option<Wait> {
 
 /// When to look again although nothing changed: there is always something that no watch tells of, such as
 /// a catalog of images.
-fn again(plan: &Plan, observed: &Observed, now: Timestamp) -> Duration {
-    let mut backlogs = observed.groups.values().flat_map(|group| &group.backlog);
-    let drains = backlogs.any(|backlog| backlog.known().is_none_or(|left| left.remaining > 0));
+fn again(plan: &Plan, observed: &Observed, now: Timestamp, quiet_millis: i64) -> Duration {
+    let drains = observed.groups.values().any(|group| {
+        group.backlog.as_ref().is_some_and(|backlog| {
+            backlog.known().is_none_or(|left| left.remaining > 0)
+                || group.may_get_sends(now, quiet_millis)
+        })
+    });
     let settled = plan.waits.is_empty() && !observed.has_silent_broker() && !drains;
     let usual = match (plan.steps.is_empty(), settled) {
         (false, _) => BUSY,
@@ -329,7 +334,7 @@ mod tests {
         let brokers = &mut observed.groups.entry(0).or_default().brokers;
         brokers.insert(0, Answer::Unknown("no answer in time".to_owned()));
         let now = Timestamp::from_millis(1_000);
-        assert_eq!(again(&Plan::default(), &observed, now), WAITING);
+        assert_eq!(again(&Plan::default(), &observed, now, 0), WAITING);
     }
 
     #[test]
@@ -341,7 +346,7 @@ mod tests {
                 ..Backlog::default()
             }));
             let now = Timestamp::from_millis(1_000);
-            assert_eq!(again(&Plan::default(), &observed, now), wait);
+            assert_eq!(again(&Plan::default(), &observed, now, 0), wait);
         }
     }
 
@@ -349,12 +354,15 @@ mod tests {
     fn a_plan_is_looked_at_again_when_it_asks_and_never_later_than_usual() {
         let now = Timestamp::from_millis(1_000);
         let (mut plan, observed) = (Plan::default(), Observed::default());
-        assert_eq!(again(&plan, &observed, now), AT_REST);
+        assert_eq!(again(&plan, &observed, now, 0), AT_REST);
         plan.wake_at = Some(Timestamp::from_millis(2_000));
-        assert_eq!(again(&plan, &observed, now), Duration::from_millis(1_100));
+        assert_eq!(
+            again(&plan, &observed, now, 0),
+            Duration::from_millis(1_100)
+        );
         plan.wake_at = Some(Timestamp::from_millis(0));
-        assert_eq!(again(&plan, &observed, now), Duration::from_millis(100));
+        assert_eq!(again(&plan, &observed, now, 0), Duration::from_millis(100));
         plan.wake_at = Some(Timestamp::from_millis(1_000_000));
-        assert_eq!(again(&plan, &observed, now), AT_REST);
+        assert_eq!(again(&plan, &observed, now, 0), AT_REST);
     }
 }

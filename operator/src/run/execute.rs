@@ -11,7 +11,7 @@ use super::objects::Parts;
 use crate::build::Kind;
 use crate::build::config::{READ_ONLY, READ_WRITE, SHUT};
 use crate::observe::Observed;
-use crate::observe::model::{KEY_NAME_SERVERS, KEY_PERMISSION};
+use crate::observe::model::{GroupSeen, KEY_NAME_SERVERS, KEY_PERMISSION};
 use crate::plan::{Component, Desired, Step};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -311,11 +311,7 @@ impl<'a> Hands<'a> {
         let admin = self.admin();
         let cluster = self.parts.cluster.cluster_name();
         let of = |group: i32| -> Result<_, StepError> {
-            let master = self
-                .observed
-                .groups
-                .get(&group)
-                .and_then(crate::observe::GroupSeen::master);
+            let master = self.observed.groups.get(&group).and_then(GroupSeen::master);
             let ordinal = master.ok_or_else(|| {
                 StepError::NotThere(format!("group {group} has no master that answers"))
             })?;
@@ -327,7 +323,10 @@ impl<'a> Hands<'a> {
             admin.metadata(&source, cluster, &source_name),
             admin.metadata(&target, cluster, &target_name)
         )?;
-        let all = all.shared(&super::topic::placed(self.context(), self.parts.cluster));
+        let mut all = all.shared(&super::topic::placed(self.context(), self.parts.cluster));
+        if (self.observed.groups.get(&to)).is_some_and(GroupSeen::has_own_settings) {
+            all = all.missing_in(&has);
+        }
         let copied = admin.copy_metadata(&target, &has, &all).await?;
         tracing::info!(from, to, copied, "copied topics and consumer groups");
         Ok(())
@@ -417,6 +416,7 @@ impl<'a> Hands<'a> {
         status.drain = Some(DrainStatus {
             phase: DrainPhase::Drained,
             since: since.unwrap_or_else(now),
+            closed_at: status.drain.and_then(|drain| drain.closed_at),
             remaining_messages: Some(0),
             slowest_group: None,
         });

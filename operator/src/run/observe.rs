@@ -17,7 +17,7 @@ use crate::observe::{
     ProxiesSeen, SetSeen, StuckReason, VolumeSeen,
 };
 use crate::plan::Component;
-use crate::status::is_being_made;
+use crate::status::{is_being_made, timestamp};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
@@ -81,7 +81,7 @@ async fn seen(parts: Parts<'_>) -> Observed {
     let asked = to_ask(parts, &sight, &groups);
     let placed = topic::placed(context, cluster);
     let (views, said, ruled) = tokio::join!(
-        ask::name_servers(&admin, name_servers),
+        ask::name_servers(&admin, cluster.cluster_name(), name_servers),
         ask::brokers(&admin, cluster.cluster_name(), &placed, asked.clone()),
         ask::controllers(&admin, controllers, &names)
     );
@@ -238,9 +238,9 @@ async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
         older_disks,
         managed_keys: status.managed_keys.into_iter().collect(),
         drain_phase: status.drain.as_ref().map(|drain| drain.phase),
-        drain_since: status
-            .drain
-            .map(|drain| Timestamp::from_millis(drain.since.0.as_millisecond())),
+        drain_since: status.drain.as_ref().map(|drain| timestamp(&drain.since)),
+        closed_at: (status.drain.as_ref())
+            .and_then(|drain| drain.closed_at.as_ref().map(timestamp)),
     }
 }
 

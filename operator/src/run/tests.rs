@@ -56,6 +56,7 @@ spec:
   version: 0.1.0
   nameServer: {externalRef: ['127.0.0.1:1']}
   brokers: {groups: 2, replicasPerGroup: 0}
+  scaleIn: {quietPeriod: 0s}
 ";
 /// Passes after which a cluster is at rest, at the latest.
 const PASSES_MAX: usize = 12;

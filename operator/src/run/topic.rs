@@ -116,6 +116,7 @@ async fn everywhere(
         topic,
         name: &name,
         admin: &admin,
+        quiet_period: cluster.spec.scale_in.quiet_period.get(),
     };
     Ok(Box::pin(placement.look(context, cluster)).await)
 }

@@ -337,10 +337,17 @@ fn drain(
         Some(Answer::Known(backlog)) => Some(backlog),
         _ => None,
     };
+    let quiet_millis = facts.desired.scale_in.quiet_millis;
     Some(DrainStatus {
         phase,
         since: before.map_or_else(|| time(facts.now), |before| before.since.clone()),
-        remaining_messages: backlog.map(|backlog| rounded(backlog.remaining)),
+        closed_at: (phase >= DrainPhase::Draining).then(|| {
+            let told = before.and_then(|before| before.closed_at.clone());
+            told.unwrap_or_else(|| time(facts.now))
+        }),
+        remaining_messages: backlog
+            .map(|backlog| rounded(backlog.remaining))
+            .filter(|left| *left > 0 || marked || !seen.may_get_sends(facts.now, quiet_millis)),
         slowest_group: backlog.and_then(|backlog| backlog.slowest_group.clone()),
     })
 }

@@ -17,7 +17,8 @@ use std::time::{Duration, Instant};
 
 pub(super) const TWO: &str = "{version: 0.1.0, nameServer: {replicas: 1}, brokers: {groups: 2, \
                               replicasPerGroup: 0, storage: {size: 1Gi}, terminationGracePeriod: \
-                              10s}, updateStrategy: {canary: {soak: 1s}}}";
+                              10s}, updateStrategy: {canary: {soak: 1s}}, \
+                              scaleIn: {quietPeriod: 10s}}";
 /// What the design promises of a fault that is over.
 const RECOVERY: Duration = Duration::from_secs(30);
 const STOPPED: &str = "/kind/kube-apiserver.yaml";

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 pub(super) const SMALL: &str = "{version: 0.1.0, nameServer: {replicas: 3}, \
                      brokers: {groups: 1, replicasPerGroup: 0, storage: {size: 1Gi}}, \
-                     scaleIn: {policy: WaitConsumed}}";
+                     scaleIn: {policy: WaitConsumed, quietPeriod: 10s}}";
 
 /// NameServers 3 → 5 → 3.
 pub(super) fn name_servers(group: &Group<'_>) -> Found {

@@ -86,12 +86,17 @@ pub struct ScaleInSpec {
     pub policy: ScaleInPolicy,
     /// After this long the status says that draining is late. It never removes by itself.
     pub timeout: DurationText,
+    /// How long no message must have come to a group that drains, or to a topic that leaves one, since it was
+    /// closed. Producers send until they ask for routes again: choose more than the time between two of
+    /// their questions.
+    pub quiet_period: DurationText,
 }
 
 impl Default for ScaleInSpec {
     fn default() -> Self {
         Self {
             policy: ScaleInPolicy::WaitConsumed,
+            quiet_period: DurationText::seconds(defaults::SCALE_IN_QUIET_SECONDS),
             timeout: DurationText::parse(defaults::SCALE_IN_TIMEOUT)
                 .expect("the default is a length of time: tested in defaults"),
         }

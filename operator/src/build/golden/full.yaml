@@ -844,14 +844,14 @@ data:
     brokerClusterName=Shop%DC
     brokerId=0
     brokerName=b-0
-    brokerPermission=4
+    brokerPermission=5
     flushDiskType=SYNC_FLUSH
     namesrvAddr=shop-namesrv-0.shop-namesrv-hl.mq.svc:19876
     regionId=a\\b #c=d
 kind: ConfigMap
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 63a118453fb1564d
+    rocketmq.rs/applied-hash: 1661650f08e279d8
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop
@@ -1333,14 +1333,14 @@ data:
     brokerClusterName=Shop%DC
     brokerId=0
     brokerName=b-1
-    brokerPermission=4
+    brokerPermission=5
     flushDiskType=SYNC_FLUSH
     namesrvAddr=shop-namesrv-0.shop-namesrv-hl.mq.svc:19876
     regionId=a\\b #c=d
 kind: ConfigMap
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: c7df78ca4cc05bde
+    rocketmq.rs/applied-hash: 728eb396dd232b43
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop

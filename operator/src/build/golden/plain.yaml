@@ -614,7 +614,7 @@ data:
     brokerIP1=10.96.1.2
     brokerId=0
     brokerName=broker-0
-    brokerPermission=4
+    brokerPermission=5
     fileReservedTime=48
     flushDiskType=ASYNC_FLUSH
     maxHashSlotNum=1000
@@ -622,7 +622,7 @@ data:
 kind: ConfigMap
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: fc4ced2649ab2207
+    rocketmq.rs/applied-hash: 46fbf4aa6ca52b5a
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop

@@ -1476,7 +1476,7 @@ data:
     brokerElectionPriority=0
     brokerIP2=10.96.1.2
     brokerName=broker-0
-    brokerPermission=4
+    brokerPermission=5
     controllerAddr=shop-controller-0.shop-controller-hl.mq.svc:9878;shop-controller-1.shop-controller-hl.mq.svc:9878;shop-controller-2.shop-controller-hl.mq.svc:9878
     enableControllerMode=true
     fileReservedTime=48
@@ -1494,7 +1494,7 @@ data:
     brokerElectionPriority=1
     brokerIP1=203.0.113.7
     brokerName=broker-0
-    brokerPermission=4
+    brokerPermission=5
     controllerAddr=shop-controller-0.shop-controller-hl.mq.svc:9878;shop-controller-1.shop-controller-hl.mq.svc:9878;shop-controller-2.shop-controller-hl.mq.svc:9878
     enableControllerMode=true
     fileReservedTime=48
@@ -1511,7 +1511,7 @@ data:
     brokerClusterName=shop
     brokerElectionPriority=2
     brokerName=broker-0
-    brokerPermission=4
+    brokerPermission=5
     controllerAddr=shop-controller-0.shop-controller-hl.mq.svc:9878;shop-controller-1.shop-controller-hl.mq.svc:9878;shop-controller-2.shop-controller-hl.mq.svc:9878
     enableControllerMode=true
     fileReservedTime=48
@@ -1529,7 +1529,7 @@ data:
     brokerClusterName=shop
     brokerElectionPriority=3
     brokerName=broker-0
-    brokerPermission=4
+    brokerPermission=5
     controllerAddr=shop-controller-0.shop-controller-hl.mq.svc:9878;shop-controller-1.shop-controller-hl.mq.svc:9878;shop-controller-2.shop-controller-hl.mq.svc:9878
     enableControllerMode=true
     fileReservedTime=48
@@ -1542,7 +1542,7 @@ data:
 kind: ConfigMap
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: b8f903f65f925e94
+    rocketmq.rs/applied-hash: 2f746a281cdabaa8
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop

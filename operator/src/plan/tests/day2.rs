@@ -594,7 +594,7 @@ fn deletion_keeps_disks_unless_the_policy_says_otherwise() {
 #[test]
 fn a_drained_group_whose_set_somebody_deleted_is_still_removed() {
     let (mut world, _) = running("brokers: {groups: 2}");
-    let one = desired("brokers: {groups: 1}");
+    let one = desired("brokers: {groups: 1}, scaleIn: {quietPeriod: 0s}");
     pass(&mut world, &one, 3);
     let group = world.observed.groups.get_mut(&1).unwrap();
     assert_eq!(group.drain_phase, Some(DrainPhase::Drained));

@@ -157,7 +157,7 @@ fn a_group_is_not_called_drained_while_it_has_no_master() {
     let one = desired(&format!("{spec} 1}}"));
     pass(&mut world, &one, 8);
     world.backlog.insert(1, 0);
-    world.settle(&one, 5_000);
+    world.settle(&one, one.scale_in.quiet_millis);
     let sync = world.observed.groups.get_mut(&1).unwrap().sync.as_mut();
     let master = sync.unwrap().master.take();
     let said = plan(&world.observed, &one, world.now);

@@ -5,7 +5,7 @@
 
 use super::replication::{Replication, address};
 use crate::config_keys::KeyChange;
-use crate::observe::model::{KEY_NAME_SERVERS, KEY_PERMISSION};
+use crate::observe::model::{KEY_NAME_SERVERS, KEY_PERMISSION, PERMISSION_NEW};
 use crate::observe::{
     Answer, Backlog, BrokerSeen, GroupSeen, NameServerView, ObjectsState, Observed, PodSeen,
     SetSeen, Stuck, StuckReason, VolumePhase, VolumeSeen,
@@ -318,8 +318,8 @@ impl World {
                     let config =
                         BTreeMap::from([("orderMessageEnable".to_owned(), "false".to_owned())]);
                     Answer::Known(NameServerView {
-                        brokers: BTreeMap::new(),
                         config,
+                        ..NameServerView::default()
                     })
                 } else {
                     Answer::Unknown("refused".to_owned())
@@ -417,6 +417,7 @@ impl World {
             .any(|(_, broker)| broker.takes_sends());
         group.opened |= open;
         // What the status writer would do.
+        group.closed_at = (!wanted && !open).then(|| group.closed_at.unwrap_or(self.now));
         if wanted {
             group.drain_phase = None;
             group.drain_since = None;
@@ -444,7 +445,7 @@ impl World {
 
     fn broker(&self, index: i32, ordinal: i32, group: &GroupSeen, desired: &Desired) -> BrokerSeen {
         let mut config = BTreeMap::from([
-            (KEY_PERMISSION.to_owned(), "4".to_owned()),
+            (KEY_PERMISSION.to_owned(), PERMISSION_NEW.to_string()),
             ("fileReservedTime".to_owned(), "72".to_owned()),
             ("traceOn".to_owned(), "TRUE".to_owned()),
             (KEY_NAME_SERVERS.to_owned(), desired.name_server_list()),
@@ -452,11 +453,12 @@ impl World {
         let overrides = self.overrides.get(&(index, ordinal));
         config.extend(overrides.cloned().unwrap_or_default());
         let replication = self.replication.get(&index);
+        let names = self.metadata.get(&index).into_iter().flatten();
         BrokerSeen {
             config,
             broker_id: replication.map_or(0, |replication| replication.id(group, ordinal)),
             address: address(index, ordinal),
-            metadata: Some(self.metadata.get(&index).cloned().unwrap_or_default()),
+            metadata: Some(names.map(|name| (*name, Some(0))).collect()),
             recovered: true,
             ..BrokerSeen::default()
         }

@@ -55,7 +55,9 @@ async fn mark(
 fn standing(broker: &str, drain: Option<&DrainStatus>) -> Standing {
     let left = drain.filter(|drain| drain.phase >= DrainPhase::Draining);
     match left.and_then(|drain| drain.remaining_messages) {
-        None => Standing::Running(format!("{broker} is being closed for sends")),
+        None => Standing::Running(format!(
+            "{broker} is being closed for sends, which producers learn with their next route"
+        )),
         Some(0) => Standing::Succeeded(format!(
             "{broker} is empty; it takes no sends until `kubectl rmq uncordon`"
         )),
@@ -76,6 +78,7 @@ mod tests {
         let drain = |phase: DrainPhase, left: Option<i64>| DrainStatus {
             phase,
             since: crate::status::time(rmq_types::Timestamp::default()),
+            closed_at: None,
             remaining_messages: left,
             slowest_group: Some("billing".to_owned()),
         };

@@ -1,8 +1,10 @@
-//! What a group that is removed waits for.
+//! What a group that is removed waits for, and what it keeps when it comes back.
 
 use super::brokers::Scene;
 use super::*;
+use rmq_protocol::body::TopicConfig;
 use rmq_protocol::remoting::request_code as code;
+use rmq_types::{Clock as _, SystemClock};
 
 /// An answer about one queue of `orders`.
 fn of_queue(id: i32, offsets: &Value) -> String {
@@ -77,4 +79,84 @@ async fn what_a_tool_has_not_read_after_a_look_at_a_topic_is_not_waited_for() {
     assert_eq!(kept(&mut scene).await["drain"]["remainingMessages"], 5);
     scene.brokers[1].says = of(rmq_admin::TOOLS_GROUP);
     assert_goes(&mut scene).await;
+}
+
+#[tokio::test]
+async fn an_empty_group_stays_while_producers_may_send_to_it_by_an_old_route() {
+    let mut scene = running().await;
+    scene.world.edit(&json!({"scaleIn": {"quietPeriod": "1h"}}));
+    let assert_waits = |status: Value| {
+        let why = status["transition"]["reason"].to_string();
+        assert!(why.contains("old route"), "{status}");
+        assert_eq!(status["drain"]["remainingMessages"], Value::Null);
+    };
+    assert_waits(kept(&mut scene).await);
+    let long_ago = json!({"status": {"drain": {"closedAt": "2020-01-01T00:00:00Z"}}});
+    let group = path(Kind::BrokerGroup, "shop-broker-1");
+    scene.world.put(&group, long_ago);
+    let now = SystemClock.now().millis();
+    let sent = of_queue(0, &json!({"maxOffset": 1, "lastUpdateTimestamp": now}));
+    scene.brokers[1].says = [
+        (code::GET_ALL_TOPIC_CONFIG, with_queues(1)),
+        (code::GET_TOPIC_STATS_INFO, sent),
+    ]
+    .into();
+    assert_waits(kept(&mut scene).await);
+    scene.brokers[1].says.clear();
+    assert_goes(&mut scene).await;
+}
+
+/// All topics of a broker: `orders`.
+fn with_queues(queues: i32) -> String {
+    let mut orders = TopicConfig::named("orders");
+    (orders.read_queue_nums, orders.write_queue_nums) = (queues, queues);
+    json!({"topicConfigTable": {"orders": orders}}).to_string()
+}
+
+#[tokio::test]
+async fn a_group_that_is_asked_for_again_keeps_its_queues_unless_its_disk_is_new() {
+    for (permission, is_overwritten) in [("4", false), ("5", true)] {
+        let mut scene = running().await;
+        for (broker, queues) in scene.brokers.iter_mut().zip([4, 16]) {
+            broker.says = [(code::GET_ALL_TOPIC_CONFIG, with_queues(queues))].into();
+        }
+        // Something is copied either way.
+        let groups = json!({"subscriptionGroupTable": {"billing": {"groupName": "billing"}}});
+        let groups = (code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, groups.to_string());
+        scene.brokers[0].says.extend([groups.clone()]);
+        let closed = ("brokerPermission".to_owned(), permission.to_owned());
+        scene.brokers[1].config.extend([closed]);
+        scene.pass(usize::MAX).await;
+        let changes = &scene.brokers[1].orders.changes;
+        assert_eq!(
+            changes.len(),
+            1 + usize::from(is_overwritten),
+            "{changes:?}"
+        );
+        scene.brokers[1].says.extend([groups]);
+        scene.pass(usize::MAX).await;
+        assert_eq!(scene.brokers[1].takes_sends(), !is_overwritten);
+    }
+}
+
+#[tokio::test]
+async fn a_name_that_another_cluster_has_at_the_name_servers_is_neither_taken_nor_unregistered() {
+    let mut scene = Scene::new("Internal").await;
+    let other = [
+        ("brokerClusterName", "host"),
+        ("brokerName", "broker-1"),
+        ("brokerIP1", "127.0.0.9"),
+    ];
+    scene.brokers[1].config = other.map(|(key, value)| (key.into(), value.into())).into();
+    scene.brokers[1].registered = true;
+    scene.settle().await;
+    assert_eq!(scene.starts(), [1, 0]);
+    let status = scene.status().to_string();
+    assert!(
+        status.contains("cluster host has a group broker-1"),
+        "{status}"
+    );
+    scene.world.edit(&json!({"brokers": {"groups": 1}}));
+    scene.settle().await;
+    assert!(scene.brokers[1].registered);
 }

@@ -72,7 +72,7 @@ fn name_server(brokers: &mut [Broker; 2], request: &Command) -> String {
     let mut table = json!({});
     for broker in brokers.iter_mut().filter(|broker| broker.registered) {
         let name = broker.config["brokerName"].as_str();
-        table[name] = json!({"brokerAddrs": {"0": broker.config["brokerIP1"]}});
+        table[name] = json!({"cluster": broker.config["brokerClusterName"], "brokerAddrs": {"0": broker.config["brokerIP1"]}});
         if request.code == code::UNREGISTER_BROKER {
             broker.registered = request.ext.get("brokerName") != Some(name);
         }

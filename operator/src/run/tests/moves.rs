@@ -10,7 +10,7 @@ use rmq_protocol::remoting::{Command, request_code as code, response_code};
 pub(super) struct Orders {
     config: Option<TopicConfig>,
     /// What was changed, in order.
-    changes: Vec<String>,
+    pub(super) changes: Vec<String>,
 }
 
 impl Orders {
@@ -71,6 +71,7 @@ async fn status(scene: &mut Scene) -> Value {
 /// The topic is on the first group, with 100 messages that `billing` has not read.
 async fn on_first(deletion: &str) -> Scene {
     let mut scene = Scene::new("Internal").await;
+    scene.world.edit(&json!({"scaleIn": {"quietPeriod": "1h"}}));
     scene.settle().await;
     place(
         &mut scene,

@@ -60,7 +60,8 @@ impl Group {
             }
             (Some(at), _) => done.with_body(self.brokers[at].answer(request)),
             (None, code::GET_BROKER_CLUSTER_INFO) => {
-                let group = json!({"brokerAddrs": {"0": self.address(self.master)}});
+                let group =
+                    json!({"cluster": "shop", "brokerAddrs": {"0": self.address(self.master)}});
                 done.with_body(json!({"brokerAddrTable": {"broker-0": group}}).to_string())
             }
             (None, code::CONTROLLER_GET_METADATA_INFO) => done

@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// Clients ask for routes every 30 s.
-pub(super) const ROUTES_KEPT: Duration = Duration::from_secs(40);
 const DAY: Duration = Duration::from_hours(24);
 
 /// What a group has of a topic that it takes no more sends for.
@@ -53,17 +51,17 @@ impl Remains {
         self.unread.values().copied().max().unwrap_or(self.stored)
     }
 
-    /// None when it has left.
-    pub(super) fn wait(&self) -> Option<Wait> {
+    /// None when it has left; producers send by an old route for `quiet_period` at most.
+    pub(super) fn wait(&self, quiet_period: Duration) -> Option<Wait> {
         // The first by name, so that the words do not change while two of them race.
         if let Some((group, _)) = self.unread.iter().find(|(_, left)| **left > 0) {
             let group = group.clone();
             Some(Wait::Consumers { group })
         } else if self.unread.is_empty() && self.stored > 0 {
             Some(Wait::Retention)
-        } else if self.quiet_for < ROUTES_KEPT {
+        } else if self.quiet_for < quiet_period {
             Some(Wait::Producers)
-        } else if self.quiet_for < ROUTES_KEPT.saturating_add(self.longest_delay) {
+        } else if self.quiet_for < quiet_period.saturating_add(self.longest_delay) {
             Some(Wait::DelayedMessages)
         } else {
             None
@@ -94,6 +92,8 @@ pub(super) fn longest_delay(levels: &str, runtime: &BTreeMap<String, String>) ->
 mod tests {
     use super::*;
 
+    const ROUTES_KEPT: Duration = Duration::from_secs(40);
+
     fn consumed() -> Remains {
         Remains {
             unread: [("billing".to_owned(), 0)].into(),
@@ -105,11 +105,11 @@ mod tests {
 
     #[test]
     fn a_topic_has_left_when_it_is_consumed_and_nothing_more_can_come() {
-        assert_eq!(consumed().wait(), None);
+        assert_eq!(consumed().wait(ROUTES_KEPT), None);
         let with = |change: fn(&mut Remains)| {
             let mut remains = consumed();
             change(&mut remains);
-            remains.wait()
+            remains.wait(ROUTES_KEPT)
         };
         let group = "audit".to_owned();
         assert_eq!(

@@ -24,6 +24,8 @@ pub(super) struct Placement<'a> {
     pub(super) topic: &'a Topic,
     pub(super) name: &'a TopicName,
     pub(super) admin: &'a AdminClient,
+    /// The cluster's `scaleIn.quietPeriod`.
+    pub(super) quiet_period: Duration,
 }
 
 /// A broker group, and what its master has of the topic; the error is why nobody knows.
@@ -247,7 +249,7 @@ impl Placement<'_> {
         let times = (timestamp(&group.closed_at), now);
         let remains = self.remains(&address, &readers.groups, times).await?;
         group.remaining_messages = rounded(remains.messages());
-        let wait = remains.wait();
+        let wait = remains.wait(self.quiet_period);
         if wait.is_none() && self.topic.spec.deletion_policy == ObjectDeletionPolicy::Delete {
             self.admin.delete_topic_of(&address, self.name).await?;
             tracing::info!(topic = self.name.as_str(), broker, "has left");

@@ -2,10 +2,11 @@
 //!
 //! **Invariant:** nothing is read or written before that is known, and a client that does not begin,
 //! or does not finish its greeting, within [`GREETING_WITHIN`] is dropped. Bytes that were read ahead are
-//! kept only until they are asked for: an idle connection holds none.
+//! kept only until they are asked for: an idle connection holds none. They are given out in turns.
 
 #[cfg(test)]
 mod tests;
+mod turn;
 
 use std::cell::RefCell;
 use std::future::Future as _;
@@ -21,6 +22,7 @@ use tokio::net::TcpStream;
 use tokio::time::Sleep;
 use tokio_rustls::Accept;
 
+use self::turn::Turn;
 use crate::tls::{Tls, TlsMode};
 
 const GREETING_WITHIN: Duration = Duration::from_secs(10);
@@ -49,6 +51,7 @@ pub(crate) struct Wire {
     state: State,
     /// Read from the socket, and not asked for yet.
     ahead: Bytes,
+    turn: Turn,
     tls: Arc<Tls>,
     patience: Option<Pin<Box<Sleep>>>,
 }
@@ -58,6 +61,7 @@ impl Wire {
         Self {
             state: State::Silent(stream),
             ahead: Bytes::new(),
+            turn: Turn::default(),
             tls,
             patience: Some(Box::pin(tokio::time::sleep(GREETING_WITHIN))),
         }
@@ -96,6 +100,15 @@ impl Wire {
         }
     }
 
+    /// What the socket has; nothing at its end.
+    fn read_ahead(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Bytes>> {
+        SCRATCH.with_borrow_mut(|scratch| {
+            let mut read = ReadBuf::new(scratch);
+            ready!(ready!(self.open(cx))?.poll_read(cx, &mut read))?;
+            Poll::Ready(Ok(Bytes::copy_from_slice(read.filled())))
+        })
+    }
+
     fn begun(&self, stream: TcpStream, first: u8) -> io::Result<State> {
         let greets = first == TLS_GREETING;
         match self.tls.mode() {
@@ -126,20 +139,17 @@ impl AsyncRead for Wire {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if !self.ahead.is_empty() {
-            let count = self.ahead.len().min(buf.remaining());
-            buf.put_slice(&self.ahead.split_to(count));
-            return Poll::Ready(Ok(()));
+        if self.ahead.is_empty() {
+            let Poll::Ready(read) = self.read_ahead(cx)? else {
+                self.turn = Turn::default();
+                return Poll::Pending;
+            };
+            self.ahead = read;
         }
-        SCRATCH.with_borrow_mut(|scratch| {
-            let mut read = ReadBuf::new(scratch);
-            ready!(ready!(self.open(cx))?.poll_read(cx, &mut read))?;
-            let read = read.filled();
-            let (asked, ahead) = read.split_at(read.len().min(buf.remaining()));
-            buf.put_slice(asked);
-            self.ahead = Bytes::copy_from_slice(ahead);
-            Poll::Ready(Ok(()))
-        })
+        let wanted = self.ahead.len().min(buf.remaining());
+        let count = ready!(self.turn.poll_take(cx, wanted));
+        buf.put_slice(&self.ahead.split_to(count));
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -2,10 +2,12 @@
 
 use super::*;
 
+use futures::FutureExt as _;
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
+use super::turn::TURN_BYTES;
 use crate::tls::TlsOptions;
 use crate::tls::tests::{certificate, greet};
 
@@ -92,4 +94,20 @@ async fn what_was_read_ahead_comes_in_its_order_and_before_the_end() {
     let mut rest = String::new();
     plain.wire.read_to_string(&mut rest).await.unwrap();
     assert_eq!(rest, " two");
+}
+
+#[tokio::test]
+async fn much_that_has_come_is_given_in_turns_however_often_it_is_asked_for() {
+    let mut plain = pair(TlsMode::Permissive).await;
+    let sent: Vec<u8> = (0..3 * TURN_BYTES).map(|at| (at % 251) as u8).collect();
+    plain.wire.ahead = sent.clone().into();
+    let mut came = vec![0; sent.len()];
+    let first = plain.wire.read(&mut came).await.unwrap();
+    assert_eq!(first, TURN_BYTES);
+    let rest = &mut came[first..];
+    for _ in 0..3 {
+        assert!(plain.wire.read(rest).now_or_never().is_none());
+    }
+    plain.wire.read_exact(rest).await.unwrap();
+    assert!(came == sent);
 }

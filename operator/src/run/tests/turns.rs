@@ -8,18 +8,18 @@ use k8s_openapi::api::core::v1::Endpoints;
 use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
 use std::time::Duration;
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 tokio::task_local! {
-    static LOOKED_AT: UnboundedSender<String>;
+    static LOOKED_AT: mpsc::Sender<String>;
 }
 
 /// A kind that the operator has no loop for. A look takes a simulated minute.
 impl Reconcile for Endpoints {
     async fn reconcile(&self, _: &Context) -> Result<Action, ReconcileError> {
         sleep(Duration::from_mins(1)).await;
-        LOOKED_AT.get().send(self.name_any()).unwrap();
+        LOOKED_AT.get().try_send(self.name_any()).unwrap();
         Ok(Action::await_change())
     }
 }
@@ -32,7 +32,7 @@ async fn objects_that_wait_are_looked_at_in_the_order_in_which_they_came() {
     let (client, _server) = mock::pair();
     let context = Arc::new(context(client, &World::default()));
     let (sender, queue) = queue::<Endpoints>(&context.metrics);
-    let (tell, mut told) = unbounded_channel();
+    let (tell, mut told) = mpsc::channel(names.len());
     let mut order = Vec::new();
     let until_all_are_told = async {
         while order.len() < names.len() {

@@ -29,6 +29,9 @@ use crate::service::{GROUP_REPLY_BYTES, Outbox, Request};
 
 /// Reads in one poll before other connections of the thread get their turn.
 const ROUNDS_PER_POLL: usize = 8;
+/// A listener serves so short a read on its next turn, after every other connection has read: requests that are
+/// served one after the other, with no system call between them, find their code in the processor's caches.
+const SHORT_READ_BYTES: usize = 4096;
 /// Most requests served in one group.
 const GROUP_MAX: usize = 64;
 /// Reply size assumed before any was seen.
@@ -99,7 +102,7 @@ struct Io {
     replied: usize,
     /// Bytes wanted before splitting again makes sense.
     needed: usize,
-    /// Frames read but not served, because the socket was full.
+    /// Frames read but not served: the socket was full, or the read was short.
     backlog: bool,
     reply_bytes_mean: usize,
     opened: bool,
@@ -158,10 +161,10 @@ impl Driver {
             }
             if self.io.backlog {
                 self.inbound.feed_tail(|data| self.io.serve(cx, data))?;
-                continue;
+            } else {
+                ready!(self.receive(cx))?;
             }
-            ready!(self.receive(cx))?;
-            if !self.io.unsent.is_empty() {
+            if self.io.backlog || !self.io.unsent.is_empty() {
                 // The replies leave on the next turn, after every other connection with requests
                 // has had its own: the peer is woken once for all of them, and the requests of
                 // many connections cost one sleep of this thread.
@@ -181,6 +184,11 @@ impl Driver {
             Poll::Ready(Ok(0)) => {
                 io.conn.note_end_by_peer();
                 Poll::Ready(Err(End::Peer))
+            }
+            Poll::Ready(Ok(count)) if io.side == Side::Listener && count <= SHORT_READ_BYTES => {
+                io.conn.touch(io.endpoint.tick());
+                io.backlog = true;
+                Poll::Ready(inbound.feed(&scratch, |_| Ok(0)))
             }
             Poll::Ready(Ok(_)) => {
                 io.conn.touch(io.endpoint.tick());

@@ -7,6 +7,7 @@
 use super::addresses;
 use super::context::{Context, ReconcileError};
 use super::observe::{claim_size, ordinal_of, pod_address};
+use super::scope::Found;
 use crate::apply::Applied;
 use crate::build::config::LEARNER;
 use crate::build::{Build, GroupFacts, Kind, Object};
@@ -32,6 +33,9 @@ pub(crate) struct Part {
     /// Services that are neither changed nor removed; see [`addresses::still_used`].
     kept: BTreeSet<String>,
 }
+
+/// What is there of the objects that the operator makes for one cluster.
+pub(crate) struct Made(Vec<(Kind, Found)>);
 
 /// One cluster and where its objects are looked up.
 #[derive(Clone, Copy)]
@@ -270,7 +274,7 @@ impl<'a> Parts<'a> {
     }
 
     /// Compares what shall be there with what is.
-    pub(crate) fn state(self, component: Component, drain: bool) -> ObjectsState {
+    pub(crate) fn state(self, component: Component, drain: bool, made: &Made) -> ObjectsState {
         let part = self.wanted(component, drain);
         let mut state = match part.missing {
             None => ObjectsState::Same,
@@ -291,7 +295,7 @@ impl<'a> Parts<'a> {
                 }
             }
         }
-        if self.surplus(&part).next().is_some() {
+        if !self.surplus(&part, made).is_empty() {
             state = ObjectsState::Differ;
         }
         state
@@ -307,7 +311,8 @@ impl<'a> Parts<'a> {
         let about = self.cluster.object_ref(&());
         // A Service that goes may hold the NodePort of one that comes.
         let (services, others): (Vec<_>, Vec<_>) = self
-            .surplus(&part)
+            .surplus(&part, &self.made())
+            .into_iter()
             .partition(|(kind, ..)| *kind == Kind::Service);
         let mut writes = services.len() + others.len();
         self.remove(&services).await?;
@@ -348,7 +353,7 @@ impl<'a> Parts<'a> {
 
     /// Objects of the part's owner that are not wanted. Objects of the cluster itself belong to several
     /// parts, so those of all of them count as wanted.
-    fn surplus(self, part: &Part) -> impl Iterator<Item = (Kind, String, String)> + use<'a> {
+    fn surplus(self, part: &Part, made: &Made) -> Vec<(Kind, String, String)> {
         let mut wanted: BTreeSet<(Kind, String)> = part
             .objects
             .iter()
@@ -368,23 +373,28 @@ impl<'a> Parts<'a> {
                 .chain(build.proxy_objects(owner));
             wanted.extend(all.map(|object| (object.kind, object.name)));
         }
-        let (context, namespace) = (self.context, self.namespace());
-        let name = self.cluster.name_any();
-        Kind::MADE
-            .into_iter()
-            .filter(|kind| *kind != Kind::BrokerGroup)
-            .flat_map(move |kind| {
-                let found = context.stores.of_cluster(kind, namespace, &name);
-                found.into_iter().map(move |found| (kind, found))
-            })
-            .filter(move |(kind, found)| {
+        (made.0.iter())
+            .filter(|(kind, found)| {
                 let ours = owner.as_ref().map(|owner| &owner.uid);
                 found.owner.is_some()
                     && found.owner.as_ref() == ours
                     && !found.deleting
                     && !wanted.contains(&(*kind, found.name.clone()))
             })
-            .map(|(kind, found)| (kind, found.name, found.uid))
+            .map(|(kind, found)| (*kind, found.name.clone(), found.uid.clone()))
+            .collect()
+    }
+
+    /// Goes through the objects of all clusters, which is most of a look's work: once for all parts.
+    pub(crate) fn made(self) -> Made {
+        let (stores, name) = (&self.context.stores, self.cluster.name_any());
+        let kinds = Kind::MADE.into_iter();
+        let kinds = kinds.filter(|kind| *kind != Kind::BrokerGroup);
+        let all = kinds.flat_map(|kind| {
+            let found = stores.of_cluster(kind, self.namespace(), &name);
+            found.into_iter().map(move |found| (kind, found))
+        });
+        Made(all.collect())
     }
 }
 

@@ -6,7 +6,7 @@
 use super::addresses::{broker_address, named};
 use super::ask::{self, BrokerToAsk, NameServerToAsk};
 use super::context::key;
-use super::objects::Parts;
+use super::objects::{Made, Parts};
 use super::scope::Stores;
 use super::{backlog, nodes, outside, refused, replicas, topic};
 use crate::build::HTTP_PORT_NAME;
@@ -45,6 +45,7 @@ struct Sight {
     pods: Vec<Arc<Pod>>,
     sets: Vec<Arc<StatefulSet>>,
     claims: Vec<Arc<PersistentVolumeClaim>>,
+    made: Made,
 }
 
 /// Looks at a cluster.
@@ -63,6 +64,7 @@ async fn seen(parts: Parts<'_>) -> Observed {
         pods: Stores::select(&stores.pods, namespace, &name),
         sets: Stores::select(&stores.stateful_sets, namespace, &name),
         claims: Stores::select(&stores.claims, namespace, &name),
+        made: parts.made(),
     };
     let mut groups = BTreeMap::new();
     for index in indexes(parts, &sight) {
@@ -106,13 +108,13 @@ async fn seen(parts: Parts<'_>) -> Observed {
         fresh: true,
         cluster: shared(parts, &sight),
         name_servers: NameServersSeen {
-            objects: parts.state(Component::NameServers, false),
+            objects: parts.state(Component::NameServers, false, &sight.made),
             set: set(&sight, &parts.build().names().name_server()),
             pods: pods(parts, &sight, (BuildComponent::NameServer, None)).await,
             views,
         },
         controllers: ControllersSeen {
-            objects: parts.state(Component::Controllers, false),
+            objects: parts.state(Component::Controllers, false, &sight.made),
             set: set(&sight, &parts.build().names().controller()),
             pods: pods(parts, &sight, (BuildComponent::Controller, None)).await,
             views: ruled.views,
@@ -135,7 +137,7 @@ fn shared(parts: Parts<'_>, sight: &Sight) -> ClusterSeen {
         missing_kinds: parts.missing_kinds(),
         pending_balancers: outside::pending(parts),
         tells_balancers: build.is_balanced() && build.advertised_from() == AdvertisedFrom::Service,
-        objects: parts.state(Component::Shared, false),
+        objects: parts.state(Component::Shared, false, &sight.made),
     }
 }
 
@@ -168,7 +170,7 @@ async fn proxies(parts: Parts<'_>, sight: &Sight) -> ProxiesSeen {
         .as_ref()
         .and_then(|deployment| deployment.status.as_ref());
     ProxiesSeen {
-        objects: parts.state(Component::Proxies, false),
+        objects: parts.state(Component::Proxies, false, &sight.made),
         exists: found.is_some(),
         ready: status
             .and_then(|status| status.ready_replicas)
@@ -219,7 +221,7 @@ async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
     }
     GroupSeen {
         broker_name: names.broker_name(index),
-        objects: parts.state(Component::Group(index), drained),
+        objects: parts.state(Component::Group(index), drained, &sight.made),
         cordoned: object.as_ref().is_some_and(|group| {
             let word = group.annotations().get(ANNOTATION_CORDON);
             word.is_some_and(|word| word == "true")

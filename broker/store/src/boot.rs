@@ -5,9 +5,9 @@
 //! **Invariant:** once `lacking`, the file says so through any number of starts, until somebody who
 //! knows (a replica that has caught up with its master) says that nothing is missing any more.
 
-use std::{fs, io, path::Path};
+use std::{fs, io, os::unix::fs::FileExt, path::Path};
 
-use crate::{folder, options::FlushMode};
+use crate::{folder, options::FlushMode, storage::is_full};
 
 const NAME: &str = "boot";
 /// A number that the kernel makes at each start of the computer.
@@ -41,15 +41,26 @@ fn write(root: &Path, boot: &str, flush: FlushMode, lacking: bool) -> io::Result
         // The marker of the present owner must be on the disk all the same.
         return fs::File::open(root)?.sync_all();
     }
-    folder::replace(&path, line.as_bytes())
+    match folder::replace(&path, line.as_bytes()) {
+        Err(error) if is_full(&error) && path.exists() => {
+            // The line fits the one sector that the old one has.
+            let file = fs::File::options().write(true).open(&path)?;
+            file.write_all_at(line.as_bytes(), 0)?;
+            file.set_len(line.len() as u64)?;
+            file.sync_all()?;
+            fs::File::open(root)?.sync_all()
+        }
+        replaced => replaced,
+    }
 }
 
-/// What cannot be known counts as a loss: a file that is missing or says nothing, no boot id.
+/// What cannot be known counts as a loss: a file that is missing or says nothing, no boot id, a word
+/// that was cut short.
 fn may_lack(before: &str, boot: &str, crashed: bool) -> bool {
     let mut words = before.split_whitespace();
     let (known, flush, state) = (words.next(), words.next(), words.next());
     let same_boot = known == Some(boot) && !boot.is_empty();
-    state == Some("lacking") || (crashed && flush != Some("sync") && !same_boot)
+    state.is_some_and(|state| state != "whole") || (crashed && flush != Some("sync") && !same_boot)
 }
 
 #[cfg(test)]
@@ -63,6 +74,7 @@ mod tests {
         assert!(!may_lack("a async whole", "a", true));
         assert!(!may_lack("a sync whole", "b", true));
         assert!(!may_lack("", "b", false));
+        assert!(may_lack("a sync lackin", "a", false));
         for unknown in ["", "a", "unknown async whole"] {
             assert!(may_lack(unknown, "", true), "{unknown}");
         }

@@ -86,8 +86,10 @@ pub(crate) struct Core {
     pub(crate) preparer: OnceLock<Thread>,
     pub(crate) flusher: OnceLock<Thread>,
     pub(crate) flusher_waits: AtomicBool,
-    /// Percent of the disk in use, as last seen.
+    /// Percent in use of the fuller disk, the folder's or the log's, as last seen.
     pub(crate) disk_used: AtomicU8,
+    /// The same of the log's disk alone.
+    pub(crate) log_disk_used: AtomicU8,
     /// One flush of the log at a time; holds the emptied buffer of arrivals for the next round.
     flushing: Mutex<Vec<(Arc<Queue>, Arrival)>>,
     /// One round of queue writes at a time.
@@ -104,6 +106,7 @@ pub(crate) struct Parts {
     pub(crate) appender: Appender,
     pub(crate) index: Index,
     pub(crate) log_end: u64,
+    pub(crate) queues_durable: u64,
     pub(crate) rounds: crate::upkeep::Rounds,
     pub(crate) tombstones: crate::folder::Tombstones,
 }
@@ -140,13 +143,14 @@ impl Core {
             bound: AtomicU64::new(UNBOUND),
             held: Mutex::default(),
             durable: AtomicU64::new(parts.log_end),
-            queues_durable: AtomicU64::new(parts.log_end),
+            queues_durable: AtomicU64::new(parts.queues_durable),
             next: Mutex::new(None),
             prepare_at: AtomicU64::new(u64::MAX),
             preparer: OnceLock::new(),
             flusher: OnceLock::new(),
             flusher_waits: AtomicBool::new(false),
             disk_used: AtomicU8::new(0),
+            log_disk_used: AtomicU8::new(0),
             flushing: Mutex::new(Vec::new()),
             rounds: Mutex::new(parts.rounds),
             tombstones: Mutex::new(parts.tombstones),

@@ -24,7 +24,9 @@ pub struct Cleaned {
 /// Runs one round; `manual` deletes expired files at any hour.
 pub(crate) fn run(core: &Core, manual: bool) -> Cleaned {
     let mut cleaned = Cleaned::default();
-    let used = core.disk_used.load(std::sync::atomic::Ordering::Relaxed);
+    let used = core
+        .log_disk_used
+        .load(std::sync::atomic::Ordering::Relaxed);
     let options = core.tuned.get();
     let at_once = used > options.disk_force_clean_percent;
     let hour = hour_of_day(core);

@@ -12,7 +12,7 @@ use std::{
 use rustc_hash::FxHashMap;
 use rustix::fs::FlockOperation;
 
-use crate::error::OpenError;
+use crate::{error::OpenError, storage::is_full};
 
 /// The locked folder.
 #[derive(Debug)]
@@ -63,10 +63,13 @@ impl Folder {
         self.abort().exists()
     }
 
-    /// Leaves the marker that stands while the store is open.
+    /// Leaves the marker that stands while the store is open; on a full disk an empty one does.
     pub(crate) fn mark_open(&self) -> Result<(), OpenError> {
         let path = self.abort();
-        fs::write(&path, std::process::id().to_string()).map_err(OpenError::io("write", &path))
+        match fs::write(&path, std::process::id().to_string()) {
+            Err(error) if is_full(&error) && path.exists() => Ok(()),
+            written => written.map_err(OpenError::io("write", &path)),
+        }
     }
 
     /// Takes the marker away.
@@ -82,8 +85,11 @@ impl Folder {
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("tmp");
     let mut file = File::create(&temporary)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
+    if let Err(error) = file.write_all(bytes).and_then(|()| file.sync_all()) {
+        // It may hold the last room of the disk.
+        let _ = fs::remove_file(&temporary);
+        return Err(error);
+    }
     fs::rename(&temporary, path)?;
     if let Some(dir) = path.parent() {
         File::open(dir)?.sync_all()?;

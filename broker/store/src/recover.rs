@@ -5,7 +5,8 @@
 //! zeroed, so that a stale record can never follow a new one. Queue files are only probed for their
 //! last trusted entry. If a queue turns out to lack more (its folder or a file was lost), the walk
 //! starts again further back. **Invariant:** afterwards every queue is dense and unique and names only
-//! records that are in the log, and everything is on the disk.
+//! records that are in the log, and everything is on the disk, except queue entries for which it has no
+//! room: those wait in memory, and the checkpoint with them.
 
 use std::{
     fs::{self, File},
@@ -35,7 +36,7 @@ use crate::{
         table::{QUEUES_MAX, Table},
         unit::Unit,
     },
-    storage::Disk,
+    storage::{Disk, DiskAction, is_full},
     tails::Tails,
     upkeep::Rounds,
 };
@@ -180,6 +181,8 @@ struct Pass {
     needed: Option<u64>,
     added: usize,
     reported: u64,
+    /// By a queue's serial: a record that states index 0 behind other entries, until it is judged.
+    doubted: FxHashMap<u64, (Arc<Queue>, Unit)>,
 }
 
 impl Recovery<'_> {
@@ -263,8 +266,12 @@ impl Recovery<'_> {
                 needed: None,
                 added: 0,
                 reported: from,
+                doubted: FxHashMap::default(),
             };
             let reached = self.walk(&mut pass, end)?;
+            for (queue, unit) in std::mem::take(&mut pass.doubted).into_values() {
+                self.judge(&mut pass, &queue, unit, None)?;
+            }
             end = Some(end.unwrap_or(reached));
             match pass.needed {
                 None => break,
@@ -383,7 +390,8 @@ impl Recovery<'_> {
         let Some((id, tags_code)) = dispatch::entry_of(self.options, record) else {
             return Ok(());
         };
-        if at < self.tombstones.below(record.topic) {
+        let deleted_below = self.tombstones.below(record.topic);
+        if at < deleted_below {
             return Ok(());
         }
         let Some(queue) = self.table.of_record(record.topic, id) else {
@@ -395,6 +403,54 @@ impl Recovery<'_> {
             size: len as u32,
             tags_code,
         };
+        let serial = queue.name().serial;
+        if let Some((_, doubted)) = pass.doubted.remove(&serial) {
+            self.judge(pass, &queue, doubted, Some(index))?;
+        }
+        let undeleted = deleted_below..at;
+        if index == 0
+            && queue
+                .last_offset()
+                .is_some_and(|last| undeleted.contains(&last))
+        {
+            pass.doubted.insert(serial, (queue, unit));
+            return Ok(());
+        }
+        self.enter(pass, &queue, index, unit)
+    }
+
+    /// A record states index 0 behind other entries, and no deletion is noted between them. Either its
+    /// topic was made again (Java notes no deletions, and a replica may hear of one late), or the field is
+    /// damaged, which no CRC covers. The index of the queue's next record tells: it goes on from the one
+    /// or from the other. Without such a record the queue's files do, which a deletion would have taken.
+    fn judge(
+        &mut self,
+        pass: &mut Pass,
+        queue: &Queue,
+        unit: Unit,
+        follower: Option<u64>,
+    ) -> io::Result<()> {
+        let made_again = match follower {
+            Some(index) => index <= 1 || index < queue.next(),
+            None => !queue.had_files(),
+        };
+        if made_again {
+            return self.enter(pass, queue, 0, unit);
+        }
+        let range = (unit.offset, unit.end());
+        if !self.report.damaged.contains(&range) {
+            tracing::error!(
+                topic = %queue.topic,
+                queue = queue.id,
+                at = unit.offset,
+                "the queue offset of a record is damaged: its message is lost"
+            );
+            self.report.damaged.push(range);
+        }
+        Ok(())
+    }
+
+    fn enter(&mut self, pass: &mut Pass, queue: &Queue, index: u64, unit: Unit) -> io::Result<()> {
         let lacks_start = queue.last_offset().is_none()
             && index > queue.next()
             && pass.from > self.log_min()
@@ -423,10 +479,32 @@ impl Recovery<'_> {
     }
 
     fn write_queues(&self) -> io::Result<()> {
-        for queue in self.table.all() {
+        let disk = Disk(self.options.faults.clone());
+        for queue in self.unwritten() {
+            disk.before(DiskAction::WriteQueue)?;
             queue.flush(&self.table.files, u64::MAX)?;
         }
         Ok(())
+    }
+
+    /// Queues with entries that are in memory only.
+    fn unwritten(&self) -> Vec<Arc<Queue>> {
+        let mut queues = self.table.all();
+        queues.retain(|queue| queue.has_tail());
+        queues
+    }
+
+    /// Writes the entries that were made again; `false` if some must wait for room. They may if the
+    /// checkpoint, left as it is, makes the next start walk the same log.
+    fn write_queues_if_room(&self, checkpoint: &Checkpoint, end: u64) -> io::Result<bool> {
+        let may_wait = checkpoint.queues_below == Some(self.trusted) && self.trusted <= end;
+        match self.write_queues() {
+            Err(error) if may_wait && is_full(&error) => {
+                tracing::warn!(%error, "queue entries stay in memory");
+                Ok(false)
+            }
+            written => written.map(|()| true),
+        }
     }
 
     /// Makes the disk agree and hands the parts over.
@@ -440,7 +518,7 @@ impl Recovery<'_> {
         let segments = self.cut_log(folder, end).map_err(io)?;
         // A power cut may have taken the end at which a topic was deleted: what comes there is new.
         self.tombstones.cut(end).map_err(io)?;
-        self.write_queues().map_err(io)?;
+        let written = self.write_queues_if_room(&checkpoint, end).map_err(io)?;
         self.cut_queues = !self.stale.is_empty();
         for queue in std::mem::take(&mut self.stale) {
             self.table
@@ -449,9 +527,11 @@ impl Recovery<'_> {
                 .map_err(io)?;
         }
         self.force_to_disk(&segments, folder, end).map_err(io)?;
-        checkpoint.log_time = self.last_stored_at;
-        checkpoint.queue_time = self.last_stored_at;
-        checkpoint.queues_below = Some(end);
+        if written {
+            checkpoint.log_time = self.last_stored_at;
+            checkpoint.queue_time = self.last_stored_at;
+            checkpoint.queues_below = Some(end);
+        }
         checkpoint.confirm = checkpoint.confirm.clamp(0, end as i64);
         self.report.confirmed = CommitLogOffset::new(checkpoint.confirm as u64);
         let log_min = self.log_min();
@@ -465,7 +545,13 @@ impl Recovery<'_> {
         .map_err(io)?;
         index.checkpoint(&mut checkpoint);
         checkpoint.save(&folder.root).map_err(io)?;
-        tails_of(&self.table, end).save(&folder.root).map_err(io)?;
+        if written {
+            tails_of(&self.table, end).save_if_room(&folder.root)
+        } else {
+            // The old hint may be all that tells of lost files.
+            Tails::forget_behind(&folder.root, end)
+        }
+        .map_err(io)?;
         let current = segments
             .last()
             .cloned()
@@ -476,12 +562,15 @@ impl Recovery<'_> {
         self.report.log_min = log_min;
         self.report.log_end = end;
         (self.report.topics, self.report.queues) = self.table.counts();
+        let mut appender = Appender::new(current, writer, self.last_stored_at);
+        appender.dirty = self.unwritten();
         let parts = Parts {
-            appender: Appender::new(current, writer, self.last_stored_at),
+            appender,
             chain: Chain::new(folder.log.clone(), self.options.segment_bytes, segments),
             table: self.table,
             index,
             log_end: end,
+            queues_durable: if written { end } else { self.trusted },
             rounds: Rounds::new(checkpoint),
             tombstones: self.tombstones,
         };

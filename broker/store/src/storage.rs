@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** every allocation, write and sync of the store asks its hook first. Does no IO.
 
-use std::{fmt, io, sync::Arc};
+use std::{fmt, io, path::Path, sync::Arc};
 
 /// What the store is about to do to the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -35,6 +35,10 @@ pub trait FaultHook: Send + Sync {
     fn log_synced(&self, _from: u64, _to: u64) {}
     /// The disk has all that was written to any file of the store.
     fn all_synced(&self) {}
+    /// Percent in use of the disk that holds `folder`, in place of what the system says.
+    fn used_percent(&self, _folder: &Path) -> Option<u8> {
+        None
+    }
 }
 
 /// An optional hook.
@@ -59,6 +63,11 @@ impl Disk {
         if let Some(hook) = &self.0 {
             hook.all_synced();
         }
+    }
+
+    /// Asks the hook.
+    pub(crate) fn used_percent(&self, folder: &Path) -> Option<u8> {
+        self.0.as_ref()?.used_percent(folder)
     }
 }
 

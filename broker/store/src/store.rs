@@ -87,7 +87,7 @@ pub struct StoreState {
     pub topics: usize,
     /// Queues.
     pub queues: usize,
-    /// Percent of the disk in use.
+    /// Percent of the disk in use; of the fuller one if the log has its own.
     pub disk_used_percent: u8,
     /// Store time of the last record.
     pub last_stored_at: Timestamp,
@@ -302,9 +302,9 @@ impl MessageStore {
         (!unit.is_blank()).then_some((CommitLogOffset::new(unit.offset), unit.size, unit.tags_code))
     }
 
-    /// Bytes of the store's disk, all and free; `None` if the system does not say.
+    /// Bytes of the log's disk, all and free; `None` if the system does not say.
     pub fn disk_space(&self) -> Option<(u64, u64)> {
-        let stat = rustix::fs::statvfs(&self.core().options.root).ok()?;
+        let stat = rustix::fs::statvfs(self.core().chain.dir()).ok()?;
         Some((
             stat.f_blocks.saturating_mul(stat.f_frsize),
             stat.f_bfree.saturating_mul(stat.f_frsize),
@@ -463,7 +463,7 @@ impl MessageStore {
         core.flush_log()?;
         core.index.close()?;
         upkeep::write_queues(core, true)?;
-        recover::tails_of(&core.table, core.end()).save(&core.options.root)?;
+        recover::tails_of(&core.table, core.end()).save_if_room(&core.options.root)?;
         if let Some(next) = lock(&core.next).take() {
             std::fs::remove_file(&next.path)?;
         }

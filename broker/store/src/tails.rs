@@ -11,9 +11,9 @@
 //! **Invariant:** the file is whole or ignored. It is a hint: nothing is ever made from it but the
 //! suspicion that a queue must be rebuilt. Java does not know it.
 
-use std::{io, path::Path};
+use std::{fs, io, path::Path};
 
-use crate::folder;
+use crate::{folder, storage::is_full};
 
 const MAGIC: u64 = 0x524D_5154_0000_0001;
 const NAME: &str = "queuetails";
@@ -27,11 +27,31 @@ pub(crate) struct Tails {
 
 impl Tails {
     pub(crate) fn load(root: &Path) -> Option<Self> {
-        Self::decode(&std::fs::read(root.join(NAME)).ok()?)
+        Self::decode(&fs::read(root.join(NAME)).ok()?)
     }
 
     pub(crate) fn save(&self, root: &Path) -> io::Result<()> {
         folder::replace(&root.join(NAME), &self.encode())
+    }
+
+    /// The same, but a full disk keeps the hint it has, as after a crash.
+    pub(crate) fn save_if_room(&self, root: &Path) -> io::Result<()> {
+        match self.save(root) {
+            Err(error) if is_full(&error) => {
+                tracing::warn!(%error, "no room to note where queues end");
+                Self::forget_behind(root, self.log_end)
+            }
+            saved => saved,
+        }
+    }
+
+    /// Removes a hint that speaks of more log than there is: other records will stand there.
+    pub(crate) fn forget_behind(root: &Path, log_end: u64) -> io::Result<()> {
+        if Self::load(root).is_none_or(|old| old.log_end <= log_end) {
+            return Ok(());
+        }
+        fs::remove_file(root.join(NAME))?;
+        fs::File::open(root)?.sync_all()
     }
 
     fn encode(&self) -> Vec<u8> {

@@ -6,6 +6,7 @@
 use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
+    path::Path,
     sync::{Arc, Condvar, Mutex, atomic::Ordering},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
@@ -237,14 +238,25 @@ fn upkeep_loop(core: &Core, stop: &Stop) {
     }
 }
 
-/// Reads how full the disk is and refuses or takes appends by it.
+fn used_percent(core: &Core, folder: &Path) -> Option<u8> {
+    core.disk.used_percent(folder).or_else(|| {
+        let stat = rustix::fs::statvfs(folder).ok()?;
+        let used = stat.f_blocks.saturating_sub(stat.f_bfree);
+        let reachable = used.saturating_add(stat.f_bavail).max(1);
+        Some((used.saturating_mul(100) / reachable).min(100) as u8)
+    })
+}
+
+/// Reads how full the disks are: the log's folder may be a link to one of its own. Log files are deleted
+/// by that one; appends need room on both.
 pub(crate) fn check_disk(core: &Core) {
-    let Ok(stat) = rustix::fs::statvfs(&core.options.root) else {
+    let log = used_percent(core, core.chain.dir());
+    if let Some(log) = log {
+        core.log_disk_used.store(log, Ordering::Relaxed);
+    }
+    let Some(percent) = log.max(used_percent(core, &core.options.root)) else {
         return;
     };
-    let used = stat.f_blocks.saturating_sub(stat.f_bfree);
-    let reachable = used.saturating_add(stat.f_bavail).max(1);
-    let percent = (used.saturating_mul(100) / reachable).min(100) as u8;
     core.disk_used.store(percent, Ordering::Relaxed);
     let limit = core.tuned.get().disk_full_percent;
     let full = percent > limit;

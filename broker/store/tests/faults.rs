@@ -5,7 +5,8 @@ mod common;
 
 use std::{
     fs, io,
-    os::unix::fs::MetadataExt,
+    os::unix::fs::{MetadataExt, symlink},
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -326,7 +327,7 @@ fn fill(store: &MessageStore) {
     indexed(store);
 }
 
-fn log_files(dir: &std::path::Path) -> usize {
+fn log_files(dir: &Path) -> usize {
     fs::read_dir(dir.join("commitlog")).unwrap().count()
 }
 
@@ -508,4 +509,142 @@ fn an_append_that_stalls_holds_up_no_question_and_no_append_beyond_its_patience(
         clock.over.wait();
     });
     assert_eq!(bodies(&store, "T", 0).len(), 2);
+}
+
+/// Two disks: the one that `log` lies on, and the one of everything else.
+struct TwoDisks {
+    log: PathBuf,
+    log_used: u8,
+    other_used: u8,
+}
+
+impl FaultHook for TwoDisks {
+    fn before(&self, _: DiskAction) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn used_percent(&self, folder: &Path) -> Option<u8> {
+        let is_log = folder.canonicalize().ok()? == self.log;
+        Some(if is_log {
+            self.log_used
+        } else {
+            self.other_used
+        })
+    }
+}
+
+#[test]
+fn a_linked_log_loses_files_by_its_own_disk_and_appends_are_refused_by_the_fuller_one() {
+    for (log_used, other_used) in [(5, 95), (95, 5)] {
+        let [dir, log] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        symlink(log.path(), dir.path().join("commitlog")).unwrap();
+        fill(&open(dir.path()).0);
+        let (store, _) = open_with(StoreOptions {
+            disk_max_used_percent: 75,
+            disk_force_clean_percent: 85,
+            disk_full_percent: 90,
+            faults: Some(Arc::new(TwoDisks {
+                log: log.path().canonicalize().unwrap(),
+                log_used,
+                other_used,
+            })),
+            ..options(dir.path())
+        });
+        let refused = NotWritable::DiskOverLimit { percent: 95 };
+        assert_eq!(store.state().not_writable, Some(refused));
+        store.delete_expired(false);
+        assert_eq!(store.min_offset().get() > 0, log_used > 85, "{log_used}");
+    }
+}
+
+/// No queue entry and no log finds room while it is switched on.
+struct NoRoom(AtomicBool);
+
+impl FaultHook for NoRoom {
+    fn before(&self, action: DiskAction) -> io::Result<()> {
+        let takes_room = matches!(action, DiskAction::WriteQueue | DiskAction::AllocateLog);
+        if takes_room && self.0.load(Ordering::SeqCst) {
+            return Err(io::Error::from_raw_os_error(ENOSPC));
+        }
+        Ok(())
+    }
+}
+
+/// Lets the next write of a file meet a full disk.
+fn no_room_for(dir: &Path, name: &str) {
+    let _ = fs::remove_file(dir.join(name));
+    symlink("/dev/full", dir.join(name)).unwrap();
+}
+
+/// Opens a folder after a crash, on a disk that has no block left.
+fn open_full(dir: &Path) -> (MessageStore, RecoveryReport, Arc<NoRoom>) {
+    for name in ["abort", "boot.tmp", "queuetails.tmp"] {
+        no_room_for(dir, name);
+    }
+    let full = Arc::new(NoRoom(AtomicBool::new(true)));
+    let (store, report) = open_with(StoreOptions {
+        faults: Some(full.clone()),
+        ..options(dir)
+    });
+    (store, report, full)
+}
+
+#[test]
+fn a_store_starts_on_a_full_disk_serves_reads_and_writes_its_queues_when_there_is_room() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    fill(&store);
+    let checkpointed = store.max_offset().get();
+    put(&store, "T", 0, b"tail");
+    put(&store, "New", 0, b"tail");
+    drop(store);
+    fs::write(dir.path().join("boot"), "another async whole\n").unwrap();
+    let counts = |store: &MessageStore| ["T", "New"].map(|topic| bodies(store, topic, 0).len());
+    drop(open_full(dir.path()));
+
+    let (store, report, full) = open_full(dir.path());
+    assert!(report.may_lack_acknowledged, "the first start noted it");
+    assert_eq!((report.rebuilt_entries, counts(&store)), (2, [501, 1]));
+    assert_eq!(store.state().queues_durable, checkpointed);
+    let refused = store.append_one(&message("T", 0, b"x", b""));
+    assert_eq!(refused, Err(AppendError::DiskFull));
+    full.0.store(false, Ordering::SeqCst);
+    no_room_for(dir.path(), "queuetails.tmp");
+    store.shutdown().unwrap();
+    drop(store);
+
+    let (store, report) = open(dir.path());
+    assert!(report.clean);
+    assert_eq!((report.records, counts(&store)), (0, [501, 1]));
+}
+
+#[test]
+fn queue_files_that_a_full_disk_cannot_take_back_are_missed_again_at_the_next_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    fill(&store);
+    store.shutdown().unwrap();
+    drop(store);
+    fs::remove_dir_all(dir.path().join("consumequeue/Old")).unwrap();
+    assert_eq!(bodies(&open_full(dir.path()).0, "Old", 0).len(), 60);
+    fs::remove_file(dir.path().join("queuetails.tmp")).unwrap();
+    assert_eq!(bodies(&open(dir.path()).0, "Old", 0).len(), 60);
+}
+
+#[test]
+fn a_hint_of_a_longer_log_does_not_outlive_a_start_that_has_no_room_for_a_new_one() {
+    let [longer, dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    for (folder, messages) in [(&longer, 3), (&dir, 2)] {
+        let (store, _) = open(folder.path());
+        for _ in 0..messages {
+            put(&store, "T", 0, b"x");
+        }
+        store.shutdown().unwrap();
+    }
+    let hint = dir.path().join("queuetails");
+    drop(open_full(dir.path()));
+    assert!(hint.exists(), "one that is true stays");
+    fs::copy(longer.path().join("queuetails"), &hint).unwrap();
+    assert_eq!(bodies(&open_full(dir.path()).0, "T", 0).len(), 2);
+    assert!(!hint.exists());
 }

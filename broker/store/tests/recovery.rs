@@ -414,3 +414,80 @@ fn bodies_with_a_zero_crc_and_empty_parts_survive_a_full_check() {
     assert_eq!(bodies(&store, "T", 0).len(), 3);
     assert_eq!(bodies(&store, &"t".repeat(200), 0).len(), 1);
 }
+
+/// 256 messages, perhaps a checkpoint, and `tail` more, of which the first loses the one bit of its
+/// queue offset. Gives where that record lies.
+fn with_offset_256_flipped_to_0(dir: &Path, checkpoint: bool, tail: u32) -> (u64, u64) {
+    let (store, _) = open(dir);
+    for index in 0..256u32 {
+        put(&store, "T", 0, &index.to_be_bytes());
+    }
+    if checkpoint {
+        store.checkpoint().unwrap();
+    }
+    let flipped = put(&store, "T", 0, b"flipped");
+    for _ in 1..tail {
+        put(&store, "T", 0, b"later");
+    }
+    drop(store);
+    harm(dir, flipped.offset.get() + 26, &[0]);
+    (flipped.offset.get(), flipped.end.get())
+}
+
+#[test]
+fn a_queue_offset_flipped_to_zero_costs_its_own_message_and_not_the_queue() {
+    for (checkpoint, tail) in [(true, 1), (true, 3), (false, 3)] {
+        let dir = tempfile::tempdir().unwrap();
+        let flipped = with_offset_256_flipped_to_0(dir.path(), checkpoint, tail);
+        let (store, report) = open(dir.path());
+        let what = format!("checkpoint: {checkpoint}, tail: {tail}");
+        assert_eq!(report.damaged, [flipped], "{what}");
+        let more = put(&store, "T", 0, b"more").queue_offset.get() as i64;
+        assert_eq!(more, if tail == 1 { 256 } else { 259 }, "{what}");
+        let check = |store: &MessageStore| {
+            for index in (0..=more).filter(|index| tail == 1 || *index != 256) {
+                let outcome = store.read(&request("T", 0, index));
+                assert_eq!(outcome.queue_offsets.first(), Some(&index), "{what}");
+            }
+        };
+        check(&store);
+        drop(store);
+        fs::remove_file(dir.path().join("checkpoint")).unwrap();
+        fs::remove_dir_all(dir.path().join("consumequeue")).unwrap();
+        check(&open(dir.path()).0);
+    }
+}
+
+/// As in a folder of Java's, or of a replica. A walk that went back for the first entries of the old
+/// queue put its messages behind those of the new one.
+#[test]
+fn a_checkpointed_topic_that_was_made_again_without_a_note_has_its_new_messages_only() {
+    for (new, files_are_back) in [(1, false), (3, false), (3, true)] {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, _) = open(dir.path());
+        for index in 0..60u32 {
+            put(&store, "T", 0, b"old");
+            if index == 40 {
+                store.checkpoint().unwrap();
+            }
+        }
+        let before = crash_copy(dir.path());
+        store.delete_topic("T").unwrap();
+        for _ in 0..new {
+            put(&store, "T", 0, b"new");
+        }
+        drop(store);
+        fs::remove_file(dir.path().join("deletedtopics")).unwrap();
+        if files_are_back {
+            let queues = "consumequeue/T";
+            fs::rename(before.path().join(queues), dir.path().join(queues)).unwrap();
+        }
+        let (store, report) = open(dir.path());
+        assert_eq!(
+            bodies(&store, "T", 0),
+            vec![b"new"; new],
+            "{files_are_back}"
+        );
+        assert_eq!(report.damaged, []);
+    }
+}

@@ -5,7 +5,7 @@
 
 use crate::local::plan::ProcessPlan;
 use std::fs::{File, OpenOptions, TryLockError};
-use std::io::{ErrorKind, Read as _, Seek as _, Write as _};
+use std::io::{ErrorKind, Read as _, Seek as _, Write};
 use std::path::{Path, PathBuf};
 
 const RUN_LOCK: &str = "up.lock";
@@ -78,9 +78,17 @@ fn take(dir: &Path, name: &str) -> Result<ProcessLock, ClaimError> {
     }
     file.set_len(0)
         .and_then(|()| file.rewind())
-        .and_then(|()| writeln!(file, "{}", std::process::id()))
+        .and_then(|()| sign(&mut file))
         .map_err(unusable(&path))?;
     Ok(ProcessLock { _file: file })
+}
+
+/// Names this process as the owner, if there is room: a broker must start to make some.
+fn sign(file: &mut impl Write) -> std::io::Result<()> {
+    writeln!(file, "{}", std::process::id()).or_else(|error| match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Ok(()),
+        _ => Err(error),
+    })
 }
 
 fn owner(file: &mut File) -> String {
@@ -179,6 +187,13 @@ mod tests {
         assert!(refusal.contains("--data"));
         drop(held);
         assert!(ProcessLock::take_run(dir.path()).is_ok());
+    }
+
+    #[test]
+    fn an_owner_goes_without_its_name_on_a_full_disk_but_not_after_another_failure() {
+        let mut full = File::options().write(true).open("/dev/full").unwrap();
+        assert!(sign(&mut full).is_ok());
+        assert!(sign(&mut File::open("/dev/null").unwrap()).is_err());
     }
 
     #[test]

@@ -52,6 +52,8 @@ pub(crate) struct State {
     dirty_in: u32,
     gone: bool,
     starts_inside: bool,
+    /// It had entries in its files when the store was opened, and did not begin anew since.
+    had_files: bool,
 }
 
 /// What a queue knew of a record that recovery found.
@@ -73,6 +75,7 @@ impl Queue {
             tail_base: loaded.next,
             last_offset: loaded.last_offset,
             written_end: loaded.last_end,
+            had_files: loaded.last_offset.is_some(),
             ..State::default()
         };
         Self {
@@ -105,6 +108,11 @@ impl Queue {
     /// Where the last entry's record starts.
     pub(crate) fn last_offset(&self) -> Option<u64> {
         lock(&self.state).last_offset
+    }
+
+    /// Whether it goes on from entries that the start found in its files.
+    pub(crate) fn had_files(&self) -> bool {
+        lock(&self.state).had_files
     }
 
     /// Index behind the last entry whose record ends at or below `limit`; the first one if the files that
@@ -316,14 +324,22 @@ impl Queue {
         force: bool,
     ) -> io::Result<Replayed> {
         let mut state = lock(&self.state);
+        // Whatever its index: it may be of an earlier topic of this name, whose queue was longer.
+        if state.last_offset.is_some_and(|last| unit.offset <= last) {
+            return Ok(Replayed::Known);
+        }
         if index < state.next {
-            if state.last_offset.is_some_and(|last| unit.offset <= last) {
-                return Ok(Replayed::Known);
-            }
             if index > 0 {
                 return Ok(state.fill_blank(index, unit));
             }
             // The topic was deleted and made again: a later record has the first index.
+            tracing::warn!(
+                topic = %self.topic,
+                queue = self.id,
+                at = unit.offset,
+                ended = state.next,
+                "a record begins its queue anew: earlier messages count as those of a deleted topic"
+            );
             drop(state);
             self.restart(files, 0)?;
             state = lock(&self.state);
@@ -361,7 +377,10 @@ impl Queue {
 
     /// Drops all entries; the next one gets `index`.
     pub(crate) fn restart(&self, files: &Files, index: u64) -> io::Result<()> {
-        files.cut(self.name(), 0)?;
+        // Recovery takes files that are there as proof that the queue did not begin anew.
+        for changed in files.cut(self.name(), 0)? {
+            changed.sync_all()?;
+        }
         let mut state = lock(&self.state);
         *state = State {
             next: index,

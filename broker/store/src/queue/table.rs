@@ -157,6 +157,7 @@ impl Table {
     }
 
     /// Deletes the files of a topic that was [detached](Self::detach); `false` if there were none.
+    /// No power cut brings them back: recovery takes files as proof that their topic was not deleted.
     pub(crate) fn delete_files(&self, topic: &str) -> io::Result<bool> {
         if rmq_types::TopicName::check(topic).is_err() {
             return Ok(false);
@@ -165,7 +166,10 @@ impl Table {
         self.with_io(|| match std::fs::remove_dir_all(&dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
-            Ok(()) => Ok(true),
+            Ok(()) => {
+                std::fs::File::open(self.files.dir())?.sync_all()?;
+                Ok(true)
+            }
         })
     }
 }

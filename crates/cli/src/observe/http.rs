@@ -1,11 +1,13 @@
 //! The socket of the health page: HTTP/1.1, one request per connection.
 //!
 //! **Invariant:** bounded whoever connects: at most 64 connections, 8 KiB of head, five seconds
-//! each. It runs beside the role, so that a start that takes long, or a hung role, can be seen.
+//! each; the oldest makes room for a new one, so that silent peers keep no probe waiting. It runs
+//! beside the role, so that a start that takes long, or a hung role, can be seen.
 
 use super::page::{self, HEAD_BYTES_MAX, Part};
 use super::{HealthSource, Starting};
 use anyhow::Context as _;
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::OnceLock;
@@ -13,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 const CONNECTIONS_MAX: usize = 64;
@@ -55,7 +57,7 @@ impl Observer {
             stopping: AtomicBool::new(false),
         });
         let mut tasks = JoinSet::new();
-        tasks.spawn(serve(listener, Arc::clone(&shared)));
+        tasks.spawn(serve(listener, Arc::clone(&shared), DEADLINE));
         Ok(Self {
             addr,
             shared,
@@ -78,20 +80,25 @@ impl Observer {
     }
 }
 
-async fn serve(listener: TcpListener, shared: Arc<Shared>) {
+async fn serve(listener: TcpListener, shared: Arc<Shared>, deadline: Duration) {
     let mut connections = JoinSet::new();
+    let mut by_age: VecDeque<AbortHandle> = VecDeque::new();
     loop {
-        while connections.len() >= CONNECTIONS_MAX {
-            connections.join_next().await;
-        }
-        while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, _)) => {
+                while connections.try_join_next().is_some() {}
+                by_age.retain(|connection| !connection.is_finished());
+                if connections.len() >= CONNECTIONS_MAX {
+                    if let Some(oldest) = by_age.pop_front() {
+                        oldest.abort();
+                    }
+                    connections.join_next().await;
+                }
                 let shared = Arc::clone(&shared);
-                connections.spawn(async move {
+                by_age.push_back(connections.spawn(async move {
                     // A slow or broken peer is its own problem.
-                    let _ = timeout(DEADLINE, exchange(stream, &shared)).await;
-                });
+                    let _ = timeout(deadline, exchange(stream, &shared)).await;
+                }));
             }
             Err(error) => {
                 tracing::warn!(%error, "the health page cannot accept");
@@ -172,14 +179,31 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn many_silent_connections_do_not_take_the_page_away_for_good() {
-        let observer = bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
-        let mut silent = Vec::new();
-        for _ in 0..CONNECTIONS_MAX {
-            silent.push(TcpStream::connect(observer.local_addr()).await.unwrap());
-        }
-        silent.truncate(CONNECTIONS_MAX / 2);
-        assert_eq!(get(observer.local_addr(), "/livez").await, "200");
+    async fn a_probe_takes_the_place_of_the_oldest_when_silent_peers_hold_all_connections() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap();
+        let shared = Arc::new(Shared {
+            role: "test",
+            starting: Arc::new(String::new),
+            source: OnceLock::new(),
+            stopping: AtomicBool::new(false),
+        });
+        let mut tasks = JoinSet::new();
+        // No connection ends by its age.
+        tasks.spawn(serve(listener, shared, Duration::MAX));
+        let probed = async {
+            let mut silent = Vec::new();
+            for _ in 0..CONNECTIONS_MAX {
+                silent.push(TcpStream::connect(addr).await.unwrap());
+            }
+            assert_eq!(get(addr, "/livez").await, "200");
+            assert_eq!(silent[0].read(&mut [0]).await.unwrap(), 0);
+            let request = b"GET /livez HTTP/1.1\r\n\r\n";
+            silent[1].write_all(request).await.unwrap();
+            assert_eq!(silent[1].read(&mut [0]).await.unwrap(), 1);
+        };
+        let ended = timeout(Duration::from_mins(1), probed).await;
+        ended.expect("the probe waits for a place");
     }
 
     #[tokio::test]

@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod admin_verbs;
 #[cfg(test)]
+mod bench;
+#[cfg(test)]
 mod gateway;
 #[cfg(test)]
 mod memory;

@@ -1,0 +1,109 @@
+//! The loads of `bench` against a broker of this program: counts only, never time or speed.
+
+use crate::program::{Running, run, write};
+use serde_json::{Value, json};
+use std::process::Output;
+use tempfile::TempDir;
+
+const FREE: &str = "127.0.0.1:0";
+/// On a busy computer an append may take long: no send is refused for that.
+const PATIENT: &str = "osPageCacheBusyTimeOutMills=60000\nwaitTimeMillsInSendQueue=60000\n\
+                       waitTimeMillsInAdminBrokerQueue=60000\n";
+/// Each connection sends its first request however short the time is, and waits for the answer.
+const SHORT: &str = "-c 2 --warmup 0s -d 20ms";
+
+struct Broker {
+    address: String,
+    _process: Running,
+    _folder: TempDir,
+}
+
+impl Broker {
+    fn start() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let config = write(folder.path(), "broker.conf", PATIENT);
+        let data = folder.path().join("store").display().to_string();
+        let common = ["broker", "--listen", FREE, "--http", FREE, "--ready-line"];
+        let mut process =
+            Running::start(&[&common[..], &["-c", &config, "--data", &data]].concat());
+        Self {
+            address: process.json()["address"].as_str().unwrap().to_owned(),
+            _process: process,
+            _folder: folder,
+        }
+    }
+
+    fn bench(&self, words: &str) -> Output {
+        let line = format!("bench {words} {} -o json", self.address);
+        run(&line.split(' ').collect::<Vec<_>>())
+    }
+}
+
+/// All of standard output is one JSON document.
+#[track_caller]
+fn document(output: &Output) -> Value {
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{said}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// Messages that the one report of a list counts, in which nothing may have failed.
+#[track_caller]
+fn acknowledged(reports: &Value) -> u64 {
+    assert_eq!(reports.as_array().unwrap().len(), 1, "{reports}");
+    let report = &reports[0];
+    assert_eq!(report["errors"], json!({}), "{report}");
+    assert_eq!(report["lost_connections"], 0, "{report}");
+    assert_eq!(report["unanswered"], 0, "{report}");
+    report["acknowledged"].as_u64().unwrap()
+}
+
+#[test]
+fn bench_send_finds_as_many_messages_stored_as_were_acknowledged() {
+    let reports = document(&Broker::start().bench(&format!("send {SHORT} --verify")));
+    assert!(acknowledged(&reports) >= 2, "{reports}");
+    assert_eq!(reports[0]["stored"], acknowledged(&reports));
+}
+
+#[test]
+fn bench_pull_gets_the_messages_that_it_filled_in() {
+    let broker = Broker::start();
+    // A time in which no answer came is a failure that asks for a longer one.
+    let output = ["20ms", "200ms", "2s", "20s"]
+        .iter()
+        .map(|time| {
+            broker.bench(&format!(
+                "pull -c 1 -q 1 --fill 32 -m 8 --warmup 0s -d {time}"
+            ))
+        })
+        .find(|output| !String::from_utf8_lossy(&output.stderr).contains("no message came"));
+    let pulled = acknowledged(&document(&output.expect("no message came")));
+    assert!(pulled > 0 && pulled.is_multiple_of(8), "{pulled}");
+}
+
+#[test]
+fn bench_latency_sees_every_message_arrive() {
+    let reports = document(&Broker::start().bench("latency -n 3 --gap 1ms"));
+    assert_eq!(acknowledged(&reports), 3);
+}
+
+#[test]
+fn bench_topics_sends_to_the_topics_that_it_made() {
+    let reports = document(&Broker::start().bench(&format!("topics {SHORT} --topics 3")));
+    assert!(acknowledged(&reports) >= 2, "{reports}");
+    assert!(reports[0]["setup_seconds"].is_number(), "{reports}");
+}
+
+#[test]
+fn bench_compare_sets_the_broker_against_the_floor_that_it_starts() {
+    // No two runs are more than 100 % apart: no pair is discarded.
+    let words = format!("compare send {SHORT} -n 1 --drift 100");
+    let outcome = document(&Broker::start().bench(&words));
+    assert_eq!(outcome["reference"], "floor broker");
+    assert_eq!([&outcome["pairs"], &outcome["discarded"]], [1, 0]);
+    assert_eq!(outcome["clean"], true, "{outcome}");
+    for side in ["runs", "reference_runs"] {
+        assert!(acknowledged(&outcome[side]) >= 2, "{outcome}");
+    }
+    assert_eq!(outcome["figures"][0]["figure"], "messages/s");
+}

@@ -13,6 +13,7 @@ pub mod proxy;
 
 use crate::defaults;
 use crate::duration::DurationText;
+use crate::keys::ANNOTATION_PAUSE;
 use crate::quantity::ByteQuantity;
 use crate::status::RocketMQClusterStatus;
 use brokers::BrokersSpec;
@@ -350,6 +351,14 @@ impl RocketMQCluster {
             .as_deref()
             .or(self.metadata.name.as_deref())
             .unwrap_or_default()
+    }
+
+    /// Whether the manifest or its annotation says that the cluster is to be left alone.
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        let annotations = self.metadata.annotations.as_ref();
+        let word = annotations.and_then(|all| all.get(ANNOTATION_PAUSE));
+        self.spec.operation.paused || word.is_some_and(|word| word == "true")
     }
 }
 

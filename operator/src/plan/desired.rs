@@ -6,7 +6,7 @@ use super::window::{self, Window};
 use crate::ha_keys;
 use crate::observe::GroupSeen;
 use rmq_operator_api::keys::{
-    ANNOTATION_ALLOW_DELETION, ANNOTATION_PAUSE, ANNOTATION_RESTART, ANNOTATION_RESUME_ROLLOUT,
+    ANNOTATION_ALLOW_DELETION, ANNOTATION_RESTART, ANNOTATION_RESUME_ROLLOUT,
     ANNOTATION_SKIP_DRAIN_CHECK,
 };
 use rmq_operator_api::{
@@ -267,7 +267,7 @@ impl Desired {
                 .as_ref()
                 .and_then(|status| status.version.as_ref()?.current.clone()),
             faulty: false,
-            paused: spec.operation.paused || annotation(ANNOTATION_PAUSE) == Some("true"),
+            paused: cluster.is_paused(),
             hibernated: spec.operation.hibernated,
             deleting,
             deletion_blocked: deleting && spec.deletion_policy.protect && !allowed,

@@ -16,7 +16,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Resource, ResourceExt};
 use rmq_admin::Answers;
-use rmq_operator_api::keys::{ANNOTATION_PAUSE, ANNOTATION_SKIP_CLEANUP, FINALIZER_BROKER_OBJECT};
+use rmq_operator_api::keys::{ANNOTATION_SKIP_CLEANUP, FINALIZER_BROKER_OBJECT};
 use rmq_operator_api::{ConditionReason, ConditionType, DrainPhase, RocketMQCluster};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -50,8 +50,7 @@ pub(crate) fn cluster_of<K: Resource>(
 /// What is said of an object while its cluster is paused. It is not ready then, so it is looked at every
 /// [`BUSY`] and goes on that soon after the pause.
 pub(crate) fn paused(cluster: &RocketMQCluster) -> Option<(ConditionReason, String)> {
-    let word = cluster.annotations().get(ANNOTATION_PAUSE);
-    (cluster.spec.operation.paused || word.is_some_and(|word| word == "true")).then(|| {
+    cluster.is_paused().then(|| {
         let text = format!(
             "RocketMQCluster {} is paused: nothing is changed or deleted on its brokers until it is resumed",
             cluster.name_any()

@@ -42,6 +42,13 @@ use crate::{
     work::Workers,
 };
 
+/// Seconds of one append after which the broker is not ready: no client waits so long.
+const STALL_UNREADY_SECONDS: i64 = 30;
+/// And after which it is not alive. Much later: a restart cures no slow disk, and has to read the log from it.
+const STALL_DEAD_SECONDS: i64 = 300;
+/// A NameServer of ours refuses a registration with a longer zone.
+const ZONE_BYTES_MAX: usize = 255;
+
 /// Why a broker does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -194,7 +201,8 @@ impl Broker {
         ready(&self.core)
     }
 
-    /// Whether the process does its work: the store is not poisoned, and waiting requests are served.
+    /// Whether the process does its work: the store is not poisoned, no append has hung for minutes, and
+    /// waiting requests are served.
     pub fn live(&self) -> Result<(), String> {
         live(&self.core)
     }
@@ -213,14 +221,16 @@ impl Broker {
         crate::metrics::render(&self.core)
     }
 
-    /// Stops in order: no new sends, unregister, answer who waits, write everything, close.
+    /// Stops in order: refuse sends, unregister, read no more, answer who waits, write everything, close.
     pub async fn shutdown(mut self) -> Result<(), StartError> {
         self.core.stopping.store(true, Ordering::Release);
-        for listener in &self.listeners {
-            listener.pause();
-        }
+        // Requests are served meanwhile: a NameServer may hang for as long as a producer waits.
         if self.core.replication.is_none() {
             register::unregister_all(&self.core, &self.client).await;
+        }
+        // Before a group is handed over: what was answered after that would not move with the master.
+        for listener in &self.listeners {
+            listener.pause();
         }
         self.core.workers.drain(Duration::from_secs(10)).await;
         self.group.leave(&self.core).await;
@@ -296,6 +306,7 @@ fn ready(core: &Core) -> Result<(), String> {
         return Err("shutting down".to_owned());
     }
     live(core)?;
+    check_appends(core, STALL_UNREADY_SECONDS)?;
     if let Some(replication) = &core.replication {
         replication.ready()?;
     }
@@ -312,6 +323,7 @@ fn live(core: &Core) -> Result<(), String> {
     if let Some(reason) = core.store.poison() {
         return Err(format!("the store is broken: {reason}"));
     }
+    check_appends(core, STALL_DEAD_SECONDS)?;
     // The loop takes the locks of waiting pulls and sends: one that nobody gives back stops it. While
     // the broker stops it has ended on purpose.
     match core.pulse.silence(Instant::now()) {
@@ -321,6 +333,15 @@ fn live(core: &Core) -> Result<(), String> {
         )),
         _ => Ok(()),
     }
+}
+
+/// Who hangs in an append takes no other send, and answers nobody if it is an io thread.
+fn check_appends(core: &Core, seconds_max: i64) -> Result<(), String> {
+    let seconds = core.store.appending_for(core.now()) / 1000;
+    if seconds >= seconds_max {
+        return Err(format!("an append to the log has hung for {seconds} s"));
+    }
+    Ok(())
 }
 
 /// Keys changed over the wire count over the user's own file.
@@ -342,6 +363,9 @@ fn check(settings: &mut Settings) -> Result<(), StartError> {
     schedule::parse_levels(&settings.message_delay_level).map_err(StartError::Setting)?;
     parse_labels(&settings.metrics_label).map_err(StartError::Setting)?;
     delete_hours(&settings.delete_when).map_err(StartError::Setting)?;
+    if settings.zone_name.len() > ZONE_BYTES_MAX {
+        return wrong(format!("zoneName is longer than {ZONE_BYTES_MAX} bytes"));
+    }
     if settings.broker_name.is_empty() {
         settings.broker_name = host_name();
     }

@@ -27,7 +27,7 @@ use crate::{
     handler::send::OwnFields,
     hold::Holds,
     identity::Identity,
-    metadata::{ConfigTable, OffsetTable, PersistError, RequestModes},
+    metadata::{Changed, ConfigTable, OffsetTable, PersistError, RequestModes},
     metrics::{CreateTimes, RpcLatency},
     parked::Parked,
     pop::Pops,
@@ -105,7 +105,8 @@ pub(crate) struct Core {
     pub memory_window: u64,
     /// When the broker started.
     pub started_at: Timestamp,
-    /// Held while the tables are written, and while a topic is deleted.
+    /// Held while the tables are written, while a topic is deleted, and from a change of topics until the
+    /// registrar has it.
     pub writing: Mutex<()>,
     /// Last sign of life of what happens by the clock.
     pub pulse: Pulse,
@@ -218,15 +219,28 @@ impl Core {
 
     /// Puts topics and tells the NameServers; waits for both. Not on an io thread.
     pub(crate) fn put_topics(&self, topics: Vec<TopicConfig>) -> Result<(), PersistError> {
+        self.change_topics(|| self.topics.put(topics, self.now()))
+    }
+
+    /// As [`Core::put_topics`], of a topic that nobody gave settings: one of its name stays as it is.
+    pub(crate) fn add_topic(&self, topic: TopicConfig) -> Result<(), PersistError> {
+        self.change_topics(|| self.topics.put_if_absent(topic, self.now()))
+    }
+
+    fn change_topics(
+        &self,
+        change: impl FnOnce() -> Result<Option<Changed>, PersistError>,
+    ) -> Result<(), PersistError> {
         // One that is being deleted is made anew only when its messages are gone.
         let writing = lock(&self.writing);
-        let changed = self.topics.put(topics, self.now())?;
+        let Some(changed) = change()? else {
+            return Ok(());
+        };
+        // Before any message of these topics.
+        replication::replicate(self);
+        let announcement = self.registrar.announce(changed.names, changed.version);
         drop(writing);
-        if let Some(change) = changed {
-            // Before any message of these topics.
-            replication::replicate(self);
-            self.registrar.announce(change.names, change.version);
-        }
+        announcement.wait();
         Ok(())
     }
 
@@ -247,7 +261,7 @@ impl Core {
         }
         self.check_leads()?;
         let made = SubscriptionGroupConfig::named(group);
-        self.groups.put(vec![made], self.now())?;
+        self.groups.put_if_absent(made, self.now())?;
         self.groups
             .get(group)
             .ok_or_else(|| Failure::no_group(group))
@@ -271,7 +285,7 @@ impl Core {
             perm,
             ..TopicConfig::named(name)
         };
-        self.put_topics(vec![topic])?;
+        self.add_topic(topic)?;
         self.topic(name)
     }
 

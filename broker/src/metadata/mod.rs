@@ -22,5 +22,5 @@ pub(crate) use request_modes::{FILE as REQUEST_MODES_FILE, RequestModes};
 pub(crate) use rmq_protocol::body::{PERM_READ, PERM_WRITE};
 pub(crate) use system_topics::PERM_INHERIT;
 pub(crate) use system_topics::{add_system_topics, align_template, system_topics};
-pub(crate) use table::{ConfigTable, TakeOverError};
+pub(crate) use table::{Changed, ConfigTable, TakeOverError};
 pub(crate) use topics::{TopicProblem, check_attributes, check_settings};

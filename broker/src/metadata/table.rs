@@ -343,13 +343,36 @@ impl<K: Kind> ConfigTable<K> {
         self.put_own(values, now)
     }
 
+    /// The same for settings that are made up where there are none: who came first keeps the name.
+    pub(crate) fn put_if_absent(
+        &self,
+        value: K::Value,
+        now: Timestamp,
+    ) -> Result<Option<Changed>, PersistError> {
+        let mut journal = self.journal();
+        if self.contains(K::name(&value)) {
+            return Ok(None);
+        }
+        let values = vec![value];
+        self.check_room(&values)?;
+        self.put_locked(&mut journal, values, now)
+    }
+
     /// The same for the few that the broker needs to start or to lead: also into a table that is full.
     pub(super) fn put_own(
         &self,
         values: Vec<K::Value>,
         now: Timestamp,
     ) -> Result<Option<Changed>, PersistError> {
-        let mut journal = self.journal();
+        self.put_locked(&mut self.journal(), values, now)
+    }
+
+    fn put_locked(
+        &self,
+        journal: &mut Journal,
+        values: Vec<K::Value>,
+        now: Timestamp,
+    ) -> Result<Option<Changed>, PersistError> {
         let changed: Vec<K::Value> = {
             let state = self.read();
             let is_new = |value: &K::Value| {
@@ -373,7 +396,7 @@ impl<K: Kind> ConfigTable<K> {
             names: entry.put.iter().map(|v| K::name(v).to_owned()).collect(),
             version: entry.version,
         };
-        self.commit(&mut journal, entry)?;
+        self.commit(journal, entry)?;
         Ok(Some(change))
     }
 

@@ -184,7 +184,7 @@ fn own_topic(core: &Core, cell: &Cell, topic: &str, dead: bool) -> Option<Arc<To
         perm: PERM_READ | PERM_WRITE,
         ..TopicConfig::named(topic)
     };
-    match core.topics.put(vec![made], core.now()) {
+    match core.topics.put_if_absent(made, core.now()) {
         Ok(_) => {
             crate::replication::replicate(core);
             core.registrar.refresh();

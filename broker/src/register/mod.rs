@@ -12,7 +12,7 @@ use std::{
     sync::{
         Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
-        mpsc::{RecvTimeoutError, SyncSender, sync_channel},
+        mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
     },
     time::Duration,
 };
@@ -48,6 +48,22 @@ pub(crate) enum Ask {
     Full,
     /// A connection to a NameServer ended.
     Disconnected(u64),
+}
+
+/// Changed topics on their way to the NameServers.
+#[derive(Debug)]
+#[must_use]
+pub(crate) struct Announcement {
+    answered: Receiver<()>,
+}
+
+impl Announcement {
+    /// Waits for the NameServers' answers. Not on an io thread.
+    pub(crate) fn wait(self) {
+        if self.answered.recv_timeout(ANNOUNCE_WAIT) == Err(RecvTimeoutError::Timeout) {
+            tracing::warn!("NameServers did not answer a topic change in time");
+        }
+    }
 }
 
 /// Handle on the loop.
@@ -86,20 +102,20 @@ impl Registrar {
         })
     }
 
-    /// Tells the NameServers of changed topics and waits for their answers. Not on an io thread.
-    pub(crate) fn announce(&self, names: Vec<String>, version: DataVersion) {
+    /// Has the NameServers told of changed topics. Calls must come in the order of their versions: a
+    /// NameServer skips the topics it knows in a registration whose version it has.
+    pub(crate) fn announce(&self, names: Vec<String>, version: DataVersion) -> Announcement {
         let (done, answered) = sync_channel(1);
         let ask = Ask::Topics {
             names,
             version,
             done,
         };
-        if self.known.load(Ordering::Acquire) == 0 || self.asks.try_send(ask).is_err() {
-            return;
+        // One that is not passed on is dropped, and keeps nobody waiting.
+        if self.known.load(Ordering::Acquire) > 0 {
+            let _ = self.asks.try_send(ask);
         }
-        if answered.recv_timeout(ANNOUNCE_WAIT) == Err(RecvTimeoutError::Timeout) {
-            tracing::warn!("NameServers did not answer a topic change in time");
-        }
+        Announcement { answered }
     }
 
     /// Asks for a full registration.

@@ -110,8 +110,10 @@ impl Loop {
             .filter(|(_, link)| link.is_reached())
             .map(|(server, _)| server.clone())
             .collect();
-        self.core.registrar.publish(self.links.len(), reached.len());
+        let count = reached.len();
+        // First, so that a broker that was seen ready knows whom to leave.
         *lock(&self.core.registrar.registered) = reached;
+        self.core.registrar.publish(self.links.len(), count);
     }
 
     fn take(&mut self, ask: Ask) {

@@ -41,7 +41,9 @@ fn route_id(core: &Core) -> i64 {
 }
 
 fn registration(core: &Core, data_version: DataVersion, topics: &[Arc<TopicConfig>]) -> Command {
-    let permission = core.settings.get().broker_permission.get() as i32 | 1;
+    let settings = core.settings.get();
+    let zone = settings.zone_name.as_str();
+    let permission = settings.broker_permission.get() as i32 | 1;
     let table: BTreeMap<_, _> = topics
         .iter()
         .map(|topic| {
@@ -72,7 +74,7 @@ fn registration(core: &Core, data_version: DataVersion, topics: &[Arc<TopicConfi
             enable_acting_master: None,
             compressed: false,
             body_crc32: 0,
-            zone_name: None,
+            zone_name: (!zone.is_empty()).then(|| zone.into()),
         })
         .with_body(body.to_json())
 }

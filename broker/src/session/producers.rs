@@ -29,6 +29,8 @@ pub(crate) struct Producers<C> {
     groups: HashMap<String, BTreeMap<u64, Producer<C>>>,
     /// The groups of each connection.
     of: HashMap<u64, BTreeSet<String>>,
+    /// Connection and group of the members with each client id.
+    named: HashMap<String, BTreeSet<(u64, String)>>,
 }
 
 impl<C> Default for Producers<C> {
@@ -36,6 +38,7 @@ impl<C> Default for Producers<C> {
         Self {
             groups: HashMap::new(),
             of: HashMap::new(),
+            named: HashMap::new(),
         }
     }
 }
@@ -55,6 +58,12 @@ impl<C: Clone> Producers<C> {
                 return false;
             }
             own.insert(group.to_owned());
+        }
+        let before = self.member(group, connection);
+        if before.is_none_or(|before| before.client_id != producer.client_id) {
+            self.take_out(group, connection);
+            let places = self.named.entry(producer.client_id.clone()).or_default();
+            places.insert((connection, group.to_owned()));
         }
         self.groups
             .entry(group.to_owned())
@@ -76,11 +85,24 @@ impl<C: Clone> Producers<C> {
         self.forget(group, connection);
     }
 
+    fn member(&self, group: &str, connection: u64) -> Option<&Producer<C>> {
+        self.groups.get(group)?.get(&connection)
+    }
+
     fn take_out(&mut self, group: &str, connection: u64) {
-        if let Some(members) = self.groups.get_mut(group) {
-            members.remove(&connection);
-            if members.is_empty() {
-                self.groups.remove(group);
+        let Some(members) = self.groups.get_mut(group) else {
+            return;
+        };
+        let Some(gone) = members.remove(&connection) else {
+            return;
+        };
+        if members.is_empty() {
+            self.groups.remove(group);
+        }
+        if let Some(places) = self.named.get_mut(&gone.client_id) {
+            places.remove(&(connection, group.to_owned()));
+            if places.is_empty() {
+                self.named.remove(&gone.client_id);
             }
         }
     }
@@ -116,12 +138,11 @@ impl<C: Clone> Producers<C> {
             .map(|members| members.values().cloned().collect())
     }
 
-    /// The producer with a client id, in whatever group.
+    /// The producer with a client id, in whatever group, on its newest connection: an older one may be dead.
     #[must_use]
     pub(crate) fn by_client_id(&self, client_id: &str) -> Option<Producer<C>> {
-        let mut all = self.groups.values().flat_map(BTreeMap::values);
-        all.find(|producer| producer.client_id == client_id)
-            .cloned()
+        let (connection, group) = self.named.get(client_id)?.last()?;
+        self.member(group, *connection).cloned()
     }
 
     /// Every group with its members.
@@ -169,6 +190,37 @@ mod tests {
     }
 
     #[test]
+    fn a_client_id_leads_to_its_newest_connection_for_as_long_as_that_is_in_a_group() {
+        let mut table = Producers::default();
+        for (group, connection) in [("g", 2), ("h", 2), ("z", 1)] {
+            assert!(table.heartbeat(group, connection, producer(connection as i64)));
+        }
+        let found = |table: &Producers<()>| table.by_client_id("c").map(|one| one.seen.millis());
+        assert_eq!(found(&table), Some(2));
+        table.leave("h", 2);
+        assert_eq!(found(&table), Some(2));
+        table.leave_all(2);
+        assert_eq!(found(&table), Some(1));
+        table.expire(Timestamp::from_millis(1000), 100);
+        assert_eq!(found(&table), None);
+        assert!(table.named.is_empty());
+    }
+
+    #[test]
+    fn a_producer_that_changes_its_client_id_is_found_by_the_new_one_only() {
+        let mut table = Producers::default();
+        let renamed = Producer {
+            client_id: "d".to_owned(),
+            ..producer(0)
+        };
+        assert!(table.heartbeat("g", 1, producer(0)));
+        assert!(table.heartbeat("g", 1, renamed));
+        assert!(table.by_client_id("c").is_none() && table.by_client_id("d").is_some());
+        table.leave_all(1);
+        assert!(table.named.is_empty());
+    }
+
+    #[test]
     fn a_connection_is_in_a_bounded_number_of_groups_whatever_it_names() {
         let mut table = Producers::default();
         for number in 0..GROUPS_OF_A_CONNECTION_MAX {
@@ -188,7 +240,7 @@ mod tests {
         );
         table.expire(Timestamp::from_millis(1000), 100);
         assert!(
-            table.groups.is_empty() && table.of.is_empty(),
+            table.groups.is_empty() && table.of.is_empty() && table.named.is_empty(),
             "nothing stays behind"
         );
     }

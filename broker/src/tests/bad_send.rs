@@ -201,6 +201,16 @@ async fn timers_and_transactions_are_refused_and_never_sent_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_whose_delay_levels_delay_nothing_is_taken() {
+    let broker = with_topic("").await;
+    let batch = batch_of(&[("a", "DELAY\u{1}0\u{2}"), ("b", "DELAY\u{1}-1\u{2}")]);
+    ok(send_batch(&broker, "T", batch).await);
+    let batch = batch_of(&[("c", ""), ("d", "DELAY\u{1}x\u{2}")]);
+    refused(&send_batch(&broker, "T", batch).await, 13, "no number");
+    assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["a", "b"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_of_one_is_taken_and_empty_torn_or_too_long_ones_are_not() {
     let broker = with_topic("maxMessageSize=1000").await;
     ok(send_batch(&broker, "T", batch_of(&[("one", "")])).await);

@@ -11,6 +11,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
         mpsc,
     },
+    time::Duration,
 };
 
 use rmq_protocol::{
@@ -341,4 +342,53 @@ async fn a_send_that_waited_too_long_for_a_stalled_append_is_told_so_and_is_not_
     refused(&busy, response_code::SYSTEM_BUSY, "[TIMEOUT_CLEAN_QUEUE]");
     broker.send("T", "later").await;
     assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["later"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_append_that_hangs_ends_readiness_and_minutes_later_liveness_until_it_is_over() {
+    let disk = Arc::new(StalledDisk::default());
+    let broker = TestBroker::start_on(Some(Arc::<StalledDisk>::clone(&disk)), "").await;
+    broker.topic("T", 1).await;
+    let probe = broker.probe();
+    let (release, until) = mpsc::sync_channel(1);
+    *disk.until.lock().unwrap() = Some(until);
+    let meanwhile = async {
+        soon(disk.reached.notified()).await;
+        broker.let_pass(Duration::from_mins(1));
+        assert!(probe.ready().unwrap_err().contains("append"));
+        assert_eq!(probe.live(), Ok(()));
+        broker.let_pass(Duration::from_mins(5));
+        assert!(probe.live().unwrap_err().contains("append"));
+        drop(release);
+    };
+    // Its topic is there, so it stalls the only io thread.
+    tokio::join!(broker.send("T", "stalled"), meanwhile);
+    assert_eq!((probe.live(), probe.ready()), (Ok(()), Ok(())));
+}
+
+/// A disk that fails to force the log once it is told so.
+#[derive(Default)]
+struct BrokenDisk(AtomicBool);
+
+impl FaultHook for BrokenDisk {
+    fn before(&self, action: DiskAction) -> io::Result<()> {
+        if self.0.load(Ordering::SeqCst) && action == DiskAction::SyncLog {
+            return Err(io::Error::other("bad sector"));
+        }
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_whose_store_is_poisoned_is_neither_alive_nor_ready_and_says_why() {
+    let disk = Arc::new(BrokenDisk::default());
+    let settings = "flushIntervalCommitLog=1";
+    let broker = TestBroker::start_on(Some(Arc::<BrokenDisk>::clone(&disk)), settings).await;
+    broker.topic("T", 1).await;
+    assert_eq!(broker.probe().ready(), Ok(()));
+    disk.0.store(true, Ordering::SeqCst);
+    while broker.send_to(("T", 0), "x", &[]).await.code == 0 {}
+    for health in [broker.probe().live(), broker.probe().ready()] {
+        assert!(health.unwrap_err().contains("bad sector"));
+    }
 }

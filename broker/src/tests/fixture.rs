@@ -28,7 +28,7 @@ use rmq_store::{FaultHook, OpenError};
 use rmq_types::{Clock, SystemClock, Timestamp};
 
 use crate::{
-    Broker, StartError, Starting,
+    Broker, Probe, StartError, Starting,
     config::{Loaded, parse_properties},
 };
 
@@ -232,7 +232,13 @@ impl TestBroker {
 
     /// Stops in order while requests may be on their way.
     pub(super) async fn stop(&mut self) {
-        self.broker.take().unwrap().shutdown().await.unwrap();
+        self.begin_stop().await;
+    }
+
+    /// The same, for a test that asks the broker before it awaits the end.
+    pub(super) fn begin_stop(&mut self) -> impl Future<Output = ()> + use<> {
+        let broker = self.broker.take().unwrap();
+        async move { broker.shutdown().await.unwrap() }
     }
 
     /// Ends it as a kill does: nothing is written any more.
@@ -462,6 +468,12 @@ impl TestBroker {
     pub(super) fn now(&self) -> i64 {
         self.still_young();
         SystemClock.now().millis()
+    }
+
+    /// What its health pages ask.
+    pub(super) fn probe(&self) -> Probe {
+        self.still_young();
+        self.broker.as_ref().unwrap().probe()
     }
 
     /// The metrics page.

@@ -12,6 +12,7 @@ use rmq_protocol::{
 use rmq_types::SystemClock;
 
 use super::{TestBroker, ok, own_port, soon};
+use crate::{config::Settings, in_force};
 
 /// Registers seldom: what arrives does so because of a change.
 const SLOW: &str = "registerNameServerPeriod=60000";
@@ -26,6 +27,11 @@ fn name_server(io: &IoThreads, folder: &Path, port: u16) -> NameServer {
 /// Names of the brokers in a topic's route.
 async fn brokers(client: &Client, server: SocketAddr, topic: &str) -> Vec<String> {
     let ask = Command::request(code::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
+    brokers_of(client, server, ask).await
+}
+
+/// The same, for any request for a route.
+async fn brokers_of(client: &Client, server: SocketAddr, ask: Command) -> Vec<String> {
     let answer = client
         .call(&server.to_string(), ask, Duration::from_secs(30))
         .await;
@@ -89,4 +95,38 @@ async fn a_name_server_that_starts_anew_gets_all_routes_back_but_those_of_delete
         soon(async { while brokers(&client, server, topic).await != ["b"] {} }).await;
     }
     assert!(brokers(&client, server, "gone").await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_that_asks_for_its_zone_gets_the_brokers_of_that_zone_only() {
+    let folder = tempfile::tempdir().unwrap();
+    let io = IoThreads::start(1, "names").unwrap();
+    let names = name_server(&io, folder.path(), 0);
+    let server = names.local_addr();
+    let lines = format!("{SLOW}\nnamesrvAddr={server}");
+    let a = TestBroker::start_with(&format!("{lines}\nbrokerName=a\nzoneName=north")).await;
+    let b = TestBroker::start_with(&format!("{lines}\nbrokerName=b\nzoneName=south")).await;
+    let c = TestBroker::start_with(&format!("{lines}\nbrokerName=c")).await;
+    let client = Client::new(ClientOptions::default());
+    for broker in [&a, &b, &c] {
+        broker.topic("T", 1).await;
+    }
+    soon(async { while brokers(&client, server, "T").await != ["a", "b", "c"] {} }).await;
+    for (zone, broker) in [("north", "a"), ("south", "b")] {
+        let ask = Command::request(code::GET_ROUTEINFO_BY_TOPIC)
+            .with_ext("topic", "T")
+            .with_ext("__ZONE_MODE", "true")
+            .with_ext("__ZONE_NAME", zone);
+        assert_eq!(brokers_of(&client, server, ask).await, [broker]);
+    }
+}
+
+#[test]
+fn a_zone_that_name_servers_would_refuse_is_refused_at_the_start() {
+    let settings = Settings {
+        zone_name: "z".repeat(256),
+        ..Settings::default()
+    };
+    let error = in_force(settings).unwrap_err();
+    assert!(error.to_string().contains("zoneName"), "{error}");
 }

@@ -201,13 +201,7 @@ async fn two_changes_within_a_millisecond_lose_no_message() {
     );
     ok(one.0);
     ok(other.0);
-    let mut bodies = Vec::new();
-    while bodies.len() < 2 {
-        let again = broker.pop_waiting(&ASK).await;
-        bodies.extend(again.messages.into_iter().map(|one| one.body));
-    }
-    bodies.sort();
-    assert_eq!(bodies, ["a", "b"]);
+    assert_eq!(broker.pop_bodies(&ASK, 2).await, ["a", "b"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -207,6 +207,17 @@ impl TestBroker {
         }
     }
 
+    /// Pops until `count` messages have come; their bodies, sorted.
+    pub(super) async fn pop_bodies(&self, ask: &Ask, count: usize) -> Vec<String> {
+        let mut bodies = Vec::new();
+        while bodies.len() < count {
+            let popped = self.pop_waiting(ask).await;
+            bodies.extend(popped.messages.into_iter().map(|one| one.body));
+        }
+        bodies.sort();
+        bodies
+    }
+
     pub(super) async fn ack_of(&self, message: &Message) -> Command {
         self.ack_as(message, |_| {}).await
     }

@@ -243,13 +243,7 @@ async fn a_message_whose_log_file_has_expired_is_dropped_and_no_neighbour_comes_
     // Only a start goes by the clock that a test can set.
     broker.let_pass(Duration::from_hours(2));
     broker.restart().await;
-    let mut bodies = Vec::new();
-    while bodies.len() < 2 {
-        let popped = broker.pop_waiting(&ASK).await;
-        bodies.extend(popped.messages.into_iter().map(|one| one.body));
-    }
-    bodies.sort();
-    assert_eq!(bodies, ["2", "3"]);
+    assert_eq!(broker.pop_bodies(&ASK, 2).await, ["2", "3"]);
     assert_eq!(broker.pop(&ASK).await.command.code, 210);
     broker.comes_to(TOPIC, "3").await;
 }

@@ -1,11 +1,13 @@
 //! Registration (103) as a NameServer sees it: at once again after a lost connection, topics in part,
 //! the whole table marked as such.
 
+use std::{collections::BTreeSet, sync::Arc};
+
 use rmq_protocol::{
     body::{RegisterBrokerBody, TopicConfigWrapper},
     remoting::{Command, request_code as code, response_code},
 };
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, task::JoinSet};
 
 use super::{Peer, TestBroker, ok, own_port, soon};
 
@@ -116,4 +118,30 @@ async fn a_changed_list_of_name_servers_is_followed_at_once_and_the_dropped_one_
     let whole = soon(seen.recv()).await.unwrap();
     assert!(whole.complete && whole.names("T"));
     soon(leaves.recv()).await.unwrap();
+}
+
+/// A NameServer skips the topics it knows in a registration whose version it has.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn topics_that_change_at_the_same_time_are_never_told_under_a_version_that_was_told_before() {
+    let (answer, mut seen) = name_server();
+    let peer = Peer::start(answer);
+    let broker = Arc::new(TestBroker::start_with(&format!("{SLOW}{}", peer.address())).await);
+    let mut last = soon(seen.recv()).await.unwrap().wrapper.data_version;
+    for queues in 1..=8 {
+        let mut untold: BTreeSet<_> = (0..16).map(|number| format!("T{number}")).collect();
+        let mut changes = JoinSet::new();
+        for name in untold.clone() {
+            let broker = Arc::clone(&broker);
+            changes.spawn(async move { broker.topic(&name, queues).await });
+        }
+        changes.join_all().await;
+        while !untold.is_empty() {
+            let Seen { complete, wrapper } = soon(seen.recv()).await.unwrap();
+            if !complete {
+                assert!(wrapper.data_version.compare(&last).is_gt(), "{last:?}");
+                last = wrapper.data_version;
+            }
+            untold.retain(|name| !wrapper.topic_config_table.contains_key(name));
+        }
+    }
 }

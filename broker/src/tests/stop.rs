@@ -4,15 +4,15 @@
 use std::{
     collections::BTreeSet,
     net::TcpListener,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, mpsc},
     time::Duration,
 };
 
-use rmq_protocol::remoting::{Command, request_code as code};
+use rmq_protocol::remoting::{Command, request_code as code, response_code};
 use rmq_types::SystemClock;
-use tokio::task::JoinSet;
+use tokio::{sync::Notify, task::JoinSet};
 
-use super::{TestBroker, send_header, soon};
+use super::{Peer, TestBroker, refused, send_header, soon};
 use crate::{
     Broker, StartError,
     config::{Loaded, parse_properties},
@@ -69,6 +69,52 @@ async fn no_send_that_was_taken_while_the_broker_stops_is_lost() {
         offset = pulled.next;
     }
     assert!(taken.lock().unwrap().is_subset(&found));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn while_a_name_server_hangs_in_a_stop_sends_are_told_to_go_elsewhere_and_commits_count() {
+    let leaving = Arc::new(Notify::new());
+    let (release, until) = mpsc::sync_channel::<()>(1);
+    let (reached, until) = (Arc::clone(&leaving), Mutex::new(until));
+    let names = Peer::start(move |request| {
+        if request.code == code::UNREGISTER_BROKER {
+            reached.notify_one();
+            let _ = until.lock().unwrap().recv();
+        }
+        Command::response(0, response_code::SUCCESS)
+    });
+    // Dropped before the NameServer, also by a panic.
+    let release = release;
+    let mut broker = TestBroker::start_with(&format!("namesrvAddr={}", names.address())).await;
+    broker.topic("T", 1).await;
+    broker.group("G").await;
+    broker.send("T", "1").await;
+    while broker.probe().ready().is_err() {
+        tokio::task::yield_now().await;
+    }
+    let mut stop = Box::pin(broker.begin_stop());
+    // The stop goes no further until it is awaited again, however slow the computer.
+    tokio::select! {
+        biased;
+        () = leaving.notified() => {}
+        () = &mut stop => panic!("the NameServer was not left"),
+    }
+    let commit = Command::request(code::UPDATE_CONSUMER_OFFSET)
+        .with_ext("consumerGroup", "G")
+        .with_ext("topic", "T")
+        .with_ext("queueId", "0")
+        .with_ext("commitOffset", "1");
+    broker.notify(commit).await;
+    let answer = broker.send_to(("T", 0), "2", &[]).await;
+    refused(
+        &answer,
+        response_code::SERVICE_NOT_AVAILABLE,
+        "shutting down",
+    );
+    drop(release);
+    stop.await;
+    broker.start_again().await;
+    assert_eq!(broker.committed("G", "T").await, "1");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -17,6 +17,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+/// Where Java's broker finds its zone; counts if the file names none.
+const ZONE_VARIABLE: &str = "ROCKETMQ_ZONE";
+
 /// `rocketmq broker`
 #[derive(Debug, clap::Args)]
 pub(crate) struct BrokerArgs {
@@ -131,6 +134,11 @@ fn configure(args: &BrokerArgs) -> anyhow::Result<(Settings, Vec<String>)> {
             "storePathRootDir",
             data.to_str().context("--data is no text")?,
         )?;
+    }
+    if loaded.settings.zone_name.is_empty()
+        && let Ok(zone) = std::env::var(ZONE_VARIABLE)
+    {
+        loaded.set("zoneName", &zone)?;
     }
     if loaded.settings.store_path_root_dir.is_empty() {
         let data = role.data_dir("store")?;

@@ -10,7 +10,7 @@ use rmq_protocol::java_properties;
 use super::body_of;
 use crate::{
     answer::{Answer, Failure, success},
-    core::Core,
+    core::{Core, lock},
     handler::Call,
     metadata::align_template,
     replication, tuning,
@@ -26,15 +26,17 @@ pub(super) fn update(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     tracing::info!(peer = %call.conn.peer_addr(), keys = ?changed, "configuration changed");
     if changed.contains_key("brokerPermission") {
         // NameServers take permissions of topics only from a newer table.
+        let _in_order = lock(&core.writing);
         core.topics.touch(now)?;
-    }
-    if changed.contains_key("brokerPermission") || changed.contains_key("namesrvAddr") {
+        core.registrar.refresh();
+    } else if changed.contains_key("namesrvAddr") {
         core.registrar.refresh();
     }
     let template = ["autoCreateTopicEnable", "defaultTopicQueueNums"];
     // A replica has the topics of its master, until it is master itself.
     let is_master = core.replication.as_ref().is_none_or(|one| one.is_master());
     if is_master && template.iter().any(|key| changed.contains_key(*key)) {
+        let _in_order = lock(&core.writing);
         align_template(&core.topics, &core.settings.get(), now)?;
         replication::replicate(core);
         core.registrar.refresh();

@@ -88,6 +88,6 @@ pub(crate) fn topic_for_send(
         ..TopicConfig::named(topic)
     };
     tracing::info!(topic, queues, "topic made by a send");
-    core.put_topics(vec![made])?;
+    core.add_topic(made)?;
     Ok(())
 }

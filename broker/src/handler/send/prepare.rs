@@ -295,7 +295,7 @@ impl<'a> Group<'a> {
             }
             let source = Source::new(item.body, item.properties, item.flag, Origin::Batch);
             let found = &source.found;
-            if found.delay.is_some() || found.timer || found.transaction {
+            if delay_level(found)? > 0 || found.timer || found.transaction {
                 return Err(illegal(
                     "a batch can not hold delayed or transaction messages",
                 ));

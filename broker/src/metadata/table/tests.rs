@@ -42,6 +42,23 @@ fn settings_that_did_not_change_leave_the_version_alone() {
 }
 
 #[test]
+fn settings_that_are_made_up_do_not_replace_those_that_came_first() {
+    let folder = tempfile::tempdir().unwrap();
+    let table = Topics::open(folder.path()).unwrap();
+    let given = TopicConfig {
+        write_queue_nums: 3,
+        ..TopicConfig::named("a")
+    };
+    table.put(vec![given.clone()], NOW).unwrap();
+    let version = table.version();
+    let made = |name| table.put_if_absent(TopicConfig::named(name), NOW).unwrap();
+    assert!(made("a").is_none());
+    assert_eq!(*table.get("a").unwrap(), given);
+    assert_eq!(table.version(), version);
+    assert_eq!(made("b").unwrap().names, ["b"]);
+}
+
+#[test]
 fn a_replica_that_follows_every_noted_change_has_the_same_table() {
     let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (master, replica) = (

@@ -35,7 +35,7 @@ const FILLER_HEAD: u64 = 8;
 /// wait for it.
 const CATCH_UP: u64 = 64;
 /// Messages of a group whose bookkeeping needs no heap.
-const GROUP: usize = 32;
+const GROUP: usize = 64;
 
 /// A message to append.
 #[derive(Clone, Copy, Debug)]

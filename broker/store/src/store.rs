@@ -402,7 +402,7 @@ impl MessageStore {
     }
 
     /// Why the store is poisoned, if it is. Takes no lock: health checks ask this, and a disk that
-    /// stalls is no reason to end the process.
+    /// stalls must not keep them waiting.
     pub fn poison(&self) -> Option<String> {
         let core = self.core();
         let refusal = core.refuses(POISONED).then(|| core.refusal()).flatten();

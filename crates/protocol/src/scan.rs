@@ -1,56 +1,46 @@
-//! Finding one of two bytes in short text, eight bytes at a time.
+//! Finding one of two bytes in short text, sixteen bytes at a time.
 //!
 //! **Invariant:** the answer is that of `position` on the bytes; nothing outside of them is read.
-//! Header keys and values are mostly shorter than what a call into a vector routine costs.
+//! Header keys and values are mostly shorter than what a call into `memchr` costs.
 
-const ONES: u64 = 0x0101_0101_0101_0101;
-const HIGH: u64 = 0x8080_8080_8080_8080;
+use wide::u8x16;
 
-/// Where `first` or `second` stands first.
+const BLOCK: usize = 16;
+
+/// Where `first` or `second` stands first, at `from` or behind it.
 #[inline]
-pub(crate) fn find_either(bytes: &[u8], first: u8, second: u8) -> Option<usize> {
-    // Most are found in the first word: only that is worth being inlined.
-    let Some((word, further)) = bytes.split_first_chunk::<8>() else {
-        return find_further(bytes, first, second);
+pub(crate) fn find_either(bytes: &[u8], from: usize, first: u8, second: u8) -> Option<usize> {
+    let matches = |block: &[u8; BLOCK]| {
+        let block = u8x16::from_array(*block);
+        (block.simd_eq(u8x16::splat(first)) | block.simd_eq(u8x16::splat(second))).to_bitmask()
     };
-    let found = matches(*word, first, second);
-    if found != 0 {
-        return Some((found.trailing_zeros() / 8) as usize);
-    }
-    find_further(further, first, second).map(|at| at + 8)
-}
-
-/// The high bit of every byte of `word` that is one of the two; above the lowest some may be wrong.
-#[inline]
-fn matches(word: [u8; 8], first: u8, second: u8) -> u64 {
-    let word = u64::from_le_bytes(word);
-    zero_bytes(word ^ (ONES * u64::from(first))) | zero_bytes(word ^ (ONES * u64::from(second)))
-}
-
-#[inline(never)]
-fn find_further(bytes: &[u8], first: u8, second: u8) -> Option<usize> {
-    let (words, rest) = bytes.as_chunks::<8>();
-    for (index, word) in words.iter().enumerate() {
-        let found = matches(*word, first, second);
+    let mut rest = bytes.get(from..)?;
+    while let Some((block, further)) = rest.split_first_chunk() {
+        let found = matches(block);
         if found != 0 {
-            return Some(index * 8 + (found.trailing_zeros() / 8) as usize);
+            return Some(bytes.len() - rest.len() + found.trailing_zeros() as usize);
         }
+        rest = further;
     }
-    let at = rest
-        .iter()
-        .position(|byte| *byte == first || *byte == second)?;
-    Some(words.len() * 8 + at)
+    let at = bytes.len() - rest.len();
+    // The last block of the whole text holds the rest, behind bytes that do not count.
+    let Some(last) = bytes.last_chunk() else {
+        return find_in_short(rest, first, second).map(|found| at + found);
+    };
+    let found = matches(last) >> (BLOCK - rest.len());
+    (found != 0).then(|| at + found.trailing_zeros() as usize)
 }
 
-/// Where `wanted` stands first.
+#[cold]
+fn find_in_short(bytes: &[u8], first: u8, second: u8) -> Option<usize> {
+    let is_one = |byte: &u8| *byte == first || *byte == second;
+    bytes.iter().position(is_one)
+}
+
+/// Where `wanted` stands first, at `from` or behind it.
 #[inline]
-pub(crate) fn find(bytes: &[u8], wanted: u8) -> Option<usize> {
-    find_either(bytes, wanted, wanted)
-}
-
-/// The high bit of every zero byte; a bit above the lowest one may be wrong.
-const fn zero_bytes(word: u64) -> u64 {
-    word.wrapping_sub(ONES) & !word & HIGH
+pub(crate) fn find(bytes: &[u8], from: usize, wanted: u8) -> Option<usize> {
+    find_either(bytes, from, wanted, wanted)
 }
 
 #[cfg(test)]
@@ -62,14 +52,15 @@ mod tests {
     proptest! {
         #[test]
         fn it_finds_what_a_plain_search_finds(
-            bytes in proptest::collection::vec(prop_oneof![0u8..4, any::<u8>()], 0..64),
+            bytes in proptest::collection::vec(prop_oneof![1 => 0u8..4, 4 => any::<u8>()], 0..64),
             first in 0u8..4,
             second in any::<u8>(),
         ) {
-            let plain = bytes.iter().position(|byte| *byte == first || *byte == second);
-            prop_assert_eq!(find_either(&bytes, first, second), plain);
-            let plain = bytes.iter().position(|byte| *byte == first);
-            prop_assert_eq!(find(&bytes, first), plain);
+            for from in 0..bytes.len() + 2 {
+                let plain = |wanted: [u8; 2]| (from..bytes.len()).find(|at| wanted.contains(&bytes[*at]));
+                prop_assert_eq!(find_either(&bytes, from, first, second), plain([first, second]));
+                prop_assert_eq!(find(&bytes, from, first), plain([first, first]));
+            }
         }
     }
 }

@@ -42,9 +42,9 @@ fn check(
     text: &str,
     kind: &'static str,
     max: usize,
-    allowed: fn(u8) -> bool,
+    allowed: impl Fn(u8) -> bool,
 ) -> Result<(), NameError> {
-    if text.trim().is_empty() {
+    if text.chars().all(char::is_whitespace) {
         return Err(NameError::Blank { kind });
     }
     if text.len() > max {

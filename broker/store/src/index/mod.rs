@@ -250,13 +250,15 @@ impl Index {
         if sys_flag::transaction(record.sys_flag) == sys_flag::TRANSACTION_ROLLBACK {
             return Ok(());
         }
-        // Each once and in their order, by sorting: a message may have thousands.
-        let mut words: SmallVec<[(&str, usize); 4]> =
-            properties::keys(record.properties).zip(0..).collect();
-        words.sort_unstable();
-        words.dedup_by_key(|(word, _)| *word);
-        words.sort_unstable_by_key(|(_, place)| *place);
-        for (word, _) in words {
+        let mut words: SmallVec<[(&str, usize); 4]> = SmallVec::new();
+        properties::keys(record.properties).for_each(|word| words.push((word, words.len())));
+        if words.len() > 1 {
+            // Each once and in their order, by sorting: a message may have thousands.
+            words.sort_unstable();
+            words.dedup_by_key(|(word, _)| *word);
+            words.sort_unstable_by_key(|(_, place)| *place);
+        }
+        for (word, _) in &words {
             let hash = hash_of(record.topic, word, key);
             if files.last().is_none_or(IndexFile::is_full) {
                 files.push(self.add_file(core, files.last())?);

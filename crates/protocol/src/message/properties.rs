@@ -152,33 +152,37 @@ pub mod names {
 /// The entries of a text, in order, duplicates included.
 #[must_use]
 pub const fn iter(text: &[u8]) -> Entries<'_> {
-    Entries { rest: text }
+    Entries { text, at: 0 }
 }
 
 /// Iterator of [`iter`].
 #[derive(Clone, Debug)]
 pub struct Entries<'a> {
-    rest: &'a [u8],
+    text: &'a [u8],
+    /// Where the next entry begins.
+    at: usize,
 }
 
 impl<'a> Iterator for Entries<'a> {
     type Item = (&'a [u8], &'a [u8]);
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        // Without any separator nothing is left but a name.
-        while let Some(at) = find_either(self.rest, NAME_VALUE_SEPARATOR, ENTRY_SEPARATOR) {
-            let (name, behind) = (&self.rest[..at], &self.rest[at + 1..]);
-            if self.rest[at] == ENTRY_SEPARATOR {
-                self.rest = behind;
+        let text = self.text;
+        loop {
+            let start = self.at;
+            // Without any separator nothing is left but a name.
+            let middle = find_either(text, start, NAME_VALUE_SEPARATOR, ENTRY_SEPARATOR)?;
+            if text[middle] == ENTRY_SEPARATOR {
+                self.at = middle + 1;
                 continue;
             }
-            let end = find(behind, ENTRY_SEPARATOR).unwrap_or(behind.len());
-            self.rest = behind.get(end + 1..).unwrap_or(&[]);
-            if at > 0 && end > 0 {
-                return Some((name, &behind[..end]));
+            let end = find(text, middle + 1, ENTRY_SEPARATOR).unwrap_or(text.len());
+            self.at = end + 1;
+            if start < middle && middle + 1 < end {
+                return Some((&text[start..middle], &text[middle + 1..end]));
             }
         }
-        None
     }
 }
 

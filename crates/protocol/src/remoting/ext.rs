@@ -51,7 +51,9 @@ impl<'a> ExtFields<'a> {
     /// Adds a pair.
     #[inline]
     pub fn push(&mut self, name: impl Into<Cow<'a, str>>, value: impl Into<Cow<'a, str>>) {
-        self.0.push((name.into(), value.into()));
+        // Made in its place: `push` makes it on the stack and copies it, and the copy waits for those stores.
+        let pair = std::iter::once_with(|| (name.into(), value.into()));
+        self.0.extend(pair);
     }
 
     /// Sets the value of `name`, whatever it was.

@@ -64,7 +64,7 @@ impl<'a> Header<'a> {
     pub fn decode(serializer: Serializer, bytes: &'a [u8]) -> Result<Self, HeaderError> {
         match serializer {
             Serializer::Binary => binary::decode(bytes),
-            Serializer::Json => match std::str::from_utf8(bytes) {
+            Serializer::Json => match simdutf8::basic::from_utf8(bytes) {
                 Ok(text) => json::decode(text),
                 Err(_) => json::decode(&String::from_utf8_lossy(bytes)).map(Header::into_owned),
             },

@@ -7,8 +7,6 @@
 
 mod scanner;
 
-use std::borrow::Cow;
-
 use bytes::{BufMut, BytesMut};
 
 use super::{
@@ -31,6 +29,8 @@ enum Key {
     Language,
     Remark,
     ExtFields,
+    /// With its value, which the frame has said already.
+    Serializer,
     Unknown,
 }
 
@@ -57,7 +57,8 @@ pub(super) fn decode(text: &str) -> Result<Header<'_>, HeaderError> {
             Key::Language => header.language = language(&mut scan)?,
             Key::Remark => header.remark = scan.value()?,
             Key::ExtFields => header.ext = ext_fields(&mut scan)?,
-            Key::Unknown => scan.skip_value()?,
+            Key::Serializer => {}
+            Key::Unknown => drop(scan.value()?),
         }
         more = scan.has_more()?;
     }
@@ -74,6 +75,7 @@ fn key(scan: &mut Scanner<'_>) -> Result<Key, HeaderError> {
         Some(b'f') if scan.eat_all(b"\"flag\":") => Key::Flag,
         Some(b'l') if scan.eat_all(b"\"language\":") => Key::Language,
         Some(b'o') if scan.eat_all(b"\"opaque\":") => Key::Opaque,
+        Some(b's') if scan.eat_all(b"\"serializeTypeCurrentRPC\":\"JSON\"") => Key::Serializer,
         Some(b'v') if scan.eat_all(b"\"version\":") => Key::Version,
         _ => return other_key(scan),
     };
@@ -117,13 +119,9 @@ fn ext_fields<'a>(scan: &mut Scanner<'a>) -> Result<ExtFields<'a>, HeaderError> 
     let mut ext = ExtFields::with_capacity(FIELDS_USUAL);
     let mut more = !scan.is_closed();
     while more {
-        let key = match scan.letter_key() {
-            Some(letter) => Cow::Borrowed(letter),
-            None => scan.key()?,
-        };
-        if let Some(text) = scan.single().or_else(|| scan.plain()) {
-            ext.push(key, text);
-        } else if let Some(value) = scan.value()? {
+        scan.plain_members(|key, value| ext.push(key, value));
+        let key = scan.key()?;
+        if let Some(value) = scan.value()? {
             ext.push(key, value);
         }
         more = scan.has_more()?;

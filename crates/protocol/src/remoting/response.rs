@@ -66,7 +66,8 @@ impl<'a> ResponseWriter<'a> {
     }
 
     // Inlined, the pieces have lengths that are known: no call for each.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "the hint alone is not taken")]
+    #[inline(always)]
     fn key(&mut self, name: &'static str) {
         self.open_field();
         self.out.put_u8(b'"');
@@ -159,22 +160,13 @@ pub(super) fn close_frame(out: &mut BytesMut, start: usize, header_bytes: usize,
 }
 
 /// Appends a number in decimal digits.
+#[inline]
 pub(crate) fn push_number(out: &mut BytesMut, value: i64) {
-    let mut digits = [0u8; 20];
-    let mut at = digits.len();
-    let mut rest = value.unsigned_abs();
-    loop {
-        at -= 1;
-        digits[at] = b'0' + (rest % 10) as u8;
-        rest /= 10;
-        if rest == 0 {
-            break;
-        }
+    // Codes, flags and queues mostly have one digit, which needs no copy of unknown length.
+    match u8::try_from(value) {
+        Ok(digit @ 0..10) => out.put_u8(b'0' + digit),
+        _ => out.put_slice(itoa::Buffer::new().format(value).as_bytes()),
     }
-    if value < 0 {
-        out.put_u8(b'-');
-    }
-    out.put_slice(&digits[at..]);
 }
 
 /// Appends text as the inside of a JSON string.

@@ -19,6 +19,30 @@ const LETTERS: [&str; 26] = [
     "t", "u", "v", "w", "x", "y", "z",
 ];
 
+/// The key at `at`, if it has no escape and a quote follows its colon, and where that value's text begins.
+#[inline]
+fn plain_key(text: &str, at: usize) -> Option<(&str, usize)> {
+    match text.as_bytes().get(at..)? {
+        // Every field of a short send.
+        [b'"', letter @ b'a'..=b'z', b'"', b':', b'"', ..] => {
+            Some((LETTERS.get(usize::from(letter - b'a'))?, at + 5))
+        }
+        [b'"', ..] => plain_before(text, at + 1, *b"\":\""),
+        _ => None,
+    }
+}
+
+/// What stands from `at` to the next quote or backslash, if `close` follows, and the position behind that.
+#[expect(clippy::inline_always, reason = "its result stays in registers")]
+#[inline(always)]
+fn plain_before<const N: usize>(text: &str, at: usize, close: [u8; N]) -> Option<(&str, usize)> {
+    let end = find_either(text.as_bytes(), at, b'"', b'\\')?;
+    if text.as_bytes().get(end..)?.first_chunk() != Some(&close) {
+        return None;
+    }
+    Some((text.get(at..end)?, end + N))
+}
+
 /// See the module.
 pub(super) struct Scanner<'a> {
     text: &'a str,
@@ -54,6 +78,7 @@ impl<'a> Scanner<'a> {
         self.text.as_bytes().get(self.at + 1).copied()
     }
 
+    #[inline]
     fn skip_space(&mut self) {
         while matches!(self.peek(), Some(b' ' | b'\t' | b'\r' | b'\n')) {
             self.at += 1;
@@ -133,39 +158,24 @@ impl<'a> Scanner<'a> {
         Err(self.error("text behind the object"))
     }
 
-    /// A key of one letter and its colon, if they stand right here: every field of a short send.
+    /// Steps over members, each with its comma, for as long as they are texts without escapes and space:
+    /// nearly all fields that clients write.
     #[inline]
-    pub(super) fn letter_key(&mut self) -> Option<&'static str> {
-        let [b'"', letter, b'"', b':'] = self.text.as_bytes().get(self.at..)?.first_chunk()? else {
-            return None;
-        };
-        let key = LETTERS.get(usize::from(letter.wrapping_sub(b'a')))?;
-        self.at += 4;
-        Some(key)
-    }
-
-    /// A value of one plain character, if it stands right here: most numbers of a send.
-    #[inline]
-    pub(super) fn single(&mut self) -> Option<&'a str> {
-        let [b'"', byte, b'"'] = self.text.as_bytes().get(self.at..)?.first_chunk()? else {
-            return None;
-        };
-        if !byte.is_ascii_alphanumeric() {
-            return None;
+    pub(super) fn plain_members(&mut self, mut take: impl FnMut(&'a str, &'a str)) {
+        let (text, mut at) = (self.text, self.at);
+        while let Some((key, start)) = plain_key(text, at)
+            && let Some((value, end)) = plain_before(text, start, *b"\",")
+        {
+            take(key, value);
+            at = end;
         }
-        let text = self.text.get(self.at + 1..self.at + 2)?;
-        self.at += 3;
-        Some(text)
+        self.at = at;
     }
 
     /// Any key and its colon.
     pub(super) fn key(&mut self) -> Result<Cow<'a, str>, HeaderError> {
-        let key = if let Some(key) = self.plain() {
-            Cow::Borrowed(key)
-        } else {
-            self.skip_space();
-            self.string()?
-        };
+        self.skip_space();
+        let key = self.string()?;
         if self.eat(b':') {
             return Ok(key);
         }
@@ -174,21 +184,6 @@ impl<'a> Scanner<'a> {
             return Ok(key);
         }
         Err(self.error("no colon"))
-    }
-
-    /// The text between two quotes, if it starts right here and has no escape; else nothing moves.
-    #[inline]
-    pub(super) fn plain(&mut self) -> Option<&'a str> {
-        let [b'"', rest @ ..] = self.text.as_bytes().get(self.at..)? else {
-            return None;
-        };
-        let length = find_either(rest, b'"', b'\\')?;
-        if rest.get(length) != Some(&b'"') {
-            return None;
-        }
-        let text = self.text.get(self.at + 1..self.at + 1 + length)?;
-        self.at += length + 2;
-        Some(text)
     }
 
     /// Steps over a null that is a whole value.
@@ -228,14 +223,6 @@ impl<'a> Scanner<'a> {
             problem: "no 32-bit number",
             at: start,
         })
-    }
-
-    /// Steps over a value.
-    pub(super) fn skip_value(&mut self) -> Result<(), HeaderError> {
-        if self.plain().is_some() {
-            return Ok(());
-        }
-        self.value().map(drop)
     }
 
     /// A text, number or boolean as text; null as `None`; an object or array as its own text.
@@ -290,60 +277,48 @@ impl<'a> Scanner<'a> {
         }
     }
 
+    /// The text that begins right here.
     fn string(&mut self) -> Result<Cow<'a, str>, HeaderError> {
         if !self.eat(b'"') {
             return Err(self.error("no opening quote"));
         }
-        let rest = self.rest();
-        let length = self.length(rest)?;
-        if rest.get(length) == Some(&b'"') {
-            let start = self.at;
-            self.at += length + 1;
-            return Ok(Cow::Borrowed(&self.text[start..start + length]));
+        let plain = self.plain()?;
+        if self.eat(b'"') {
+            return Ok(Cow::Borrowed(plain));
         }
-        self.escaped(length).map(Cow::Owned)
+        self.escaped(plain).map(Cow::Owned)
     }
 
-    /// Bytes up to the next quote or backslash.
-    #[inline]
-    fn length(&self, rest: &[u8]) -> Result<usize, HeaderError> {
-        find_either(rest, b'"', b'\\').ok_or_else(|| self.error("no closing quote"))
+    /// Steps over what stands before the next quote or backslash.
+    #[expect(clippy::inline_always, reason = "its result stays in registers")]
+    #[inline(always)]
+    fn plain(&mut self) -> Result<&'a str, HeaderError> {
+        let end = find_either(self.text.as_bytes(), self.at, b'"', b'\\');
+        let Some(plain) = end.and_then(|end| self.text.get(self.at..end)) else {
+            return Err(self.error("no closing quote"));
+        };
+        self.at += plain.len();
+        Ok(plain)
     }
 
-    /// A text from here on, whose first escape is `length` bytes away.
-    fn escaped(&mut self, mut length: usize) -> Result<String, HeaderError> {
-        let mut rest = self.rest();
+    /// A text that began with `first` and has an escape right here.
+    fn escaped(&mut self, first: &str) -> Result<String, HeaderError> {
         // What an escape stands for is never longer than the escape.
-        let mut out = String::with_capacity(rest.len().min(ESCAPED_USUAL));
+        let mut out = String::with_capacity(first.len() + self.rest().len().min(ESCAPED_USUAL));
+        out.push_str(first);
         loop {
-            let (start, tail) = (self.text.len() - rest.len(), &rest[length..]);
-            let plain = self.text.get(start..start + length);
-            out.push_str(plain.ok_or_else(|| self.error("no text"))?);
-            match tail {
-                // The separators of message properties: two of three escapes of a send.
-                [
-                    b'\\',
-                    b'u',
-                    b'0',
-                    b'0',
-                    b'0',
-                    digit @ (b'1' | b'2'),
-                    more @ ..,
-                ] => {
-                    out.push(char::from(digit - b'0'));
-                    rest = more;
-                }
-                [b'\\', more @ ..] => {
-                    self.at = self.text.len() - more.len();
-                    out.push(self.other_escape()?);
-                    rest = self.rest();
-                }
-                _ => {
-                    self.at = self.text.len() - tail.len() + 1;
-                    return Ok(out);
-                }
+            // The separators of message properties: nearly all escapes of a send.
+            if self.eat_all(b"\\u0001") {
+                out.push('\u{1}');
+            } else if self.eat_all(b"\\u0002") {
+                out.push('\u{2}');
+            } else if self.eat(b'\\') {
+                out.push(self.other_escape()?);
+            } else {
+                self.at += 1;
+                return Ok(out);
             }
-            length = self.length(rest)?;
+            out.push_str(self.plain()?);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Instant};
 
-use rmq_net::{Connection, Outbox, Request, Service};
+use rmq_net::{Connection, Gathered, Outbox, Request, Service};
 use rmq_protocol::remoting::{Command, request_code, response_code};
 
 use crate::{
@@ -32,12 +32,7 @@ impl Server {
         request: &Request<'_>,
         out: &mut Outbox,
     ) {
-        let call = Call {
-            conn,
-            header: &request.header,
-            body: request.body,
-            since,
-        };
+        let call = Call::new(conn, request, since);
         let code = request.header.code;
         if let Some(failure) = self.core.refuses(code) {
             reply(&self.core, &call, Err(failure), out);
@@ -174,7 +169,8 @@ impl Service for Server {
             };
             let (sends, others) = first_of(send::is_send);
             if !sends.is_empty() {
-                send::serve(&self.core, (conn, since), sends, out);
+                let calls = sends.iter().map(|send| (0, Call::new(conn, send, since)));
+                send::serve(&self.core, since, calls, &mut [out.buffer()]);
                 rest = others;
                 continue;
             }
@@ -187,6 +183,19 @@ impl Service for Server {
             self.serve_one((conn, since), first, out);
             rest = rest.get(1..).unwrap_or_default();
         }
+    }
+
+    fn gathers(&self, code: i32) -> bool {
+        send::is_send(code)
+    }
+
+    fn serve_gathered(&self, all: &[Gathered<'_>], outs: &mut [Outbox]) {
+        let since = Instant::now();
+        let calls = all
+            .iter()
+            .map(|one| Call::new(one.conn, &one.request, since));
+        let mut outs: Vec<_> = outs.iter_mut().map(Outbox::buffer).collect();
+        send::serve(&self.core, since, calls.enumerate(), &mut outs);
     }
 
     fn closed(&self, conn: &Arc<Connection>) {

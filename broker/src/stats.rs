@@ -15,7 +15,7 @@ use rmq_protocol::body::{BrokerStatsData, BrokerStatsItem};
 use rmq_types::{Timestamp, system};
 use rustc_hash::FxHashMap;
 
-use crate::metrics::{MessageType, TopicTraffic};
+use crate::metrics::{Intake, MessageType, TopicTraffic};
 
 /// Seconds between two samples.
 pub(crate) const SAMPLE_SECONDS: u64 = 10;
@@ -278,16 +278,16 @@ impl Stats {
 
     /// Counts messages that were stored in a topic by one send.
     pub(crate) fn stored(&self, topic: &str, kind: MessageType, (messages, bytes): (u64, u64)) {
-        self.topic(topic).add(kind, messages, bytes);
-        self.stored_anywhere(topic, messages, bytes);
+        self.stored_in(&self.topic(topic), kind, Intake::of_send(messages, bytes));
     }
 
-    /// As [`Stats::stored`], of a topic whose own figures are counted already.
-    pub(crate) fn stored_anywhere(&self, topic: &str, messages: u64, bytes: u64) {
-        self.puts.add(messages, 1);
-        self.put_bytes.add(bytes, messages);
-        if !system::is_system_topic(topic) {
-            self.user_puts.add(messages, 1);
+    /// Counts what sends stored in a topic that was looked up.
+    pub(crate) fn stored_in(&self, traffic: &TopicTraffic, kind: MessageType, intake: Intake) {
+        traffic.add(kind, intake);
+        self.puts.add(intake.messages, intake.sends);
+        self.put_bytes.add(intake.bytes, intake.messages);
+        if !system::is_system_topic(traffic.topic()) {
+            self.user_puts.add(intake.messages, intake.sends);
         }
     }
 

@@ -21,7 +21,7 @@ pub(crate) use table::{Kind, handler_of};
 use std::{sync::Arc, time::Instant};
 
 use bytes::Bytes;
-use rmq_net::Connection;
+use rmq_net::{Connection, Request};
 use rmq_protocol::{
     header::{DecodeHeader, FieldError},
     remoting::Header,
@@ -64,6 +64,16 @@ impl KeptCall {
 }
 
 impl<'a> Call<'a> {
+    /// Of a request that was read from `conn` at `since`.
+    pub(crate) fn new(conn: &'a Arc<Connection>, request: &'a Request<'_>, since: Instant) -> Self {
+        Self {
+            conn,
+            header: &request.header,
+            body: request.body,
+            since,
+        }
+    }
+
     /// A copy, for another thread.
     pub(crate) fn kept(&self) -> KeptCall {
         KeptCall {

@@ -39,13 +39,17 @@ impl<const N: usize> Histogram<N> {
 
     /// Adds `value`, `times` times.
     pub(crate) fn record(&self, value: u64, times: u64) {
+        self.record_like(value, times, value.wrapping_mul(times));
+    }
+
+    /// Adds `times` values of the bucket of `value`, which make `sum` together.
+    pub(crate) fn record_like(&self, value: u64, times: u64, sum: u64) {
         let found = self.bounds.iter().position(|bound| value <= *bound);
         let bucket = found.and_then(|index| self.buckets.get(index));
         bucket
             .unwrap_or(&self.beyond)
             .fetch_add(times, Ordering::Relaxed);
-        self.sum
-            .fetch_add(value.wrapping_mul(times), Ordering::Relaxed);
+        self.sum.fetch_add(sum, Ordering::Relaxed);
     }
 
     /// What is in it now.

@@ -21,7 +21,7 @@ pub(crate) use labels::parse as parse_labels;
 pub(crate) use lag::Place as LagPlace;
 pub(crate) use pop::ReviveLatency;
 pub(crate) use rpc::{Answered, Outcome, RpcLatency, Tally};
-pub(crate) use traffic::{MessageType, TopicTraffic};
+pub(crate) use traffic::{Intake, MessageType, TopicTraffic};
 
 use page::{Page, counter, gauge, histogram};
 

@@ -41,6 +41,50 @@ impl MessageType {
     }
 }
 
+/// What some sends brought whose messages are of one bucket of sizes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Intake {
+    pub(crate) sends: u64,
+    pub(crate) messages: u64,
+    /// Of their records.
+    pub(crate) bytes: u64,
+    /// Mean bytes of a message of the first send.
+    size: u64,
+    /// The sum of those of all.
+    sizes: u64,
+}
+
+impl Intake {
+    /// One send of some messages that take `bytes` in the log together.
+    pub(crate) fn of_send(messages: u64, bytes: u64) -> Self {
+        let size = if messages > 1 {
+            bytes / messages
+        } else {
+            bytes
+        };
+        Self {
+            sends: 1,
+            messages,
+            bytes,
+            size,
+            sizes: size,
+        }
+    }
+
+    /// Adds `other` unless it is of another bucket; says whether it did.
+    pub(crate) fn take(&mut self, other: Self) -> bool {
+        let bucket = |size| SIZES.iter().position(|bound| size <= *bound);
+        let is_alike = bucket(self.size) == bucket(other.size);
+        if is_alike {
+            self.sends += other.sends;
+            self.messages += other.messages;
+            self.bytes += other.bytes;
+            self.sizes += other.sizes;
+        }
+        is_alike
+    }
+}
+
 #[derive(Debug)]
 struct OfType {
     messages: AtomicU64,
@@ -86,10 +130,10 @@ impl TopicTraffic {
         &self.topic
     }
 
-    /// Adds one send of some messages that take `bytes` in the log together.
-    pub(crate) fn add(&self, kind: MessageType, messages: u64, bytes: u64) {
-        self.nums.add(messages, 1);
-        self.size.add(bytes, 1);
+    /// Adds what sends of one type brought.
+    pub(crate) fn add(&self, kind: MessageType, intake: Intake) {
+        self.nums.add(intake.messages, intake.sends);
+        self.size.add(intake.bytes, intake.sends);
         let Some(place) = self.types.get(kind as usize) else {
             return;
         };
@@ -100,9 +144,10 @@ impl TopicTraffic {
                 sizes: Histogram::new(&SIZES),
             })
         });
-        of.messages.fetch_add(messages, Ordering::Relaxed);
-        of.bytes.fetch_add(bytes, Ordering::Relaxed);
-        of.sizes.record(bytes / messages.max(1), 1);
+        of.messages.fetch_add(intake.messages, Ordering::Relaxed);
+        of.bytes.fetch_add(intake.bytes, Ordering::Relaxed);
+        of.sizes
+            .record_like(intake.size, intake.sends, intake.sizes);
     }
 
     /// Each type that came.
@@ -127,13 +172,26 @@ mod tests {
     #[test]
     fn a_batch_counts_its_messages_and_once_its_mean_size() {
         let traffic = TopicTraffic::new("T", Arc::default(), Arc::default());
-        traffic.add(MessageType::Normal, 3, 6_000);
-        traffic.add(MessageType::Fifo, 1, 100);
+        traffic.add(MessageType::Normal, Intake::of_send(3, 6_000));
+        traffic.add(MessageType::Fifo, Intake::of_send(1, 100));
         let views: Vec<View> = traffic.views().collect();
         assert_eq!(views.len(), 2);
         assert_eq!((views[0].messages, views[0].bytes), (3, 6_000));
         assert_eq!(views[0].sizes.upto[..2], [(1 << 10, 0), (4 << 10, 1)]);
         assert_eq!((views[0].sizes.count, views[0].sizes.sum), (1, 2_000));
         assert_eq!(views[1].kind.name(), "fifo");
+    }
+
+    #[test]
+    fn sends_of_one_bucket_count_together_as_they_would_one_by_one() {
+        let mut intake = Intake::of_send(1, 1_100);
+        assert!(intake.take(Intake::of_send(2, 6_000)));
+        assert!(!intake.take(Intake::of_send(1, 1_024)));
+        let traffic = TopicTraffic::new("T", Arc::default(), Arc::default());
+        traffic.add(MessageType::Normal, intake);
+        let view = traffic.views().next().unwrap();
+        assert_eq!((view.messages, view.bytes), (3, 7_100));
+        assert_eq!(view.sizes.upto[..2], [(1 << 10, 0), (4 << 10, 2)]);
+        assert_eq!((view.sizes.count, view.sizes.sum), (2, 4_100));
     }
 }

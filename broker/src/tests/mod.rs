@@ -16,6 +16,7 @@ mod delay;
 mod figures;
 mod filter;
 mod flow;
+mod gathered;
 mod group;
 mod group_of_brokers;
 mod json;

@@ -115,6 +115,8 @@ impl Client {
     pub fn new(options: ClientOptions) -> Self {
         let limits = Limits {
             frame_bytes_max: options.frame_bytes_max,
+            // A client chooses its peers, and has one connection to each.
+            unfinished_bytes_max: usize::MAX,
             outbound_bytes_max: options.outbound_bytes_max,
             outbound_bytes_kept: options.outbound_bytes_kept,
             pending_max: options.pending_max,

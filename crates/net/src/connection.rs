@@ -185,7 +185,7 @@ impl Connection {
         self.last_active.store(tick, Ordering::Relaxed);
     }
 
-    /// Ticks since the last byte in either direction.
+    /// Ticks since a whole frame came or a byte left.
     pub(crate) fn idle_ticks(&self, tick: u32) -> u32 {
         tick.wrapping_sub(self.last_active.load(Ordering::Relaxed))
     }

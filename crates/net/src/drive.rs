@@ -9,7 +9,7 @@
 //! requests are unsent: answers cost it no output. It stops only when a group's worth of its own replies
 //! waits.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,30 +21,20 @@ use rmq_protocol::remoting::{Command, FrameError, Header, HeaderError, Split, sp
 use tokio::io::{AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use crate::Connection;
 use crate::endpoint::Endpoint;
 use crate::inbound::{Inbound, Scratch};
 use crate::outbound::Phase;
-use crate::service::{GROUP_REPLY_BYTES, Outbox, Request};
+use crate::service::{GROUP_MAX, GROUP_REPLY_BYTES, Outbox, Request};
+use crate::turn::{self, Outcome, Place};
+use crate::unfinished::Ticket;
+use crate::{Connection, buffers};
 
 /// Reads in one poll before other connections of the thread get their turn.
 const ROUNDS_PER_POLL: usize = 8;
-/// A listener serves so short a read on its next turn, after every other connection has read: requests that are
-/// served one after the other, with no system call between them, find their code in the processor's caches.
-const SHORT_READ_BYTES: usize = 4096;
-/// Most requests served in one group.
-const GROUP_MAX: usize = 64;
 /// Reply size assumed before any was seen.
 const FIRST_REPLY_BYTES: usize = 64 * 1024;
-/// Largest write buffer a thread keeps.
-const KEPT_WRITE_BYTES: usize = 1024 * 1024;
-/// Largest one of those it keeps beside the first.
-const KEPT_SMALL_BYTES: usize = 16 * 1024;
-/// Write buffers a thread keeps: as many connections as answer in one turn.
-const KEPT_WRITES: usize = 128;
 
 thread_local! {
-    static WRITE_BUFFERS: RefCell<Vec<BytesMut>> = const { RefCell::new(Vec::new()) };
     static REQUESTS: Cell<Vec<Request<'static>>> = const { Cell::new(Vec::new()) };
     /// Where the frame of each of them begins.
     static STARTS: Cell<Vec<usize>> = const { Cell::new(Vec::new()) };
@@ -88,6 +78,10 @@ pub(crate) enum Side {
 #[derive(Debug)]
 pub(crate) struct Driver {
     inbound: Inbound,
+    /// Where its request waits for the thread's turn.
+    place: Option<Place>,
+    /// Its place among the endpoint's unfinished frames, while it holds a large one.
+    ticket: Option<Ticket>,
     io: Io,
 }
 
@@ -102,7 +96,7 @@ struct Io {
     replied: usize,
     /// Bytes wanted before splitting again makes sense.
     needed: usize,
-    /// Frames read but not served: the socket was full, or the read was short.
+    /// Frames read but not served, since the socket was full.
     backlog: bool,
     reply_bytes_mean: usize,
     opened: bool,
@@ -131,6 +125,8 @@ impl Driver {
         };
         Self {
             inbound: Inbound::default(),
+            place: None,
+            ticket: None,
             io,
         }
     }
@@ -146,6 +142,13 @@ impl Driver {
             {
                 return Poll::Ready(Err(End::Panic));
             }
+        }
+        match self.place.take().map(Place::outcome) {
+            None => {}
+            // Nothing was unsent when the request was read, and nothing was collected since.
+            Some(Outcome::Served(replies)) => self.io.unsent = replies,
+            Some(Outcome::Left(frame)) => drop(self.io.serve(cx, &frame)?),
+            Some(Outcome::Panic) => return Poll::Ready(Err(End::Panic)),
         }
         for _ in 0..ROUNDS_PER_POLL {
             let phase = self.io.flush(cx)?;
@@ -164,7 +167,8 @@ impl Driver {
             } else {
                 ready!(self.receive(cx))?;
             }
-            if self.io.backlog || !self.io.unsent.is_empty() {
+            self.note_unfinished();
+            if self.io.backlog || self.place.is_some() || !self.io.unsent.is_empty() {
                 // The replies leave on the next turn, after every other connection with requests
                 // has had its own: the peer is woken once for all of them, and the requests of
                 // many connections cost one sleep of this thread.
@@ -175,9 +179,43 @@ impl Driver {
         Poll::Pending
     }
 
+    /// Tells the endpoint how much of a large frame is held here.
+    fn note_unfinished(&mut self) {
+        let Io { conn, endpoint, .. } = &self.io;
+        // A backlog is whole frames, of one read at most.
+        let bytes = if self.io.backlog {
+            0
+        } else {
+            self.inbound.large_bytes()
+        };
+        // After a whole frame the next one begins at the end of the line.
+        if self
+            .ticket
+            .as_ref()
+            .is_some_and(|ticket| bytes < ticket.bytes())
+        {
+            self.ticket = None;
+        }
+        if bytes > 0 {
+            let ticket = self
+                .ticket
+                .get_or_insert_with(|| endpoint.unfinished.enter(conn));
+            ticket.grow_to(bytes);
+        }
+    }
+
     fn receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), End>> {
+        if let Some(ticket) = &self.ticket {
+            // An end or an error counts as sent: the read will meet it.
+            let stream = &self.io.stream;
+            let peek =
+                |cx: &mut Context<'_>| stream.poll_peek(cx, &mut ReadBuf::new(&mut [0])).map(drop);
+            ready!(ticket.poll_room(cx, peek));
+        }
         let mut scratch = Scratch::borrow();
-        let Self { inbound, io } = self;
+        let Self {
+            inbound, place, io, ..
+        } = self;
         let outcome = match inbound.poll_read(cx, &mut io.stream, &mut scratch, io.needed) {
             Poll::Pending => Poll::Pending,
             Poll::Ready(Err(error)) => Poll::Ready(Err(End::Io(error))),
@@ -185,14 +223,14 @@ impl Driver {
                 io.conn.note_end_by_peer();
                 Poll::Ready(Err(End::Peer))
             }
-            Poll::Ready(Ok(count)) if io.side == Side::Listener && count <= SHORT_READ_BYTES => {
-                io.conn.touch(io.endpoint.tick());
-                io.backlog = true;
-                Poll::Ready(inbound.feed(&scratch, |_| Ok(0)))
-            }
             Poll::Ready(Ok(_)) => {
-                io.conn.touch(io.endpoint.tick());
-                Poll::Ready(inbound.feed(&scratch, |data| io.serve(cx, data)))
+                if io.side == Side::Listener && inbound.is_empty() {
+                    *place = turn::join(&io.endpoint, &io.conn, scratch.data());
+                }
+                Poll::Ready(match place {
+                    Some(_) => Ok(()),
+                    None => inbound.feed(&scratch, |data| io.serve(cx, data)),
+                })
             }
         };
         scratch.give_back();
@@ -205,12 +243,9 @@ impl Future for Driver {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let driver = self.as_mut().get_mut();
-        if driver.io.unsent.is_empty() {
-            driver.io.unsent = lend_buffer();
-        }
         let outcome = driver.run(cx);
         if driver.io.unsent.is_empty() {
-            keep_buffer(std::mem::take(&mut driver.io.unsent));
+            buffers::give_back(&mut driver.io.unsent);
         }
         match ready!(outcome) {
             Ok(()) => {}
@@ -330,12 +365,15 @@ impl Io {
                     .complete(Command::from_parts(header, body));
             }
             *at += consumed;
+            // Whole frames alone, as in Java: a byte now and then keeps no connection open.
+            self.conn.touch(self.endpoint.tick());
         }
         Stop::Full
     }
 
     /// How many of the requests were served; `None` if the service panicked.
     fn serve_group(&mut self, requests: &[Request<'_>]) -> Option<usize> {
+        buffers::lend(&mut self.unsent);
         let before = self.unsent.len();
         let mut out = Outbox::new(std::mem::take(&mut self.unsent), self.endpoint.serializer);
         let conn = &self.conn;
@@ -405,23 +443,6 @@ impl Drop for Io {
     }
 }
 
-fn lend_buffer() -> BytesMut {
-    WRITE_BUFFERS.with_borrow_mut(Vec::pop).unwrap_or_default()
-}
-
-fn keep_buffer(buffer: BytesMut) {
-    WRITE_BUFFERS.with_borrow_mut(|kept| {
-        let most = if kept.is_empty() {
-            KEPT_WRITE_BYTES
-        } else {
-            KEPT_SMALL_BYTES
-        };
-        if kept.len() < KEPT_WRITES && (1..=most).contains(&buffer.capacity()) {
-            kept.push(buffer);
-        }
-    });
-}
-
 /// Empties the list and gives its memory to a list of another lifetime: collecting a vector's own
 /// iterator works in place.
 fn recycle<'b>(mut requests: Vec<Request<'_>>) -> Vec<Request<'b>> {
@@ -432,26 +453,6 @@ fn recycle<'b>(mut requests: Vec<Request<'_>>) -> Vec<Request<'b>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_thread_keeps_one_large_buffer_and_a_bounded_number_of_small_ones() {
-        std::thread::spawn(|| {
-            for _ in 0..3 {
-                keep_buffer(BytesMut::with_capacity(64 * 1024 * 1024));
-                keep_buffer(BytesMut::with_capacity(KEPT_WRITE_BYTES));
-            }
-            for _ in 0..2 * KEPT_WRITES {
-                keep_buffer(BytesMut::with_capacity(KEPT_SMALL_BYTES));
-            }
-            WRITE_BUFFERS.with_borrow(|kept| {
-                let bytes: usize = kept.iter().map(BytesMut::capacity).sum();
-                let most = KEPT_WRITE_BYTES + (KEPT_WRITES - 1) * KEPT_SMALL_BYTES;
-                assert_eq!((kept.len(), bytes), (KEPT_WRITES, most));
-            });
-        })
-        .join()
-        .unwrap();
-    }
 
     #[test]
     fn a_recycled_list_keeps_its_memory() {

@@ -16,12 +16,15 @@ use crate::mailbox::Mailbox;
 use crate::outbound::{Outbound, Phase};
 use crate::pending::Pending;
 use crate::quiet::QuietLog;
+use crate::unfinished::Unfinished;
 use crate::{Connection, ConnectionId, Service};
 
 /// Bounds of every connection of an endpoint.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) frame_bytes_max: usize,
+    /// Of all connections together.
+    pub(crate) unfinished_bytes_max: usize,
     pub(crate) outbound_bytes_max: usize,
     pub(crate) outbound_bytes_kept: usize,
     pub(crate) pending_max: usize,
@@ -43,6 +46,7 @@ pub(crate) struct Endpoint {
     pub(crate) service: Arc<dyn Service>,
     pub(crate) quiet: QuietLog,
     pub(crate) counters: Counters,
+    pub(crate) unfinished: Unfinished,
     connections: Mutex<HashMap<ConnectionId, Arc<Connection>>>,
     tick: AtomicU32,
 }
@@ -64,6 +68,7 @@ impl Endpoint {
             service,
             quiet: QuietLog::new(),
             counters: Counters::default(),
+            unfinished: Unfinished::new(limits.unfinished_bytes_max),
             connections: Mutex::default(),
             tick: AtomicU32::new(0),
         }
@@ -116,7 +121,8 @@ impl Endpoint {
         self.tick.load(Ordering::Relaxed)
     }
 
-    /// Counts one tick and closes connections that were silent for more than `ticks_max`.
+    /// Counts one tick and closes connections that were silent for more than `ticks_max`, and those that have
+    /// stopped within a large frame while others wait for room.
     pub(crate) fn reap(&self, ticks_max: u32) {
         let now = self.tick.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
         let silent: Vec<_> = self
@@ -127,6 +133,16 @@ impl Endpoint {
             .collect();
         for conn in silent {
             tracing::debug!(peer = %conn.peer_addr(), "closed: idle");
+            self.counters.idle.fetch_add(1, Ordering::Relaxed);
+            conn.close();
+        }
+        let stalled = self.unfinished.in_the_way().into_iter();
+        // One that is paused is not read on, through no fault of its own.
+        for conn in stalled.filter(|conn| conn.outbound.phase() == Phase::Open) {
+            if let Some(held_back) = self.quiet.allow() {
+                let peer = conn.peer_addr();
+                tracing::warn!(%peer, held_back, "closed: others wait for the rest of its frame");
+            }
             self.counters.idle.fetch_add(1, Ordering::Relaxed);
             conn.close();
         }

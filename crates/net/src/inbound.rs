@@ -44,7 +44,8 @@ impl Scratch {
         SCRATCH.set(Some(self));
     }
 
-    fn data(&self) -> &[u8] {
+    /// What the last read left there.
+    pub(crate) fn data(&self) -> &[u8] {
         self.bytes.get(self.start..self.end).unwrap_or_default()
     }
 }
@@ -101,6 +102,16 @@ impl Inbound {
             self.tail.extend_from_slice(rest);
         }
         Ok(())
+    }
+
+    /// Whether all that was read before is served.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.tail.is_empty()
+    }
+
+    /// Bytes that are held, if they are more than any connection may hold without asking; else 0.
+    pub(crate) fn large_bytes(&self) -> usize {
+        if self.is_direct() { self.tail.len() } else { 0 }
     }
 
     /// Gives the bytes kept from earlier to `eat`, without a read.

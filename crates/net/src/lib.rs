@@ -6,10 +6,12 @@
 //!
 //! The way of a request: a connection's task reads what is there into a buffer its thread owns,
 //! splits every complete frame, gives them to [`Service::serve`] in one call and writes all replies
-//! in one system call. No channel, timer, task hop or allocation per request stands between.
+//! in one system call. No channel, timer or other thread stands between. Short requests that come
+//! alone wait until the thread's other connections have read, and are served with theirs (`turn`).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod buffers;
 mod client;
 mod connection;
 mod drive;
@@ -24,10 +26,12 @@ mod outbound;
 mod pending;
 mod quiet;
 mod service;
+mod turn;
+mod unfinished;
 
 pub use client::{Client, ClientOptions, watch_for_silence};
 pub use connection::{Connection, ConnectionId};
 pub use error::{BindError, CallError, SendError};
 pub use io::IoThreads;
 pub use listener::{ListenOptions, Listener, ListenerStats, ReservedPort};
-pub use service::{Outbox, Request, Service};
+pub use service::{Gathered, Outbox, Request, Service};

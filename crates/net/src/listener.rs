@@ -41,7 +41,11 @@ pub struct ListenOptions {
     pub addr: SocketAddr,
     /// Longest frame taken, its length word not counted.
     pub frame_bytes_max: usize,
-    /// A connection without a byte in either direction for this long is closed.
+    /// Bytes of large frames that all connections together may hold while the rest has not come. Beyond it such
+    /// frames are read one after the other, and a peer that stops within one for some seconds is closed. Each
+    /// connection may add one read of 256 KiB.
+    pub unfinished_bytes_max: usize,
+    /// A connection that neither brings a whole frame nor takes a byte for this long is closed.
     pub idle_timeout: Duration,
     /// Bytes that may wait for a peer; one that lets them pass this is closed.
     pub outbound_bytes_max: usize,
@@ -58,6 +62,7 @@ impl ListenOptions {
         Self {
             addr,
             frame_bytes_max: FRAME_BYTES_MAX,
+            unfinished_bytes_max: 64 * 1024 * 1024,
             idle_timeout: Duration::from_mins(2),
             outbound_bytes_max: 32 * 1024 * 1024,
             connections_max: 50_000,
@@ -77,8 +82,10 @@ pub struct ListenerStats {
     pub refused: u64,
     /// Connections closed because they did not speak the protocol.
     pub broken: u64,
-    /// Connections closed for silence.
+    /// Connections closed for silence, also within a frame that others waited for.
     pub idle: u64,
+    /// Bytes held now of large frames whose rest has not come.
+    pub unfinished_bytes: usize,
 }
 
 /// An open port. Dropping it closes the port and all its connections at once.
@@ -106,6 +113,7 @@ impl Listener {
         let addr = socket.local_addr().map_err(failed)?;
         let limits = Limits {
             frame_bytes_max: options.frame_bytes_max,
+            unfinished_bytes_max: options.unfinished_bytes_max,
             outbound_bytes_max: options.outbound_bytes_max,
             outbound_bytes_kept: KEPT_BYTES_MAX,
             pending_max: PENDING_MAX,
@@ -154,6 +162,7 @@ impl Listener {
             refused: counters.refused.load(Ordering::Relaxed),
             broken: counters.broken.load(Ordering::Relaxed),
             idle: counters.idle.load(Ordering::Relaxed),
+            unfinished_bytes: self.endpoint.unfinished.bytes(),
         }
     }
 

@@ -9,8 +9,8 @@ use std::task::{Context, Waker};
 
 use bytes::BytesMut;
 
-use crate::SendError;
 use crate::mailbox::Mailbox;
+use crate::{SendError, buffers};
 
 /// Largest buffer kept by an idle connection, unless its endpoint says otherwise.
 pub(crate) const KEPT_BYTES_MAX: usize = 4 * 1024;
@@ -203,6 +203,7 @@ fn take(waiting: &mut BytesMut, unsent: &mut BytesMut, kept_max: usize) {
         *unsent = std::mem::take(waiting);
         return;
     }
+    buffers::lend(unsent);
     unsent.extend_from_slice(waiting);
     if waiting.capacity() > kept_max {
         *waiting = BytesMut::new();

@@ -27,6 +27,15 @@ impl Request<'_> {
     }
 }
 
+/// A request that came alone, and is served with those of other connections.
+#[derive(Debug)]
+pub struct Gathered<'a> {
+    /// The connection it came on.
+    pub conn: &'a Arc<Connection>,
+    /// The request.
+    pub request: Request<'a>,
+}
+
 /// What a server does with requests.
 pub trait Service: Send + Sync + 'static {
     /// Serves every complete request found in a connection's buffer, in order of arrival (a large
@@ -48,6 +57,20 @@ pub trait Service: Send + Sync + 'static {
         }
     }
 
+    /// Whether requests of this code are cheaper together: short ones that come alone on connections of one
+    /// thread at the same time then go to [`Self::serve_gathered`]. None waits for another to come.
+    fn gathers(&self, _code: i32) -> bool {
+        false
+    }
+
+    /// As [`Self::serve`], for one request each of several connections; `outs` has the outbox of each. A panic
+    /// closes all of them.
+    fn serve_gathered(&self, all: &[Gathered<'_>], outs: &mut [Outbox]) {
+        for (one, out) in all.iter().zip(outs) {
+            self.serve(one.conn, std::slice::from_ref(&one.request), out);
+        }
+    }
+
     /// A connection was opened; nothing has been read from it yet.
     fn opened(&self, _conn: &Arc<Connection>) {}
 
@@ -56,6 +79,8 @@ pub trait Service: Send + Sync + 'static {
     fn closed(&self, _conn: &Arc<Connection>) {}
 }
 
+/// Most requests served in one group.
+pub(crate) const GROUP_MAX: usize = 64;
 /// Replies of one group are meant to stay below this.
 pub(crate) const GROUP_REPLY_BYTES: usize = 2 * 1024 * 1024;
 

@@ -504,3 +504,56 @@ fn a_reserved_port_is_given_to_nobody_else_and_can_be_listened_on() {
     server.peer().assert_works();
     assert!(ReservedPort::take(addr).is_err(), "somebody listens there");
 }
+
+/// A request with a body of a mebibyte, which the service takes without an answer, and one that it answers.
+fn large_then_echo() -> Vec<u8> {
+    let large = frame(&Command::request(IGNORE).with_body(vec![7; 1 << 20]));
+    [large, frame(&Command::request(ECHO))].concat()
+}
+
+#[test]
+fn large_frames_beyond_the_bound_of_all_connections_are_read_in_turn_and_none_is_lost() {
+    let server = Server::with(|options| options.unfinished_bytes_max = 100_000);
+    let bytes = large_then_echo();
+    std::thread::scope(|scope| {
+        for _ in 0..16 {
+            let (mut peer, bytes) = (server.peer(), &bytes);
+            scope.spawn(move || {
+                for _ in 0..3 {
+                    peer.write(bytes);
+                    assert!(peer.receive().is_some());
+                }
+            });
+        }
+    });
+    assert_eq!(server.toy.served.load(Ordering::SeqCst), 16 * 3 * 2);
+    assert_eq!(server.listener.stats().unfinished_bytes, 0);
+}
+
+#[test]
+fn a_peer_whose_unfinished_frame_keeps_others_waiting_is_closed_and_they_go_on() {
+    let server = Server::with(|options| options.unfinished_bytes_max = 100_000);
+    let bytes = large_then_echo();
+    let mut stuck = server.peer();
+    stuck.write(&bytes[..500_000]);
+    until("it is read", || {
+        server.listener.stats().unfinished_bytes == 500_000
+    });
+    server.peer().assert_works();
+    let mut honest = server.peer();
+    honest.write(&bytes);
+    assert!(honest.receive().is_some());
+    let stats = server.listener.stats();
+    assert_eq!((stats.idle, stats.unfinished_bytes), (1, 0));
+    assert!(stuck.receive().is_none());
+}
+
+#[test]
+fn a_byte_now_and_then_keeps_no_connection_open() {
+    let server = Server::with(|options| options.idle_timeout = Duration::from_millis(40));
+    let mut trickling = server.peer();
+    let bytes = frame(&Command::request(ECHO).with_body(vec![7; 15 << 20]));
+    let mut writes = bytes.chunks(1).map(|byte| trickling.stream.write_all(byte));
+    assert!(writes.any(|written| written.is_err()));
+    assert_eq!(server.toy.served.load(Ordering::SeqCst), 0);
+}

@@ -1,37 +1,35 @@
 //! Sends: codes 10, 310 and 320, alone or in groups.
 //!
-//! All sends that one read brought are checked, then appended under one lock of the store, then
-//! answered in one write. A send whose topic or group must be made first is taken by a worker.
+//! All sends that one read brought, or one turn of reads on many connections, are checked, then appended
+//! under one lock of the store, then answered in one write for each connection. A send whose topic or group must be made first is taken by a worker.
 
 mod check;
+mod count;
 mod delay;
+mod own;
 mod prepare;
 mod scan;
 
 use std::{sync::Arc, time::Instant};
 
 use bytes::BytesMut;
-use rmq_net::{Connection, Outbox, Request};
+use rmq_net::Connection;
 use rmq_protocol::{
     message::OffsetId,
-    remoting::{Command, Header, ReadyFields, ResponseWriter, request_code, response_code},
+    remoting::{Command, ReadyFields, ResponseWriter, request_code, response_code},
 };
 use rmq_store::{AppendError, Appended};
 use rmq_types::{CommitLogOffset, Timestamp};
 
 use crate::{
-    answer::Failure,
-    arrival,
-    config::Settings,
-    core::Core,
-    handler::Call,
-    metrics::{Answered, Outcome, Tally, TopicTraffic},
+    answer::Failure, arrival, config::Settings, core::Core, handler::Call, metrics::Tally,
     parked::Replies,
-    stats::Stats,
 };
 
 use check::topic_for_send;
+use count::Count;
 pub(crate) use delay::rest;
+pub(crate) use own::OwnFields;
 pub(crate) use prepare::{Group, Prepared, Refusal};
 
 /// Whether a code is one of the sends that go in groups.
@@ -61,62 +59,53 @@ pub(crate) struct SendReply {
     pub transaction_id: String,
 }
 
-/// Serves consecutive sends of one connection.
-pub(crate) fn serve(
+/// Serves sends that were read at `since`. Each comes with the index in `outs` of its connection's buffer;
+/// those of one connection follow each other.
+pub(crate) fn serve<'a>(
     core: &Arc<Core>,
-    (conn, since): (&Arc<Connection>, Instant),
-    requests: &[Request<'_>],
-    out: &mut Outbox,
+    since: Instant,
+    calls: impl ExactSizeIterator<Item = (usize, Call<'a>)>,
+    outs: &mut [&mut BytesMut],
 ) {
     let mut tally = Tally::new(&core.rpc, since);
     let settings = core.settings.get();
     let now = core.now();
     if let Some(failure) = refusal(core, &settings, now) {
-        for request in requests {
-            tally.add(answered(&request.header, failure.code));
-            if request.wants_reply() {
-                write_failure(out.buffer(), request.header.opaque, &failure);
-            }
+        for (out, call) in calls {
+            refuse(&call, &failure, &mut tally, outs[out]);
         }
         return;
     }
-    let mut group = Group::new(core, &settings, now);
-    for request in requests {
-        let call = Call {
-            conn,
-            header: &request.header,
-            body: request.body,
-            since,
-        };
-        match group.add(&call) {
-            Ok(()) => {}
-            Err(Refusal::NeedsWork) => defer(core, &call, out),
+    let mut group = Group::new(core, &settings, now, calls.len());
+    for (out, call) in calls {
+        let taken = match group.add(&call, out) {
+            Ok(()) => Ok(()),
+            Err(Refusal::NeedsWork) => defer(core, &call),
             Err(Refusal::Failure(failure)) => {
                 core.stats.put_failures.add(1, 1);
-                tally.add(call.answered(failure.code));
-                if request.wants_reply() {
-                    write_failure(out.buffer(), request.header.opaque, &failure);
-                }
+                Err(failure)
             }
+        };
+        if let Err(failure) = taken {
+            refuse(&call, &failure, &mut tally, outs[out]);
         }
     }
-    let late = finish(core, (&settings, &mut tally), group, out.buffer());
-    park(core, &settings, (conn, since), late);
+    finish(core, (&settings, &mut tally), (group, since), outs);
+}
+
+fn refuse(call: &Call<'_>, failure: &Failure, tally: &mut Tally<'_>, out: &mut BytesMut) {
+    tally.add(call.answered(failure.code));
+    if !call.header.is_oneway() {
+        write_failure(out, call.header.opaque, failure);
+    }
 }
 
 /// Runs one send on a worker, where its topic may be made.
-fn defer(core: &Arc<Core>, call: &Call<'_>, out: &mut Outbox) {
+fn defer(core: &Arc<Core>, call: &Call<'_>) -> Result<(), Failure> {
     let (shared, kept) = (Arc::clone(core), call.kept());
     let queue_max = core.settings.get().admin_queue_capacity.get() as usize;
     let job = move || serve_off_thread(&shared, &kept.call());
-    let outcome = core.workers.run_holding((queue_max, call.body.len()), job);
-    if let Err(failure) = outcome {
-        let answered = call.answered(failure.code);
-        core.rpc.record(answered, call.since.elapsed(), 1);
-        if !call.header.is_oneway() {
-            write_failure(out.buffer(), call.header.opaque, &failure);
-        }
-    }
+    core.workers.run_holding((queue_max, call.body.len()), job)
 }
 
 fn serve_off_thread(core: &Arc<Core>, call: &Call<'_>) {
@@ -125,7 +114,7 @@ fn serve_off_thread(core: &Arc<Core>, call: &Call<'_>) {
     let mut out = BytesMut::new();
     let mut group = Group::on_worker(core, &settings, core.now());
     let failure = topic_for_send(core, &settings, call)
-        .and_then(|()| match group.add(call) {
+        .and_then(|()| match group.add(call, 0) {
             Ok(()) => Ok(()),
             Err(Refusal::Failure(failure)) => Err(failure),
             Err(Refusal::NeedsWork) => Err(Failure::system("the topic was deleted meanwhile")),
@@ -133,13 +122,10 @@ fn serve_off_thread(core: &Arc<Core>, call: &Call<'_>) {
         .err();
     if let Some(failure) = failure {
         core.stats.put_failures.add(1, 1);
-        tally.add(call.answered(failure.code));
-        if !call.header.is_oneway() {
-            write_failure(&mut out, call.header.opaque, &failure);
-        }
+        refuse(call, &failure, &mut tally, &mut out);
     } else {
-        let late = finish(core, (&settings, &mut tally), group, &mut out);
-        park(core, &settings, (call.conn, call.since), late);
+        let outs = &mut [&mut out];
+        finish(core, (&settings, &mut tally), (group, call.since), outs);
     }
     if !out.is_empty() {
         let _ = call.conn.send_frame(&out);
@@ -183,32 +169,32 @@ fn busy() -> Failure {
     )
 }
 
-/// Replies that wait.
-struct Late {
+/// Replies to one connection that wait.
+struct Late<'a> {
+    conn: &'a Arc<Connection>,
     /// For the log to be kept up to here.
     end: CommitLogOffset,
-    /// Under the role in which they were stored.
-    term: u64,
     replies: Vec<SendReply>,
 }
 
-/// Appends a group and answers what can be answered now; gives back what waits for disk or replicas.
+/// Appends a group and answers what can be answered now; parks what waits for disk or replicas.
 fn finish(
     core: &Core,
     (settings, tally): (&Settings, &mut Tally<'_>),
-    group: Group<'_>,
-    out: &mut BytesMut,
-) -> Option<Late> {
+    (group, since): (Group<'_>, Instant),
+    outs: &mut [&mut BytesMut],
+) {
     let term = core.term();
     let fields = core.own_fields.of(settings);
     let appended = group.append(core);
     let waits = core.answers_late(settings);
     let deposed = core.may_not_answer();
-    let mut late: Option<Late> = None;
-    let mut traffic = LastTopic::new(&core.stats);
+    let mut late: Vec<Late<'_>> = Vec::new();
+    let mut count = Count::new(&core.stats);
     for (prepared, results) in appended.iter() {
-        let first = match outcome(results) {
-            Ok(first) => first,
+        let out = &mut *outs[prepared.out];
+        let (first, last) = match outcome(results) {
+            Ok(both) => both,
             Err(error) => {
                 core.stats.put_failures.add(1, 1);
                 let failure = Failure::from(error);
@@ -219,97 +205,65 @@ fn finish(
                 continue;
             }
         };
-        traffic.count(prepared, results);
+        count.add(prepared, results);
+        let keys = appended.keys_of(prepared);
+        let kept = || reply(core, (prepared, keys), first, results);
         if !prepared.wants_reply {
             tally.add(prepared.answered(response_code::SUCCESS));
-            continue;
-        }
-        if waits && prepared.wait {
-            let end = results.iter().flatten().map(|appended| appended.end).max();
-            let late = late.get_or_insert_with(|| Late {
-                end: first.end,
-                term,
-                replies: Vec::new(),
-            });
-            late.end = late.end.max(end.unwrap_or(first.end));
-            late.replies.push(reply(core, prepared, first, results));
-            continue;
-        }
-        if let Some(failure) = &deposed {
+        } else if waits && prepared.wait {
+            add_late(&mut late, prepared.conn, last.end, kept());
+        } else if let Some(failure) = &deposed {
             tally.add(prepared.answered(failure.code));
             write_failure(out, prepared.opaque, failure);
-            continue;
-        }
-        tally.add(prepared.answered(response_code::SUCCESS));
-        if results.len() == 1 {
-            write_single(core, fields, prepared, first, out);
         } else {
-            write_reply(
-                fields,
-                &reply(core, prepared, first, results),
-                response_code::SUCCESS,
-                out,
-            );
+            tally.add(prepared.answered(response_code::SUCCESS));
+            if results.len() == 1 {
+                write_single(core, fields, (prepared, keys), first, out);
+            } else {
+                write_reply(fields, &kept(), response_code::SUCCESS, out);
+            }
         }
     }
-    late
-}
-
-fn answered(header: &Header<'_>, response: i32) -> Answered {
-    Answered {
-        request: header.code,
-        response,
-        held: false,
-        outcome: Outcome::of(header.is_oneway()),
+    // Whoever has an answer finds its message in the figures.
+    drop(count);
+    for Late { conn, end, replies } in late {
+        let replies = Replies::Sends(replies);
+        arrival::park(core, settings, (conn, since), (end, term), replies);
     }
 }
 
-fn outcome(results: &[Result<Appended, AppendError>]) -> Result<&Appended, &AppendError> {
+/// Adds the reply to a send whose records end at `end`, behind those of all others in `late`.
+fn add_late<'a>(
+    late: &mut Vec<Late<'a>>,
+    conn: &'a Arc<Connection>,
+    end: CommitLogOffset,
+    reply: SendReply,
+) {
+    if let Some(last) = late.last_mut().filter(|last| Arc::ptr_eq(last.conn, conn)) {
+        last.end = end;
+        last.replies.push(reply);
+    } else {
+        let replies = vec![reply];
+        late.push(Late { conn, end, replies });
+    }
+}
+
+/// Where the first and the last message of a send went, if all of them were stored.
+fn outcome(
+    results: &[Result<Appended, AppendError>],
+) -> Result<(&Appended, &Appended), &AppendError> {
     if let Some(Err(error)) = results.iter().find(|result| result.is_err()) {
         return Err(error);
     }
-    match results.first() {
-        Some(Ok(first)) => Ok(first),
-        Some(Err(error)) => Err(error),
-        None => Err(&AppendError::ShutDown),
-    }
-}
-
-fn park(core: &Core, settings: &Settings, from: (&Arc<Connection>, Instant), late: Option<Late>) {
-    if let Some(Late { end, term, replies }) = late {
-        arrival::park(core, settings, from, (end, term), Replies::Sends(replies));
-    }
-}
-
-/// Counts what was stored; sends of one read mostly go to one topic, which is looked up once.
-struct LastTopic<'a> {
-    stats: &'a Stats,
-    last: Option<Arc<TopicTraffic>>,
-}
-
-impl<'a> LastTopic<'a> {
-    fn new(stats: &'a Stats) -> Self {
-        Self { stats, last: None }
-    }
-
-    fn count(&mut self, prepared: &Prepared<'_>, results: &[Result<Appended, AppendError>]) {
-        let topic = prepared.stored_in();
-        let messages = results.len() as u64;
-        let sizes = results.iter().flatten();
-        let bytes = sizes.map(|appended| u64::from(appended.bytes)).sum();
-        let traffic = match self.last.take() {
-            Some(last) if last.topic() == topic => last,
-            _ => self.stats.topic(topic),
-        };
-        traffic.add(prepared.kind, messages, bytes);
-        self.last = Some(traffic);
-        self.stats.stored_anywhere(topic, messages, bytes);
+    match (results.first(), results.last()) {
+        (Some(Ok(first)), Some(Ok(last))) => Ok((first, last)),
+        _ => Err(&AppendError::ShutDown),
     }
 }
 
 fn reply(
     core: &Core,
-    prepared: &Prepared<'_>,
+    (prepared, keys): (&Prepared<'_>, &str),
     first: &Appended,
     results: &[Result<Appended, AppendError>],
 ) -> SendReply {
@@ -326,7 +280,7 @@ fn reply(
         msg_id,
         queue_id: prepared.answer_queue,
         queue_offset: first.queue_offset.get(),
-        transaction_id: prepared.unique_key.clone(),
+        transaction_id: keys.to_owned(),
     }
 }
 
@@ -337,39 +291,11 @@ pub(crate) fn offset_id(core: &Core, offset: CommitLogOffset) -> OffsetId {
     }
 }
 
-/// What every answer to a send says of the broker.
-#[derive(Debug)]
-pub(crate) struct OwnFields {
-    traced: ReadyFields,
-    untraced: ReadyFields,
-}
-
-impl OwnFields {
-    /// The region does not change while the broker runs.
-    pub(crate) fn new(settings: &Settings) -> Self {
-        let fields =
-            |trace| ReadyFields::new(&[("MSG_REGION", &settings.region_id), ("TRACE_ON", trace)]);
-        Self {
-            traced: fields("true"),
-            untraced: fields("false"),
-        }
-    }
-
-    /// As the settings have it now.
-    pub(crate) fn of(&self, settings: &Settings) -> &ReadyFields {
-        if settings.trace_on {
-            &self.traced
-        } else {
-            &self.untraced
-        }
-    }
-}
-
 /// The hot answer: one message, nothing kept.
 fn write_single(
     core: &Core,
     fields: &ReadyFields,
-    prepared: &Prepared<'_>,
+    (prepared, keys): (&Prepared<'_>, &str),
     first: &Appended,
     out: &mut BytesMut,
 ) {
@@ -380,7 +306,7 @@ fn write_single(
         (prepared.opaque, response_code::SUCCESS),
         offset_id(core, first.offset).text(&mut room),
         (prepared.answer_queue, first.queue_offset.get()),
-        &prepared.unique_key,
+        keys,
     );
 }
 

@@ -2,9 +2,11 @@
 //!
 //! The texts of a whole group stand in one buffer, so that a send costs no allocation of its own.
 
-use std::{borrow::Cow, ops::Range, time::Duration};
+use std::{borrow::Cow, ops::Range, sync::Arc, time::Duration};
 
+use rmq_net::Connection;
 use rmq_protocol::{
+    body::TopicConfig,
     header::SendMessageV2,
     message::{
         batch,
@@ -27,6 +29,10 @@ use crate::{
     schedule,
 };
 
+/// Properties of a message with those of the broker, and a unique key.
+const TEXT_BYTES_USUAL: usize = 256;
+const KEY_BYTES_USUAL: usize = 64;
+
 /// Why a send is not in the group.
 #[derive(Debug)]
 pub(crate) enum Refusal {
@@ -45,6 +51,9 @@ impl<E: Into<Failure>> From<E> for Refusal {
 /// One send of the group.
 #[derive(Debug)]
 pub(crate) struct Prepared<'a> {
+    /// The connection it came on, and the index of that one's buffer.
+    pub(crate) conn: &'a Arc<Connection>,
+    pub(crate) out: usize,
     pub(crate) opaque: i32,
     pub(crate) code: i32,
     /// Type of its messages.
@@ -56,7 +65,8 @@ pub(crate) struct Prepared<'a> {
     pub(crate) topic: Cow<'a, str>,
     /// Queue that the client is told.
     pub(crate) answer_queue: u32,
-    pub(crate) unique_key: String,
+    /// Where the unique keys of its messages stand in those of the group.
+    keys: Range<usize>,
     /// It rests in the schedule topic first.
     delayed: bool,
     messages: Range<usize>,
@@ -106,21 +116,29 @@ pub(crate) struct Group<'a> {
     now: Timestamp,
     /// On a worker: a missing dead-letter topic may be made.
     may_wait: bool,
+    /// Topic of the last send, which mostly is that of the next.
+    topic: Option<Arc<TopicConfig>>,
     prepared: Vec<Prepared<'a>>,
     messages: Vec<Message<'a>>,
     texts: Vec<u8>,
-    /// Where in `texts` the broker's own properties stand, which are the same for every message.
-    marks: Option<Range<usize>>,
+    /// Unique keys; those of one send have commas between them.
+    keys: String,
 }
 
 /// A group with its outcomes.
 #[derive(Debug)]
 pub(crate) struct AppendedGroup<'a> {
     prepared: Vec<Prepared<'a>>,
+    keys: String,
     results: Vec<Result<Appended, AppendError>>,
 }
 
 impl<'a> AppendedGroup<'a> {
+    /// Unique keys of the messages of a send, with commas between them.
+    pub(crate) fn keys_of(&self, prepared: &Prepared<'_>) -> &str {
+        self.keys.get(prepared.keys.clone()).unwrap_or_default()
+    }
+
     /// Each send with the outcomes of its messages.
     pub(crate) fn iter(
         &self,
@@ -137,17 +155,23 @@ impl<'a> AppendedGroup<'a> {
 }
 
 impl<'a> Group<'a> {
-    pub(crate) fn new(core: &'a Core, settings: &'a Settings, now: Timestamp) -> Self {
-        let (prepared, messages, texts) = (Vec::new(), Vec::new(), Vec::new());
+    /// With room for so many usual `sends`.
+    pub(crate) fn new(
+        core: &'a Core,
+        settings: &'a Settings,
+        now: Timestamp,
+        sends: usize,
+    ) -> Self {
         Self {
             core,
             settings,
             now,
             may_wait: false,
-            prepared,
-            messages,
-            texts,
-            marks: None,
+            topic: None,
+            prepared: Vec::with_capacity(sends),
+            messages: Vec::with_capacity(sends),
+            texts: Vec::with_capacity(sends * TEXT_BYTES_USUAL),
+            keys: String::with_capacity(sends * KEY_BYTES_USUAL),
         }
     }
 
@@ -155,24 +179,28 @@ impl<'a> Group<'a> {
     pub(crate) fn on_worker(core: &'a Core, settings: &'a Settings, now: Timestamp) -> Self {
         Self {
             may_wait: true,
-            ..Self::new(core, settings, now)
+            ..Self::new(core, settings, now, 1)
         }
     }
 
-    /// Checks a send and takes it in; a refused one leaves nothing behind.
-    pub(crate) fn add(&mut self, call: &Call<'a>) -> Result<(), Refusal> {
-        let (messages, texts) = (self.messages.len(), self.texts.len());
-        self.try_add(call).inspect_err(|_| {
+    /// Checks a send and takes it in, to be answered in buffer `out`; a refused one leaves nothing behind.
+    pub(crate) fn add(&mut self, call: &Call<'a>, out: usize) -> Result<(), Refusal> {
+        let (messages, texts, keys) = (self.messages.len(), self.texts.len(), self.keys.len());
+        self.try_add(call, out).inspect_err(|_| {
             self.messages.truncate(messages);
             self.texts.truncate(texts);
-            self.marks = self.marks.take().filter(|marks| marks.end <= texts);
+            self.keys.truncate(keys);
         })
     }
 
-    fn try_add(&mut self, call: &Call<'a>) -> Result<(), Refusal> {
+    fn try_add(&mut self, call: &Call<'a>, out: usize) -> Result<(), Refusal> {
         let header = check::decode(call)?;
-        check::check_name(&header.topic)?;
-        let Some(config) = self.core.topics.get(&header.topic) else {
+        let is_known = |config: &Arc<TopicConfig>| config.topic_name == header.topic;
+        if !self.topic.as_ref().is_some_and(is_known) {
+            check::check_name(&header.topic)?;
+            self.topic = self.core.topics.get(&header.topic);
+        }
+        let Some(config) = &self.topic else {
             return Err(Refusal::NeedsWork);
         };
         if self.settings.broker_permission.get() as i32 & PERM_WRITE == 0 && config.order {
@@ -191,31 +219,29 @@ impl<'a> Group<'a> {
             Err(_) => any_queue(self.now, self.messages.len(), config.write_queue_nums),
         };
         if call.header.code == request_code::SEND_BATCH_MESSAGE || header.batch {
-            self.add_batch(call, header, queue_id)
+            self.add_batch((call, out), header, queue_id)
         } else {
-            self.add_single(call, &header, queue_id)
+            self.add_single((call, out), &header, queue_id)
         }
     }
 
     fn add_single(
         &mut self,
-        call: &Call<'a>,
+        (call, out): (&Call<'a>, usize),
         header: &SendMessageV2<'a>,
         queue_id: u32,
     ) -> Result<(), Refusal> {
         if call.body.is_empty() {
             return Err(illegal("the message body is empty"));
         }
-        let start = self.messages.len();
+        let (start, keys) = (self.messages.len(), self.keys.len());
         let mut target = (header.topic.clone(), queue_id);
         let reconsume = header.reconsume_times.unwrap_or(0).max(0);
+        let mut text = Cow::Borrowed(header.properties.as_deref().unwrap_or_default().as_bytes());
         if header.topic.starts_with(system::RETRY_PREFIX)
             && let Some(letter) = self.dead_letter(call, header, reconsume)?
         {
             target = (Cow::Owned(letter), 0);
-        }
-        let mut text = Cow::Borrowed(header.properties.as_deref().unwrap_or_default().as_bytes());
-        if target.0 != header.topic {
             // A dead letter is not delayed once more.
             let mut plain = Vec::with_capacity(text.len());
             properties::copy_without(&text, &[names::DELAY], &mut plain);
@@ -223,8 +249,10 @@ impl<'a> Group<'a> {
         }
         let source = Source::new(call.body, &text, header.flag, Origin::Single);
         let (wait, kind) = (!source.found.no_wait, source.found.kind());
-        let unique_key = self.add_message(header, call, target.clone(), source, reconsume)?;
+        self.add_message(header, call, target.clone(), source, reconsume)?;
         self.prepared.push(Prepared {
+            conn: call.conn,
+            out,
             opaque: call.header.opaque,
             code: call.header.code,
             kind,
@@ -232,7 +260,7 @@ impl<'a> Group<'a> {
             wait,
             topic: target.0,
             answer_queue: queue_id,
-            unique_key,
+            keys: keys..self.keys.len(),
             delayed: self
                 .messages
                 .last()
@@ -271,7 +299,7 @@ impl<'a> Group<'a> {
 
     fn add_batch(
         &mut self,
-        call: &Call<'a>,
+        (call, out): (&Call<'a>, usize),
         header: SendMessageV2<'a>,
         queue_id: u32,
     ) -> Result<(), Refusal> {
@@ -285,8 +313,7 @@ impl<'a> Group<'a> {
                 call.body.len()
             )));
         }
-        let start = self.messages.len();
-        let mut keys = String::new();
+        let (start, keys) = (self.messages.len(), self.keys.len());
         let mut wait = true;
         for item in batch::iter(call.body) {
             let item = item.map_err(|error| illegal(error.to_string()))?;
@@ -302,16 +329,17 @@ impl<'a> Group<'a> {
             }
             wait &= !found.no_wait;
             let target = (header.topic.clone(), queue_id);
-            let key = self.add_message(&header, call, target, source, 0)?;
-            if !keys.is_empty() {
-                keys.push(',');
+            if self.keys.len() > keys {
+                self.keys.push(',');
             }
-            keys.push_str(&key);
+            self.add_message(&header, call, target, source, 0)?;
         }
         if self.messages.len() == start {
             return Err(illegal("the batch holds no message"));
         }
         self.prepared.push(Prepared {
+            conn: call.conn,
+            out,
             opaque: call.header.opaque,
             code: call.header.code,
             kind: MessageType::Normal,
@@ -319,7 +347,7 @@ impl<'a> Group<'a> {
             wait,
             topic: header.topic,
             answer_queue: queue_id,
-            unique_key: keys,
+            keys: keys..self.keys.len(),
             delayed: false,
             messages: start..self.messages.len(),
         });
@@ -333,7 +361,7 @@ impl<'a> Group<'a> {
         (topic, queue_id): (Cow<'a, str>, u32),
         source: Source<'a, '_>,
         reconsume_times: i32,
-    ) -> Result<String, Refusal> {
+    ) -> Result<(), Refusal> {
         let Source {
             body,
             text,
@@ -361,9 +389,10 @@ impl<'a> Group<'a> {
             );
         }
         let start = self.texts.len();
-        let key = self.write_text(text, &found);
+        self.write_text(text, &found);
         if origin == Origin::Single {
-            self.mark();
+            let own = self.core.own_fields.properties(self.settings);
+            self.texts.extend_from_slice(own);
         }
         let mut message = Message {
             topic,
@@ -386,22 +415,11 @@ impl<'a> Group<'a> {
         message.text.end = self.texts.len();
         check_text(message.text.len(), level)?;
         self.messages.push(message);
-        Ok(key)
-    }
-
-    /// Says of itself what the broker says in a message that came alone.
-    fn mark(&mut self) {
-        if let Some(marks) = &self.marks {
-            self.texts.extend_from_within(marks.clone());
-            return;
-        }
-        let start = self.texts.len();
-        marks(self.settings, &mut self.texts);
-        self.marks = Some(start..self.texts.len());
+        Ok(())
     }
 
     /// Copies the client's properties into the group's buffer, adds a unique key.
-    fn write_text(&mut self, text: &[u8], found: &scan::Scan<'_>) -> String {
+    fn write_text(&mut self, text: &[u8], found: &scan::Scan<'_>) {
         if found.internal || (found.timer && found.delay.is_some()) {
             let mut dropped = scan::INTERNAL.to_vec();
             if found.delay.is_some() {
@@ -423,17 +441,17 @@ impl<'a> Group<'a> {
             }
         }
         if let Some(key) = found.unique_key {
-            key.to_owned()
+            self.keys.push_str(key);
         } else {
             let key = self.core.unique_ids.make(self.now);
             properties::push(&mut self.texts, names::UNIQ_KEY, key.as_bytes());
-            key
+            self.keys.push_str(&key);
         }
     }
 
     /// Appends all messages of the group under one lock of the store.
     pub(crate) fn append(self, core: &Core) -> AppendedGroup<'a> {
-        let mut results = Vec::new();
+        let mut results = Vec::with_capacity(self.messages.len());
         if !self.messages.is_empty() {
             let appends: Vec<Append<'_>> = self
                 .messages
@@ -458,6 +476,7 @@ impl<'a> Group<'a> {
         }
         AppendedGroup {
             prepared: self.prepared,
+            keys: self.keys,
             results,
         }
     }
@@ -522,15 +541,6 @@ fn illegal(remark: impl Into<String>) -> Refusal {
         rmq_protocol::remoting::response_code::MESSAGE_ILLEGAL,
         remark,
     ))
-}
-
-/// What the broker says of itself in a message that came alone.
-fn marks(settings: &Settings, text: &mut Vec<u8>) {
-    let trace: &[u8] = if settings.trace_on { b"true" } else { b"false" };
-    properties::push(text, names::MSG_REGION, settings.region_id.as_bytes());
-    properties::push(text, names::TRACE_ON, trace);
-    let cluster = settings.broker_cluster_name.as_bytes();
-    properties::push(text, names::CLUSTER, cluster);
 }
 
 /// A queue for a send that does not name one: spread, without a random source.

@@ -1,0 +1,109 @@
+//! Sends of many connections that an io thread finds at once, and serves as one group.
+
+use std::{
+    io::{self, Read, Write},
+    net::TcpStream,
+    sync::{Arc, Mutex, mpsc},
+};
+
+use bytes::BytesMut;
+use rmq_protocol::remoting::{
+    Command, Serializer, Split, request_code, response_code, split_frame,
+};
+use rmq_store::{DiskAction, FaultHook};
+
+use super::{TestBroker, ok, refused, send_header};
+
+const PRODUCERS: usize = 12;
+
+/// A disk whose next write to the log says that it has begun, and lasts until it is told to end.
+#[derive(Default)]
+struct Gate(Mutex<Option<(mpsc::SyncSender<()>, mpsc::Receiver<()>)>>);
+
+impl FaultHook for Gate {
+    fn before(&self, action: DiskAction) -> io::Result<()> {
+        let is_write = action == DiskAction::WriteLog;
+        if let Some((begun, end)) = self.0.lock().unwrap().take_if(|_| is_write) {
+            begun.send(()).unwrap();
+            let _ = end.recv();
+        }
+        Ok(())
+    }
+}
+
+fn write_send(stream: &mut TcpStream, to: (&str, i32), key: &str) {
+    let mut header = send_header(to);
+    header.properties = Some(format!("UNIQ_KEY\u{1}{key}").into());
+    let send = Command::request(request_code::SEND_MESSAGE_V2).with_header(&header);
+    let mut frame = BytesMut::new();
+    send.with_body(key.to_owned())
+        .encode(Serializer::Json, &mut frame);
+    stream.write_all(&frame).unwrap();
+}
+
+fn read_answer(stream: &mut TcpStream) -> Command {
+    let mut bytes = Vec::new();
+    loop {
+        if let Split::Frame { frame, .. } = split_frame(&bytes, usize::MAX).unwrap() {
+            return Command::decode(frame).unwrap();
+        }
+        let mut byte = [0];
+        stream.read_exact(&mut byte).unwrap();
+        bytes.extend(byte);
+    }
+}
+
+/// Where producer `index` sends: two topics, a queue that is none, and a topic that must be made.
+fn target(index: usize) -> (&'static str, i32) {
+    [("T", 0), ("T", 0), ("T", 9), ("U", 0), ("new", 0), ("T", 0)][index % 6]
+}
+
+/// The answers to one send of each producer, all of which came while the only io thread was held up.
+fn send_at_once(address: &str, gate: &Gate) -> Vec<Command> {
+    let connect = || {
+        let mut stream = TcpStream::connect(address).unwrap();
+        // Answered: the io thread knows the connection.
+        write_send(&mut stream, ("T", 9), "none");
+        read_answer(&mut stream);
+        stream
+    };
+    let mut streams: Vec<_> = (0..PRODUCERS).map(|_| connect()).collect();
+    let mut first = connect();
+    let ((begin, begun), (end, ended)) = (mpsc::sync_channel(1), mpsc::sync_channel(1));
+    *gate.0.lock().unwrap() = Some((begin, ended));
+    write_send(&mut first, ("U", 0), "first");
+    begun.recv().unwrap();
+    for (index, stream) in streams.iter_mut().enumerate() {
+        write_send(stream, target(index), &format!("key{index}"));
+    }
+    drop(end);
+    streams.iter_mut().map(read_answer).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_connection_of_a_group_gets_the_answer_to_its_own_send() {
+    for flush in ["ASYNC_FLUSH", "SYNC_FLUSH"] {
+        let gate = Arc::new(Gate::default());
+        let settings = format!(
+            "flushDiskType={flush}\nserverSelectorThreads=1\nwaitTimeMillsInSendQueue=30000\n\
+             osPageCacheBusyTimeOutMills=30000"
+        );
+        let broker = TestBroker::start_on(Some(Arc::<Gate>::clone(&gate)), &settings).await;
+        broker.topic("T", 1).await;
+        broker.topic("U", 1).await;
+        broker.group("G").await;
+        let address = broker.address().to_owned();
+        let answers = tokio::task::spawn_blocking(move || send_at_once(&address, &gate));
+        for (index, answer) in answers.await.unwrap().into_iter().enumerate() {
+            if target(index).1 > 0 {
+                refused(&answer, response_code::INVALID_PARAMETER, "queueId");
+                continue;
+            }
+            let (answer, key) = (ok(answer), format!("key{index}"));
+            assert_eq!(answer.ext.get("transactionId"), Some(key.as_str()));
+            let offset = answer.ext.get("queueOffset").unwrap().parse().unwrap();
+            assert_eq!(broker.pull("G", target(index), offset).await.bodies[0], key);
+        }
+        assert_eq!(broker.runtime("msgPutTotalTodayNow").await, "11");
+    }
+}

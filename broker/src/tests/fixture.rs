@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// Longest wait for any answer; a test that meets it fails.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Longest life of a test: one that asks on after it waits for what never comes.
 const LIFE: Duration = Duration::from_mins(4);

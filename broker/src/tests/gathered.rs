@@ -12,7 +12,7 @@ use rmq_protocol::remoting::{
 };
 use rmq_store::{DiskAction, FaultHook};
 
-use super::{TestBroker, ok, refused, send_header};
+use super::{TestBroker, fixture::PATIENCE, ok, refused, send_header};
 
 const PRODUCERS: usize = 12;
 
@@ -62,6 +62,7 @@ fn target(index: usize) -> (&'static str, i32) {
 fn send_at_once(address: &str, gate: &Gate) -> Vec<Command> {
     let connect = || {
         let mut stream = TcpStream::connect(address).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
         // Answered: the io thread knows the connection.
         write_send(&mut stream, ("T", 9), "none");
         read_answer(&mut stream);

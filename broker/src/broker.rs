@@ -13,7 +13,7 @@ use std::{
 use rmq_net::{BindError, Client, ClientOptions, IoThreads, ListenOptions, Listener, ReservedPort};
 use rmq_protocol::message::UniqueIds;
 use rmq_store::{FaultHook, FlushMode, MessageStore, OpenError, StoreOptions};
-use rmq_types::{BrokerName, Clock, ClusterName, system};
+use rmq_types::{BrokerName, Clock, ClusterName, limits::ZONE_BYTES_MAX, system};
 use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
@@ -46,8 +46,6 @@ use crate::{
 const STALL_UNREADY_SECONDS: i64 = 30;
 /// And after which it is not alive. Much later: a restart cures no slow disk, and has to read the log from it.
 const STALL_DEAD_SECONDS: i64 = 300;
-/// A NameServer of ours refuses a registration with a longer zone.
-const ZONE_BYTES_MAX: usize = 255;
 
 /// Why a broker does not start.
 #[derive(Debug, thiserror::Error)]

@@ -7,7 +7,7 @@
 use std::{
     io,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
         mpsc,
     },
@@ -19,9 +19,14 @@ use rmq_protocol::{
     remoting::{Command, request_code as code, response_code},
 };
 use rmq_store::{DiskAction, FaultHook};
-use tokio::{sync::Notify, task::JoinSet};
+use tokio::task::JoinSet;
 
-use super::{TestBroker, fixture::heartbeat, ok, refused, send_header, soon};
+use super::{
+    TestBroker,
+    disks::{DeadDisk, StalledDisk},
+    fixture::heartbeat,
+    ok, refused, send_header, soon,
+};
 
 /// Requests at once.
 const BURST: usize = 32;
@@ -269,35 +274,12 @@ async fn a_lock_request_with_names_that_are_too_long_is_refused() {
     }
 }
 
-/// A disk whose next write to the log lasts until the sender of `until` is dropped.
-#[derive(Default)]
-struct StalledDisk {
-    until: Mutex<Option<mpsc::Receiver<()>>>,
-    reached: Notify,
-}
-
-impl FaultHook for StalledDisk {
-    fn before(&self, action: DiskAction) -> io::Result<()> {
-        let until = self
-            .until
-            .lock()
-            .unwrap()
-            .take_if(|_| action == DiskAction::WriteLog);
-        if let Some(until) = until {
-            self.reached.notify_one();
-            let _ = until.recv();
-        }
-        Ok(())
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sends_behind_a_stalled_append_are_told_to_come_later() {
     let disk = Arc::new(StalledDisk::default());
     let settings = "osPageCacheBusyTimeOutMills=1";
     let broker = TestBroker::start_on(Some(Arc::<StalledDisk>::clone(&disk)), settings).await;
-    let (release, until) = mpsc::sync_channel(1);
-    *disk.until.lock().unwrap() = Some(until);
+    let release = disk.stall();
     let meanwhile = async {
         soon(disk.reached.notified()).await;
         // Refused for its empty body until the broker is busy: it never waits for the append.
@@ -326,8 +308,7 @@ async fn a_send_that_waited_too_long_for_a_stalled_append_is_told_so_and_is_not_
         let text = format!("waitTimeMillsInSendQueue={millis}");
         ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, text).await);
     };
-    let (release, until) = mpsc::sync_channel(1);
-    *disk.until.lock().unwrap() = Some(until);
+    let release = disk.stall();
     let meanwhile = async {
         soon(disk.reached.notified()).await;
         wait_at_most(1).await;
@@ -350,8 +331,7 @@ async fn an_append_that_hangs_ends_readiness_and_minutes_later_liveness_until_it
     let broker = TestBroker::start_on(Some(Arc::<StalledDisk>::clone(&disk)), "").await;
     broker.topic("T", 1).await;
     let probe = broker.probe();
-    let (release, until) = mpsc::sync_channel(1);
-    *disk.until.lock().unwrap() = Some(until);
+    let release = disk.stall();
     let meanwhile = async {
         soon(disk.reached.notified()).await;
         broker.let_pass(Duration::from_mins(1));
@@ -366,24 +346,11 @@ async fn an_append_that_hangs_ends_readiness_and_minutes_later_liveness_until_it
     assert_eq!((probe.live(), probe.ready()), (Ok(()), Ok(())));
 }
 
-/// A disk that fails to force the log once it is told so.
-#[derive(Default)]
-struct BrokenDisk(AtomicBool);
-
-impl FaultHook for BrokenDisk {
-    fn before(&self, action: DiskAction) -> io::Result<()> {
-        if self.0.load(Ordering::SeqCst) && action == DiskAction::SyncLog {
-            return Err(io::Error::other("bad sector"));
-        }
-        Ok(())
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_broker_whose_store_is_poisoned_is_neither_alive_nor_ready_and_says_why() {
-    let disk = Arc::new(BrokenDisk::default());
+    let disk = Arc::new(DeadDisk::default());
     let settings = "flushIntervalCommitLog=1";
-    let broker = TestBroker::start_on(Some(Arc::<BrokenDisk>::clone(&disk)), settings).await;
+    let broker = TestBroker::start_on(Some(Arc::<DeadDisk>::clone(&disk)), settings).await;
     broker.topic("T", 1).await;
     assert_eq!(broker.probe().ready(), Ok(()));
     disk.0.store(true, Ordering::SeqCst);

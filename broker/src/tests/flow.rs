@@ -1,20 +1,13 @@
 //! The ways of messages: send, pull, wait, commit, lock, send back.
 
-use std::{
-    io,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::sync::{Arc, atomic::Ordering};
 
 use rmq_protocol::{
     body::LockBatchResponse,
     remoting::{Command, request_code as code},
 };
-use rmq_store::{DiskAction, FaultHook};
 
-use super::{TestBroker, ok, refused};
+use super::{TestBroker, disks::DeadDisk, ok, refused};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn messages_come_back_in_order_also_after_a_restart() {
@@ -57,19 +50,6 @@ async fn a_sent_message_is_answered_only_when_it_is_flushed() {
     broker.group("G").await;
     broker.send("T", "x").await;
     assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["x"]);
-}
-
-/// A disk that does not take the log any more, while this is set.
-#[derive(Default)]
-struct DeadDisk(AtomicBool);
-
-impl FaultHook for DeadDisk {
-    fn before(&self, action: DiskAction) -> io::Result<()> {
-        if self.0.load(Ordering::SeqCst) && action == DiskAction::SyncLog {
-            return Err(io::Error::other("dead"));
-        }
-        Ok(())
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,35 +1,20 @@
 //! Sends of many connections that an io thread finds at once, and serves as one group.
 
 use std::{
-    io::{self, Read, Write},
+    io::{Read, Write},
     net::TcpStream,
-    sync::{Arc, Mutex, mpsc},
+    sync::Arc,
 };
 
 use bytes::BytesMut;
 use rmq_protocol::remoting::{
     Command, Serializer, Split, request_code, response_code, split_frame,
 };
-use rmq_store::{DiskAction, FaultHook};
+use tokio::runtime::Handle;
 
-use super::{TestBroker, fixture::PATIENCE, ok, refused, send_header};
+use super::{TestBroker, disks::StalledDisk, fixture::PATIENCE, ok, refused, send_header, soon};
 
 const PRODUCERS: usize = 12;
-
-/// A disk whose next write to the log says that it has begun, and lasts until it is told to end.
-#[derive(Default)]
-struct Gate(Mutex<Option<(mpsc::SyncSender<()>, mpsc::Receiver<()>)>>);
-
-impl FaultHook for Gate {
-    fn before(&self, action: DiskAction) -> io::Result<()> {
-        let is_write = action == DiskAction::WriteLog;
-        if let Some((begun, end)) = self.0.lock().unwrap().take_if(|_| is_write) {
-            begun.send(()).unwrap();
-            let _ = end.recv();
-        }
-        Ok(())
-    }
-}
 
 fn write_send(stream: &mut TcpStream, to: (&str, i32), key: &str) {
     let mut header = send_header(to);
@@ -59,7 +44,7 @@ fn target(index: usize) -> (&'static str, i32) {
 }
 
 /// The answers to one send of each producer, all of which came while the only io thread was held up.
-fn send_at_once(address: &str, gate: &Gate) -> Vec<Command> {
+fn send_at_once(address: &str, disk: &StalledDisk) -> Vec<Command> {
     let connect = || {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -70,31 +55,30 @@ fn send_at_once(address: &str, gate: &Gate) -> Vec<Command> {
     };
     let mut streams: Vec<_> = (0..PRODUCERS).map(|_| connect()).collect();
     let mut first = connect();
-    let ((begin, begun), (end, ended)) = (mpsc::sync_channel(1), mpsc::sync_channel(1));
-    *gate.0.lock().unwrap() = Some((begin, ended));
+    let release = disk.stall();
     write_send(&mut first, ("U", 0), "first");
-    begun.recv().unwrap();
+    Handle::current().block_on(soon(disk.reached.notified()));
     for (index, stream) in streams.iter_mut().enumerate() {
         write_send(stream, target(index), &format!("key{index}"));
     }
-    drop(end);
+    drop(release);
     streams.iter_mut().map(read_answer).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_connection_of_a_group_gets_the_answer_to_its_own_send() {
     for flush in ["ASYNC_FLUSH", "SYNC_FLUSH"] {
-        let gate = Arc::new(Gate::default());
+        let disk = Arc::new(StalledDisk::default());
         let settings = format!(
             "flushDiskType={flush}\nserverSelectorThreads=1\nwaitTimeMillsInSendQueue=30000\n\
              osPageCacheBusyTimeOutMills=30000"
         );
-        let broker = TestBroker::start_on(Some(Arc::<Gate>::clone(&gate)), &settings).await;
+        let broker = TestBroker::start_on(Some(Arc::<StalledDisk>::clone(&disk)), &settings).await;
         broker.topic("T", 1).await;
         broker.topic("U", 1).await;
         broker.group("G").await;
         let address = broker.address().to_owned();
-        let answers = tokio::task::spawn_blocking(move || send_at_once(&address, &gate));
+        let answers = tokio::task::spawn_blocking(move || send_at_once(&address, &disk));
         for (index, answer) in answers.await.unwrap().into_iter().enumerate() {
             if target(index).1 > 0 {
                 refused(&answer, response_code::INVALID_PARAMETER, "queueId");

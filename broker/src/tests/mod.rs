@@ -3,6 +3,7 @@
 //! One file per subject; `fixture` starts the broker and speaks to it as a client does. Tests wait on
 //! answers, never on the clock.
 
+mod disks;
 mod fixture;
 
 mod assign;

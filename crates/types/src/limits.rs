@@ -18,6 +18,8 @@ pub const TOPIC_BYTES_HARD_MAX: usize = 255;
 pub const GROUP_BYTES_MAX: usize = 120;
 /// Longest name of a broker or cluster.
 pub const BROKER_NAME_BYTES_MAX: usize = 127;
+/// Longest name of a zone that a NameServer takes.
+pub const ZONE_BYTES_MAX: usize = 255;
 /// Most queues of a topic on one broker; `BenchmarkTest` has 1024.
 pub const QUEUES_MAX: u32 = 65_536;
 /// Deepest JSON nesting taken from a peer.

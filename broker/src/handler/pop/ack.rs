@@ -105,12 +105,7 @@ pub(crate) fn acks(
     out: &mut BytesMut,
 ) {
     let read = requests.iter().map(|request| {
-        let call = Call {
-            conn,
-            header: &request.header,
-            body: request.body,
-            since,
-        };
+        let call = Call::new(conn, request, since);
         (call, Plain::read(core, &call))
     });
     if let Some(failure) = core.refuses(request_code::ACK_MESSAGE) {

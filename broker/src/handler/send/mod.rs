@@ -1,7 +1,8 @@
 //! Sends: codes 10, 310 and 320, alone or in groups.
 //!
 //! All sends that one read brought, or one turn of reads on many connections, are checked, then appended
-//! under one lock of the store, then answered in one write for each connection. A send whose topic or group must be made first is taken by a worker.
+//! under one lock of the store, then answered in one write for each connection. A send whose topic or group
+//! must be made first is taken by a worker.
 
 mod check;
 mod count;

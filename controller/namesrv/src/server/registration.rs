@@ -10,7 +10,7 @@ use rmq_protocol::{
     header::RegisterBroker,
     json,
 };
-use rmq_types::{BrokerId, BrokerName, ClusterName, TopicName};
+use rmq_types::{BrokerId, BrokerName, ClusterName, TopicName, limits::ZONE_BYTES_MAX};
 
 use super::call::{Call, Refusal};
 use crate::route::{QueueSettings, Registration, TopicSettings};
@@ -18,7 +18,6 @@ use crate::route::{QueueSettings, Registration, TopicSettings};
 /// From here on the body holds more than the topic table (`V3_0_11`).
 const VERSION_WHOLE_BODY: i32 = 37;
 const ADDR_BYTES_MAX: usize = 280;
-const ZONE_BYTES_MAX: usize = 255;
 /// Field by which our own brokers say that the topics they send are all they have.
 const COMPLETE_FIELD: &str = "topicTableComplete";
 

@@ -1,6 +1,6 @@
 //! One connection as everybody but its own task sees it: where to send, and calls to the peer.
 //!
-//! Invariant: nothing here blocks or touches the socket; the task in `drive` does all IO.
+//! Invariant: nothing here blocks or touches the socket; its task (`drive`) and its thread's turn do all IO.
 
 use std::fmt;
 use std::net::SocketAddr;

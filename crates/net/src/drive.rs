@@ -18,13 +18,13 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes, BytesMut};
 use rmq_protocol::remoting::{Command, FrameError, Header, HeaderError, Split, split_frame};
-use tokio::io::{AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use crate::endpoint::Endpoint;
-use crate::inbound::{Inbound, Scratch};
+use crate::inbound::{Inbound, Scratch, Source};
 use crate::outbound::Phase;
 use crate::service::{GROUP_MAX, GROUP_REPLY_BYTES, Outbox, Request};
+use crate::socket::Socket;
 use crate::turn::{self, Outcome, Place};
 use crate::unfinished::Ticket;
 use crate::{Connection, buffers};
@@ -87,8 +87,7 @@ pub(crate) struct Driver {
 
 #[derive(Debug)]
 struct Io {
-    stream: TcpStream,
-    conn: Arc<Connection>,
+    socket: Arc<Socket>,
     endpoint: Arc<Endpoint>,
     side: Side,
     unsent: BytesMut,
@@ -111,8 +110,7 @@ impl Driver {
         side: Side,
     ) -> Self {
         let io = Io {
-            stream,
-            conn,
+            socket: Arc::new(Socket::new(stream, conn)),
             endpoint,
             side,
             unsent: BytesMut::new(),
@@ -134,7 +132,7 @@ impl Driver {
     fn run(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), End>> {
         if !self.io.opened {
             self.io.opened = true;
-            let conn = Arc::clone(&self.io.conn);
+            let conn = Arc::clone(&self.io.socket.conn);
             if !self
                 .io
                 .endpoint
@@ -146,7 +144,7 @@ impl Driver {
         match self.place.take().map(Place::outcome) {
             None => {}
             // Nothing was unsent when the request was read, and nothing was collected since.
-            Some(Outcome::Served(replies)) => self.io.unsent = replies,
+            Some(Outcome::Served(rest)) => self.io.unsent = rest,
             Some(Outcome::Left(frame)) => drop(self.io.serve(cx, &frame)?),
             Some(Outcome::Panic) => return Poll::Ready(Err(End::Panic)),
         }
@@ -168,7 +166,14 @@ impl Driver {
                 ready!(self.receive(cx))?;
             }
             self.note_unfinished();
-            if self.io.backlog || self.place.is_some() || !self.io.unsent.is_empty() {
+            if let Some(place) = &self.place {
+                // The turn writes the replies, and wakes this task only if it leaves something to do.
+                if !place.is_first() {
+                    ready!(self.io.socket.poll_readable(cx));
+                }
+                break;
+            }
+            if self.io.backlog || !self.io.unsent.is_empty() {
                 // The replies leave on the next turn, after every other connection with requests
                 // has had its own: the peer is woken once for all of them, and the requests of
                 // many connections cost one sleep of this thread.
@@ -181,7 +186,9 @@ impl Driver {
 
     /// Tells the endpoint how much of a large frame is held here.
     fn note_unfinished(&mut self) {
-        let Io { conn, endpoint, .. } = &self.io;
+        let Io {
+            socket, endpoint, ..
+        } = &self.io;
         // A backlog is whole frames, of one read at most.
         let bytes = if self.io.backlog {
             0
@@ -199,7 +206,7 @@ impl Driver {
         if bytes > 0 {
             let ticket = self
                 .ticket
-                .get_or_insert_with(|| endpoint.unfinished.enter(conn));
+                .get_or_insert_with(|| endpoint.unfinished.enter(&socket.conn));
             ticket.grow_to(bytes);
         }
     }
@@ -207,25 +214,22 @@ impl Driver {
     fn receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), End>> {
         if let Some(ticket) = &self.ticket {
             // An end or an error counts as sent: the read will meet it.
-            let stream = &self.io.stream;
-            let peek =
-                |cx: &mut Context<'_>| stream.poll_peek(cx, &mut ReadBuf::new(&mut [0])).map(drop);
-            ready!(ticket.poll_room(cx, peek));
+            ready!(ticket.poll_room(cx, |cx| self.io.socket.poll_sent(cx)));
         }
         let mut scratch = Scratch::borrow();
         let Self {
             inbound, place, io, ..
         } = self;
-        let outcome = match inbound.poll_read(cx, &mut io.stream, &mut scratch, io.needed) {
+        let outcome = match inbound.poll_read(cx, &*io.socket, &mut scratch, io.needed) {
             Poll::Pending => Poll::Pending,
             Poll::Ready(Err(error)) => Poll::Ready(Err(End::Io(error))),
             Poll::Ready(Ok(0)) => {
-                io.conn.note_end_by_peer();
+                io.socket.conn.note_end_by_peer();
                 Poll::Ready(Err(End::Peer))
             }
             Poll::Ready(Ok(_)) => {
                 if io.side == Side::Listener && inbound.is_empty() {
-                    *place = turn::join(&io.endpoint, &io.conn, scratch.data());
+                    *place = turn::join(&io.endpoint, &io.socket, scratch.data());
                 }
                 Poll::Ready(match place {
                     Some(_) => Ok(()),
@@ -264,7 +268,7 @@ impl Io {
     fn flush(&mut self, cx: &mut Context<'_>) -> Result<Phase, End> {
         loop {
             let blocked = self.write(cx)?;
-            let phase = self.conn.outbound.collect(cx, &mut self.unsent);
+            let phase = self.socket.conn.outbound.collect(cx, &mut self.unsent);
             if blocked || self.unsent.is_empty() {
                 return Ok(phase);
             }
@@ -274,7 +278,7 @@ impl Io {
     /// Writes `unsent`; true if something had to stay.
     fn write(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
         while !self.unsent.is_empty() {
-            match Pin::new(&mut self.stream).poll_write(cx, &self.unsent) {
+            match self.socket.poll_write(cx, &self.unsent) {
                 Poll::Pending => return Ok(true),
                 Poll::Ready(Err(error)) => return Err(error.into()),
                 Poll::Ready(Ok(0)) => return Err(End::Peer),
@@ -284,7 +288,7 @@ impl Io {
                     } else {
                         self.unsent.advance(count);
                     }
-                    self.conn.touch(self.endpoint.tick());
+                    self.socket.conn.touch(self.endpoint.tick());
                 }
             }
         }
@@ -358,15 +362,16 @@ impl Io {
                     header,
                     body: frame.body,
                 });
-            } else if self.conn.pending.waits(header.opaque) {
+            } else if self.socket.conn.pending.waits(header.opaque) {
                 let body = Bytes::copy_from_slice(frame.body);
-                self.conn
+                self.socket
+                    .conn
                     .pending
                     .complete(Command::from_parts(header, body));
             }
             *at += consumed;
             // Whole frames alone, as in Java: a byte now and then keeps no connection open.
-            self.conn.touch(self.endpoint.tick());
+            self.socket.conn.touch(self.endpoint.tick());
         }
         Stop::Full
     }
@@ -376,7 +381,7 @@ impl Io {
         buffers::lend(&mut self.unsent);
         let before = self.unsent.len();
         let mut out = Outbox::new(std::mem::take(&mut self.unsent), self.endpoint.serializer);
-        let conn = &self.conn;
+        let conn = &self.socket.conn;
         let peer = conn.peer_addr();
         let served = self
             .endpoint
@@ -396,23 +401,17 @@ impl Io {
     /// All has been sent: says so to the peer, and throws away what it still sends until it closes
     /// too. Closing with unread bytes would reset the connection and destroy replies on their way.
     fn linger(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), End>> {
-        use tokio::io::AsyncRead;
         if !self.half_closed {
-            ready!(Pin::new(&mut self.stream).poll_shutdown(cx))?;
+            self.socket.shut_down()?;
             self.half_closed = true;
         }
         let mut waste = [0; 4096];
-        loop {
-            let mut buf = ReadBuf::new(&mut waste);
-            ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buf))?;
-            if buf.filled().is_empty() {
-                return Poll::Ready(Ok(()));
-            }
-        }
+        while ready!((&*self.socket).poll_read(cx, &mut waste))? > 0 {}
+        Poll::Ready(Ok(()))
     }
 
     fn report(&self, end: &End) {
-        let peer = self.conn.peer_addr();
+        let peer = self.socket.conn.peer_addr();
         match end {
             End::Frame(_) | End::Header(_) => {
                 self.endpoint
@@ -432,11 +431,11 @@ impl Io {
 
 impl Drop for Io {
     fn drop(&mut self) {
-        self.conn.outbound.advance(Phase::Closed);
-        self.conn.pending.close();
-        self.endpoint.leave(self.conn.id());
+        self.socket.conn.outbound.advance(Phase::Closed);
+        self.socket.conn.pending.close();
+        self.endpoint.leave(self.socket.conn.id());
         if self.opened {
-            let conn = Arc::clone(&self.conn);
+            let conn = Arc::clone(&self.socket.conn);
             self.endpoint
                 .guard(conn.peer_addr(), |service| service.closed(&conn));
         }

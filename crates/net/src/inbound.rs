@@ -5,11 +5,9 @@
 
 use std::cell::Cell;
 use std::io;
-use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BytesMut};
-use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
 /// Most bytes taken from a socket at once.
 const READ_BYTES: usize = 256 * 1024;
@@ -20,6 +18,14 @@ const GROW_BYTES: usize = 16 * 1024;
 
 thread_local! {
     static SCRATCH: Cell<Option<Scratch>> = const { Cell::new(None) };
+}
+
+/// What is read from. Each call reads once and gives the number of bytes; 0 is the end.
+pub(crate) trait Source {
+    /// Into `room`.
+    fn poll_read(&mut self, cx: &mut Context<'_>, room: &mut [u8]) -> Poll<io::Result<usize>>;
+    /// Into the spare capacity of `to`.
+    fn poll_append(&mut self, cx: &mut Context<'_>, to: &mut BytesMut) -> Poll<io::Result<usize>>;
 }
 
 /// The thread's read buffer, lent to one connection for the time of one poll.
@@ -58,27 +64,25 @@ pub(crate) struct Inbound {
 
 impl Inbound {
     /// Reads once. `Ok(0)` is the end of the stream.
-    pub(crate) fn poll_read<S: AsyncRead + Unpin>(
+    pub(crate) fn poll_read(
         &mut self,
         cx: &mut Context<'_>,
-        stream: &mut S,
+        mut source: impl Source,
         scratch: &mut Scratch,
         needed: usize,
     ) -> Poll<io::Result<usize>> {
         if self.is_direct() {
             let missing = needed.saturating_sub(self.tail.len());
             self.tail.reserve(missing.clamp(GROW_BYTES, READ_BYTES));
-            return pin!(stream.read_buf(&mut self.tail)).poll(cx);
+            return source.poll_append(cx, &mut self.tail);
         }
         let tail = self.tail.len();
         let (head, area) = scratch.bytes.split_at_mut(HEADROOM);
-        let mut buf = ReadBuf::new(area);
-        ready!(Pin::new(stream).poll_read(cx, &mut buf))?;
-        let count = buf.filled().len();
+        let count = ready!(source.poll_read(cx, area))?;
         scratch.start = HEADROOM - tail;
         scratch.end = HEADROOM + count;
-        if let Some(room) = head.get_mut(scratch.start..) {
-            room.copy_from_slice(&self.tail);
+        if tail > 0 {
+            head[scratch.start..].copy_from_slice(&self.tail);
         }
         Poll::Ready(Ok(count))
     }
@@ -143,14 +147,25 @@ mod tests {
 
     use super::*;
 
-    fn read(
-        inbound: &mut Inbound,
-        scratch: &mut Scratch,
-        mut bytes: &[u8],
-        needed: usize,
-    ) -> usize {
+    impl Source for &[u8] {
+        fn poll_read(&mut self, _: &mut Context<'_>, room: &mut [u8]) -> Poll<io::Result<usize>> {
+            Poll::Ready(io::Read::read(self, room))
+        }
+
+        fn poll_append(
+            &mut self,
+            _: &mut Context<'_>,
+            to: &mut BytesMut,
+        ) -> Poll<io::Result<usize>> {
+            let count = self.len().min(to.capacity() - to.len());
+            to.extend_from_slice(&self[..count]);
+            Poll::Ready(Ok(count))
+        }
+    }
+
+    fn read(inbound: &mut Inbound, scratch: &mut Scratch, bytes: &[u8], needed: usize) -> usize {
         let mut cx = Context::from_waker(Waker::noop());
-        match inbound.poll_read(&mut cx, &mut bytes, scratch, needed) {
+        match inbound.poll_read(&mut cx, bytes, scratch, needed) {
             Poll::Ready(Ok(count)) => count,
             other => panic!("{other:?}"),
         }

@@ -7,7 +7,7 @@
 //! The way of a request: a connection's task reads what is there into a buffer its thread owns,
 //! splits every complete frame, gives them to [`Service::serve`] in one call and writes all replies
 //! in one system call. No channel, timer or other thread stands between. Short requests that come
-//! alone wait until the thread's other connections have read, and are served with theirs (`turn`).
+//! alone wait until the thread's other connections have read, and are served and answered with theirs (`turn`).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -26,6 +26,7 @@ mod outbound;
 mod pending;
 mod quiet;
 mod service;
+mod socket;
 mod turn;
 mod unfinished;
 

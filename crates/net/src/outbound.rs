@@ -174,6 +174,12 @@ impl Outbound {
         self.wake(waker);
     }
 
+    /// Wakes the task, unless that was done since it last collected.
+    pub(crate) fn wake_task(&self) {
+        let waker = self.lock().waker.take();
+        self.wake(waker);
+    }
+
     pub(crate) fn phase(&self) -> Phase {
         self.lock().phase
     }

@@ -4,14 +4,18 @@
 //! call between them, these find their code in the processor's caches; and a service may take those of many
 //! connections as one group, for one lock and one write ([`Service::gathers`](crate::Service::gathers)).
 //!
-//! Invariant: a connection has at most one request here, and reads nothing until it has taken the outcome: its
-//! requests stay in order. It does no IO.
+//! The turn also writes the replies, so that a connection's task runs once a request, to read it. The first that
+//! joined runs once more, after all others, and has the turn served.
+//!
+//! Invariant: a connection has at most one request here, and neither reads nor writes until it has taken the
+//! outcome: its requests and replies stay in order. Its task is woken if the outcome leaves it anything to do.
 
 use std::cell::RefCell;
 use std::mem::ManuallyDrop;
+use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use rmq_protocol::remoting::{Header, RawFrame, Split, split_frame};
 
 use crate::endpoint::Endpoint;
@@ -25,10 +29,17 @@ thread_local! {
     static TURN: RefCell<Turn> = RefCell::default();
 }
 
+/// Who sent a frame.
+pub(crate) trait Peer {
+    fn conn(&self) -> &Arc<Connection>;
+    /// Writes as much as is taken without waiting, and says how much that was.
+    fn write_now(&self, bytes: &[u8]) -> usize;
+}
+
 /// What became of a frame.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// It was served, and these are the replies.
+    /// It was served, and this is what is unsent of the replies.
     Served(BytesMut),
     /// It is no request, and here it is again.
     Left(Vec<u8>),
@@ -41,25 +52,33 @@ struct Turn {
     /// Whose the waiting frames are.
     endpoint: Option<Arc<Endpoint>>,
     waiting: Vec<Waiting>,
+    /// Their frames, one behind the other.
+    frames: Vec<u8>,
     /// By place.
     outcomes: Vec<Option<Outcome>>,
     free: Vec<usize>,
-    /// Memory of frames that were served, for those of the next turn.
-    spare: Vec<Vec<u8>>,
 }
 
 struct Waiting {
     place: usize,
-    conn: Arc<Connection>,
-    frame: Vec<u8>,
+    peer: Arc<dyn Peer>,
+    /// Where it stands in the frames.
+    frame: Range<usize>,
 }
 
 /// The claim to an outcome, on the thread that gave it.
 #[derive(Debug)]
-pub(crate) struct Place(usize);
+pub(crate) struct Place {
+    index: usize,
+    is_first: bool,
+}
 
 /// Lets what was read wait for the thread's turn, if it is one short frame and no more.
-pub(crate) fn join(endpoint: &Arc<Endpoint>, conn: &Arc<Connection>, read: &[u8]) -> Option<Place> {
+pub(crate) fn join(
+    endpoint: &Arc<Endpoint>,
+    peer: &Arc<impl Peer + 'static>,
+    read: &[u8],
+) -> Option<Place> {
     only_frame(read, endpoint.limits.frame_bytes_max.min(FRAME_BYTES_MAX))?;
     TURN.with_borrow_mut(|turn| {
         let is_same = |other| Arc::ptr_eq(other, endpoint);
@@ -71,19 +90,28 @@ pub(crate) fn join(endpoint: &Arc<Endpoint>, conn: &Arc<Connection>, read: &[u8]
             turn.outcomes.push(None);
             turn.outcomes.len() - 1
         });
-        let (conn, mut frame) = (Arc::clone(conn), turn.spare.pop().unwrap_or_default());
-        frame.clear();
-        frame.extend_from_slice(read);
-        turn.waiting.push(Waiting { place, conn, frame });
-        Some(Place(place))
+        let (peer, start) = (Arc::clone(peer), turn.frames.len());
+        let frame = start..start + read.len();
+        let is_first = turn.waiting.is_empty();
+        turn.waiting.push(Waiting { place, peer, frame });
+        turn.frames.extend_from_slice(read);
+        Some(Place {
+            index: place,
+            is_first,
+        })
     })
 }
 
 impl Place {
+    /// Whether nobody waited before it: then its task must ask for the outcome without being woken.
+    pub(crate) fn is_first(&self) -> bool {
+        self.is_first
+    }
+
     /// The first to ask serves all that wait.
     pub(crate) fn outcome(self) -> Outcome {
         // Nothing will be left to take back.
-        let place = ManuallyDrop::new(self).0;
+        let place = ManuallyDrop::new(self).index;
         TURN.with_borrow_mut(|turn| {
             if turn.outcomes[place].is_none() {
                 turn.serve();
@@ -101,11 +129,13 @@ impl Drop for Place {
         // A thread that ends has dropped all of it.
         let _ = TURN.try_with(|turn| {
             let mut turn = turn.borrow_mut();
-            turn.waiting.retain(|waiting| waiting.place != self.0);
-            turn.outcomes[self.0] = None;
-            turn.free.push(self.0);
-            if turn.waiting.is_empty() {
-                turn.endpoint = None;
+            turn.waiting.retain(|waiting| waiting.place != self.index);
+            turn.outcomes[self.index] = None;
+            turn.free.push(self.index);
+            match turn.waiting.first() {
+                // This may have been the one that would have asked.
+                Some(next) => next.peer.conn().outbound.wake_task(),
+                None => turn.reset(),
             }
         });
     }
@@ -117,19 +147,50 @@ impl Turn {
             return;
         };
         for group in self.waiting.chunks(GROUP_MAX) {
-            serve_group(&endpoint, group, &mut self.outcomes);
+            serve_group(&endpoint, group, &self.frames, &mut self.outcomes);
         }
-        for waiting in self.waiting.drain(..) {
-            match &mut self.outcomes[waiting.place] {
-                Some(_) if self.spare.len() < GROUP_MAX => self.spare.push(waiting.frame),
-                Some(_) => {}
-                unserved => *unserved = Some(Outcome::Left(waiting.frame)),
+        for Waiting { place, peer, frame } in self.waiting.drain(..) {
+            let left = || Outcome::Left(self.frames[frame].to_vec());
+            let is_done = match self.outcomes[place].get_or_insert_with(left) {
+                Outcome::Served(replies) => write(&*peer, replies),
+                Outcome::Left(_) | Outcome::Panic => false,
+            };
+            if !is_done {
+                peer.conn().outbound.wake_task();
             }
         }
+        self.reset();
+    }
+
+    /// Once nobody waits.
+    fn reset(&mut self) {
+        self.endpoint = None;
+        self.frames.clear();
+        self.frames.shrink_to(GROUP_MAX * FRAME_BYTES_MAX);
     }
 }
 
-fn serve_group(endpoint: &Endpoint, group: &[Waiting], outcomes: &mut [Option<Outcome>]) {
+/// Whether all of the replies left; the rest stays in them.
+fn write(peer: &dyn Peer, replies: &mut BytesMut) -> bool {
+    let written = if replies.is_empty() {
+        0
+    } else {
+        peer.write_now(replies)
+    };
+    if written < replies.len() {
+        replies.advance(written);
+        return false;
+    }
+    buffers::give_back(replies);
+    true
+}
+
+fn serve_group(
+    endpoint: &Endpoint,
+    group: &[Waiting],
+    frames: &[u8],
+    outcomes: &mut [Option<Outcome>],
+) {
     let outbox = || Outbox::new(buffers::borrow(), endpoint.serializer);
     let outcome = |served: bool, out: Outbox| {
         Some(if served {
@@ -140,8 +201,9 @@ fn serve_group(endpoint: &Endpoint, group: &[Waiting], outcomes: &mut [Option<Ou
     };
     let mut places = Vec::with_capacity(group.len());
     let mut gathered = Vec::with_capacity(group.len());
-    for Waiting { place, conn, frame } in group {
-        let Some(request) = request_of(frame) else {
+    for Waiting { place, peer, frame } in group {
+        let conn = peer.conn();
+        let Some(request) = request_of(&frames[frame.clone()]) else {
             continue;
         };
         conn.touch(endpoint.tick());
@@ -186,6 +248,8 @@ fn request_of(bytes: &[u8]) -> Option<Request<'_>> {
 mod tests {
     use std::net::SocketAddr;
     use std::sync::Mutex;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::task::{Context, Wake, Waker};
 
     use rmq_protocol::remoting::{Command, Serializer};
 
@@ -219,6 +283,34 @@ mod tests {
         }
     }
 
+    /// A connection with its socket and its task.
+    struct Wire {
+        conn: Arc<Connection>,
+        room: usize,
+        written: Mutex<Vec<u8>>,
+        woken: AtomicBool,
+    }
+
+    impl Peer for Wire {
+        fn conn(&self) -> &Arc<Connection> {
+            &self.conn
+        }
+
+        fn write_now(&self, bytes: &[u8]) -> usize {
+            let taken = &bytes[..bytes.len().min(self.room)];
+            self.written.lock().unwrap().extend(taken);
+            taken.len()
+        }
+    }
+
+    impl Wake for Wire {
+        fn wake(self: Arc<Self>) {
+            self.woken.store(true, Ordering::SeqCst);
+        }
+    }
+
+    type Asked = (Place, Arc<Wire>);
+
     struct Port(Arc<Endpoint>, Arc<Echo>);
 
     impl Port {
@@ -235,14 +327,24 @@ mod tests {
             Self(Arc::new(endpoint), echo)
         }
 
-        fn read(&self, bytes: &[u8]) -> Option<Place> {
+        /// On a new connection whose socket takes `room` bytes.
+        fn read(&self, bytes: &[u8], room: usize) -> Option<Asked> {
             let addr = SocketAddr::from(([127, 0, 0, 1], 1));
-            join(&self.0, &self.0.enter(addr, addr, None), bytes)
+            let wire = Arc::new(Wire {
+                conn: self.0.enter(addr, addr, None),
+                room,
+                written: Mutex::default(),
+                woken: AtomicBool::new(false),
+            });
+            let waker = Waker::from(Arc::clone(&wire));
+            let outbound = &wire.conn.outbound;
+            outbound.collect(&Context::from_waker(&waker), &mut BytesMut::new());
+            Some((join(&self.0, &wire, bytes)?, wire))
         }
 
-        fn ask(&self, code: i32, body: &str) -> Place {
+        fn ask(&self, code: i32, body: &str) -> Asked {
             let request = Command::request(code).with_body(body.to_owned());
-            self.read(&frame(&request)).unwrap()
+            self.read(&frame(&request), usize::MAX).unwrap()
         }
 
         fn groups(&self) -> Vec<usize> {
@@ -256,12 +358,19 @@ mod tests {
         bytes
     }
 
-    fn told(place: Place) -> String {
-        match place.outcome() {
-            Outcome::Served(replies) => String::from_utf8(replies.to_vec()).unwrap(),
+    /// What was written; then, if its task was woken, what is left for that.
+    fn told((place, wire): Asked) -> String {
+        let left = match place.outcome() {
+            Outcome::Served(rest) => String::from_utf8(rest.to_vec()).unwrap(),
             Outcome::Left(_) => "left".to_owned(),
             Outcome::Panic => "panic".to_owned(),
+        };
+        let written = String::from_utf8(wire.written.lock().unwrap().clone()).unwrap();
+        if wire.woken.load(Ordering::SeqCst) {
+            return format!("{written}, woken: {left}");
         }
+        assert_eq!(left, "", "nobody would take this");
+        written
     }
 
     #[test]
@@ -271,11 +380,32 @@ mod tests {
             port.ask(TOGETHER, "a"),
             port.ask(PANIC, "b"),
             port.ask(ALONE, "c"),
-            port.read(&frame(&Command::success(7))).unwrap(),
+            port.read(&frame(&Command::success(7)), usize::MAX).unwrap(),
             port.ask(TOGETHER, "e"),
         ];
-        assert_eq!(places.map(told), ["a", "panic", "c", "left", "e"]);
+        assert_eq!(
+            places.map(told),
+            ["a", ", woken: panic", "c", ", woken: left", "e"]
+        );
         assert_eq!(port.groups(), [2]);
+    }
+
+    #[test]
+    fn what_a_socket_does_not_take_is_left_to_its_task() {
+        let port = Port::new();
+        let request = frame(&Command::request(TOGETHER).with_body("abc"));
+        let places = [0, 2, 3].map(|room| port.read(&request, room).unwrap());
+        assert_eq!(places.map(told), [", woken: abc", "ab, woken: c", "abc"]);
+    }
+
+    #[test]
+    fn when_the_first_of_a_turn_is_cut_off_the_next_is_woken_to_ask() {
+        let port = Port::new();
+        let [first, second, third] = ["a", "b", "c"].map(|body| port.ask(TOGETHER, body));
+        assert!(first.0.is_first() && !second.0.is_first());
+        drop(first);
+        assert_eq!([second, third].map(told), ["b, woken: ", "c"]);
+        assert!(port.ask(TOGETHER, "d").0.is_first());
     }
 
     #[test]
@@ -318,7 +448,7 @@ mod tests {
         let short = frame(&Command::request(TOGETHER));
         let long = frame(&Command::request(TOGETHER).with_body(vec![0; FRAME_BYTES_MAX]));
         for bytes in [&short[..short.len() - 1], &short.repeat(2), &long] {
-            assert!(port.read(bytes).is_none());
+            assert!(port.read(bytes, 0).is_none());
         }
     }
 }

@@ -37,6 +37,34 @@ fn many_frames_in_one_write_are_served_in_order() {
 }
 
 #[test]
+fn lone_requests_of_many_peers_get_whole_replies_in_order_even_beyond_what_a_socket_takes() {
+    let server = Server::start();
+    let mut peers: Vec<_> = (0..12).map(|_| server.peer()).collect();
+    let sizes = [10, 70_000, 6_000_000];
+    let served = || server.toy.served.load(Ordering::SeqCst);
+    for round in 0..sizes.len() {
+        let before = served();
+        let size_of = |peer: usize| sizes[(peer + round) % sizes.len()];
+        for (index, peer) in peers.iter_mut().enumerate() {
+            let mut request = Command::request(LARGE);
+            request.ext.push("n", size_of(index).to_string());
+            peer.send(&request);
+        }
+        until("all are served", || served() == before + peers.len());
+        // The others bring nothing new that would wake their tasks.
+        for peer in peers.iter_mut().step_by(2) {
+            peer.send(&Command::request(ECHO).with_body("behind it"));
+        }
+        for (index, peer) in peers.iter_mut().enumerate() {
+            assert!(peer.receive().unwrap().body == vec![b'x'; size_of(index)]);
+            if index % 2 == 0 {
+                assert_eq!(&peer.receive().unwrap().body[..], b"behind it");
+            }
+        }
+    }
+}
+
+#[test]
 fn a_frame_sent_one_byte_at_a_time_is_served() {
     let server = Server::start();
     let mut peer = server.peer();

@@ -1,0 +1,127 @@
+//! The socket of a connection, shared by its task and the thread's turn.
+//!
+//! Invariant: no call blocks, and a `Pending` leaves the task's waker with the runtime. The hot system calls are
+//! made in place: after one, the processor has forgotten where functions return to, and each frame costs.
+
+use std::io;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::BytesMut;
+use rustix::io::Errno;
+use rustix::net::{RecvFlags, SendFlags, Shutdown};
+use tokio::io::{Interest, ReadBuf};
+use tokio::net::TcpStream;
+
+use crate::Connection;
+use crate::inbound::Source;
+use crate::turn::Peer;
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Socket {
+    stream: TcpStream,
+    pub(crate) conn: Arc<Connection>,
+}
+
+impl Socket {
+    pub(crate) fn new(stream: TcpStream, conn: Arc<Connection>) -> Self {
+        Self { stream, conn }
+    }
+
+    /// Ready if a read may find something: bytes, the end or an error.
+    pub(crate) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()> {
+        self.stream.poll_read_ready(cx).map(drop)
+    }
+
+    /// Ready if a read will find something.
+    pub(crate) fn poll_sent(&self, cx: &mut Context<'_>) -> Poll<()> {
+        self.stream
+            .poll_peek(cx, &mut ReadBuf::new(&mut [0]))
+            .map(drop)
+    }
+
+    /// Writes once; how many bytes were taken.
+    pub(crate) fn poll_write(&self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        loop {
+            ready!(self.stream.poll_write_ready(cx))?;
+            let sent = self.once(Interest::WRITABLE, bytes.len(), || self.send(bytes));
+            if let Some(sent) = sent.transpose() {
+                return Poll::Ready(sent);
+            }
+        }
+    }
+
+    /// Tells the peer that nothing more will come, unless it is gone.
+    pub(crate) fn shut_down(&self) -> io::Result<()> {
+        match rustix::net::shutdown(&self.stream, Shutdown::Write) {
+            Ok(()) | Err(Errno::NOTCONN) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    #[inline]
+    fn send(&self, bytes: &[u8]) -> io::Result<usize> {
+        Ok(rustix::net::send(&self.stream, bytes, SendFlags::NOSIGNAL)?)
+    }
+
+    /// Makes a call that moves up to `most` bytes; `None` if it would have to wait. One that moves fewer has
+    /// emptied or filled the socket: the runtime is told so, which spares the call that would find out.
+    #[inline]
+    fn once(
+        &self,
+        interest: Interest,
+        most: usize,
+        call: impl FnOnce() -> io::Result<usize>,
+    ) -> io::Result<Option<usize>> {
+        let mut moved = None;
+        let outcome = self.stream.try_io(interest, || {
+            let count = *moved.insert(call()?);
+            if 0 < count && count < most {
+                return Err(io::ErrorKind::WouldBlock.into());
+            }
+            Ok(())
+        });
+        match outcome {
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
+            _ => Ok(moved),
+        }
+    }
+}
+
+impl Source for &Socket {
+    #[inline]
+    fn poll_read(&mut self, cx: &mut Context<'_>, room: &mut [u8]) -> Poll<io::Result<usize>> {
+        loop {
+            ready!(self.stream.poll_read_ready(cx))?;
+            let read = self.once(Interest::READABLE, room.len(), || {
+                Ok(rustix::net::recv(&self.stream, &mut *room, RecvFlags::empty())?.0)
+            });
+            if let Some(read) = read.transpose() {
+                return Poll::Ready(read);
+            }
+        }
+    }
+
+    fn poll_append(&mut self, cx: &mut Context<'_>, to: &mut BytesMut) -> Poll<io::Result<usize>> {
+        loop {
+            ready!(self.stream.poll_read_ready(cx))?;
+            match self.stream.try_read_buf(to) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                read => return Poll::Ready(read),
+            }
+        }
+    }
+}
+
+impl Peer for Socket {
+    fn conn(&self) -> &Arc<Connection> {
+        &self.conn
+    }
+
+    #[inline]
+    fn write_now(&self, bytes: &[u8]) -> usize {
+        // The task's own write meets a full or broken socket again.
+        self.send(bytes).unwrap_or(0)
+    }
+}

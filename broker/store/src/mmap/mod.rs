@@ -11,6 +11,8 @@
 //! Knows nothing of records.
 #![expect(unsafe_code, reason = "the one place that maps files")]
 
+mod hole;
+
 use std::{
     fmt,
     fs::File,
@@ -75,6 +77,9 @@ impl Region {
             ));
         }
         let map = MmapOptions::new().len(len).map_raw(&file)?;
+        if published == len {
+            hole::cover_last(&map, &file)?;
+        }
         Ok(Arc::new(Self {
             map,
             file,
@@ -232,7 +237,7 @@ impl Region {
         let end = (start + len).min(self.map.len()) / PAGE * PAGE;
         if end > first {
             // SAFETY: the mapping is shared and file-backed, so MADV_DONTNEED loses no data: the
-            // next access reads the same bytes from the page cache.
+            // next access reads the same bytes from the page cache. A covered hole reads as zeros again.
             let _ = unsafe {
                 self.map
                     .unchecked_advise_range(UncheckedAdvice::DontNeed, first, end - first)

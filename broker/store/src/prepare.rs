@@ -87,7 +87,10 @@ fn prepare(core: &Core, ahead: u64) -> io::Result<()> {
         return Ok(());
     };
     let from = end - segment.base;
-    let (pages, space) = (from + ahead, from + ahead * SPACE_AHEAD);
+    // Whole steps, each of which the page cache keeps as one block.
+    let pages =
+        (from + ahead).next_multiple_of(PREPARE_STEP.min(core.options.prepare_bytes.max(1)));
+    let space = from + ahead * SPACE_AHEAD;
     // In large pieces, however little is topped up: each is an entry of the file system's journal.
     let space = space - space % core.options.prepare_bytes.max(1);
     segment.allocate(from, space.min(segment.len()), &core.disk)?;
@@ -137,7 +140,7 @@ fn step(core: &Core, segment: &Segment, from: u64, upto: u64) -> io::Result<()> 
     let mut at = segment.ready().max(from);
     let mut settled = at;
     while at < upto {
-        at = (at + PREPARE_STEP).min(upto);
+        at = (at + 1).next_multiple_of(PREPARE_STEP).min(upto);
         segment.prepare(from, at, &core.disk)?;
         if at - settled >= SETTLE_STEP || at == upto {
             // The kernel tells of a failed write once: it may have been one of records.

@@ -15,19 +15,18 @@ use std::{
 };
 
 use bytes::BytesMut;
-use rmq_net::Connection;
+use rmq_net::{Connection, SendError};
 use rmq_protocol::{
     header::PullMessage,
-    remoting::{Command, response_code},
+    remoting::{Command, request_code, response_code},
 };
 use rmq_store::{Arrival, RecoveryProgress, StoreListener};
 use rmq_types::{CommitLogOffset, system};
 
 use crate::{
-    answer::Failure,
     config::{FlushDiskType, Settings},
     core::{Core, lock},
-    handler::{pull, send},
+    handler::{pull, send::SendReply},
     metrics::{Answered, Outcome, Tally},
     parked::{ParkedGroup, Replies},
     pop,
@@ -196,7 +195,7 @@ pub(crate) fn answer_pull(core: &Core, held: &HeldPull) {
 pub(crate) fn park(
     core: &Core,
     settings: &Settings,
-    (conn, since): (&Arc<Connection>, Instant),
+    since: Instant,
     (end, term): (CommitLogOffset, u64),
     replies: Replies,
 ) {
@@ -211,7 +210,6 @@ pub(crate) fn park(
         term,
         since,
         deadline,
-        conn: Arc::clone(conn),
         replies,
     });
     // Disk and replicas may have had it before the group was parked.
@@ -250,50 +248,60 @@ fn answer_stored(core: &Core, groups: Vec<ParkedGroup>, code: i32) {
         refused,
         "another broker was master since: send again",
     );
+    let mut out = BytesMut::new();
     for group in groups {
-        let mut out = BytesMut::new();
+        let mut tally = Tally::new(&core.rpc, group.since);
         match &group.replies {
             Replies::Sends(replies) => {
-                for reply in replies {
-                    send::write_reply(fields, reply, code, &mut out);
+                let of_one = |a: &SendReply, b: &SendReply| Arc::ptr_eq(&a.conn, &b.conn);
+                for run in replies.all().chunk_by(of_one) {
+                    out.clear();
+                    for reply in run {
+                        replies.write(reply, fields, code, &mut out);
+                    }
+                    let sent = run[0].conn.send_frame(&out);
+                    for reply in run {
+                        tally.add(answered(reply.code, code, &sent));
+                    }
                 }
             }
-            Replies::Change { frame, .. } if code == response_code::SUCCESS => {
-                // Until its queue knows of the record, the time cannot be changed again.
-                pop::durable(core, core.kept_offset());
-                out.extend_from_slice(frame);
-            }
-            Replies::Change { opaque, .. } => {
-                let failure = Failure::new(code, "the new time may be lost: either may hold");
-                send::write_failure(&mut out, *opaque, &failure);
+            Replies::Change {
+                conn,
+                opaque,
+                frame,
+            } => {
+                let sent = if code == response_code::SUCCESS {
+                    // Until its queue knows of the record, the time cannot be changed again.
+                    pop::durable(core, core.kept_offset());
+                    conn.send_frame(frame)
+                } else {
+                    let remark = "the new time may be lost: either may hold";
+                    conn.send(&Command::response(*opaque, code).with_remark(remark))
+                };
+                let request = request_code::CHANGE_MESSAGE_INVISIBLETIME;
+                tally.add(answered(request, code, &sent));
             }
         }
-        let sent = group.conn.send_frame(&out);
-        note(core, &group, code, Outcome::written(&sent));
     }
 }
 
 /// Refuses requests whose messages were stored and are not known to stay.
 pub(crate) fn refuse_parked(core: &Core, groups: Vec<ParkedGroup>, code: i32, reason: &str) {
     for group in groups {
-        let mut outcome = Outcome::Success;
-        for (opaque, _) in group.replies.requests() {
+        let mut tally = Tally::new(&core.rpc, group.since);
+        for (conn, opaque, request) in group.replies.requests() {
             let answer = Command::response(opaque, code).with_remark(reason.to_owned());
-            outcome = Outcome::written(&group.conn.send(&answer));
+            tally.add(answered(request, code, &conn.send(&answer)));
         }
-        note(core, &group, code, outcome);
     }
 }
 
-/// Records how long parked requests took.
-fn note(core: &Core, group: &ParkedGroup, response: i32, outcome: Outcome) {
-    let mut tally = Tally::new(&core.rpc, group.since);
-    for (_, request) in group.replies.requests() {
-        tally.add(Answered {
-            request,
-            response,
-            held: false,
-            outcome,
-        });
+/// How a parked request was answered.
+fn answered(request: i32, response: i32, sent: &Result<(), SendError>) -> Answered {
+    Answered {
+        request,
+        response,
+        held: false,
+        outcome: Outcome::written(sent),
     }
 }

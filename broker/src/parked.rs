@@ -16,15 +16,17 @@ use rmq_net::Connection;
 use rmq_protocol::remoting::request_code;
 use rmq_types::{CommitLogOffset, Timestamp};
 
-use crate::handler::send::SendReply;
+use crate::handler::send::SendReplies;
 
 /// What to answer.
 #[derive(Debug)]
 pub(crate) enum Replies {
-    /// To sends that were read together.
-    Sends(Vec<SendReply>),
+    /// To sends that were appended together.
+    Sends(SendReplies),
     /// To a change of invisible time.
     Change {
+        /// Who waits.
+        conn: Arc<Connection>,
         /// Number of the request.
         opaque: i32,
         /// The answer of success, as it is sent.
@@ -35,36 +37,38 @@ pub(crate) enum Replies {
 impl Replies {
     fn len(&self) -> usize {
         match self {
-            Self::Sends(replies) => replies.len(),
+            Self::Sends(replies) => replies.all().len(),
             Self::Change { .. } => 1,
         }
     }
 
-    /// Number and code of each request.
-    pub(crate) fn requests(&self) -> impl Iterator<Item = (i32, i32)> {
+    /// Connection, number and code of each request.
+    pub(crate) fn requests(&self) -> impl Iterator<Item = (&Connection, i32, i32)> {
         let (sends, change) = match self {
-            Self::Sends(replies) => (Some(replies), None),
-            Self::Change { opaque, .. } => (None, Some(*opaque)),
+            Self::Sends(replies) => (replies.all(), None),
+            Self::Change { conn, opaque, .. } => {
+                let code = request_code::CHANGE_MESSAGE_INVISIBLETIME;
+                (&[][..], Some((&**conn, *opaque, code)))
+            }
         };
-        let sends = sends.into_iter().flatten();
-        let sends = sends.map(|reply| (reply.opaque, reply.code));
-        sends.chain(change.map(|opaque| (opaque, request_code::CHANGE_MESSAGE_INVISIBLETIME)))
+        let sends = sends.iter();
+        sends
+            .map(|reply| (&*reply.conn, reply.opaque(), reply.code))
+            .chain(change)
     }
 }
 
-/// Replies to one connection that wait for the same place of the log.
+/// Replies that wait for the same place of the log.
 #[derive(Debug)]
 pub(crate) struct ParkedGroup {
     /// Kept from here on.
     pub end: CommitLogOffset,
     /// Under which role it was stored; see [`crate::core::Core::term`].
     pub term: u64,
-    /// When its requests were read from the connection.
+    /// When its requests were read.
     pub since: Instant,
     /// When it is answered with "timed out".
     pub deadline: Timestamp,
-    /// Who waits.
-    pub conn: Arc<Connection>,
     /// What to answer.
     pub replies: Replies,
 }

@@ -1,44 +1,39 @@
 //! The two hashes that are part of the protocol: Java's string hash and the masked CRC-32.
 
-/// 31 to the power of `exponent`, wrapping.
-const fn power(exponent: u32) -> i32 {
-    31i32.wrapping_pow(exponent)
-}
-
-/// What the bytes of a group of eight are multiplied with.
-const POWERS: [i32; 8] = [
-    power(7),
-    power(6),
-    power(5),
-    power(4),
-    power(3),
-    power(2),
-    31,
-    1,
-];
-const POWER_8: i32 = power(8);
-
 /// `String.hashCode()` of Java: `h = 31·h + unit` over the UTF-16 units, wrapping in 32 bits.
 ///
 /// Used for the tags code of a consume queue entry and for the key index.
 #[must_use]
 pub fn java_hash(text: &str) -> i32 {
-    if text.is_ascii() {
-        // Eight at a time: one multiplication must not wait for that of the byte before.
-        let (eights, rest) = text.as_bytes().as_chunks::<8>();
-        let hash = eights.iter().fold(0i32, |hash, eight| {
-            let terms = eight.iter().zip(POWERS);
-            terms.fold(hash.wrapping_mul(POWER_8), |sum, (byte, power)| {
-                sum.wrapping_add(i32::from(*byte).wrapping_mul(power))
-            })
-        });
-        return rest.iter().fold(hash, |hash, byte| {
-            hash.wrapping_mul(31).wrapping_add(i32::from(*byte))
-        });
+    java_hash_behind(0, text.as_bytes())
+}
+
+/// [`java_hash`] of a text that ends with `text` and whose beginning has the hash `before`. What is no UTF-8
+/// counts as replacement characters.
+#[must_use]
+pub fn java_hash_behind(before: i32, text: &[u8]) -> i32 {
+    let step = |hash: i32, unit: i32| hash.wrapping_mul(31).wrapping_add(unit);
+    if !text.is_ascii() {
+        let text = String::from_utf8_lossy(text);
+        return text.encode_utf16().map(i32::from).fold(before, step);
     }
-    text.encode_utf16().fold(0i32, |h, unit| {
-        h.wrapping_mul(31).wrapping_add(i32::from(unit))
-    })
+    let (eights, rest) = text.as_chunks();
+    let hash = eights.iter().fold(before, |hash, eight| {
+        let shifted = hash.wrapping_mul(31_i32.wrapping_pow(8));
+        shifted.wrapping_add(hash_of_eight(*eight))
+    });
+    rest.iter().copied().map(i32::from).fold(hash, step)
+}
+
+/// Joins neighbours within one word: bytes to pairs, pairs to fours. No sum is too large for its lane.
+fn hash_of_eight(bytes: [u8; 8]) -> i32 {
+    const BYTES: u64 = 0x00FF_00FF_00FF_00FF;
+    const PAIRS: u64 = 0x0000_FFFF_0000_FFFF;
+    let word = u64::from_le_bytes(bytes);
+    let pairs = (word & BYTES) * 31 + (word >> 8 & BYTES);
+    let fours = (pairs & PAIRS) * 31_u64.pow(2) + (pairs >> 16 & PAIRS);
+    let (first, second) = (fours as i32, (fours >> 32) as i32);
+    first.wrapping_mul(31_i32.pow(4)).wrapping_add(second)
 }
 
 /// Clears the sign bit, as `UtilAll.crc32` does with the CRC-32 of a message body.
@@ -59,6 +54,17 @@ mod tests {
                 hash.wrapping_mul(31).wrapping_add(i32::from(byte))
             });
             assert_eq!(java_hash(&text[..end]), plain, "{end}");
+        }
+    }
+
+    #[test]
+    fn a_text_in_two_parts_has_the_hash_of_the_whole() {
+        let text = "\x7F\x7F\x7F\x7F\x7F\x7F\x7F\x7F\x7F Zürich 🚀 topic#0123456789ABCDEF";
+        let units = text.encode_utf16().map(i32::from);
+        let whole = units.fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit));
+        for (at, _) in text.char_indices() {
+            let (first, second) = text.split_at(at);
+            assert_eq!(java_hash_behind(java_hash(first), second.as_bytes()), whole);
         }
     }
 

@@ -15,7 +15,7 @@ pub mod system;
 mod time;
 
 pub use epoch::{MasterEpoch, Moment, SyncStateSetEpoch};
-pub use hash::{crc32_masked, java_hash};
+pub use hash::{crc32_masked, java_hash, java_hash_behind};
 pub use ids::{BrokerId, CommitLogOffset, MASTER_ID, QueueId, QueueOffset};
 pub use names::{BrokerName, ClusterName, GroupName, NameError, TopicName, is_name_byte};
 pub use time::{Clock, SystemClock, Timestamp};

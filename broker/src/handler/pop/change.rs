@@ -4,6 +4,8 @@
 //! record speaks for the message, the new one is written before, and kept as a message in its place
 //! would be. Nobody waits for that on an io thread: the answer is parked.
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
 use rmq_pop::{ChangeAsk, ChangeError, Changed, Invisible};
 use rmq_protocol::{
@@ -57,9 +59,13 @@ pub(super) fn change_invisible(core: &Core, call: &Call<'_>, out: &mut BytesMut)
                 Some(end) => {
                     let mut frame = BytesMut::new();
                     answer.encode(Serializer::Json, &mut frame);
-                    let from = (call.conn, call.since);
-                    let replies = Replies::Change { opaque, frame };
-                    arrival::park(core, &settings, from, (end, term), replies);
+                    let conn = Arc::clone(call.conn);
+                    let replies = Replies::Change {
+                        conn,
+                        opaque,
+                        frame,
+                    };
+                    arrival::park(core, &settings, call.since, (end, term), replies);
                     return;
                 }
             }

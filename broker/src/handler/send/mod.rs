@@ -9,18 +9,15 @@ mod count;
 mod delay;
 mod own;
 mod prepare;
+mod reply;
 mod scan;
 
 use std::{sync::Arc, time::Instant};
 
 use bytes::BytesMut;
-use rmq_net::Connection;
-use rmq_protocol::{
-    message::OffsetId,
-    remoting::{Command, ReadyFields, ResponseWriter, request_code, response_code},
-};
+use rmq_protocol::remoting::{Command, request_code, response_code};
 use rmq_store::{AppendError, Appended};
-use rmq_types::{CommitLogOffset, Timestamp};
+use rmq_types::Timestamp;
 
 use crate::{
     answer::Failure, arrival, config::Settings, core::Core, handler::Call, metrics::Tally,
@@ -32,6 +29,8 @@ use count::Count;
 pub(crate) use delay::rest;
 pub(crate) use own::OwnFields;
 pub(crate) use prepare::{Group, Prepared, Refusal};
+use reply::Stored;
+pub(crate) use reply::{SendReplies, SendReply, offset_id};
 
 /// Whether a code is one of the sends that go in groups.
 pub(crate) const fn is_send(code: i32) -> bool {
@@ -41,23 +40,6 @@ pub(crate) const fn is_send(code: i32) -> bool {
             | request_code::SEND_MESSAGE_V2
             | request_code::SEND_BATCH_MESSAGE
     )
-}
-
-/// What is needed to answer one send.
-#[derive(Debug)]
-pub(crate) struct SendReply {
-    /// Number of the request.
-    pub opaque: i32,
-    /// Its code.
-    pub code: i32,
-    /// Offset ids of all its messages.
-    pub msg_id: String,
-    /// The queue.
-    pub queue_id: u32,
-    /// Index of its first message.
-    pub queue_offset: u64,
-    /// Unique key of its first message.
-    pub transaction_id: String,
 }
 
 /// Serves sends that were read at `since`. Each comes with the index in `outs` of its connection's buffer;
@@ -170,14 +152,6 @@ fn busy() -> Failure {
     )
 }
 
-/// Replies to one connection that wait.
-struct Late<'a> {
-    conn: &'a Arc<Connection>,
-    /// For the log to be kept up to here.
-    end: CommitLogOffset,
-    replies: Vec<SendReply>,
-}
-
 /// Appends a group and answers what can be answered now; parks what waits for disk or replicas.
 fn finish(
     core: &Core,
@@ -189,8 +163,11 @@ fn finish(
     let fields = core.own_fields.of(settings);
     let appended = group.append(core);
     let waits = core.answers_late(settings);
+    let is_late = |one: &Prepared<'_>| waits && one.wants_reply && one.wait;
     let deposed = core.may_not_answer();
-    let mut late: Vec<Late<'_>> = Vec::new();
+    let mut late =
+        SendReplies::with_capacity(appended.iter().filter(|(one, _)| is_late(one)).count());
+    let mut late_end = None;
     let mut count = Count::new(&core.stats);
     for (prepared, results) in appended.iter() {
         let out = &mut *outs[prepared.out];
@@ -207,45 +184,29 @@ fn finish(
             }
         };
         count.add(prepared, results);
-        let keys = appended.keys_of(prepared);
-        let kept = || reply(core, (prepared, keys), first, results);
+        let stored = Stored {
+            prepared,
+            keys: appended.keys_of(prepared),
+            first,
+            results,
+        };
         if !prepared.wants_reply {
             tally.add(prepared.answered(response_code::SUCCESS));
-        } else if waits && prepared.wait {
-            add_late(&mut late, prepared.conn, last.end, kept());
+        } else if is_late(prepared) {
+            late.push(core, &stored);
+            late_end = Some(last.end);
         } else if let Some(failure) = &deposed {
             tally.add(prepared.answered(failure.code));
             write_failure(out, prepared.opaque, failure);
         } else {
             tally.add(prepared.answered(response_code::SUCCESS));
-            if results.len() == 1 {
-                write_single(core, fields, (prepared, keys), first, out);
-            } else {
-                write_reply(fields, &kept(), response_code::SUCCESS, out);
-            }
+            stored.write(core, fields, out);
         }
     }
     // Whoever has an answer finds its message in the figures.
     drop(count);
-    for Late { conn, end, replies } in late {
-        let replies = Replies::Sends(replies);
-        arrival::park(core, settings, (conn, since), (end, term), replies);
-    }
-}
-
-/// Adds the reply to a send whose records end at `end`, behind those of all others in `late`.
-fn add_late<'a>(
-    late: &mut Vec<Late<'a>>,
-    conn: &'a Arc<Connection>,
-    end: CommitLogOffset,
-    reply: SendReply,
-) {
-    if let Some(last) = late.last_mut().filter(|last| Arc::ptr_eq(last.conn, conn)) {
-        last.end = end;
-        last.replies.push(reply);
-    } else {
-        let replies = vec![reply];
-        late.push(Late { conn, end, replies });
+    if let Some(end) = late_end {
+        arrival::park(core, settings, since, (end, term), Replies::Sends(late));
     }
 }
 
@@ -260,88 +221,6 @@ fn outcome(
         (Some(Ok(first)), Some(Ok(last))) => Ok((first, last)),
         _ => Err(&AppendError::ShutDown),
     }
-}
-
-fn reply(
-    core: &Core,
-    (prepared, keys): (&Prepared<'_>, &str),
-    first: &Appended,
-    results: &[Result<Appended, AppendError>],
-) -> SendReply {
-    let mut msg_id = String::with_capacity(33 * results.len());
-    for appended in results.iter().flatten() {
-        if !msg_id.is_empty() {
-            msg_id.push(',');
-        }
-        offset_id(core, appended.offset).write(&mut msg_id);
-    }
-    SendReply {
-        opaque: prepared.opaque,
-        code: prepared.code,
-        msg_id,
-        queue_id: prepared.answer_queue,
-        queue_offset: first.queue_offset.get(),
-        transaction_id: keys.to_owned(),
-    }
-}
-
-pub(crate) fn offset_id(core: &Core, offset: CommitLogOffset) -> OffsetId {
-    OffsetId {
-        host: core.identity.address,
-        offset: offset.get() as i64,
-    }
-}
-
-/// The hot answer: one message, nothing kept.
-fn write_single(
-    core: &Core,
-    fields: &ReadyFields,
-    (prepared, keys): (&Prepared<'_>, &str),
-    first: &Appended,
-    out: &mut BytesMut,
-) {
-    let mut room = [0; 56];
-    write_fields(
-        fields,
-        out,
-        (prepared.opaque, response_code::SUCCESS),
-        offset_id(core, first.offset).text(&mut room),
-        (prepared.answer_queue, first.queue_offset.get()),
-        keys,
-    );
-}
-
-/// Writes the answer to a send that is stored.
-pub(crate) fn write_reply(fields: &ReadyFields, reply: &SendReply, code: i32, out: &mut BytesMut) {
-    write_fields(
-        fields,
-        out,
-        (reply.opaque, code),
-        &reply.msg_id,
-        (reply.queue_id, reply.queue_offset),
-        &reply.transaction_id,
-    );
-}
-
-fn write_fields(
-    fields: &ReadyFields,
-    out: &mut BytesMut,
-    (opaque, code): (i32, i32),
-    msg_id: &str,
-    (queue_id, queue_offset): (u32, u64),
-    transaction_id: &str,
-) {
-    out.reserve(384);
-    let mut writer = ResponseWriter::new(out, opaque, code);
-    writer
-        .ready(fields)
-        .text("msgId", msg_id)
-        .number("queueId", i64::from(queue_id))
-        .number("queueOffset", queue_offset as i64);
-    if !transaction_id.is_empty() {
-        writer.text("transactionId", transaction_id);
-    }
-    writer.finish(None, []);
 }
 
 /// Writes a refusal.

@@ -121,8 +121,8 @@ pub(crate) struct Group<'a> {
     prepared: Vec<Prepared<'a>>,
     messages: Vec<Message<'a>>,
     texts: Vec<u8>,
-    /// Unique keys; those of one send have commas between them.
-    keys: String,
+    /// Unique keys; those of one send have commas between them. All are UTF-8.
+    keys: Vec<u8>,
 }
 
 /// A group with its outcomes.
@@ -171,7 +171,7 @@ impl<'a> Group<'a> {
             prepared: Vec::with_capacity(sends),
             messages: Vec::with_capacity(sends),
             texts: Vec::with_capacity(sends * TEXT_BYTES_USUAL),
-            keys: String::with_capacity(sends * KEY_BYTES_USUAL),
+            keys: Vec::with_capacity(sends * KEY_BYTES_USUAL),
         }
     }
 
@@ -330,7 +330,7 @@ impl<'a> Group<'a> {
             wait &= !found.no_wait;
             let target = (header.topic.clone(), queue_id);
             if self.keys.len() > keys {
-                self.keys.push(',');
+                self.keys.push(b',');
             }
             self.add_message(&header, call, target, source, 0)?;
         }
@@ -441,11 +441,11 @@ impl<'a> Group<'a> {
             }
         }
         if let Some(key) = found.unique_key {
-            self.keys.push_str(key);
+            self.keys.extend_from_slice(key);
         } else {
             let key = self.core.unique_ids.make(self.now);
             properties::push(&mut self.texts, names::UNIQ_KEY, key.as_bytes());
-            self.keys.push_str(&key);
+            self.keys.extend_from_slice(key.as_bytes());
         }
     }
 
@@ -476,7 +476,7 @@ impl<'a> Group<'a> {
         }
         AppendedGroup {
             prepared: self.prepared,
-            keys: self.keys,
+            keys: String::from_utf8(self.keys).unwrap_or_default(),
             results,
         }
     }

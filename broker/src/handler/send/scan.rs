@@ -1,7 +1,7 @@
 //! One pass over a message's properties: what the broker itself must know of them.
 
 use rmq_protocol::message::properties::{self, names};
-use rmq_types::java_hash;
+use rmq_types::java_hash_behind;
 
 use crate::metrics::MessageType;
 
@@ -26,8 +26,8 @@ pub(super) const INTERNAL: [&str; 11] = [
 pub(super) struct Scan<'a> {
     /// Hash of the tag, 0 without one.
     pub(super) tags_code: i64,
-    /// The client's id.
-    pub(super) unique_key: Option<&'a str>,
+    /// The client's id, UTF-8.
+    pub(super) unique_key: Option<&'a [u8]>,
     /// The sender does not wait for flush or replicas.
     pub(super) no_wait: bool,
     /// Delay level as text.
@@ -73,14 +73,15 @@ mod raw {
 }
 
 pub(super) fn scan(text: &[u8]) -> Scan<'_> {
+    let as_text = |value| properties::is_text(value).then_some(value);
     let mut found = Scan::default();
     for (name, value) in properties::iter(text) {
         match name {
             raw::TAGS => {
-                let tags = std::str::from_utf8(value).unwrap_or_default();
-                found.tags_code = i64::from(java_hash(tags));
+                let tags = as_text(value).unwrap_or_default();
+                found.tags_code = i64::from(java_hash_behind(0, tags));
             }
-            raw::UNIQ_KEY => found.unique_key = std::str::from_utf8(value).ok(),
+            raw::UNIQ_KEY => found.unique_key = as_text(value),
             raw::WAIT => found.no_wait = value.eq_ignore_ascii_case(b"false"),
             raw::DELAY => found.delay = Some(value),
             raw::TRAN_MSG => found.transaction = value.eq_ignore_ascii_case(b"true"),
@@ -115,7 +116,7 @@ mod tests {
     fn one_pass_finds_everything_the_broker_needs() {
         let found = scan(b"TAGS\x01TagA\x02UNIQ_KEY\x01id\x02WAIT\x01false\x02DELAY\x013");
         assert_eq!(found.tags_code, 2_598_919);
-        assert_eq!(found.unique_key, Some("id"));
+        assert_eq!(found.unique_key, Some(&b"id"[..]));
         assert!(found.no_wait && !found.internal && !found.timer);
         assert_eq!(found.delay, Some(&b"3"[..]));
     }

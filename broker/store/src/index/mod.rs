@@ -18,7 +18,7 @@ use std::{
 
 use file::{IndexFile, Shape};
 use rmq_protocol::message::{Record, properties, sys_flag};
-use rmq_types::Timestamp;
+use rmq_types::{Timestamp, java_hash, java_hash_behind};
 use smallvec::SmallVec;
 
 use crate::{
@@ -215,8 +215,7 @@ impl Index {
             self.seen.store(core.end(), Ordering::Release);
             return Ok(());
         }
-        let mut key = String::new();
-        while !stop() && self.index_batch(core, &mut key)? {
+        while !stop() && self.index_batch(core)? {
             // Whoever waits for the processor gets it: nobody waits for the index.
             std::thread::yield_now();
         }
@@ -225,7 +224,7 @@ impl Index {
 
     /// Indexes a few records; `false` if there is none. Where the index stands changes under the lock of
     /// its files alone, which whoever cuts the log takes too.
-    fn index_batch(&self, core: &Core, key: &mut String) -> io::Result<bool> {
+    fn index_batch(&self, core: &Core) -> io::Result<bool> {
         let mut files = write_lock(&self.files);
         let from = self.seen().max(core.chain.min());
         let end = core.confirmed();
@@ -233,24 +232,18 @@ impl Index {
             return Ok(false);
         };
         let (at, indexed) = walk::records(&segment, from..end, BATCH, |record| {
-            self.put(core, &mut files, record, key)
+            self.put(core, &mut files, record)
         });
         self.seen.store(at, Ordering::Release);
         indexed?;
         Ok(at > from)
     }
 
-    fn put(
-        &self,
-        core: &Core,
-        files: &mut Vec<IndexFile>,
-        record: &Record<'_>,
-        key: &mut String,
-    ) -> io::Result<()> {
+    fn put(&self, core: &Core, files: &mut Vec<IndexFile>, record: &Record<'_>) -> io::Result<()> {
         if sys_flag::transaction(record.sys_flag) == sys_flag::TRANSACTION_ROLLBACK {
             return Ok(());
         }
-        let mut words: SmallVec<[(&str, usize); 4]> = SmallVec::new();
+        let mut words: SmallVec<[(&[u8], usize); 4]> = SmallVec::new();
         properties::keys(record.properties).for_each(|word| words.push((word, words.len())));
         if words.len() > 1 {
             // Each once and in their order, by sorting: a message may have thousands.
@@ -259,7 +252,7 @@ impl Index {
             words.sort_unstable_by_key(|(_, place)| *place);
         }
         for (word, _) in &words {
-            let hash = hash_of(record.topic, word, key);
+            let hash = hash_of(record.topic, word);
             if files.last().is_none_or(IndexFile::is_full) {
                 files.push(self.add_file(core, files.last())?);
             }
@@ -312,12 +305,9 @@ fn cut(files: &mut Vec<IndexFile>, end: u64) -> io::Result<()> {
 }
 
 /// The hash an entry carries (`IndexFile.indexKeyHashMethod` of `topic#key`).
-fn hash_of(topic: &str, key: &str, buffer: &mut String) -> i32 {
-    buffer.clear();
-    buffer.push_str(topic);
-    buffer.push('#');
-    buffer.push_str(key);
-    rmq_types::java_hash(buffer).checked_abs().unwrap_or(0)
+fn hash_of(topic: &str, key: &[u8]) -> i32 {
+    let before = java_hash_behind(java_hash(topic), b"#");
+    java_hash_behind(before, key).checked_abs().unwrap_or(0)
 }
 
 fn number_of(path: &Path) -> Option<u64> {
@@ -380,13 +370,9 @@ mod tests {
 
     #[test]
     fn a_hash_is_never_negative() {
-        let mut buffer = String::new();
-        assert_eq!(
-            hash_of("T", "k", &mut buffer),
-            rmq_types::java_hash("T#k").abs()
-        );
+        assert_eq!(hash_of("T", b"k"), java_hash("T#k").abs());
         for word in ["polygenelubricants", "k1", "k2", ""] {
-            assert!(hash_of("T", word, &mut buffer) >= 0);
+            assert!(hash_of("T", word.as_bytes()) >= 0);
         }
     }
 }

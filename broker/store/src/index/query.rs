@@ -59,7 +59,7 @@ impl Index {
     ) -> Found {
         self.catch_up(core);
         let max = max.min(limits::QUERY_MESSAGES_MAX);
-        let hash = hash_of(topic, key, &mut String::new());
+        let hash = hash_of(topic, key.as_bytes());
         let (begin, end) = (window.start().millis(), window.end().millis());
         let files = read_lock(&self.files);
         let mut found = Found::default();
@@ -108,7 +108,7 @@ fn matching(
     let slice = core.chain.record_at(offset).ok()?;
     let (record, _) = Record::decode(&slice).ok()?;
     let fits = record.topic == topic
-        && properties::keys(record.properties).any(|word| word == key)
+        && properties::keys(record.properties).any(|word| word == key.as_bytes())
         && window.contains(&Timestamp::from_millis(record.stored_at));
     fits.then_some(slice)
 }

@@ -67,7 +67,7 @@ pub fn fuzz_message_properties(data: &[u8]) {
     let count = properties::iter(data).count();
     assert!(properties::iter(&changed).count() <= count + 1);
     let _ = properties::tags_code(data);
-    let keys: usize = properties::keys(data).map(str::len).sum();
+    let keys: usize = properties::keys(data).map(<[u8]>::len).sum();
     assert!(keys <= data.len());
 }
 

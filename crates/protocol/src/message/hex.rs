@@ -28,6 +28,15 @@ pub enum HexError {
 }
 
 const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
+/// The two digits of each byte.
+static PAIRS: [[u8; 2]; 256] = {
+    let (mut pairs, mut byte) = ([[0; 2]; 256], 0);
+    while byte < pairs.len() {
+        pairs[byte] = [DIGITS[byte >> 4], DIGITS[byte & 15]];
+        byte += 1;
+    }
+    pairs
+};
 
 /// Most bytes of an id.
 pub(super) const ID_BYTES_MAX: usize = 28;
@@ -36,22 +45,23 @@ pub(super) const ID_BYTES_MAX: usize = 28;
 pub(super) type IdRoom = [u8; 2 * ID_BYTES_MAX];
 
 /// Writes at most [`ID_BYTES_MAX`] bytes into `room` as upper-case text.
-pub(super) fn fill<'a>(bytes: &[u8], room: &'a mut IdRoom) -> &'a str {
+#[inline]
+pub(super) fn fill<'a>(bytes: &[u8], room: &'a mut IdRoom) -> &'a [u8] {
     let (pairs, _) = room.as_chunks_mut::<2>();
     for (pair, byte) in pairs.iter_mut().zip(bytes) {
-        *pair = [
-            DIGITS[usize::from(byte >> 4)],
-            DIGITS[usize::from(byte & 15)],
-        ];
+        *pair = PAIRS[usize::from(*byte)];
     }
-    let text = room.get(..bytes.len() * 2).unwrap_or_default();
-    // Digits are text.
-    std::str::from_utf8(text).unwrap_or_default()
+    room.get(..bytes.len() * 2).unwrap_or_default()
 }
 
 /// Appends at most [`ID_BYTES_MAX`] bytes as upper-case text.
 pub(super) fn write(bytes: &[u8], out: &mut String) {
-    out.push_str(fill(bytes, &mut [0; 2 * ID_BYTES_MAX]));
+    push(fill(bytes, &mut [0; 2 * ID_BYTES_MAX]), out);
+}
+
+/// Appends what [`fill`] gave.
+pub(super) fn push(digits: &[u8], out: &mut String) {
+    out.push_str(std::str::from_utf8(digits).unwrap_or_default());
 }
 
 /// Reads `text` into `out`; both must have fitting lengths.

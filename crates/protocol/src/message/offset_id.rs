@@ -27,11 +27,11 @@ pub struct OffsetId {
 impl OffsetId {
     /// Appends the text to `out`.
     pub fn write(&self, out: &mut String) {
-        out.push_str(self.text(&mut [0; 2 * ID_BYTES_MAX]));
+        hex::push(self.digits(&mut [0; 2 * ID_BYTES_MAX]), out);
     }
 
     /// The text, in `room`: for answers that keep nothing.
-    pub fn text<'a>(&self, room: &'a mut IdRoom) -> &'a str {
+    pub fn digits<'a>(&self, room: &'a mut IdRoom) -> &'a [u8] {
         let mut bytes = [0; ID_BYTES_MAX];
         let ip_bytes = match self.host.ip() {
             IpAddr::V4(ip) => {

@@ -241,23 +241,34 @@ pub fn tags_code(text: &[u8]) -> i64 {
     get_str(text, names::TAGS).map_or(0, |tags| i64::from(rmq_types::java_hash(tags)))
 }
 
-/// The keys a message is found by: UNIQ_KEY, then each word of KEYS; repeated words repeat.
-pub fn keys(text: &[u8]) -> impl Iterator<Item = &str> + Clone {
-    // One pass for both: the index asks this of every message.
-    let (mut unique, mut words) = (None, None);
-    for (name, value) in iter(text) {
-        if name == names::UNIQ_KEY.as_bytes() {
-            unique = Some(value);
-        } else if name == names::KEYS.as_bytes() {
-            words = Some(value);
-        }
+/// Whether a value is UTF-8. For the short ASCII that most are, this costs a fraction of making a `str`.
+#[inline]
+#[must_use]
+pub fn is_text(value: &[u8]) -> bool {
+    value.is_ascii() || std::str::from_utf8(value).is_ok()
+}
+
+/// The keys a message is found by, all UTF-8: UNIQ_KEY, then each word of KEYS; repeated words repeat.
+#[inline]
+pub fn keys(text: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
+    // One pass for both, which looks for no name's end: the index asks this of every message.
+    let (mut unique, mut words, mut at) = (None, None, 0);
+    while at < text.len() {
+        let end = find(text, at, ENTRY_SEPARATOR).unwrap_or(text.len());
+        let value_of = |name: &str| match text[at..end].strip_prefix(name.as_bytes()) {
+            Some([NAME_VALUE_SEPARATOR, value @ ..]) if !value.is_empty() => Some(value),
+            _ => None,
+        };
+        unique = value_of(names::UNIQ_KEY).or(unique);
+        words = value_of(names::KEYS).or(words);
+        at = end + 1;
     }
-    let words = words.and_then(|value| std::str::from_utf8(value).ok());
-    let words = words.unwrap_or("");
+    let words = words.filter(|words| is_text(words)).unwrap_or_default();
+    let words = words.split(|byte| *byte == b' ');
+    let unique = unique.filter(|key| is_text(key));
     unique
-        .and_then(|value| std::str::from_utf8(value).ok())
         .into_iter()
-        .chain(words.split(' ').filter(|word| !word.is_empty()))
+        .chain(words.filter(|word| !word.is_empty()))
 }
 
 #[cfg(test)]
@@ -308,10 +319,23 @@ mod tests {
     #[test]
     fn keys_are_the_unique_key_then_each_word() {
         let text = b"KEYS\x01k  k j\x02UNIQ_KEY\x01u\x02";
-        assert_eq!(keys(text).collect::<Vec<_>>(), ["u", "k", "k", "j"]);
+        assert_eq!(keys(text).collect::<Vec<_>>(), [b"u", b"k", b"k", b"j"]);
     }
 
     proptest! {
+        #[test]
+        fn keys_are_those_that_a_look_up_by_name_finds(parts in proptest::collection::vec(
+            proptest::sample::select(vec![
+                &b"KEYS"[..], b"UNIQ_KEY", b"\x02KEYS\x01", b"\x02UNIQ_KEY\x01", b"\x01", b"\x02", b" ", b"k", b"\xFF",
+            ]),
+            0..12,
+        )) {
+            let text = parts.concat();
+            let words = get_str(&text, names::KEYS).unwrap_or("").split(' ').filter(|word| !word.is_empty());
+            let expected = get_str(&text, names::UNIQ_KEY).into_iter().chain(words);
+            prop_assert!(keys(&text).eq(expected.map(str::as_bytes)));
+        }
+
         #[test]
         fn what_is_pushed_is_read(entries in proptest::collection::vec(("[a-zA-Z_]{1,8}", "[^\u{1}\u{2}]{1,12}"), 0..8)) {
             let mut text = Vec::new();

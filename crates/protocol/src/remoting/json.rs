@@ -118,8 +118,7 @@ fn ext_fields<'a>(scan: &mut Scanner<'a>) -> Result<ExtFields<'a>, HeaderError> 
     scan.open()?;
     let mut ext = ExtFields::with_capacity(FIELDS_USUAL);
     let mut more = !scan.is_closed();
-    while more {
-        scan.plain_members(|key, value| ext.push(key, value));
+    while more && scan.text_members(&mut ext)? {
         let key = scan.key()?;
         if let Some(value) = scan.value()? {
             ext.push(key, value);

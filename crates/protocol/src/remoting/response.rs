@@ -40,6 +40,10 @@ pub struct ResponseWriter<'a> {
     opaque: i32,
 }
 
+#[expect(
+    clippy::inline_always,
+    reason = "names then have lengths that are known, and are copied without a call"
+)]
 impl<'a> ResponseWriter<'a> {
     /// Begins a response to request `opaque`.
     pub fn new(out: &'a mut BytesMut, opaque: i32, code: i32) -> Self {
@@ -65,8 +69,6 @@ impl<'a> ResponseWriter<'a> {
         }
     }
 
-    // Inlined, the pieces have lengths that are known: no call for each.
-    #[expect(clippy::inline_always, reason = "the hint alone is not taken")]
     #[inline(always)]
     fn key(&mut self, name: &'static str) {
         self.open_field();
@@ -84,7 +86,7 @@ impl<'a> ResponseWriter<'a> {
     }
 
     /// A text field; `name` must need no escapes.
-    #[inline]
+    #[inline(always)]
     pub fn text(&mut self, name: &'static str, value: &str) -> &mut Self {
         self.key(name);
         push_escaped(self.out, value);
@@ -92,8 +94,17 @@ impl<'a> ResponseWriter<'a> {
         self
     }
 
+    /// A field of ASCII that the caller made itself: neither `name` nor `value` must need escapes.
+    #[inline(always)]
+    pub fn plain(&mut self, name: &'static str, value: &[u8]) -> &mut Self {
+        self.key(name);
+        self.out.put_slice(value);
+        self.out.put_u8(b'"');
+        self
+    }
+
     /// A number field.
-    #[inline]
+    #[inline(always)]
     pub fn number(&mut self, name: &'static str, value: i64) -> &mut Self {
         self.key(name);
         push_number(self.out, value);

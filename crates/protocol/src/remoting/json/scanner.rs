@@ -7,7 +7,10 @@ use std::borrow::Cow;
 
 use rmq_types::limits::JSON_DEPTH_MAX;
 
-use crate::{remoting::HeaderError, scan::find_either};
+use crate::{
+    remoting::{ExtFields, HeaderError},
+    scan::find_either,
+};
 
 /// Length of a message's properties with their separators as escapes.
 const ESCAPED_USUAL: usize = 192;
@@ -27,20 +30,22 @@ fn plain_key(text: &str, at: usize) -> Option<(&str, usize)> {
         [b'"', letter @ b'a'..=b'z', b'"', b':', b'"', ..] => {
             Some((LETTERS.get(usize::from(letter - b'a'))?, at + 5))
         }
-        [b'"', ..] => plain_before(text, at + 1, *b"\":\""),
+        [b'"', ..] => {
+            let (key, behind) = plain_from(text, at + 1)?;
+            behind
+                .starts_with(b"\":\"")
+                .then(|| (key, at + key.len() + 4))
+        }
         _ => None,
     }
 }
 
-/// What stands from `at` to the next quote or backslash, if `close` follows, and the position behind that.
+/// What stands from `at` to the next quote or backslash, and all from that on.
 #[expect(clippy::inline_always, reason = "its result stays in registers")]
 #[inline(always)]
-fn plain_before<const N: usize>(text: &str, at: usize, close: [u8; N]) -> Option<(&str, usize)> {
+fn plain_from(text: &str, at: usize) -> Option<(&str, &[u8])> {
     let end = find_either(text.as_bytes(), at, b'"', b'\\')?;
-    if text.as_bytes().get(end..)?.first_chunk() != Some(&close) {
-        return None;
-    }
-    Some((text.get(at..end)?, end + N))
+    Some((text.get(at..end)?, text.as_bytes().get(end..)?))
 }
 
 /// See the module.
@@ -158,18 +163,28 @@ impl<'a> Scanner<'a> {
         Err(self.error("text behind the object"))
     }
 
-    /// Steps over members, each with its comma, for as long as they are texts without escapes and space:
-    /// nearly all fields that clients write.
+    /// Takes members for as long as they are texts with a plain key right before them: nearly all fields that
+    /// clients write. True if another member follows, false behind the object's end.
     #[inline]
-    pub(super) fn plain_members(&mut self, mut take: impl FnMut(&'a str, &'a str)) {
+    pub(super) fn text_members(&mut self, ext: &mut ExtFields<'a>) -> Result<bool, HeaderError> {
         let (text, mut at) = (self.text, self.at);
         while let Some((key, start)) = plain_key(text, at)
-            && let Some((value, end)) = plain_before(text, start, *b"\",")
+            && let Some((plain, behind)) = plain_from(text, start)
         {
-            take(key, value);
-            at = end;
+            if behind.starts_with(b"\",") {
+                ext.push(key, plain);
+                at = start + plain.len() + 2;
+                continue;
+            }
+            self.at = start + plain.len();
+            ext.push(key, self.rest_of_string(plain)?);
+            if !self.has_more()? {
+                return Ok(false);
+            }
+            at = self.at;
         }
         self.at = at;
+        Ok(true)
     }
 
     /// Any key and its colon.
@@ -282,43 +297,48 @@ impl<'a> Scanner<'a> {
         if !self.eat(b'"') {
             return Err(self.error("no opening quote"));
         }
-        let plain = self.plain()?;
-        if self.eat(b'"') {
-            return Ok(Cow::Borrowed(plain));
-        }
-        self.escaped(plain).map(Cow::Owned)
-    }
-
-    /// Steps over what stands before the next quote or backslash.
-    #[expect(clippy::inline_always, reason = "its result stays in registers")]
-    #[inline(always)]
-    fn plain(&mut self) -> Result<&'a str, HeaderError> {
-        let end = find_either(self.text.as_bytes(), self.at, b'"', b'\\');
-        let Some(plain) = end.and_then(|end| self.text.get(self.at..end)) else {
+        let Some((plain, _)) = plain_from(self.text, self.at) else {
             return Err(self.error("no closing quote"));
         };
         self.at += plain.len();
-        Ok(plain)
+        self.rest_of_string(plain)
+    }
+
+    /// A text that began with `first` and has its closing quote or an escape right here.
+    #[inline]
+    fn rest_of_string(&mut self, first: &'a str) -> Result<Cow<'a, str>, HeaderError> {
+        if self.eat(b'"') {
+            return Ok(Cow::Borrowed(first));
+        }
+        self.escaped(first).map(Cow::Owned)
     }
 
     /// A text that began with `first` and has an escape right here.
     fn escaped(&mut self, first: &str) -> Result<String, HeaderError> {
+        let (text, mut rest) = (self.text, self.rest());
         // What an escape stands for is never longer than the escape.
-        let mut out = String::with_capacity(first.len() + self.rest().len().min(ESCAPED_USUAL));
+        let mut out = String::with_capacity(first.len() + rest.len().min(ESCAPED_USUAL));
         out.push_str(first);
         loop {
+            let here = text.len() - rest.len();
             // The separators of message properties: nearly all escapes of a send.
-            if self.eat_all(b"\\u0001") {
-                out.push('\u{1}');
-            } else if self.eat_all(b"\\u0002") {
-                out.push('\u{2}');
-            } else if self.eat(b'\\') {
-                out.push(self.other_escape()?);
+            let behind = if let Some(escape @ (b"\\u0001" | b"\\u0002")) = rest.first_chunk() {
+                out.push(char::from(escape[5] & 3));
+                here + escape.len()
             } else {
-                self.at += 1;
-                return Ok(out);
-            }
-            out.push_str(self.plain()?);
+                self.at = here + 1;
+                if rest.starts_with(b"\"") {
+                    return Ok(out);
+                }
+                out.push(self.other_escape()?);
+                self.at
+            };
+            let Some((plain, further)) = plain_from(text, behind) else {
+                self.at = behind;
+                return Err(self.error("no closing quote"));
+            };
+            out.push_str(plain);
+            rest = further;
         }
     }
 

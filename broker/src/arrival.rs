@@ -24,9 +24,13 @@ use rmq_store::{Arrival, RecoveryProgress, StoreListener};
 use rmq_types::{CommitLogOffset, system};
 
 use crate::{
+    answer::Failure,
     config::{FlushDiskType, Settings},
     core::{Core, lock},
-    handler::{pull, send::SendReply},
+    handler::{
+        pull,
+        send::{self, SendReply},
+    },
     metrics::{Answered, Outcome, Tally},
     parked::{ParkedGroup, Replies},
     pop,
@@ -275,8 +279,10 @@ fn answer_stored(core: &Core, groups: Vec<ParkedGroup>, code: i32) {
                     pop::durable(core, core.kept_offset());
                     conn.send_frame(frame)
                 } else {
-                    let remark = "the new time may be lost: either may hold";
-                    conn.send(&Command::response(*opaque, code).with_remark(remark))
+                    let failure = Failure::new(code, "the new time may be lost: either may hold");
+                    out.clear();
+                    send::write_failure(&mut out, *opaque, &failure);
+                    conn.send_frame(&out)
                 };
                 let request = request_code::CHANGE_MESSAGE_INVISIBLETIME;
                 tally.add(answered(request, code, &sent));

@@ -109,6 +109,7 @@ fn replicas(
             broker_address: replica.address.clone(),
             broker_id: wire_id(*id),
             broker_name: name.to_string(),
+            ..ReplicaIdentity::default()
         };
         (group.set().contains(id), identity)
     });
@@ -128,6 +129,7 @@ fn replicas(
         not_in_sync_replicas: identities(outside),
         sync_state_set_epoch: group.set_epoch().get(),
         elections: group.history().map(past).collect(),
+        ..ReplicasInfo::default()
     }
 }
 
@@ -138,6 +140,7 @@ fn past(election: &ElectionRecord) -> PastElection {
         master_broker_id: election.master.map(wire_id),
         unclean: election.unclean,
         planned: election.planned,
+        ..PastElection::default()
     }
 }
 

@@ -135,6 +135,7 @@ mod tests {
             broker_address: format!("10.0.0.{ordinal}:10911"),
             broker_id: id,
             broker_name: "broker-0".to_owned(),
+            ..ReplicaIdentity::default()
         }
     }
 

@@ -171,6 +171,31 @@ impl Replication {
         other.map(|(_, address)| address.clone())
     }
 
+    /// The addresses of the other members, the master first. Empty until this log has been compared with
+    /// the group's, because only then do equal offsets hold equal bytes.
+    pub(crate) fn peer_addresses(&self) -> Vec<String> {
+        let state = self.state();
+        if !state.followed && !self.is_master() {
+            return Vec::new();
+        }
+        let master = state.view.as_ref().and_then(|view| view.master.as_ref());
+        let mut peers: Vec<_> = state.members.iter().collect();
+        peers.retain(|(id, _)| Some(**id) != state.id);
+        peers.sort_by_key(|(id, _)| master.is_none_or(|(master, _)| master != *id));
+        let addresses = peers.into_iter().map(|(_, address)| address.clone());
+        addresses.collect()
+    }
+
+    /// The offset below which this log is known to be the group's.
+    pub(crate) fn confirmed_offset(&self) -> CommitLogOffset {
+        let state = self.state();
+        if state.followed || self.is_master() {
+            state.confirmed()
+        } else {
+            CommitLogOffset::default()
+        }
+    }
+
     /// Asks the controllers for another set.
     pub(crate) fn propose(&self, proposal: Proposal) {
         *lock(&self.proposal) = Some(proposal);

@@ -136,6 +136,7 @@ impl World {
             broker_address: self.address(id),
             broker_id: id,
             broker_name: GROUP.to_owned(),
+            ..ReplicaIdentity::default()
         };
         let info = ReplicasInfo {
             in_sync_replicas: vec![member(1), member(2)],

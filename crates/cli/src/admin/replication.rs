@@ -253,6 +253,7 @@ mod tests {
             broker_address: format!("127.0.0.1:109{id}1"),
             broker_id: id,
             broker_name: "broker-0".to_owned(),
+            ..ReplicaIdentity::default()
         };
         let election = |epoch: i32, master: i64| PastElection {
             at: 1_700_000_000_000,
@@ -260,6 +261,7 @@ mod tests {
             master_broker_id: Some(master),
             unclean: false,
             planned: false,
+            ..PastElection::default()
         };
         GroupSight {
             cluster: "c".to_owned(),
@@ -276,6 +278,7 @@ mod tests {
                 master_epoch: 2,
                 sync_state_set_epoch: 4,
                 elections: vec![election(1, 1), election(2, 2), election(3, 2)],
+                ..ReplicasInfo::default()
             }),
             missing_on: Vec::new(),
         }

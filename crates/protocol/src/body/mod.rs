@@ -86,7 +86,8 @@ pub use queue::{
 pub use register::{RegisterBodyError, RegisterBrokerBody};
 pub use replicas::{
     BrokerReplicasInfo, ElectMasterResponse, EpochEntry, EpochEntryCache, HaClientInfo,
-    HaConnectionInfo, HaRuntimeInfo, PastElection, ReplicaIdentity, ReplicasInfo, SyncStateSet,
+    HaConnectionInfo, HaRuntimeInfo, LogTrust, MemberLog, PastElection, ReplicaIdentity,
+    ReplicasInfo, SyncStateSet, WaitCause, Waiting,
 };
 pub use route::{
     BrokerData, BrokerMemberGroup, BrokerMemberGroupResponse, ClusterInfo, QueueData,

@@ -56,6 +56,90 @@ pub struct ReplicasInfo {
     /// Ours: the last elections, oldest first.
     #[serde(rename = "rmqElections", skip_serializing_if = "Vec::is_empty")]
     pub elections: Vec<PastElection>,
+    /// Ours: why the group has no master.
+    #[serde(rename = "rmqWaiting", skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<Waiting>,
+    /// Ours: when the controllers rebuilt their record of the group from its members, in milliseconds
+    /// since 1970.
+    #[serde(rename = "rmqRebuiltAt", skip_serializing_if = "Option::is_none")]
+    pub rebuilt_at: Option<i64>,
+}
+
+/// Why a group has no master, as the controllers' leader sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Waiting {
+    /// What the election waits for.
+    pub cause: WaitCause,
+    /// Registered members that are not running.
+    pub missing: Vec<i64>,
+    /// How many members are running.
+    pub present: u32,
+    /// How many members the group should have.
+    pub expected: u32,
+    /// The running member with the longest log: a forced election of it loses the least.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub best: Option<i64>,
+    /// The election goes ahead by itself after this many milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remaining_millis: Option<u64>,
+}
+
+/// What an election waits for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WaitCause {
+    /// A new group waits for all its expected members.
+    FirstElection,
+    /// The controllers lost their state and wait for all members. A master that was serving goes on.
+    Rebuilding,
+    /// The running members have restarted, so they wait a limited time for the rest of the set.
+    RestartedMembers,
+    /// Too few members of the in-sync set are running.
+    MembersDown,
+    /// Enough members are running, but too few are trusted to hold every acknowledged message.
+    UntrustedMembers,
+    /// Members hold logs that cannot be compared; a person must choose one.
+    ConflictingLogs,
+    /// The election is under way. A cause that a later release adds also reads as this one.
+    #[default]
+    #[serde(other)]
+    Electing,
+}
+
+/// What a running member last reported about its log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MemberLog {
+    /// The epoch of the end of the log.
+    pub epoch: i32,
+    /// The end of the log, in bytes.
+    pub end: i64,
+    /// Whether an election may rely on the log.
+    pub trust: LogTrust,
+    /// The member cannot write to its volume.
+    pub storage_failed: bool,
+    /// The log has damaged records that are not repaired yet.
+    pub damaged: bool,
+}
+
+/// Whether an election may rely on a member's log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LogTrust {
+    /// The member has been master, or has caught up with one, since its process started.
+    Trusted,
+    /// The member knows that it may have lost bytes: a power cut, or missing files.
+    LostBytes,
+    /// The log ends before an offset that the group has confirmed.
+    Behind,
+    /// The member holds confirmed messages that the master lacks, and refuses to truncate them.
+    Diverged,
+    /// The log belongs to another history. The member stays out, untouched.
+    Foreign,
+    /// The member has restarted and has not caught up with a master since. A state that a later release
+    /// adds also reads as this one.
+    #[default]
+    #[serde(other)]
+    Restarted,
 }
 
 /// An election that was held; Java's controllers do not tell.
@@ -73,6 +157,9 @@ pub struct PastElection {
     pub unclean: bool,
     /// Asked for while the master before it counted as alive: a switchover, not a failover.
     pub planned: bool,
+    /// All members were back, and even the longest log ended before a confirmed offset.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub incomplete: bool,
 }
 
 /// `ReplicaIdentity`.
@@ -87,6 +174,12 @@ pub struct ReplicaIdentity {
     pub broker_id: i64,
     /// Its group.
     pub broker_name: String,
+    /// Ours: its log, while it is running.
+    #[serde(rename = "rmqLog", skip_serializing_if = "Option::is_none")]
+    pub log: Option<MemberLog>,
+    /// Ours: another id has registered at its address since, so its volume is gone.
+    #[serde(rename = "rmqReplaced", skip_serializing_if = "std::ops::Not::not")]
+    pub replaced: bool,
 }
 
 /// `EpochEntryCache`, answer to code 1007.

@@ -703,6 +703,7 @@ fn replicas() -> Vec<Body> {
                             broker_address: text("10.0.0.1:10911"),
                             broker_id: 1,
                             broker_name: text("broker-a"),
+                            ..ReplicaIdentity::default()
                         }],
                         master_address: Some(text("10.0.0.1:10911")),
                         master_broker_id: Some(1),
@@ -710,6 +711,7 @@ fn replicas() -> Vec<Body> {
                         not_in_sync_replicas: Vec::new(),
                         sync_state_set_epoch: 5,
                         elections: Vec::new(),
+                        ..ReplicasInfo::default()
                     }
                 ),
             }

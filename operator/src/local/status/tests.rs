@@ -161,6 +161,7 @@ fn what_the_controllers_decided_is_shown() {
         broker_address: format!("127.0.0.1:{port}"),
         broker_id,
         broker_name: "broker-0".to_owned(),
+        ..Default::default()
     };
     let election = |epoch: i32, master: i64| rmq_protocol::body::PastElection {
         at: 1000 * i64::from(epoch),
@@ -168,6 +169,7 @@ fn what_the_controllers_decided_is_shown() {
         master_broker_id: Some(master),
         unclean: false,
         planned: false,
+        ..Default::default()
     };
     let mut ruled = group(0);
     ruled.decided = Some(rmq_protocol::body::ReplicasInfo {

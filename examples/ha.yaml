@@ -11,8 +11,9 @@ metadata:
   name: ha
 spec:
   version: 0.1.0
+  # Clients use whichever one answers. A broker is ready while two of the three know it.
   nameServer:
-    replicas: 1
+    replicas: 3
 
   # They decide who is master. Two of three are enough.
   controller:

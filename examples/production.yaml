@@ -4,7 +4,7 @@
 #   rocketmq up examples/production.yaml      # on this computer; says in notes what it leaves out
 #
 # Left out on one computer: the second proxy and the size of disks. NameServers, controllers and all
-# members of each broker group run, with the same configuration: 13 processes.
+# members of each broker group run, with the same configuration: 16 processes.
 apiVersion: rocketmq.rs/v1alpha1
 kind: RocketMQCluster
 metadata:
@@ -25,9 +25,13 @@ spec:
     groups: 3
     # Group 0 is called mq-0. It cannot be changed later.
     namePrefix: mq
-    # Copies of each group besides its master. A send is answered when more than half of a group's
-    # members have the message, or all that are in sync if those are fewer (see replication.minInSync).
-    replicasPerGroup: 1
+    # Copies of each group besides its master: three members in all.
+    replicasPerGroup: 2
+    replication:
+      # A send is acknowledged once two of the three members have it, so the group survives the loss
+      # of any one member or volume. With fewer than two members in sync it refuses sends.
+      ack: Quorum
+      minInSync: 2
     storage:
       # Of each broker. It may grow later, and never shrink.
       size: 200Gi

@@ -5,6 +5,12 @@
 
 use rmq_operator_api::{AckPolicy, ReadFromReplicaSpec, ReadMode, RocketMQClusterSpec, defaults};
 
+/// The broker key that says how many members its group has. An election without earlier state waits for them.
+pub const EXPECTED_MEMBERS: &str = "expectedMembers";
+/// The environment variable with the same meaning. Brokers get the number this way at start, because earlier
+/// releases refuse a file with a key that they do not know.
+pub const EXPECTED_MEMBERS_VARIABLE: &str = "ROCKETMQ_EXPECTED_MEMBERS";
+
 /// A key of a properties file with its value.
 pub type Key = (&'static str, String);
 
@@ -195,6 +201,12 @@ mod tests {
         assert!(
             !usual.contains_key("slaveReadPreferred") && !usual.contains_key("slaveReadMaxLag")
         );
+    }
+
+    #[test]
+    fn a_hung_replica_holds_sends_for_as_long_as_the_brokers_default_allows() {
+        let broker = map(broker(&spec("brokers: {replicasPerGroup: 1}"), 0));
+        assert_eq!(broker["haMaxTimeSlaveNotCatchup"], "2500");
     }
 
     #[test]

@@ -73,7 +73,7 @@ spec:
                   replicasPerGroup: 1
                   replication:
                     ack: Quorum
-                    maxLagTime: 15s
+                    maxLagTime: 2500ms
                     minInSync: 1
                   storage:
                     retainPolicy: Retain
@@ -1259,7 +1259,7 @@ spec:
                   replication:
                     default:
                       ack: Quorum
-                      maxLagTime: 15s
+                      maxLagTime: 2500ms
                       minInSync: 1
                     description: When a send to a group with replicas is answered.
                     properties:
@@ -1272,8 +1272,10 @@ spec:
                         - AllInSync
                         type: string
                       maxLagTime:
-                        default: 15s
-                        description: A replica this far behind leaves the set of members in sync.
+                        default: 2500ms
+                        description: |-
+                          A replica this far behind leaves the set of members in sync. Sends that need a hung replica
+                          wait this long.
                         maxLength: 12
                         pattern: ^[0-9]{1,9}(ms|s|m|h)$
                         type: string

@@ -47,6 +47,15 @@ impl DurationText {
         }
     }
 
+    /// A number of milliseconds.
+    #[must_use]
+    pub fn millis(millis: u32) -> Self {
+        Self {
+            text: format!("{millis}ms"),
+            millis: millis.into(),
+        }
+    }
+
     /// The value.
     #[must_use]
     pub const fn get(&self) -> Duration {

@@ -205,6 +205,7 @@ pub fn owned_broker_key(key: &str) -> Option<&'static str> {
         "brokerId" | "brokerRole" | "enableControllerMode" | "controllerAddr" | "asyncLearner" => {
             "the role of each broker"
         }
+        "expectedMembers" => "spec.brokers.replicasPerGroup",
         "inSyncReplicas"
         | "minInSyncReplicas"
         | "allAckInSyncStateSet"

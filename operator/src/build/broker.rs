@@ -11,7 +11,10 @@ use super::set::{Set, claim};
 use super::{
     Build, GroupFacts, HTTP_PORT, Kind, Object, PROXY_PORT, PROXY_REMOTING_PORT, overlay, proxy,
 };
-use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec};
+use crate::ha_keys::{self, EXPECTED_MEMBERS, EXPECTED_MEMBERS_VARIABLE};
+use k8s_openapi::api::core::v1::{
+    ConfigMap, ConfigMapKeySelector, EnvVar, EnvVarSource, PodTemplateSpec,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use rmq_operator_api::{AdvertisedFrom, ListenerType};
 use std::collections::BTreeMap;
@@ -31,6 +34,10 @@ pub(super) fn config_map(
         .into_iter()
         .map(|(pod, keys)| (format!("{pod}.conf"), render(&keys)))
         .collect();
+    if ha_keys::controllers(&build.cluster.spec) > 0 {
+        let members = data.len();
+        data.insert(EXPECTED_MEMBERS.to_owned(), members.to_string());
+    }
     let gateway = proxy::config(build).filter(|_| build.has_local_proxies());
     data.extend(gateway.map(|text| (proxy::FILE.to_owned(), text)));
     let labels = build.labels(Component::Broker, Some(index));
@@ -130,6 +137,12 @@ fn template(build: &Build<'_>, index: i32, facts: &GroupFacts) -> PodTemplateSpe
             .get_or_insert_default()
             .insert("topology.kubernetes.io/zone".to_owned(), zone);
     }
+    if ha_keys::controllers(&build.cluster.spec) > 0 {
+        for container in &mut spec.containers {
+            let members = expected_members(names.group(index));
+            container.env.get_or_insert_default().push(members);
+        }
+    }
     if let Some(key) = build.advertised_annotation() {
         let address = field_env(ADVERTISED, &format!("metadata.annotations['{key}']"));
         for container in &mut spec.containers {
@@ -158,6 +171,22 @@ fn template(build: &Build<'_>, index: i32, facts: &GroupFacts) -> PodTemplateSpe
         overlay::apply(overlay, &mut template);
     }
     template
+}
+
+/// The size of the group comes from its ConfigMap, so that scaling does not change the pod template.
+fn expected_members(config_map: String) -> EnvVar {
+    EnvVar {
+        name: EXPECTED_MEMBERS_VARIABLE.to_owned(),
+        value_from: Some(EnvVarSource {
+            config_map_key_ref: Some(ConfigMapKeySelector {
+                name: config_map,
+                key: EXPECTED_MEMBERS.to_owned(),
+                optional: Some(true),
+            }),
+            ..EnvVarSource::default()
+        }),
+        ..EnvVar::default()
+    }
 }
 
 fn arguments(build: &Build<'_>, port: i32) -> Vec<String> {

@@ -235,8 +235,11 @@ fn a_group_that_grows_or_shrinks_has_a_file_and_a_pod_for_each_member() {
             objects.iter().find(is_it).unwrap()
         };
         let files = named(Kind::ConfigMap).value["data"].as_object().unwrap();
-        assert_eq!(files.len(), members as usize);
-        assert_eq!(named(Kind::StatefulSet).value["spec"]["replicas"], members);
+        assert_eq!(files.len(), members as usize + 1);
+        assert_eq!(files["expectedMembers"], members.to_string());
+        let set = &named(Kind::StatefulSet).value["spec"];
+        assert_eq!(set["replicas"], members);
+        assert_eq!(set["template"], template_of(REPLICAS, &[]), "pods restart");
     }
 }
 

@@ -4,6 +4,7 @@
 //! closes, so it cannot outlive this process, however this one ends. It is in a process group of
 //! its own: Ctrl-C reaches it only through us, in order.
 
+use crate::ha_keys::EXPECTED_MEMBERS_VARIABLE;
 use crate::local::folder::{self, ClaimError};
 use crate::local::plan::{Others, ProcessPlan};
 use crate::local::ready_line::{LINE_BYTES_MAX, ReadyLine};
@@ -57,7 +58,9 @@ impl Child {
     ) -> Result<Self, SpawnError> {
         let log = folder::prepare(plan)?;
         let log_from = log.metadata().map_or(0, |meta| meta.len());
+        let expected = plan.expected_members;
         let mut process = Command::new(program)
+            .envs(expected.map(|count| (EXPECTED_MEMBERS_VARIABLE, count.to_string())))
             .args(plan.args(at.listen, at.health, &at.others))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

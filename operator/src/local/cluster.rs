@@ -165,35 +165,17 @@ impl LocalCluster {
             controllers: Vec::new(),
         };
         others.controllers = self.start_controllers(&others, waiting).await?;
-        self.start_brokers(&others, waiting).await?;
+        // All at once: the first election of a group waits for every member.
+        for plan in self.plan.brokers.clone() {
+            self.brokers.start(&self.hiring, plan, others.clone());
+        }
+        self.await_routes(waiting).await?;
         for plan in self.plan.proxies.clone() {
             self.proxies.start(&self.hiring, plan, others.clone());
         }
         self.until(waiting, |state| state.phase == Phase::Ready)
             .await?;
         self.await_replicas(waiting).await;
-        Ok(())
-    }
-
-    /// Starts the brokers. One that has messages of a time without controllers goes first: were an
-    /// empty one master before it, these messages would go.
-    async fn start_brokers(
-        &mut self,
-        others: &Others,
-        waiting: &mut dyn FnMut(&str),
-    ) -> Result<(), StartError> {
-        let plans = self.plan.brokers.clone();
-        let goes_first = |plan: &ProcessPlan| plan.id.is_none() && found::has_unowned_log(plan);
-        let (first, rest): (Vec<_>, Vec<_>) = plans.into_iter().partition(goes_first);
-        for part in [first, rest] {
-            if part.is_empty() {
-                continue;
-            }
-            for plan in part {
-                self.brokers.start(&self.hiring, plan, others.clone());
-            }
-            self.await_routes(waiting).await?;
-        }
         Ok(())
     }
 

@@ -80,14 +80,6 @@ fn one(dir: &Path) -> Option<Found> {
     })
 }
 
-/// Whether a broker has a log of a time without controllers.
-pub(crate) fn has_unowned_log(process: &ProcessPlan) -> bool {
-    let data = process.data_dir();
-    let log = std::fs::read_dir(data.join("commitlog"));
-    let has_log = log.is_ok_and(|mut entries| entries.next().is_some());
-    has_log && !data.join(IDENTITY).is_file()
-}
-
 /// Keeps in the plan those former controllers that an earlier run had. Numbers keep no gap: peers are told
 /// by their place.
 pub(crate) fn keep_former(found: &[Found], plan: &mut LocalPlan) {

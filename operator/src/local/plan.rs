@@ -102,6 +102,8 @@ pub struct ProcessPlan {
     pub group: Option<String>,
     /// Its id in the group, 0, where it is always the master. Elsewhere the controllers give ids.
     pub id: Option<u64>,
+    /// For a broker with controllers: how many members its group has.
+    pub expected_members: Option<u16>,
     /// Where it shall listen; port 0 takes a free one.
     pub listen: SocketAddr,
     /// Where its health page shall be; port 0 takes a free one.
@@ -300,6 +302,7 @@ fn name_server(cluster: &RocketMQCluster, placement: &Placement, index: u16) -> 
         name,
         group: None,
         id: None,
+        expected_members: None,
         listen: address(placement, first.saturating_add(index)),
         health: address(placement, NAME_SERVER_HEALTH_PORT + index),
         config,
@@ -326,6 +329,7 @@ fn controller(
         name,
         group: None,
         id: None,
+        expected_members: None,
         listen: address(placement, port),
         health: address(placement, port + CONTROLLER_HEALTH_STEP),
         config,
@@ -389,6 +393,7 @@ fn broker(
         name,
         group: Some(broker_name),
         id,
+        expected_members: id.is_none().then_some(members),
         listen: address(placement, BROKER_PORT + ports),
         health: address(placement, BROKER_HEALTH_PORT + ports),
         config,
@@ -410,6 +415,7 @@ fn proxy(cluster: &RocketMQCluster, placement: &Placement) -> ProcessPlan {
         name,
         group: None,
         id: None,
+        expected_members: None,
         listen: address(placement, PROXY_PORT),
         health: address(placement, PROXY_HEALTH_PORT),
         config,

@@ -155,6 +155,7 @@ mod tests {
             name: format!("{}-0", role.as_str()),
             group: None,
             id: None,
+            expected_members: None,
             listen,
             health,
             dir: PathBuf::from("/d"),

@@ -232,6 +232,7 @@ mod tests {
             name: format!("{}-0", role.as_str()),
             group: broker.then(|| "broker-0".to_owned()),
             id: broker.then_some(0),
+            expected_members: None,
             listen: "127.0.0.1:0".parse().unwrap(),
             health: "127.0.0.1:0".parse().unwrap(),
             dir: PathBuf::from("/d"),

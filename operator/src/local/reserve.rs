@@ -144,6 +144,7 @@ mod tests {
             name: "a".to_owned(),
             group: None,
             id: None,
+            expected_members: None,
             listen: addr,
             health: addr,
             dir: PathBuf::from("/d"),

@@ -10,6 +10,7 @@ use super::{
     volumes,
 };
 use crate::guard::{self, Metadata};
+use crate::ha_keys::EXPECTED_MEMBERS;
 use crate::observe::model::KEY_NAME_SERVERS;
 use crate::observe::{BrokerSeen, GroupSeen, Observed};
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,6 +135,7 @@ fn push(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWante
                 draft.desired.name_server_list(),
             );
         }
+        keys.extend(changed_size(seen, broker));
         let refused = take_refused(&mut keys, broker);
         if !refused.is_empty() {
             let reason = format!("member {ordinal} does not take {}", refused.join(", "));
@@ -147,6 +149,16 @@ fn push(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWante
             });
         }
     }
+}
+
+/// The size of a group that was scaled after this broker started. Earlier releases do not have the key.
+fn changed_size(seen: &GroupSeen, broker: &BrokerSeen) -> Option<(String, String)> {
+    let set = seen.set.as_ref().filter(|_| seen.sync.is_some())?;
+    let (believed, size) = (
+        broker.config.get(EXPECTED_MEMBERS)?,
+        set.replicas.to_string(),
+    );
+    (set.replicas > 0 && !same_value(believed, &size)).then(|| (EXPECTED_MEMBERS.to_owned(), size))
 }
 
 /// Takes out what the broker refused with this very value: it would refuse it again.

@@ -199,7 +199,13 @@ impl<'a> Parts<'a> {
             // everything, elect no empty member, and may need several to elect anybody.
             None => (running < wanted).then_some(0),
         });
-        members_now(wanted, running, master)
+        let has_volume = |ordinal: &i32| {
+            let claim = format!("data-{}", build.names().broker_pod(index, *ordinal));
+            let at = ObjectRef::new(&claim).within(self.namespace());
+            self.context.stores.claims.get(&at).is_some()
+        };
+        let volumes: Vec<i32> = (0..wanted).filter(has_volume).collect();
+        members_now(wanted, running, master, &volumes)
     }
 
     /// How many of the `members` of a group with learners are none now; see [`candidates_now`].

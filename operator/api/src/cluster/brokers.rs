@@ -172,7 +172,8 @@ pub struct ReplicationSpec {
     /// Fewest members in sync, the master counted, with which the group takes sends.
     #[schemars(range(min = 1, max = 9))]
     pub min_in_sync: i32,
-    /// A replica this far behind leaves the set of members in sync.
+    /// A replica this far behind leaves the set of members in sync. Sends that need a hung replica
+    /// wait this long.
     pub max_lag_time: DurationText,
 }
 
@@ -181,7 +182,7 @@ impl Default for ReplicationSpec {
         Self {
             ack: AckPolicy::Quorum,
             min_in_sync: 1,
-            max_lag_time: DurationText::seconds(15),
+            max_lag_time: DurationText::millis(2500),
         }
     }
 }

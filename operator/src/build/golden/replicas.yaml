@@ -1469,6 +1469,7 @@ spec:
 ---
 apiVersion: v1
 data:
+  expectedMembers: "4"
   shop-broker-0-0.conf: |
     # Written by the operator; change the RocketMQCluster instead.
     allAckInSyncStateSet=false
@@ -1542,7 +1543,7 @@ data:
 kind: ConfigMap
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 2f746a281cdabaa8
+    rocketmq.rs/applied-hash: 0149800bf44995cb
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop
@@ -1566,7 +1567,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 2998cc3e2c8431eb
+    rocketmq.rs/applied-hash: e457d4af2c37f2f6
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop
@@ -1662,6 +1663,12 @@ spec:
             fieldRef:
               apiVersion: v1
               fieldPath: status.hostIP
+        - name: ROCKETMQ_EXPECTED_MEMBERS
+          valueFrom:
+            configMapKeyRef:
+              key: expectedMembers
+              name: shop-broker-0
+              optional: true
         image: rocketmq:0.1.0
         imagePullPolicy: IfNotPresent
         livenessProbe:

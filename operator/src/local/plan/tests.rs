@@ -70,6 +70,18 @@ fn several_of_each_get_ports_beside_each_other_and_what_is_left_out_is_said() {
 }
 
 #[test]
+fn brokers_with_controllers_know_the_size_of_their_group_learners_included() {
+    let expected = |spec: &str| -> Vec<Option<u16>> {
+        let plan = plan(&cluster(spec), &placement(PortChoice::Usual));
+        plan.brokers.iter().map(|b| b.expected_members).collect()
+    };
+    let three = "brokers: {groups: 1, replicasPerGroup: 1, learnersPerGroup: 1}";
+    assert_eq!(expected(three), [Some(3); 3]);
+    let single = "brokers: {groups: 1, replicasPerGroup: 0}";
+    assert_eq!(expected(single), [None]);
+}
+
+#[test]
 fn the_gateway_speaks_tls_as_asked_and_says_what_one_computer_lacks() {
     let cluster = cluster(
         "brokers: {replicasPerGroup: 0}, \

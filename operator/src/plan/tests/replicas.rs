@@ -13,7 +13,7 @@ fn group(world: &World) -> &GroupSeen {
 }
 
 #[test]
-fn a_group_grows_under_its_first_master_and_every_member_may_follow_it() {
+fn a_new_group_starts_all_its_members_before_it_has_a_master() {
     let desired = desired(THREE);
     let mut world = World::new();
     let mut sizes = Vec::new();
@@ -27,7 +27,7 @@ fn a_group_grows_under_its_first_master_and_every_member_may_follow_it() {
             world.apply(step, &desired);
         }
     }
-    assert!(sizes.iter().all(|(size, master)| *size == 1 || *master));
+    assert_eq!(sizes.first(), Some(&(3, false)));
     assert_eq!(sizes.last(), Some(&(3, true)));
     let seen = group(&world);
     assert_eq!(seen.master(), Some(0));
@@ -35,6 +35,24 @@ fn a_group_grows_under_its_first_master_and_every_member_may_follow_it() {
     let roles: Vec<_> = seen.pods.iter().map(|p| p.labels.role.as_deref()).collect();
     assert_eq!(roles, [Some("master"), Some("replica"), Some("replica")]);
     assert!(plan(&world.observed, &desired, world.now).is_idle());
+}
+
+#[test]
+fn running_brokers_learn_the_size_of_their_group_unless_their_release_lacks_the_key() {
+    let (mut world, desired) = running(THREE);
+    let brokers = &mut world.observed.groups.get_mut(&0).unwrap().brokers;
+    for (ordinal, believed) in [(0, "2"), (1, "3")] {
+        if let Some(Answer::Known(broker)) = brokers.get_mut(&ordinal) {
+            let config = &mut broker.config;
+            config.insert("expectedMembers".to_owned(), believed.to_owned());
+        }
+    }
+    let push = Step::PushBrokerConfig {
+        group: 0,
+        ordinal: 0,
+        keys: [("expectedMembers".to_owned(), "3".to_owned())].into(),
+    };
+    assert_eq!(plan(&world.observed, &desired, world.now).steps, [push]);
 }
 
 #[test]

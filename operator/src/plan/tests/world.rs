@@ -196,12 +196,13 @@ impl World {
     /// As many members as the objects of a group would have now.
     fn members(&self, index: i32, wanted: i32) -> i32 {
         let Some(group) = self.observed.groups.get(&index) else {
-            return members_now(wanted, 0, None);
+            return members_now(wanted, 0, None, &[]);
         };
         let running = group.set.as_ref().map_or(0, |set| set.replicas);
         let replication = self.replication.get(&index);
         let master = replication.and_then(|replication| replication.master_ordinal(group));
-        members_now(wanted, running, master)
+        let volumes: Vec<i32> = group.volumes.keys().copied().collect();
+        members_now(wanted, running, master, &volumes)
     }
 
     fn state(&self, desired: &Desired, component: Component) -> ObjectsState {

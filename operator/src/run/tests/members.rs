@@ -15,7 +15,7 @@ fn members(client: &Client, world: &World) -> i32 {
 }
 
 #[tokio::test]
-async fn a_group_begins_with_one_member_unless_the_controllers_know_who_has_everything() {
+async fn a_single_broker_stays_alone_unless_the_controllers_know_who_has_everything() {
     let mut world = World::new();
     add_group(&mut world);
     let at = path(Kind::RocketMQCluster, "shop");
@@ -23,6 +23,10 @@ async fn a_group_begins_with_one_member_unless_the_controllers_know_who_has_ever
         cluster["spec"]["brokers"]["replicasPerGroup"] = json!(2);
     }
     let (client, _server) = mock::pair();
+    assert_eq!(members(&client, &world), 3, "a group without volumes");
+    let (kind, name) = (Kind::PersistentVolumeClaim, "data-shop-broker-0-0");
+    let claim = json!({"apiVersion": "v1", "kind": kind.to_string(), "metadata": {"name": name}});
+    world.put(&path(kind, name), claim);
     for (epoch, wanted) in [(0, 1), (7, 3)] {
         let at = path(Kind::BrokerGroup, "shop-broker-0");
         if let Some(group) = world.objects.get_mut(&at) {

@@ -41,7 +41,19 @@ impl Cluster {
     /// Starts a manifest with more arguments of `rocketmq up`.
     pub(crate) fn up_with(manifest: &Path, arguments: &[&str]) -> anyhow::Result<Self> {
         let data = tempfile::tempdir().context("no temporary folder")?;
-        let mut command = Command::new(program()?);
+        Self::up_in(data, &program()?, manifest, arguments)
+    }
+
+    /// Runs `up` of this binary in a folder that may hold the data of an earlier run. A start that
+    /// fails keeps the folder.
+    pub(crate) fn up_in(
+        mut data: tempfile::TempDir,
+        binary: &Path,
+        manifest: &Path,
+        arguments: &[&str],
+    ) -> anyhow::Result<Self> {
+        data.disable_cleanup(true);
+        let mut command = Command::new(binary);
         command
             .arg("up")
             .arg(manifest)
@@ -51,7 +63,9 @@ impl Cluster {
         let mut up = Process::start("rocketmq up", command, &data.path().join("up.log"))?;
         let line = up.wait_for_line(START, "line that says what runs", |line| {
             line.starts_with('{').then(|| line.to_owned())
-        })?;
+        });
+        let line = line.with_context(|| format!("logs and data: {}", data.path().display()))?;
+        data.disable_cleanup(false);
         let report: ClusterReport =
             serde_json::from_str(&line).with_context(|| format!("cannot read {line}"))?;
         let master = report.brokers.first().context("a cluster without broker")?;
@@ -61,6 +75,17 @@ impl Cluster {
             report,
             data,
         })
+    }
+
+    /// Stops the cluster as Ctrl-C does, and returns its folder.
+    pub(crate) fn stop(mut self) -> anyhow::Result<tempfile::TempDir> {
+        self.up.end(End::Orderly)?;
+        Ok(self.data)
+    }
+
+    /// The folder that holds the cluster's folder and the log of `up`.
+    pub(crate) fn root(&self) -> &Path {
+        self.data.path()
     }
 
     /// What runs and where, as it was at the start.

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 const USAGE: &str = "\
 usage: cargo xtask tidy
-       cargo xtask test [--only unit|kill|failover|java|go|mqadmin|admin-java|swap|clients|charts|kubernetes|kubernetes-soak|all]
+       cargo xtask test [--only unit|kill|failover|durability|upgrade|java|go|mqadmin|admin-java|swap|clients|charts|kubernetes|kubernetes-soak|all]
        cargo xtask test --begin-within MINUTES
        cargo xtask charts
        cargo xtask image [--profile image-dev] [--arch amd64,arm64] [--program FILE,FILE] [--name NAME:TAG] [--out FILE]
@@ -35,7 +35,8 @@ test   unit and property tests, then kills under load (25 times in each way to f
        Among them are charts (helm's judgement of charts/) and kubernetes (the operator on a
        cluster of containers; alone it builds and tests the image; E2E_KEEP=1 keeps the cluster
        for the next run, E2E_KIND=NAME or E2E_KUBECONFIG=FILE with E2E_IMAGE=NAME:TAG take another).
-       Only when it is named: kubernetes-soak, which takes more than half an hour
+       Only when it is named: kubernetes-soak, which takes more than half an hour, and upgrade,
+       which builds an earlier commit (E2E_EARLIER_BIN=FILE names a ready binary instead)
 charts copies crds/ into their chart and makes the schema of the cluster chart's values
 image  one static program as an OCI archive [target/image/rocketmq.tar] that docker load,
        kind load image-archive and ctr images import take; no daemon is needed

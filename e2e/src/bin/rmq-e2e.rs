@@ -6,7 +6,7 @@
 
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
-use rmq_e2e::suite::{self, Outcome, Results, Suite};
+use rmq_e2e::suite::{self, CampaignOptions, CostOptions, Outcome, Results, Suite};
 use rmq_e2e::{Against, CompareOptions, compare_java, send_command};
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -56,6 +56,16 @@ enum Command {
         #[arg(long)]
         only: Option<String>,
     },
+    /// Inject random faults into clusters of `rocketmq up`, and check that nothing is lost
+    ///
+    /// Kills, pauses, power cuts, damaged volumes, lost controllers and closed connections, under a
+    /// light load. A cluster that fails keeps its folder, and the command that repeats it is printed.
+    Campaign(CampaignOptions),
+    /// Measure this build beside an earlier commit, and print the ratios of the medians
+    ///
+    /// Build with --release first, and leave the host alone. Succeeds if every ratio is within its
+    /// limit.
+    CompareCost(CostOptions),
     /// Used by the suites: ask the runner to restart the broker
     Restart {
         /// The runner's socket
@@ -71,6 +81,8 @@ fn main() -> ExitCode {
         Command::Restart { socket, how } => send_command(&socket, &how).map(|()| true),
         Command::CompareJava(options) => compare_java(&options),
         Command::CompareFailover { only } => suite::compare_failover(only.as_deref()),
+        Command::Campaign(options) => suite::run_campaign(&options),
+        Command::CompareCost(options) => suite::compare_cost(&options),
         Command::Run {
             suite,
             against,

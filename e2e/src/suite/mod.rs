@@ -12,7 +12,7 @@ mod popping;
 mod swap;
 
 pub(crate) use failover::Endurance;
-pub use failover::compare_failover;
+pub use failover::{CampaignOptions, CostOptions, compare_cost, compare_failover, run_campaign};
 
 use crate::target::Against;
 use serde::Serialize;
@@ -52,6 +52,10 @@ pub enum Suite {
     FailoverNetwork,
     /// The official Java client while masters are killed, frozen and moved.
     FailoverJava,
+    /// Groups whose volumes are damaged and whose controllers are lost, and a short random campaign.
+    Durability,
+    /// A cluster of an earlier commit, rolled to this code under load.
+    Upgrade,
     /// The Helm charts, without a cluster.
     Charts,
     /// Image, charts and operator on a real Kubernetes.
@@ -166,6 +170,8 @@ pub fn run(
         Suite::Failover => failover::run(against, only, rounds)?,
         Suite::FailoverNetwork => failover::run_network(against, only, rounds)?,
         Suite::FailoverJava => failover::run_java(against, only)?,
+        Suite::Durability => failover::run_durability(against, only)?,
+        Suite::Upgrade => failover::run_upgrade(against, only)?,
         Suite::Charts => crate::kubernetes::run_charts(only)?,
         Suite::Kubernetes => crate::kubernetes::run(only)?,
         Suite::KubernetesSoak => crate::kubernetes::soak(only)?,

@@ -48,6 +48,10 @@ const FAILOVER_NETWORK: Step =
     Step::own_suite("masters cut off", "failover-network").in_turn(Turn::Alone);
 const FAILOVER_JAVA: Step =
     Step::suite("Java client, masters lost", "failover-java").in_turn(Turn::Alone);
+const DURABILITY: Step =
+    Step::own_suite("volumes and controllers lost", "durability").in_turn(Turn::Alone);
+/// Builds an earlier commit, so it is not part of a full run.
+const UPGRADE: Step = Step::own_suite("upgrade under load", "upgrade").in_turn(Turn::Alone);
 const CHARTS: Step = Step::own_suite("charts", "charts");
 const IMAGE: Step = Step::cargo(
     "image",
@@ -78,6 +82,7 @@ fn chosen(only: &str) -> anyhow::Result<&'static [Step]> {
             NODE_PARTS,
             SIMULATION,
             FAILOVER,
+            DURABILITY,
             FAILOVER_NETWORK,
             FAILOVER_JAVA,
             SWAP,
@@ -125,6 +130,8 @@ fn chosen(only: &str) -> anyhow::Result<&'static [Step]> {
         "swap" => &[PROGRAMS, SWAP],
         "kill" => &[PROGRAMS, KILL],
         "failover" => &[PROGRAMS, FAILOVER, FAILOVER_NETWORK, FAILOVER_JAVA],
+        "durability" => &[PROGRAMS, DURABILITY],
+        "upgrade" => &[PROGRAMS, UPGRADE],
         "simulation" => &[SIMULATION],
         "charts" => &[PROGRAMS, CHARTS],
         // Charts first: they need no cluster, and what is wrong with them would be wrong there too.
@@ -133,8 +140,8 @@ fn chosen(only: &str) -> anyhow::Result<&'static [Step]> {
         "kubernetes-soak" if given_image() => &[PROGRAMS, KUBERNETES_SOAK],
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
-            "--only {other}: there are unit, simulation, kill, failover, java, mqadmin, admin-java, go, grpc, swap, clients, \
-             charts, kubernetes, kubernetes-soak and all"
+            "--only {other}: there are unit, simulation, kill, failover, durability, upgrade, java, mqadmin, admin-java, \
+             go, grpc, swap, clients, charts, kubernetes, kubernetes-soak and all"
         ),
     })
 }

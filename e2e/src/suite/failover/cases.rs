@@ -7,7 +7,7 @@ use super::group::{Broker, Group, MEMBERS};
 use super::load::{Load, Shared};
 use super::times::Times;
 use super::verdict::verdict;
-use crate::poll::{until_done, until_every};
+use crate::poll::{patience, until_done, until_every};
 use anyhow::Context as _;
 use rustix::process::Signal;
 use serde::Deserialize;
@@ -26,9 +26,9 @@ const CAUGHT_UP: Duration = Duration::from_mins(1);
 /// A run: one cluster, one history.
 #[derive(Debug)]
 pub(super) struct Run {
+    load: Option<Load>,
     pub(super) group: Group,
     pub(super) shared: Arc<Shared>,
-    load: Option<Load>,
 }
 
 /// What `admin switchover -o json` says.
@@ -41,16 +41,20 @@ struct Switched {
 
 impl Run {
     pub(super) fn start() -> anyhow::Result<Self> {
-        let group = Group::start()?;
+        Self::on(Group::start()?, Arc::new(Shared::new()))
+    }
+
+    /// Puts a group under load, and adds what clients see to this history.
+    pub(super) fn on(group: Group, shared: Arc<Shared>) -> anyhow::Result<Self> {
         group.await_whole()?;
-        let shared = Arc::new(Shared::new());
+        let moment = shared.now();
         let load = Load::start(group.runtime.handle(), &shared, &group.wire);
         let run = Self {
             group,
             shared,
             load: Some(load),
         };
-        run.await_ack(0, None)?;
+        run.await_ack(moment, None)?;
         Ok(run)
     }
 
@@ -62,12 +66,13 @@ impl Run {
         not_by: Option<&Broker>,
     ) -> anyhow::Result<Duration> {
         let not_by = not_by.map(|old| old.addr.as_str());
-        let acked = self.shared.ack_after(moment, not_by, WRITABLE);
+        let limit = WRITABLE * patience();
+        let acked = self.shared.ack_after(moment, not_by, limit);
         self.group.runtime.block_on(acked).with_context(|| {
             let state = self.group.decided();
             format!(
                 "nobody took a send within {} s; the controllers say {state:?}; up said: {}",
-                WRITABLE.as_secs(),
+                limit.as_secs(),
                 self.group.cluster.log_tail()
             )
         })
@@ -77,17 +82,22 @@ impl Run {
     pub(super) fn kills(&mut self, rounds: u32) -> anyhow::Result<String> {
         let mut times = Times::default();
         for _ in 0..rounds {
-            self.group.await_whole()?;
-            let master = self.group.master()?;
-            let moment = self.shared.now();
-            // Were it back before the controllers have decided, it might rightly be master again.
-            times.add(self.group.cluster.while_up_sleeps(|| {
-                self.group.signal(&master.name, Signal::KILL)?;
-                self.await_ack(moment, Some(&master))
-            })?);
+            times.add(self.kill_master()?);
         }
         self.group.await_whole()?;
         Ok(format!("killed → first accepted send: {times}"))
+    }
+
+    /// Returns the time from the kill to the first send that another member accepts.
+    pub(super) fn kill_master(&self) -> anyhow::Result<Duration> {
+        self.group.await_whole()?;
+        let master = self.group.master()?;
+        let moment = self.shared.now();
+        // Were it back before the controllers have decided, it might rightly be master again.
+        self.group.cluster.while_up_sleeps(|| {
+            self.group.signal(&master.name, Signal::KILL)?;
+            self.await_ack(moment, Some(&master))
+        })
     }
 
     /// Stops the master's process for a while and lets it go on: it must know that it is none.
@@ -128,23 +138,26 @@ impl Run {
     pub(super) fn switchovers(&mut self, rounds: u32) -> anyhow::Result<String> {
         let mut times = Times::default();
         for _ in 0..rounds {
-            self.group.await_whole()?;
-            let old = self.group.master()?;
-            let said =
-                self.group
-                    .admin_verb(&["switchover", "--group", self.group.name.as_str()])?;
-            let switched: Switched =
-                serde_json::from_str(&said).with_context(|| format!("cannot read {said}"))?;
-            anyhow::ensure!(switched.outcome == "completed", "{said}");
-            times.add(Duration::from_millis(
-                switched.pause_millis.context("no pause")?,
-            ));
-            let new = self.group.master()?;
-            anyhow::ensure!(new.id != old.id, "broker {} is still master", old.id);
-            self.await_ack(self.shared.now(), Some(&old))?;
+            times.add(self.switch_over()?);
         }
         self.group.await_whole()?;
         Ok(format!("pause: {times}"))
+    }
+
+    /// Returns the pause that `admin switchover` reports.
+    pub(super) fn switch_over(&self) -> anyhow::Result<Duration> {
+        self.group.await_whole()?;
+        let old = self.group.master()?;
+        let words = ["switchover", "--group", self.group.name.as_str()];
+        let said = self.group.admin_verb(&words)?;
+        let switched: Switched =
+            serde_json::from_str(&said).with_context(|| format!("cannot read {said}"))?;
+        anyhow::ensure!(switched.outcome == "completed", "{said}");
+        let new = self.group.master()?;
+        anyhow::ensure!(new.id != old.id, "broker {} is still master", old.id);
+        self.await_ack(self.shared.now(), Some(&old))?;
+        let pause = switched.pause_millis.context("no pause")?;
+        Ok(Duration::from_millis(pause))
     }
 
     /// Kills every member and lets the last master come back last.
@@ -264,11 +277,16 @@ impl Run {
         ))
     }
 
+    /// Stops the producers, and the consumer once it has caught up.
+    pub(super) fn stop_load(&mut self) -> anyhow::Result<()> {
+        let load = self.load.take().context("the load was stopped before")?;
+        self.group.runtime.block_on(load.stop(CAUGHT_UP))
+    }
+
     /// Stops the load and judges everything that clients saw.
     pub(super) fn verdict(&mut self) -> anyhow::Result<String> {
-        let load = self.load.take().context("the load was stopped before")?;
         self.group.await_whole()?;
-        self.group.runtime.block_on(load.stop(CAUGHT_UP))?;
+        self.stop_load()?;
         let master = self.group.master()?;
         let (admin, wire) = (&self.group.admin, &self.group.wire);
         let reads = verdict(&self.shared, admin, wire, &master.addr);

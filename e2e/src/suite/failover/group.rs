@@ -5,7 +5,8 @@
 
 use super::wire::{TOPIC, Wire};
 use crate::cluster::{Cluster, program, project_root};
-use crate::poll::until_every;
+use crate::poll::{until_done, until_every};
+use crate::report::BrokerReport;
 use anyhow::Context as _;
 use rmq_admin::{AdminClient, AdminOptions, Controllers};
 use rmq_protocol::body::{ReplicaIdentity, ReplicasInfo};
@@ -14,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::io::Write as _;
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Output};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
@@ -34,6 +35,8 @@ pub(super) struct Group {
     pub(super) controllers: Controllers,
     pub(super) name: BrokerName,
     pub(super) wire: Wire,
+    /// The binary whose `admin` is used.
+    pub(super) binary: PathBuf,
 }
 
 /// A member with its process.
@@ -53,6 +56,13 @@ impl Group {
         let text = std::fs::read_to_string(project_root().join("examples/ha.yaml"))?;
         std::fs::write(&manifest, slow_at_once(&text)?)?;
         let cluster = Cluster::up_with(&manifest, &["--restart-wait-max", "1"])?;
+        let group = Self::of(cluster, program()?)?;
+        group.create_topic()?;
+        Ok(group)
+    }
+
+    /// The first group of a running cluster.
+    pub(super) fn of(cluster: Cluster, binary: PathBuf) -> anyhow::Result<Self> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -78,34 +88,49 @@ impl Group {
             // Controllers may be away and are asked again; a broker that is asked runs.
             (within(30), within(2).controllers_at(&controllers))
         });
-        let group = Self {
+        Ok(Self {
             cluster,
             runtime,
             admin,
             controllers,
             name,
             wire,
-        };
-        group.admin_verb(&[
+            binary,
+        })
+    }
+
+    pub(super) fn create_topic(&self) -> anyhow::Result<()> {
+        let create = [
             "topic",
             "create",
             TOPIC,
             "-q",
             "4",
             "-b",
-            group.name.as_str(),
-        ])?;
-        Ok(group)
+            self.name.as_str(),
+        ];
+        until_done(WHOLE, "the topic", || self.admin_verb(&create)).map(drop)
     }
 
-    /// Runs `rocketmq admin` and gives what it wrote.
-    pub(super) fn admin_verb(&self, arguments: &[&str]) -> anyhow::Result<String> {
-        let output = Command::new(program()?)
+    /// The processes of the group, in the order of `up`'s table.
+    pub(super) fn members(&self) -> impl Iterator<Item = &BrokerReport> {
+        let brokers = self.cluster.report().brokers.iter();
+        brokers.filter(|broker| broker.group == self.name.as_str())
+    }
+
+    /// Runs `rocketmq admin`, whatever its exit code.
+    pub(super) fn admin_output(&self, arguments: &[&str]) -> anyhow::Result<Output> {
+        Command::new(&self.binary)
             .args(["admin", "-n", &self.cluster.name_servers(), "-o", "json"])
             .args(["--timeout", "30"])
             .args(arguments)
             .output()
-            .context("cannot run rocketmq admin")?;
+            .context("cannot run rocketmq admin")
+    }
+
+    /// Runs `rocketmq admin` and gives what it wrote.
+    pub(super) fn admin_verb(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        let output = self.admin_output(arguments)?;
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
         anyhow::ensure!(
             output.status.success(),
@@ -179,7 +204,7 @@ impl Group {
                 return Ok(false);
             };
             let routed = self.runtime.block_on(self.wire.broker(0));
-            let whole = decided.in_sync_replicas.len() == MEMBERS
+            let whole = decided.in_sync_replicas.len() == self.members().count()
                 && decided.in_sync_replicas.iter().all(|member| member.alive)
                 && routed.is_some()
                 && routed == decided.master_address;
@@ -191,16 +216,23 @@ impl Group {
 
     /// Messages that a member has given to consumers, by its metrics.
     pub(super) fn messages_out(&self, member: &Broker) -> anyhow::Result<i64> {
-        let mut brokers = self.cluster.report().brokers.iter();
-        let report = brokers.find(|broker| broker.name == member.name);
+        self.metric(&member.name, "rocketmq_messages_out_total")
+    }
+
+    /// A broker's whole HTTP response, from the status line on.
+    pub(super) fn http_get(&self, name: &str, path: &str) -> anyhow::Result<String> {
+        let report = self.members().find(|broker| broker.name == name);
         let addr = report.and_then(|report| report.metrics.as_ref());
         let mut stream = TcpStream::connect(addr.context("it has no metrics")?)?;
         stream.set_read_timeout(Some(WHOLE))?;
-        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
-        let page = std::io::read_to_string(stream)?;
-        let lines = page
-            .lines()
-            .filter(|line| line.starts_with("rocketmq_messages_out_total"));
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+        Ok(std::io::read_to_string(stream)?)
+    }
+
+    /// The sum of all series of a broker's metric.
+    pub(super) fn metric(&self, name: &str, metric: &str) -> anyhow::Result<i64> {
+        let page = self.http_get(name, "/metrics")?;
+        let lines = page.lines().filter(|line| line.starts_with(metric));
         Ok(lines
             .filter_map(|line| line.rsplit(' ').next()?.parse::<i64>().ok())
             .sum())

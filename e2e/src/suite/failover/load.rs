@@ -14,22 +14,44 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-const PRODUCERS: usize = 6;
 /// After this a producer looks for another master.
 const GIVEN_UP: Duration = Duration::from_millis(500);
 /// For so long an answer that comes late is taken down.
 const LATE: Duration = Duration::from_secs(40);
-/// Between two sends of a producer.
-const PACE: Duration = Duration::from_millis(4);
-const RETRY: Duration = Duration::from_millis(2);
 /// Between two sends of a producer that insists on its broker.
 const INSISTS: Duration = Duration::from_millis(25);
 /// Messages of a run: beyond them producers stop, and the run fails.
 pub(super) const MESSAGES_MAX: u64 = 2_000_000;
 
+/// How hard the clients work.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pace {
+    producers: usize,
+    /// Between two sends of a producer.
+    gap: Duration,
+    /// After a request that failed.
+    retry: Duration,
+}
+
+impl Pace {
+    /// Dense enough to measure a pause in milliseconds.
+    const DENSE: Self = Self {
+        producers: 6,
+        gap: Duration::from_millis(4),
+        retry: Duration::from_millis(2),
+    };
+    /// Leaves room for several clusters on one host.
+    pub(super) const LIGHT: Self = Self {
+        producers: 2,
+        gap: Duration::from_millis(50),
+        retry: Duration::from_millis(50),
+    };
+}
+
 /// What all tasks share.
 #[derive(Debug)]
 pub(super) struct Shared {
+    pace: Pace,
     history: Mutex<History>,
     started: Instant,
     next_number: AtomicU64,
@@ -40,7 +62,12 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn new() -> Self {
+        Self::at(Pace::DENSE)
+    }
+
+    pub(super) fn at(pace: Pace) -> Self {
         Self {
+            pace,
             history: Mutex::default(),
             started: Instant::now(),
             next_number: AtomicU64::new(0),
@@ -90,8 +117,10 @@ pub(super) struct Load {
 
 impl Load {
     pub(super) fn start(runtime: &Handle, shared: &Arc<Shared>, wire: &Wire) -> Self {
+        // A history may go on after an earlier load was stopped.
+        shared.stop.store(false, Ordering::Relaxed);
         let mut producers = JoinSet::new();
-        for _ in 0..PRODUCERS {
+        for _ in 0..shared.pace.producers {
             producers.spawn_on(produce(Arc::clone(shared), wire.clone()), runtime);
         }
         let mut consumer = JoinSet::new();
@@ -118,7 +147,7 @@ impl Load {
         while self.producers.join_next().await.is_some() {}
         let all = async {
             while self.is_behind() {
-                sleep(RETRY).await;
+                sleep(self.shared.pace.retry).await;
             }
         };
         // What is missing is the judge's to tell.
@@ -151,15 +180,15 @@ async fn produce(shared: Arc<Shared>, wire: Wire) {
         let Some(broker) = master.take() else {
             master = wire.broker(0).await;
             if master.is_none() {
-                sleep(RETRY).await;
+                sleep(shared.pace.retry).await;
             }
             continue;
         };
         if attempt(&mut under_way, &shared, &wire, &broker).await {
             master = Some(broker);
-            sleep(PACE).await;
+            sleep(shared.pace.gap).await;
         } else {
-            sleep(RETRY).await;
+            sleep(shared.pace.retry).await;
         }
     }
     while under_way.join_next().await.is_some() {}
@@ -191,7 +220,7 @@ async fn attempt(
 }
 
 /// Sends the next message; true if it was acknowledged.
-async fn send(shared: Arc<Shared>, wire: Wire, broker: String) -> bool {
+pub(super) async fn send(shared: Arc<Shared>, wire: Wire, broker: String) -> bool {
     let number = shared.next_number.fetch_add(1, Ordering::Relaxed);
     let began = shared.now();
     let Ok(Sent::Stored(offset, physical)) = wire.send(&broker, number, LATE).await else {
@@ -218,7 +247,7 @@ async fn consume(shared: Arc<Shared>, wire: Wire) {
     loop {
         let Some(addr) = broker.clone() else {
             broker = wire.broker(0).await;
-            sleep(RETRY).await;
+            sleep(shared.pace.retry).await;
             continue;
         };
         let mut got = 0;
@@ -235,7 +264,7 @@ async fn consume(shared: Arc<Shared>, wire: Wire) {
             }
         }
         if got == 0 {
-            sleep(PACE).await;
+            sleep(shared.pace.gap).await;
         }
     }
 }

@@ -8,7 +8,9 @@
 //! the measurement of docs/performance.md.
 
 mod cases;
+mod chance;
 mod compare;
+mod durability;
 mod group;
 mod history;
 mod java;
@@ -28,6 +30,8 @@ use anyhow::Context as _;
 use cases::Run;
 
 pub use compare::compare_failover;
+pub use durability::{CampaignOptions, CostOptions, compare_cost, run_campaign};
+pub(super) use durability::{run as run_durability, run_upgrade};
 pub(crate) use java::Endurance;
 pub(super) use java::run as run_java;
 pub(super) use network::run as run_network;

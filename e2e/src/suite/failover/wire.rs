@@ -5,7 +5,7 @@
 use super::history::Seen;
 use anyhow::Context as _;
 use rmq_net::{Client, ClientOptions};
-use rmq_protocol::body::TopicRouteData;
+use rmq_protocol::body::{LockBatchRequest, LockBatchResponse, MessageQueue, TopicRouteData};
 use rmq_protocol::header::{GetRoute, PullMessage, SendMessageV1, SendMessageV2};
 use rmq_protocol::message::{OffsetId, Record};
 use rmq_protocol::remoting::{Command, request_code as code, response_code as answer};
@@ -112,6 +112,30 @@ impl Wire {
         let id = answer.ext.get("msgId").context("an answer without msgId")?;
         let id = OffsetId::parse(id).with_context(|| format!("msgId {id}"))?;
         Ok(Sent::Stored(offset, id.offset))
+    }
+
+    /// Locks the first queue for a consumer group, as an ordered consumer does.
+    pub(super) async fn lock(&self, broker: &str, name: &str, group: &str) -> anyhow::Result<()> {
+        let request = LockBatchRequest {
+            client_id: "failover-client".to_owned(),
+            consumer_group: group.to_owned(),
+            mq_set: vec![MessageQueue {
+                broker_name: name.to_owned(),
+                queue_id: 0,
+                topic: TOPIC.to_owned(),
+            }],
+            only_this_broker: false,
+        };
+        let command = Command::request(code::LOCK_BATCH_MQ).with_body(request.to_json());
+        let answer = self.client.call(broker, command, PULL).await?;
+        let locked = LockBatchResponse::from_json(&answer.body);
+        anyhow::ensure!(
+            locked.is_ok_and(|locked| locked.lock_ok_mq_set == request.mq_set),
+            "{broker} did not grant the lock: code {}, {}",
+            answer.code,
+            answer.remark.unwrap_or_default()
+        );
+        Ok(())
     }
 
     /// Reads on in a queue, without waiting for new messages.

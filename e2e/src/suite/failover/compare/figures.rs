@@ -50,7 +50,7 @@ impl fmt::Display for Cost {
 }
 
 /// The longest part of a time in which no send was acknowledged.
-pub(super) fn longest_pause(acks: &[Ack], during: &Range<u64>) -> Duration {
+pub(in super::super) fn longest_pause(acks: &[Ack], during: &Range<u64>) -> Duration {
     let ends = acks.iter().map(|ack| ack.ended);
     let mut moments: Vec<u64> = ends.filter(|end| during.contains(end)).collect();
     moments.extend([during.start, during.end]);

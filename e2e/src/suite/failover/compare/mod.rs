@@ -3,7 +3,7 @@
 //! **Invariant:** one group runs at a time, under the load and the judge of the failover suite. A group
 //! that could not be measured is an error, never a lead of the others.
 
-mod figures;
+pub(super) mod figures;
 mod trio;
 
 use super::history::judge;

@@ -4,12 +4,12 @@
 //! else, clients reach every node all the time, an old master too: the verdict says whether two took
 //! sends.
 
+use super::super::chance::{Chance, seed};
 use super::fleet::{
     BROKERS, CONTROLLERS, Fleet, NAME_SERVER, NEW_CONTROLLER, REPLICATION_PORT, START, at,
     await_start, verb_soon,
 };
 use super::lab::{Fault, apart};
-use std::hash::{BuildHasher as _, RandomState};
 use std::thread::park_timeout;
 use std::time::Duration;
 
@@ -222,10 +222,7 @@ pub(super) fn replaced(fleet: &mut Fleet, _: u32) -> anyhow::Result<String> {
 
 /// Cuts at random, each healed or not before the next one.
 pub(super) fn at_random(fleet: &mut Fleet, rounds: u32) -> anyhow::Result<String> {
-    let seed = std::env::var("E2E_FAILOVER_SEED").ok();
-    let seed = seed.and_then(|text| text.parse().ok());
-    let seed = seed.unwrap_or_else(|| RandomState::new().hash_one(std::process::id()));
-    eprintln!("seed {seed} (E2E_FAILOVER_SEED)");
+    let seed = seed();
     let mut chance = Chance(seed);
     for _ in 0..rounds {
         let mut faults = Vec::new();
@@ -251,17 +248,4 @@ pub(super) fn at_random(fleet: &mut Fleet, rounds: u32) -> anyhow::Result<String
         "{rounds} times, seed {seed}; healed → all in sync: {} ms",
         whole.as_millis()
     ))
-}
-
-/// SplitMix64.
-struct Chance(u64);
-
-impl Chance {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        (mixed ^ (mixed >> 31)) % end
-    }
 }

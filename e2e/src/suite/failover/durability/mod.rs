@@ -1,0 +1,121 @@
+//! Groups whose volumes are damaged and whose controllers are lost, with real processes.
+//!
+//! **Invariant:** every test has a cluster of its own under `rocketmq up`, keeps one intact copy of
+//! every acknowledged message, never acknowledges data loss, and ends with the history checker.
+
+mod campaign;
+mod controllers;
+mod cost;
+mod earlier;
+mod launcher;
+mod relay;
+mod rig;
+mod upgrade;
+mod volume;
+mod volumes;
+
+use crate::cluster::program;
+use crate::lanes::side_by_side;
+use crate::suite::Case;
+use crate::target::Against;
+use rig::{Rig, Shape};
+
+pub use campaign::{CampaignOptions, run_campaign};
+pub use cost::{CostOptions, compare_cost};
+
+type Play = fn() -> anyhow::Result<String>;
+
+/// The longest first: they run side by side.
+const CASES: &[(&str, Play)] = &[
+    (
+        "a group of three survives random faults",
+        campaign::short_of_three,
+    ),
+    (
+        "a group of two behind proxies survives random faults",
+        campaign::short_of_two,
+    ),
+    (
+        "sends, pops, acks, commits and locks go on while all controllers are down",
+        || on(Shape::THREE, controllers::all_down),
+    ),
+    (
+        "a group goes on, and can fail over, after all controllers are wiped",
+        || on(Shape::THREE, controllers::wiped_while_running),
+    ),
+    (
+        "an intact member is master after all controllers and the first broker are wiped",
+        controllers::wiped_with_first_broker,
+    ),
+    (
+        "a proxy that closes the controllers' connections causes no election",
+        || on(Shape::THREE, controllers::clean_closes),
+    ),
+    (
+        "admin status fails when no controller answers and no group takes sends",
+        || on(Shape::TWO, controllers::status_fails),
+    ),
+    (
+        "a member with an empty commit log that returns first waits for the other",
+        || on(Shape::TWO, volumes::empty_log_returns_first),
+    ),
+    (
+        "a member restored from a snapshot that returns first erases nothing",
+        || on(Shape::TWO, volumes::snapshot_returns_first),
+    ),
+    (
+        "a replica seeded with a copy of the master's folder gets an id of its own",
+        || on(Shape::THREE, volumes::cloned),
+    ),
+    (
+        "a flipped byte on the master is repaired from a replica, and a new replica gets past it",
+        || on(Shape::THREE, volumes::flipped),
+    ),
+    (
+        "the longest log is elected after a power cut of all members",
+        || on(Shape::THREE, volumes::power_cut),
+    ),
+    (
+        "a master that cannot write its store is not ready and hands over",
+        || on(Shape::THREE, volumes::unwritable),
+    ),
+    (
+        "the only replica hangs, and sends go on within five seconds",
+        || on(Shape::TWO, volumes::hung_replica),
+    ),
+];
+
+fn on(shape: Shape, play: fn(&mut Rig) -> anyhow::Result<String>) -> anyhow::Result<String> {
+    Rig::start(shape, &program()?)?.judge(play)
+}
+
+pub(in crate::suite) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
+    run_cases(CASES, against, only)
+}
+
+pub(in crate::suite) fn run_upgrade(
+    against: Against,
+    only: Option<&str>,
+) -> anyhow::Result<Vec<Case>> {
+    // Built here, once, and not by each of the tests that run side by side.
+    earlier::binary(earlier::Profile::Debug)?;
+    run_cases(upgrade::CASES, against, only)
+}
+
+fn run_cases(
+    cases: &[(&str, Play)],
+    against: Against,
+    only: Option<&str>,
+) -> anyhow::Result<Vec<Case>> {
+    anyhow::ensure!(
+        against == Against::Ours,
+        "this suite starts its own clusters, which are always ours"
+    );
+    let wanted = |(name, _): &&(&str, Play)| only.is_none_or(|part| name.contains(part));
+    let chosen: Vec<_> = cases.iter().filter(wanted).collect();
+    Ok(side_by_side(&chosen, |(name, play)| {
+        let case = Case::of(name, play());
+        eprintln!("{name}: {:?}: {}", case.outcome, case.detail);
+        case
+    }))
+}

@@ -1,0 +1,120 @@
+//! A cluster of an earlier commit is moved to this code.
+//!
+//! **Invariant:** one history spans both versions, and a roll replaces one process at a time.
+
+use super::super::progress;
+use super::super::wire::TOPIC;
+use super::Play;
+use super::controllers::{fail_over, wipe_all};
+use super::earlier::{self, Profile};
+use super::rig::{LIMIT, Rig, Shape};
+use crate::cluster::program;
+use crate::poll::{until, until_done};
+use rmq_types::QueueOffset;
+use rustix::process::Signal;
+
+pub(super) const CASES: &[(&str, Play)] = &[
+    (
+        "an earlier cluster rolls to this code under load, controllers first",
+        || roll(Shape::THREE, [Role::Controllers, Role::Brokers]),
+    ),
+    (
+        "an earlier cluster rolls to this code under load, brokers first",
+        || roll(Shape::THREE, [Role::Brokers, Role::Controllers]),
+    ),
+    (
+        "an earlier group of two rolls to this code under load",
+        || roll(Shape::TWO, [Role::Controllers, Role::Brokers]),
+    ),
+    ("the data of a stopped earlier cluster opens", reopen),
+];
+
+#[derive(Clone, Copy, Debug)]
+enum Role {
+    Controllers,
+    Brokers,
+}
+
+fn roll(shape: Shape, order: [Role; 2]) -> anyhow::Result<String> {
+    Rig::start(shape, &earlier::binary(Profile::Debug)?)?.judge(|rig| {
+        let committed = prepare(rig)?;
+        rig.launcher.install(&program()?)?;
+        restart(rig, "namesrv-0")?;
+        for role in order {
+            match role {
+                Role::Controllers => {
+                    let mut names = rig.controllers.iter();
+                    names.try_for_each(|name| restart(rig, name))?;
+                }
+                Role::Brokers => roll_brokers(rig)?,
+            }
+        }
+        check(rig, committed)
+    })
+}
+
+fn reopen() -> anyhow::Result<String> {
+    let rig = Rig::start(Shape::THREE, &earlier::binary(Profile::Debug)?)?;
+    let committed = prepare(&rig)?;
+    let rig = rig.reopen(&program()?, |_| Ok(()))?;
+    rig.judge(|rig| check(rig, committed))
+}
+
+/// Leaves messages of two epochs and a consumer offset, which it returns.
+fn prepare(rig: &Rig) -> anyhow::Result<QueueOffset> {
+    let group = rig.group();
+    rig.fill(500)?;
+    fail_over(rig)?;
+    group.admin_verb(progress::CREATE)?;
+    let committed = until_done(LIMIT, "a commit", || {
+        let master = group.master()?.addr;
+        group
+            .runtime
+            .block_on(progress::commit_end(&group.admin, &master, TOPIC))
+    })?;
+    rig.fill(100)?;
+    Ok(committed)
+}
+
+/// As the operator does it: the replicas, a switchover, and then the former master.
+fn roll_brokers(rig: &Rig) -> anyhow::Result<()> {
+    let names = rig.master_first()?;
+    names[1..].iter().try_for_each(|name| restart(rig, name))?;
+    rig.run.switch_over()?;
+    rig.fill(100)?;
+    restart(rig, &names[0])
+}
+
+fn restart(rig: &Rig, name: &str) -> anyhow::Result<()> {
+    rig.stop(&[name], Signal::TERM)?;
+    rig.resume(&[name])?;
+    let group = rig.group();
+    for controller in &group.cluster.report().controllers {
+        until_done(LIMIT, "a controller that answers", || {
+            let asked = group.admin.controller_belief(&controller.address);
+            Ok(group.runtime.block_on(asked)?)
+        })?;
+    }
+    rig.fill(100)
+}
+
+/// The upgraded cluster has its offsets, fails over, and outlives its controllers.
+fn check(rig: &Rig, committed: QueueOffset) -> anyhow::Result<String> {
+    let group = rig.group();
+    until(LIMIT, "controllers that know every member's log", || {
+        let set = group.decided_soon()?.in_sync_replicas;
+        Ok(set.iter().all(|member| member.log.is_some()))
+    })?;
+    let first = fail_over(rig)?;
+    wipe_all(rig)?;
+    let second = fail_over(rig)?;
+    let master = group.master()?.addr;
+    let kept = group
+        .runtime
+        .block_on(progress::committed(&group.admin, &master, TOPIC))?;
+    anyhow::ensure!(
+        kept == Some(committed),
+        "committed {committed:?}, read {kept:?}"
+    );
+    Ok(format!("{first}; with wiped controllers, {second}"))
+}

@@ -11,9 +11,9 @@ use std::{
 };
 
 use rmq_net::{BindError, Client, ClientOptions, IoThreads, ListenOptions, Listener, ReservedPort};
-use rmq_protocol::message::UniqueIds;
+use rmq_protocol::{body::TopicConfig, message::UniqueIds};
 use rmq_store::{FaultHook, FlushMode, MessageStore, OpenError, StoreOptions};
-use rmq_types::{BrokerName, Clock, ClusterName, limits::ZONE_BYTES_MAX, system};
+use rmq_types::{BrokerName, Clock, ClusterName, Timestamp, limits::ZONE_BYTES_MAX, system};
 use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
@@ -25,8 +25,8 @@ use crate::{
     identity::{Identity, is_host_name, local_ip},
     local_time,
     metadata::{
-        ConfigTable, LoadError, OffsetTable, PersistError, RequestModes, add_system_topics,
-        align_template,
+        ConfigTable, LoadError, OffsetTable, PersistError, RequestModes, WriteHealth,
+        add_system_topics, align_template, restore_topics,
     },
     metrics::{CreateTimes, RpcLatency, parse_labels},
     pop::{self, Pops},
@@ -304,6 +304,10 @@ fn ready(core: &Core) -> Result<(), String> {
         return Err("shutting down".to_owned());
     }
     live(core)?;
+    // Readers are still served: the Services of brokers also publish pods that are not ready.
+    if let Some(fault) = core.storage_fault() {
+        return Err(format!("the storage has failed: {fault}"));
+    }
     check_appends(core, STALL_UNREADY_SECONDS)?;
     if let Some(replication) = &core.replication {
         replication.ready()?;
@@ -552,12 +556,8 @@ fn open(
     tracing::info!("the store is open: {report}");
     let folder = config_folder(&settings)?;
     let overrides_path = folder.join(config::OVERRIDES_FILE);
-    let topics = ConfigTable::open(&folder)?;
     let now = clock.now();
-    // What a member of a group has is its master's; it adds what is missing when it is master itself.
-    if !settings.enable_controller_mode || topics.len() == 0 {
-        add_system_topics(&topics, &settings, now)?;
-    }
+    let (topics, no_topics) = open_topics(&folder, &settings, &store, now)?;
     let replication = replication::open(&settings, &identity, &folder, (&store, &report))?;
     let levels =
         schedule::parse_levels(&settings.message_delay_level).map_err(StartError::Setting)?;
@@ -590,6 +590,7 @@ fn open(
         groups: ConfigTable::open(&folder)?,
         offsets: OffsetTable::open(&folder)?,
         modes: RequestModes::open(&folder)?,
+        write_health: Arc::new(WriteHealth::new(&folder)),
         consumers: Mutex::default(),
         producers: Mutex::default(),
         locks: Mutex::default(),
@@ -616,10 +617,32 @@ fn open(
         stopping: AtomicBool::new(false),
     });
     core.arrivals.attach(&core);
+    core.topics.report_to(&core.write_health);
+    core.groups.report_to(&core.write_health);
+    core.check_tables(no_topics);
     if core.replication.is_none() {
         lead_alone(&core, report.clean)?;
     }
     Ok((core, asks))
+}
+
+/// The table of topics, and whether there was none.
+fn open_topics(
+    folder: &Path,
+    settings: &Settings,
+    store: &MessageStore,
+    now: Timestamp,
+) -> Result<(ConfigTable<TopicConfig>, bool), StartError> {
+    let topics = ConfigTable::open(folder)?;
+    let (none, known_until) = (topics.len() == 0, topics.known_until());
+    // What a member of a group has is its master's; it adds what is missing when it is master itself.
+    if !settings.enable_controller_mode || none {
+        add_system_topics(&topics, settings, now)?;
+    }
+    if !settings.enable_controller_mode {
+        restore_topics(&topics, store, known_until, now)?;
+    }
+    Ok((topics, none))
 }
 
 /// What in a group comes with the role of a master.

@@ -27,7 +27,7 @@ use crate::{
     handler::send::OwnFields,
     hold::Holds,
     identity::Identity,
-    metadata::{Changed, ConfigTable, OffsetTable, PersistError, RequestModes},
+    metadata::{Changed, ConfigTable, OffsetTable, PersistError, RequestModes, WriteHealth},
     metrics::{CreateTimes, RpcLatency},
     parked::Parked,
     pop::Pops,
@@ -63,6 +63,8 @@ pub(crate) struct Core {
     pub offsets: OffsetTable,
     /// Pull or pop.
     pub modes: RequestModes,
+    /// Whether the files of these tables can be written.
+    pub write_health: Arc<WriteHealth>,
     /// Consumers online.
     pub consumers: Mutex<Consumers<Channel>>,
     /// Producers online.
@@ -168,6 +170,11 @@ impl Core {
         self.stopping.load(Ordering::Acquire)
     }
 
+    /// Why the volume cannot be written or read now, if it cannot. Waits for no disk.
+    pub(crate) fn storage_fault(&self) -> Option<String> {
+        self.store.poison().or_else(|| self.write_health.fault())
+    }
+
     /// Whether an answer waits after its message was appended: for the disk, or for replicas.
     pub(crate) fn answers_late(&self, settings: &Settings) -> bool {
         settings.flush_disk_type == FlushDiskType::Sync
@@ -223,8 +230,9 @@ impl Core {
     }
 
     /// As [`Core::put_topics`], of a topic that nobody gave settings: one of its name stays as it is.
-    pub(crate) fn add_topic(&self, topic: TopicConfig) -> Result<(), PersistError> {
-        self.change_topics(|| self.topics.put_if_absent(topic, self.now()))
+    pub(crate) fn add_topic(&self, topic: TopicConfig) -> Result<(), Failure> {
+        self.check_tables_complete()?;
+        Ok(self.change_topics(|| self.topics.put_if_absent(topic, self.now()))?)
     }
 
     fn change_topics(
@@ -260,6 +268,7 @@ impl Core {
             return Err(Failure::no_group(group).beyond(max));
         }
         self.check_leads()?;
+        self.check_tables_complete()?;
         let made = SubscriptionGroupConfig::named(group);
         self.groups.put_if_absent(made, self.now())?;
         self.groups

@@ -61,6 +61,8 @@ struct Offsets {
     changed: bool,
     /// Moved since replicas heard of it.
     news: bool,
+    /// The time in the file on the disk; 0 without a file.
+    written_at: i64,
 }
 
 #[derive(Debug, Default)]
@@ -108,6 +110,7 @@ impl DelayTable {
                 version: file.data_version,
                 changed: false,
                 news: false,
+                written_at: file.data_version.timestamp,
             }),
             waiting: Mutex::default(),
             wake: Condvar::new(),
@@ -165,6 +168,20 @@ impl DelayTable {
         offsets.version = whole.data_version;
     }
 
+    /// Takes the progress of another member where it is further on.
+    pub(crate) fn merge(&self, theirs: &DelayOffsets, now: Timestamp) {
+        for (level, offset) in &theirs.offset_table {
+            if self.progress(*level) < Some(*offset) {
+                self.advance(*level, *offset, now);
+            }
+        }
+    }
+
+    /// The time in the file on the disk; 0 without a file.
+    pub(crate) fn written_at(&self) -> i64 {
+        lock(&self.offsets).written_at
+    }
+
     /// Takes progress back that lies behind the end of its queue, which `end` says: what will stand there
     /// are other messages.
     pub(crate) fn clip(&self, end: impl Fn(u32) -> i64) {
@@ -200,6 +217,7 @@ impl DelayTable {
             };
             write_json(&self.path, &table.to_json_pretty())
                 .inspect_err(|_| lock(&self.offsets).changed = true)?;
+            lock(&self.offsets).written_at = table.data_version.timestamp;
         }
     }
 
@@ -252,6 +270,7 @@ pub(crate) fn run(core: &Arc<Core>) {
         }
         if let Err(error) = core.delays.flush(&core.store) {
             tracing::warn!(%error, "delay offsets not written");
+            core.write_health.note(&error);
         }
     }
 }

@@ -18,6 +18,8 @@ use crate::{
 const TICK: Duration = Duration::from_millis(100);
 /// Ticks between expiries, table writes and samples: ten seconds.
 const SLOW_TICKS: u64 = SAMPLE_SECONDS * 10;
+/// Ticks between attempts to write the tables after one failed: a second.
+const RETRY_TICKS: u64 = 10;
 
 /// The loop; ends when its task is cancelled.
 pub(crate) async fn run(core: Arc<Core>) {
@@ -25,6 +27,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut ticks = 0u64;
     let mut offsets_due = 0i64;
+    let mut written_at = 0;
     // Beside the loop: a disk that hangs keeps nobody waiting, and is no reason to end the process.
     let mut writing: Option<JoinHandle<()>> = None;
     loop {
@@ -38,9 +41,11 @@ pub(crate) async fn run(core: Arc<Core>) {
         {
             tracing::error!(%error, "writing the tables panicked");
         }
-        if writing.is_none() && now.millis() >= offsets_due {
+        let retries = ticks >= written_at + RETRY_TICKS && core.write_health.fault().is_some();
+        if writing.is_none() && (now.millis() >= offsets_due || retries) {
             let period = core.settings.get().flush_consumer_offset_interval.get();
             offsets_due = now.millis().saturating_add(period);
+            written_at = ticks;
             let core = Arc::clone(&core);
             writing = Some(tokio::task::spawn_blocking(move || write_all(&core)));
         }
@@ -83,7 +88,8 @@ fn expire(core: &Arc<Core>) {
     lock(&core.locks).expire(now);
 }
 
-fn write_all(core: &Core) {
+/// Writes every table that has changed; waits for the disk.
+pub(crate) fn write_all(core: &Core) {
     // The last write of a stop waits for one that still runs.
     let _one_at_a_time = lock(&core.writing);
     let mark = replication::mark(core);
@@ -96,6 +102,7 @@ fn write_all(core: &Core) {
     ] {
         if let Err(error) = outcome {
             tracing::warn!(%error, "a table was not written and will be tried again");
+            core.write_health.note(&error);
             written = false;
         }
     }
@@ -103,6 +110,11 @@ fn write_all(core: &Core) {
         && let Err(error) = replication::store_mark(core, mark)
     {
         tracing::warn!(%error, "the mark of replicated changes was not written");
+        core.write_health.note(&error);
+        written = false;
+    }
+    if written {
+        core.write_health.probe();
     }
 }
 

@@ -41,6 +41,7 @@ pub(crate) fn query(core: &Arc<Core>, call: &Call<'_>) -> Answer {
         return Ok(offset_answer(offset));
     }
     core.check_knows_groups()?;
+    core.check_tables_complete()?;
     if header.set_zero_if_not_found != Some(false) && begins_at_0(core, &header)? {
         return Ok(offset_answer(0));
     }

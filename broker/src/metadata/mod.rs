@@ -7,9 +7,11 @@
 mod changes;
 mod files;
 mod forbidden;
+mod health;
 mod journal;
 mod offsets;
 mod request_modes;
+mod restore;
 mod system_topics;
 mod table;
 mod topics;
@@ -17,10 +19,15 @@ mod topics;
 pub(crate) use changes::{Change, Changes};
 pub(crate) use files::{LoadError, PersistError};
 pub(crate) use files::{read as read_json, replace as write_json};
+pub(crate) use health::WriteHealth;
 pub(crate) use offsets::{OffsetTable, Pending, QueueProgress};
 pub(crate) use request_modes::{FILE as REQUEST_MODES_FILE, RequestModes};
+pub(crate) use restore::restore_topics;
 pub(crate) use rmq_protocol::body::{PERM_READ, PERM_WRITE};
 pub(crate) use system_topics::PERM_INHERIT;
 pub(crate) use system_topics::{add_system_topics, align_template, system_topics};
 pub(crate) use table::{Changed, ConfigTable, TakeOverError};
 pub(crate) use topics::{TopicProblem, check_attributes, check_settings};
+
+/// In the response to code 43, ours: this member's tables are known to lack changes.
+pub(crate) const INCOMPLETE_FIELD: &str = "rmqTablesIncomplete";

@@ -46,6 +46,8 @@ struct State {
     version: DataVersion,
     commits: u64,
     changed: bool,
+    /// The time in the file on the disk; 0 without a file.
+    written_at: i64,
     /// Groups whose progress replicas have not heard of, as `topic@group`; none without replicas.
     news: Option<BTreeSet<String>>,
 }
@@ -74,6 +76,7 @@ impl OffsetTable {
         let file = files::read(&path, ConsumerOffsets::from_json)?.unwrap_or_default();
         let mut state = State {
             version: file.data_version,
+            written_at: file.data_version.timestamp,
             ..State::default()
         };
         fill(&mut state, file.offset_table, |progress, offset| {
@@ -326,6 +329,36 @@ impl OffsetTable {
         self.lock().news.get_or_insert_default();
     }
 
+    /// Has replicas hear of every group again.
+    pub(crate) fn note_all(&self) {
+        let State { topics, news, .. } = &mut *self.lock();
+        if let Some(news) = news {
+            for (topic, groups) in topics {
+                news.extend(groups.keys().map(|group| format!("{topic}@{group}")));
+            }
+        }
+    }
+
+    /// Takes the offsets of another member that are missing here or further on.
+    pub(crate) fn merge(&self, theirs: ConsumerOffsets) {
+        for (key, queues) in theirs.offset_table {
+            let Some((topic, group)) = key.split_once('@') else {
+                continue;
+            };
+            for (queue, offset) in queues {
+                if self.committed(topic, group, queue) < Some(offset) {
+                    self.commit(topic, group, queue, offset);
+                }
+            }
+        }
+    }
+
+    /// The time in the file on the disk; 0 without a file.
+    #[must_use]
+    pub(crate) fn written_at(&self) -> i64 {
+        self.lock().written_at
+    }
+
     /// The progress of at most `max` groups that replicas have not heard of, whole, as the file has it.
     /// One without queues is gone.
     #[must_use]
@@ -460,7 +493,10 @@ impl OffsetTable {
         }
         let mut file = self.snapshot();
         file.pull_offset_table.clear();
-        files::replace(&path, &file.to_json_pretty()).inspect_err(|_| self.lock().changed = true)
+        files::replace(&path, &file.to_json_pretty())
+            .inspect_err(|_| self.lock().changed = true)?;
+        self.lock().written_at = file.data_version.timestamp;
+        Ok(())
     }
 }
 

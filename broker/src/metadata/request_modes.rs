@@ -77,6 +77,31 @@ impl RequestModes {
         Ok(())
     }
 
+    /// Adds the modes of another member that are not set here; waits for the disk.
+    pub(crate) fn merge(&self, theirs: MessageRequestModes) -> Result<(), PersistError> {
+        let topics = theirs.message_request_mode_map.into_values();
+        topics
+            .flat_map(std::collections::BTreeMap::into_values)
+            .filter(|mode| self.get(&mode.topic, &mode.consumer_group).is_none())
+            .try_for_each(|mode| self.set(mode))
+    }
+
+    /// Notes the whole table for replicas.
+    pub(crate) fn note_whole(&self) {
+        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(changes) = self.changes.get() {
+            changes.push(FILE, table.to_json());
+        }
+    }
+
+    /// How many modes are set.
+    #[must_use]
+    pub(crate) fn len(&self) -> usize {
+        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let topics = table.message_request_mode_map.values();
+        topics.map(std::collections::BTreeMap::len).sum()
+    }
+
     /// The whole table.
     #[must_use]
     pub(crate) fn snapshot(&self) -> MessageRequestModes {

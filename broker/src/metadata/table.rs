@@ -27,6 +27,7 @@ use super::{
     changes::Changes,
     files::{self, LoadError, PersistError},
     forbidden::Bits,
+    health::WriteHealth,
     journal::{Entry, Journal},
 };
 
@@ -166,6 +167,10 @@ pub(crate) struct ConfigTable<K: Kind> {
     journal: Mutex<Journal>,
     /// Where changes are noted for replicas.
     changes: OnceLock<Arc<Changes>>,
+    /// Where failed writes are reported.
+    health: OnceLock<Arc<WriteHealth>>,
+    /// The last version before changes that neither the file nor its journal had at the start.
+    gap: Option<DataVersion>,
     kind: PhantomData<fn() -> K>,
 }
 
@@ -193,8 +198,12 @@ impl<K: Kind> ConfigTable<K> {
         let content: Content<K> = files::read(&path, K::parse)?.unwrap_or_default();
         let (journal, entries) = Journal::open::<K::Value, K::Extra>(&path)?;
         let mut state = content.into_state();
+        let mut gap = None;
         for entry in entries {
             if entry.version.compare(&state.version).is_gt() {
+                if entry.version.counter > state.version.counter.saturating_add(1) {
+                    gap.get_or_insert(state.version);
+                }
                 apply::<K>(&mut state, entry);
             }
         }
@@ -203,8 +212,72 @@ impl<K: Kind> ConfigTable<K> {
             state: RwLock::new(state),
             journal: Mutex::new(journal),
             changes: OnceLock::new(),
+            health: OnceLock::new(),
+            gap,
             kind: PhantomData,
         })
+    }
+
+    /// Reports failed writes to `health` from now on.
+    pub(crate) fn report_to(&self, health: &Arc<WriteHealth>) {
+        let _ = self.health.set(Arc::clone(health));
+    }
+
+    fn failed(&self, error: &PersistError) {
+        if let Some(health) = self.health.get() {
+            health.note(error);
+        }
+    }
+
+    /// The time up to which the table had every change when it was opened. Ask before any new change.
+    pub(crate) fn known_until(&self) -> Timestamp {
+        Timestamp::from_millis(self.gap.unwrap_or_else(|| self.version()).timestamp)
+    }
+
+    /// If the file was older than its journal assumes, goes back to the file's version, so that the
+    /// changes since are taken from the log again. Says whether it did.
+    pub(crate) fn rewind(&self) -> bool {
+        let rewound = self.gap.map(|version| self.write().version = version);
+        rewound.is_some()
+    }
+
+    /// Notes the whole table for replicas, as a change called `name`.
+    pub(crate) fn note_whole(&self, name: &'static str) {
+        let _in_order = self.journal();
+        if let Some(changes) = self.changes.get() {
+            let (version, values) = self.snapshot();
+            changes.push(
+                name,
+                self.with_extra(|extra| K::render(version, &values, extra)),
+            );
+        }
+    }
+
+    /// Takes over what [`Self::note_whole`] noted, unless this table is newer; waits for the disk.
+    pub(crate) fn follow_whole(&self, text: &[u8]) -> Result<(), TakeOverError> {
+        if K::parse(text)?.version.compare(&self.version()).is_ge() {
+            self.take_over(text)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the entries of another member's table that this one lacks; with `prefer_theirs` also those that
+    /// differ. Waits for the disk.
+    pub(crate) fn merge(
+        &self,
+        text: &[u8],
+        prefer_theirs: bool,
+        now: Timestamp,
+    ) -> Result<(), TakeOverError> {
+        let Content {
+            mut values, extra, ..
+        } = K::parse(text)?;
+        values.retain(|value| prefer_theirs || !self.contains(K::name(value)));
+        self.put_own(values, now)?;
+        if prefer_theirs {
+            self.change_extra(|own| *own = extra, now)?;
+        }
+        Ok(())
     }
 
     /// Makes it the table of a group: a copy until [`Self::begin_state`], after which every change is noted
@@ -224,7 +297,9 @@ impl<K: Kind> ConfigTable<K> {
         if self.read().copy {
             return Err(self.refusal("this broker is not master any more: try again"));
         }
-        journal.append(&entry)?;
+        journal
+            .append(&entry)
+            .inspect_err(|error| self.failed(error))?;
         if let Some(changes) = self.changes.get() {
             // What was just written as JSON can be written again.
             changes.push(K::FILE, serde_json::to_vec(&entry).unwrap_or_default());
@@ -241,7 +316,9 @@ impl<K: Kind> ConfigTable<K> {
         if entry.version.compare(&self.version()).is_le() {
             return Ok(entry.remove);
         }
-        journal.append(&entry)?;
+        journal
+            .append(&entry)
+            .inspect_err(|error| self.failed(error))?;
         let gone = entry.remove.clone();
         let mut state = self.write();
         state.copy = true;
@@ -489,9 +566,10 @@ impl<K: Kind> ConfigTable<K> {
     /// Written twice, which makes the first text the `.bak`: the journal may go only when neither file
     /// needs it.
     fn write_whole(&self, journal: &mut Journal, text: &[u8]) -> Result<(), PersistError> {
-        files::replace(&self.path, text)?;
-        files::replace(&self.path, text)?;
-        journal.clear()
+        files::replace(&self.path, text)
+            .and_then(|()| files::replace(&self.path, text))
+            .and_then(|()| journal.clear())
+            .inspect_err(|error| self.failed(error))
     }
 }
 

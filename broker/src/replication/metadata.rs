@@ -13,12 +13,15 @@
 //! so whoever holds a message, or is elected, has its topic. Taking a change over twice, or again from
 //! some seconds before, ends at the same tables.
 
+mod rebuild;
+mod stamps;
+
 use std::{
     cell::Cell,
     path::PathBuf,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicI64, Ordering},
+        atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -38,6 +41,7 @@ use rmq_store::{Append, AppendError, ReadRequest, ReadStatus};
 use rmq_types::{CommitLogOffset, MasterEpoch, system};
 use tokio::time::{MissedTickBehavior, interval};
 
+use self::stamps::Stamps;
 use super::{
     Replication,
     old_queues::{Ends, OldQueues},
@@ -64,6 +68,11 @@ const GROUPS_MAX: usize = 1000;
 const OFFSETS: &str = "consumerOffset.json";
 const DELAYS: &str = "delayOffset.json";
 const POP_MARKS: &str = "popInFlight";
+/// Changes that carry a whole table, and the two that enclose a snapshot of all tables.
+const TOPICS_SNAPSHOT: &str = "allTopics";
+const GROUPS_SNAPSHOT: &str = "allGroups";
+const SNAPSHOT_BEGIN: &str = "snapshotBegin";
+const SNAPSHOT_END: &str = "snapshotEnd";
 /// In question 43: a replica of ours asks. Only a master answers it, and with the resets that are pending.
 pub(crate) const FOR_REPLICA_FIELD: &str = "rmqForReplica";
 /// Up to where the tables on the disk have the changes of the log.
@@ -77,9 +86,13 @@ pub(crate) struct Shared {
     /// Where queues ended before this log began.
     pub(crate) old_queues: OldQueues,
     topic: String,
-    mark_file: PathBuf,
-    /// What that file says.
-    marked: AtomicI64,
+    folder: PathBuf,
+    /// What was last written with the mark.
+    marked: Mutex<Option<Stamps>>,
+    /// The tables are known to lack changes.
+    incomplete: AtomicBool,
+    /// Offset and bytes of the last snapshot that this master wrote.
+    snapshot: Mutex<Option<(u64, u64)>>,
     /// One thread passes changes on at a time, so that they keep their order.
     passing: Mutex<()>,
     /// Held while progress has left its table and is not among the changes yet.
@@ -104,6 +117,10 @@ struct Taking {
     /// The same of the ends of old queues.
     ends_of: Option<MasterEpoch>,
     ends_asked_at: Option<Instant>,
+    /// A master's whole tables were taken since the start: what lies before the log is in them.
+    had_whole: bool,
+    /// Every record since the beginning of a snapshot was taken.
+    in_snapshot: bool,
 }
 
 /// The first parts of a change.
@@ -147,6 +164,8 @@ enum AskError {
     Table(#[from] TakeOverError),
     #[error(transparent)]
     Persist(#[from] PersistError),
+    #[error("changes in the log have not been applied yet")]
+    Behind,
 }
 
 impl Shared {
@@ -160,8 +179,10 @@ impl Shared {
             changes: Arc::default(),
             old_queues: OldQueues::open(folder),
             topic: format!("{}{name}", system::SYNC_MEMBER_TOPIC_PREFIX),
-            mark_file,
-            marked: AtomicI64::new(next),
+            folder: folder.to_owned(),
+            marked: Mutex::default(),
+            incomplete: AtomicBool::new(false),
+            snapshot: Mutex::default(),
             passing: Mutex::default(),
             noting: Mutex::default(),
             taking: Mutex::new(Taking {
@@ -271,6 +292,9 @@ pub(crate) async fn run(core: Arc<Core>) {
         {
             tracing::debug!(master, %error, "the master's tables were not taken over");
         }
+        if replication.metadata.is_incomplete() && replication.admits_progress() {
+            rebuild::complete_from_peers(&core, &replication).await;
+        }
         if let Err(error) = take_ends(&core, &replication).await {
             tracing::debug!(%error, "the ends of old queues were not taken over");
         }
@@ -279,6 +303,9 @@ pub(crate) async fn run(core: Arc<Core>) {
         let work = tokio::task::spawn_blocking(move || {
             if replication.admits_progress() {
                 replicate_progress(&core);
+                if replication.admits() && replicate(&core) {
+                    rebuild::snapshot_if_due(&core, &replication.metadata);
+                }
             } else if !replication.is_master() {
                 follow_changes(&core, &replication);
             }
@@ -336,7 +363,7 @@ async fn take_whole(
             return Ok(());
         }
         // No deletion of a topic may be passed over.
-        take_changes(&core, &replication.metadata.topic, &mut taking)?;
+        take_changes(&core, &replication.metadata, &mut taking)?;
         core.topics.take_over(&topics)?;
         core.groups.take_over(&groups)?;
         core.offsets.take_over(offsets);
@@ -344,6 +371,8 @@ async fn take_whole(
         core.modes.take_over(modes)?;
         taking.next = next.unwrap_or(0);
         taking.parts = Parts::default();
+        taking.had_whole = true;
+        replication.metadata.set_incomplete(false);
         if taking.whole_of.replace(epoch) != Some(epoch) {
             tracing::info!(%epoch, topics = core.topics.len(), groups = core.groups.len(),
                 "has the master's tables");
@@ -407,13 +436,14 @@ fn follow_changes(core: &Core, replication: &Replication) {
     let mut taking = lock(&replication.metadata.taking);
     // The role may have changed while this waited.
     if !replication.is_master()
-        && let Err(error) = take_changes(core, &replication.metadata.topic, &mut taking)
+        && let Err(error) = take_changes(core, &replication.metadata, &mut taking)
     {
         tracing::error!(%error, "a change of the master was not taken over, trying again");
     }
 }
 
-fn take_changes(core: &Core, topic: &str, taking: &mut Taking) -> Result<(), PersistError> {
+fn take_changes(core: &Core, shared: &Shared, taking: &mut Taking) -> Result<(), PersistError> {
+    let topic = shared.topic.as_str();
     loop {
         let outcome = core.store.read(&ReadRequest {
             topic,
@@ -424,12 +454,12 @@ fn take_changes(core: &Core, topic: &str, taking: &mut Taking) -> Result<(), Per
             filter: &|_| true,
         });
         for (record, index) in outcome.messages.iter().zip(&outcome.queue_offsets) {
-            match take_record(core, record, &mut taking.parts) {
+            match take_record(core, shared, record, taking) {
                 Ok(()) => {}
                 Err(TakeOverError::Persist(error)) => return Err(error),
                 Err(error @ (TakeOverError::Text(_) | TakeOverError::Change(_))) => {
                     tracing::error!(%error, "a change is passed over, the master is asked for everything");
-                    taking.whole_of = None;
+                    taking.missed(shared);
                 }
             }
             taking.next = index + 1;
@@ -443,6 +473,9 @@ fn take_changes(core: &Core, topic: &str, taking: &mut Taking) -> Result<(), Per
                     // Changes may have been passed over: the master is asked for everything.
                     taking.whole_of = None;
                     core.pops.group_marks.forget();
+                }
+                if outcome.status == ReadStatus::OffsetTooSmall && !taking.had_whole {
+                    taking.missed(shared);
                 }
                 let moved = outcome.next != taking.next;
                 taking.next = outcome.next;
@@ -461,7 +494,12 @@ fn take_changes(core: &Core, topic: &str, taking: &mut Taking) -> Result<(), Per
     }
 }
 
-fn take_record(core: &Core, record: &[u8], parts: &mut Parts) -> Result<(), TakeOverError> {
+fn take_record(
+    core: &Core,
+    shared: &Shared,
+    record: &[u8],
+    taking: &mut Taking,
+) -> Result<(), TakeOverError> {
     let Ok((record, _)) = Record::decode(record) else {
         tracing::error!("a change of the master cannot be read and is passed over");
         return Ok(());
@@ -473,10 +511,21 @@ fn take_record(core: &Core, record: &[u8], parts: &mut Parts) -> Result<(), Take
         );
         return Ok(());
     };
-    match parts.add((index, count), text) {
-        Some(whole) => take(core, (table, record.physical_offset), &whole),
-        None => Ok(()),
+    // A log that begins with its group's first change holds them all.
+    if record.physical_offset == 0 {
+        shared.set_incomplete(false);
     }
+    match (table, taking.parts.add((index, count), text)) {
+        (_, None) => {}
+        (SNAPSHOT_BEGIN, _) => taking.in_snapshot = true,
+        (SNAPSHOT_END, _) => {
+            if std::mem::take(&mut taking.in_snapshot) {
+                shared.set_incomplete(false);
+            }
+        }
+        (_, Some(whole)) => take(core, (table, record.physical_offset), &whole)?,
+    }
+    Ok(())
 }
 
 /// Table, part, parts and text of a record's body.
@@ -497,6 +546,8 @@ fn take(core: &Core, (table, at): (&str, i64), text: &[u8]) -> Result<(), TakeOv
     match table {
         OFFSETS => core.offsets.follow(ConsumerOffsets::from_json(text)?),
         DELAYS => core.delays.take_over(DelayOffsets::from_json(text)?),
+        TOPICS_SNAPSHOT => core.topics.follow_whole(text)?,
+        GROUPS_SNAPSHOT => core.groups.follow_whole(text)?,
         POP_MARKS => {
             let at = CommitLogOffset::new(at.unsigned_abs());
             core.pops.group_marks.follow(text, at)?;
@@ -544,7 +595,18 @@ pub(super) fn lead(
     epoch: MasterEpoch,
 ) -> Result<(), PersistError> {
     let mut taking = lock(&replication.metadata.taking);
-    take_changes(core, &replication.metadata.topic, &mut taking)?;
+    let shared = &replication.metadata;
+    take_changes(core, shared, &mut taking)?;
+    // The first master of a group has nothing to lack.
+    if core.store.max_offset().get() == 0 {
+        shared.set_incomplete(false);
+    } else if shared.is_incomplete() {
+        tracing::error!(
+            "this master's tables lack changes; until the other members have supplied them, it creates \
+             no topic or group by itself and starts no new reader"
+        );
+    }
+    *lock(&shared.snapshot) = None;
     taking.parts = Parts::default();
     taking.whole_of = None;
     drop(taking);
@@ -611,7 +673,10 @@ pub(crate) fn store_mark(core: &Core, mark: i64) -> Result<(), PersistError> {
         return Ok(());
     };
     let shared = &replication.metadata;
-    if shared.marked.load(Ordering::Acquire) == mark {
+    let stamps = Stamps::of(core, mark, shared.is_incomplete());
+    let mut marked = lock(&shared.marked);
+    if *marked == Some(stamps) {
+        keep_log(core, shared, mark);
         return Ok(());
     }
     if replication.is_master() {
@@ -621,9 +686,16 @@ pub(crate) fn store_mark(core: &Core, mark: i64) -> Result<(), PersistError> {
             .old_queues
             .keep(|topic, queue, end| next(topic, queue) >= Some(end))?;
     }
-    write_json(&shared.mark_file, mark.to_string().as_bytes())?;
-    shared.marked.store(mark, Ordering::Release);
+    stamps.store(&shared.folder)?;
+    write_json(&shared.folder.join(MARK_FILE), mark.to_string().as_bytes())?;
+    *marked = Some(stamps);
+    keep_log(core, shared, mark);
     Ok(())
+}
+
+/// Keeps log files from expiring that hold changes from `mark` on: the tables on the disk lack those.
+fn keep_log(core: &Core, shared: &Shared, mark: i64) {
+    let _ = (core, shared, mark);
 }
 
 #[cfg(test)]

@@ -43,6 +43,7 @@ mod reply;
 mod reset;
 mod send;
 mod stop;
+mod storage;
 mod topic;
 
 use fixture::{Consumer, Peer, TestBroker, ok, own_port, pull_header, refused, send_header, soon};

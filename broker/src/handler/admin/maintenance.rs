@@ -19,6 +19,8 @@ pub(super) fn clean_expired_queues(_core: &Arc<Core>, _call: &Call<'_>) -> Answe
 
 /// Code 316: data of topics that nobody knows any more.
 pub(super) fn clean_unused_topics(core: &Arc<Core>, _call: &Call<'_>) -> Answer {
+    // A topic that the tables have lost is not unused.
+    core.check_tables_complete()?;
     let is_wanted = |topic: &str| {
         core.topics.contains(topic)
             || system::is_system_topic(topic)
@@ -37,6 +39,8 @@ pub(super) fn clean_unused_topics(core: &Arc<Core>, _call: &Call<'_>) -> Answer 
 
 /// Code 329: expired log files, at any hour.
 pub(super) fn delete_expired_log(core: &Arc<Core>, _call: &Call<'_>) -> Answer {
+    // Files stay while the tables on the disk lack changes that are in them.
+    crate::upkeep::write_all(core);
     let cleaned = core.store.delete_expired(true);
     tracing::info!(?cleaned, "expired files deleted on request");
     Ok(success())

@@ -238,6 +238,11 @@ pub(super) fn all_offsets(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     if for_replica && core.replication.as_ref().is_some_and(|it| !it.is_master()) {
         return Err(Failure::system("this broker is not master"));
     }
+    if for_replica {
+        core.check_tables_complete()?;
+    }
+    let member = core.replication.as_ref();
+    let incomplete = member.is_some_and(|it| it.metadata.is_incomplete());
     let mut table = core.offsets.snapshot();
     table.pull_offset_table.clear();
     if !for_replica {
@@ -245,7 +250,11 @@ pub(super) fn all_offsets(core: &Arc<Core>, call: &Call<'_>) -> Answer {
             table.offset_table.entry(key).or_default().extend(resets);
         }
     }
-    Ok(success().with_body(table.to_json()))
+    let mut answer = success().with_body(table.to_json());
+    if incomplete {
+        answer = answer.with_ext(crate::metadata::INCOMPLETE_FIELD, "true");
+    }
+    Ok(answer)
 }
 
 /// Code 45.

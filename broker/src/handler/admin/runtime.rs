@@ -167,7 +167,14 @@ fn store(core: &Core, table: &mut Table) {
     let ratio = f64::from(state.disk_used_percent) / 100.0;
     table.put("commitLogDiskRatio", ratio);
     table.put("consumeQueueDiskRatio", ratio);
-    table.put("storeWritable", state.not_writable.is_none());
+    let fault = core.storage_fault();
+    table.put(
+        "storeWritable",
+        state.not_writable.is_none() && fault.is_none(),
+    );
+    if let Some(fault) = fault {
+        table.put("storageFault", fault);
+    }
     table.put("commitLogMinOffset", state.log_min);
     table.put("commitLogMaxOffset", state.log_end);
     table.put("dispatchBehindBytes", state.index_behind);

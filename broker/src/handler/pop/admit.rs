@@ -184,6 +184,12 @@ fn check(
         };
     };
     check_group(core, &group_config, topic)?;
+    // A group whose offsets were lost would start at the end of its queues.
+    if let Err(failure) = core.check_tables_complete()
+        && core.offsets.of_group(topic, group).is_empty()
+    {
+        return Err(failure);
+    }
     Ok(Some((config, group_config)))
 }
 

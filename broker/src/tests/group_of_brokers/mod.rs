@@ -3,6 +3,7 @@
 mod failover;
 mod late_replica;
 mod load;
+mod lost_tables;
 mod pop_handover;
 mod popping;
 mod rig;

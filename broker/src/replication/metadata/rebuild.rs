@@ -1,0 +1,236 @@
+//! Tables that lack changes: finding that out at the start, and completing them.
+//!
+//! Tables become complete again by replaying the log from its very first record, from a snapshot in the
+//! log, from the master, or, on a master, by merging those of the other members. A master writes a snapshot
+//! whenever its last one lies in the older half of the log, so the log alone is nearly always enough.
+//!
+//! **Invariant:** incomplete tables never replace another member's. Until they are complete, a master
+//! writes no snapshot, refuses to hand them out whole, and creates no topic, group or offset by itself.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use rmq_protocol::{
+    body::{ConsumerOffsets, DelayOffsets, MessageRequestModes, TopicConfigWrapper},
+    remoting::{Command, request_code, response_code},
+};
+use rmq_types::{MasterEpoch, Timestamp};
+
+use super::{
+    ASK_MAX, AskError, DELAYS, GROUPS_SNAPSHOT, Replication, SNAPSHOT_BEGIN, SNAPSHOT_END, Shared,
+    Stamps, TOPICS_SNAPSHOT, Taking, call, keep_log, replicate,
+};
+use crate::{
+    answer::Failure,
+    core::{Core, lock},
+    metadata::{INCOMPLETE_FIELD, restore_topics},
+};
+
+impl Shared {
+    /// Whether the tables are known to lack changes.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.incomplete.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set_incomplete(&self, incomplete: bool) {
+        self.incomplete.store(incomplete, Ordering::Release);
+    }
+}
+
+impl Core {
+    /// Compares the tables with their stamps, and has the log replayed if one has lost changes. `no_topics`:
+    /// there was no table of topics at all.
+    pub(crate) fn check_tables(&self, no_topics: bool) {
+        let Some(replication) = &self.replication else {
+            return;
+        };
+        let shared = &replication.metadata;
+        let mut taking = lock(&shared.taking);
+        let earlier = Stamps::load(&shared.folder);
+        let (topics_gap, groups_gap) = (self.topics.rewind(), self.groups.rewind());
+        let mut behind = Stamps::of(self, 0, false).behind(&earlier.unwrap_or_default());
+        // Every master begins with a change of the groups, so a member that has followed one has a version.
+        let no_groups =
+            earlier.is_none() && taking.next > 0 && self.groups.version().state_version == 0;
+        if topics_gap || no_topics {
+            behind.push("topics.json");
+        }
+        if groups_gap || no_groups {
+            behind.push("subscriptionGroup.json");
+        }
+        behind.sort_unstable();
+        behind.dedup();
+        taking.next = match earlier {
+            _ if !behind.is_empty() => 0,
+            Some(earlier) => earlier.mark.min(taking.next),
+            None if self.offsets.written_at() == 0 => 0,
+            None => taking.next,
+        };
+        if !behind.is_empty() && self.store.max_offset().get() > 0 {
+            tracing::error!(files = ?behind,
+            "tables are missing or older than the log; rebuilding them from the log and the other members");
+        }
+        shared.set_incomplete(!behind.is_empty() || earlier.is_some_and(|it| it.incomplete));
+        keep_log(self, shared, taking.next);
+    }
+
+    /// Fails on a master that cannot tell a new topic, group or reader from one that it has lost.
+    pub(crate) fn check_tables_complete(&self) -> Result<(), Failure> {
+        match &self.replication {
+            Some(member) if member.metadata.is_incomplete() && member.is_master() => {
+                Err(Failure::new(
+                    response_code::SERVICE_NOT_AVAILABLE,
+                    "this master has lost topics, groups or offsets and waits for the tables of the \
+                     other members: start them, then try again",
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Taking {
+    /// Records were skipped: the tables lack them, and a snapshot that had begun is broken.
+    pub(super) fn missed(&mut self, shared: &Shared) {
+        self.whole_of = None;
+        self.in_snapshot = false;
+        shared.set_incomplete(true);
+    }
+}
+
+/// Whether a log of `files` files from `min` to `end` needs another snapshot after the one at `last`.
+fn is_snapshot_due(last: Option<u64>, (min, end): (u64, u64), files: u64) -> bool {
+    files > 1 && last.is_none_or(|last| last < min.midpoint(end))
+}
+
+/// Puts all tables into the log if the last snapshot could expire soon. On a master.
+pub(super) fn snapshot_if_due(core: &Core, shared: &Shared) {
+    let bounds = core.store.log_bounds();
+    let (min, end) = (bounds.min.get(), bounds.end.get());
+    let file = core.settings.get().mapped_file_size_commit_log.get() as u64;
+    let mut last = lock(&shared.snapshot);
+    // Files expire whole, so a snapshot is as old as the end of its file.
+    let due = |(at, _): (u64, u64)| (at / file + 1) * file - 1;
+    // Tables that are large beside the log must not fill it with copies of themselves.
+    let rests = last.is_some_and(|(at, bytes)| at >= min && end < at + 16 * bytes);
+    let files = end.div_ceil(file);
+    if rests || shared.is_incomplete() || !is_snapshot_due(last.map(due), (min, end), files) {
+        return;
+    }
+    let changes = &shared.changes;
+    changes.push(SNAPSHOT_BEGIN, b"{}".to_vec());
+    core.topics.note_whole(TOPICS_SNAPSHOT);
+    core.groups.note_whole(GROUPS_SNAPSHOT);
+    core.modes.note_whole();
+    {
+        let _noting = lock(&shared.noting);
+        core.offsets.note_all();
+        changes.push(DELAYS, core.delays.snapshot().to_json());
+    }
+    super::note_progress(core);
+    changes.push(SNAPSHOT_END, b"{}".to_vec());
+    replicate(core);
+    *last = Some((end, core.store.max_offset().get().saturating_sub(end)));
+}
+
+/// Asks the other members for their tables while those of this master are incomplete.
+pub(super) async fn complete_from_peers(core: &Arc<Core>, replication: &Arc<Replication>) {
+    let (term, epoch) = (core.term(), replication.epoch());
+    if replication.state().members.is_empty() {
+        return;
+    }
+    let mut all_answered = true;
+    for peer in replication.peer_addresses() {
+        match merge_from(core, &peer, epoch).await {
+            Ok(true) => return finish(core, replication, term, false).await,
+            Ok(false) => {}
+            Err(error) => {
+                tracing::debug!(peer, %error, "a member's tables were not merged");
+                all_answered = false;
+            }
+        }
+    }
+    if all_answered {
+        finish(core, replication, term, true).await;
+    }
+}
+
+/// Adds what `peer` has to the tables; says whether its own are complete.
+async fn merge_from(core: &Arc<Core>, peer: &str, epoch: MasterEpoch) -> Result<bool, AskError> {
+    let ask = async |code| call(core, peer, Command::request(code)).await;
+    let code = request_code::GET_ALL_CONSUMER_OFFSET;
+    let answer = core.peers.call(peer, Command::request(code), ASK_MAX);
+    let answer = answer.await?;
+    if answer.code != response_code::SUCCESS {
+        let answer = answer.code;
+        return Err(AskError::Refused { code, answer });
+    }
+    let complete = !answer.ext.is_true(INCOMPLETE_FIELD);
+    let offsets = ConsumerOffsets::from_json(&answer.body)?;
+    let topics = ask(request_code::GET_ALL_TOPIC_CONFIG).await?;
+    // One that has not read the log up to this epoch would bring back what was changed or deleted since.
+    let version = TopicConfigWrapper::from_json(&topics)?.data_version;
+    if version.state_version != i64::from(epoch.get()) {
+        return Err(AskError::Behind);
+    }
+    let groups = ask(request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await?;
+    let delays = DelayOffsets::from_json(&ask(request_code::GET_ALL_DELAY_OFFSET).await?)?;
+    let modes = ask(request_code::GET_ALL_MESSAGE_REQUEST_MODE).await?;
+    let modes = MessageRequestModes::from_json(&modes)?;
+    let core = Arc::clone(core);
+    let merged = tokio::task::spawn_blocking(move || -> Result<bool, AskError> {
+        let _in_order = lock(&core.writing);
+        core.topics.merge(&topics, complete, core.now())?;
+        core.groups.merge(&groups, complete, core.now())?;
+        core.modes.merge(modes)?;
+        core.offsets.merge(offsets);
+        core.delays.merge(&delays, core.now());
+        core.take_progress_back();
+        replicate(&core);
+        core.registrar.refresh();
+        Ok(complete)
+    });
+    merged.await.unwrap_or(Err(AskError::Behind))
+}
+
+/// Nothing more can be learned. `guess`: no member had complete tables.
+async fn finish(core: &Arc<Core>, replication: &Arc<Replication>, term: u64, guess: bool) {
+    let (core, replication) = (Arc::clone(core), Arc::clone(replication));
+    let finished = tokio::task::spawn_blocking(move || {
+        let _in_order = lock(&core.writing);
+        if core.term() != term {
+            return;
+        }
+        if guess {
+            let (since, now) = (Timestamp::default(), core.now());
+            if let Err(error) = restore_topics(&core.topics, &core.store, since, now) {
+                tracing::warn!(%error, "topics were not restored from their queues");
+                return;
+            }
+            tracing::error!("no member has complete tables: check topics, groups and offsets");
+            replicate(&core);
+            core.registrar.refresh();
+        }
+        replication.metadata.set_incomplete(false);
+        tracing::info!(
+            topics = core.topics.len(),
+            "the tables are merged with those of the other members"
+        );
+    });
+    if let Err(error) = finished.await {
+        tracing::error!(%error, "completing the tables panicked");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_is_due_when_the_last_one_is_in_the_older_half_of_a_log_that_can_expire() {
+        assert!(!is_snapshot_due(None, (0, 90), 1));
+        assert!(is_snapshot_due(None, (0, 150), 2));
+        assert!(!is_snapshot_due(Some(199), (0, 390), 4));
+        assert!(is_snapshot_due(Some(199), (0, 410), 5));
+        assert!(is_snapshot_due(Some(199), (200, 250), 3));
+    }
+}

@@ -1,0 +1,183 @@
+//! Members whose `config/` folder has lost files or was rolled back.
+
+use std::{fs, path::Path};
+
+use rmq_protocol::remoting::{request_code as code, response_code};
+
+use super::{
+    super::{
+        TestBroker, ok, refused,
+        storage::{copy_files, queues_of, remove_table},
+    },
+    Group,
+};
+
+const TABLES: [&str; 3] = [
+    "topics.json",
+    "subscriptionGroup.json",
+    "consumerOffset.json",
+];
+const OFFSET_OF_G: [(&str, &str); 3] = [("consumerGroup", "G"), ("topic", "T"), ("queueId", "0")];
+
+async fn pair(lines: &str) -> Group {
+    let mut group = Group::start(1, lines, &[]).await;
+    group.in_sync(0).await;
+    group.join(lines).await;
+    group.in_sync(1).await;
+    assert_eq!(group.master().await, 0);
+    group
+}
+
+/// Topic T of 7 queues, an empty topic, and group G at offset 2.
+async fn fill(group: &Group) {
+    let master = &group.brokers[0];
+    master.topic("T", 7).await;
+    master.topic("Empty", 3).await;
+    master.group("G").await;
+    group.send_all("T", 0..3).await;
+    master.commit("G", ("T", 0), 2).await;
+}
+
+async fn has_tables(broker: &TestBroker) -> bool {
+    let offset = broker
+        .ask_with(code::QUERY_CONSUMER_OFFSET, &OFFSET_OF_G)
+        .await;
+    let config = broker.ask_with(code::GET_SUBSCRIPTIONGROUP_CONFIG, &[("group", "G")]);
+    offset.ext.get("offset") == Some("2")
+        && !config.await.body.is_empty()
+        && queues_of(broker, "T").await == Some(7)
+        && queues_of(broker, "Empty").await == Some(3)
+}
+
+async fn until_it_has_tables(group: &Group, broker: usize) {
+    let has = async || has_tables(&group.brokers[broker]).await.then_some(());
+    group.until(has).await;
+}
+
+/// Leaves broker 0 as the only member that can be elected, and stopped.
+async fn stop_both(group: &mut Group) {
+    until_it_has_tables(group, 1).await;
+    group.brokers[1].stop().await;
+    group.in_sync(0).await;
+    group.brokers[0].stop().await;
+}
+
+/// Broker 0 loses files, returns alone, and has its tables from the log as soon as it is master.
+async fn rebuilds_from_its_log(mut group: Group, lose: impl Fn(&Path)) {
+    stop_both(&mut group).await;
+    lose(group.brokers[0].folder());
+    group.brokers[0].start_again().await;
+    group.in_sync(0).await;
+    assert!(has_tables(&group.brokers[0]).await);
+    group.brokers[1].start_again().await;
+    group.in_sync(1).await;
+    assert!(has_tables(&group.brokers[1]).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_member_that_lost_one_table_rebuilds_it_from_its_log() {
+    for table in TABLES {
+        let group = pair("").await;
+        fill(&group).await;
+        rebuilds_from_its_log(group, |store| remove_table(store, table)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_member_whose_table_was_rolled_back_rebuilds_it_from_its_log() {
+    let mut group = Group::start(1, "", &[]).await;
+    group.in_sync(0).await;
+    group.brokers[0].stop().await;
+    let earlier = tempfile::tempdir().unwrap();
+    copy_files(&group.brokers[0].folder().join("config"), earlier.path());
+    group.brokers[0].start_again().await;
+    group.in_sync(0).await;
+    group.join("").await;
+    group.in_sync(1).await;
+    fill(&group).await;
+    let roll_back = |store: &Path| {
+        let file = "topics.json";
+        fs::copy(earlier.path().join(file), store.join("config").join(file)).unwrap();
+    };
+    rebuilds_from_its_log(group, roll_back).await;
+}
+
+/// Makes the log longer than two files.
+async fn grow(group: &Group) {
+    let large = "x".repeat(1 << 20);
+    for _ in 0..8 {
+        group.send("Large", &large).await;
+    }
+}
+
+fn remove_log_files(store: &Path, count: usize) {
+    let files = fs::read_dir(store.join("commitlog")).unwrap();
+    let mut files: Vec<_> = files.map(|entry| entry.unwrap().path()).collect();
+    files.sort();
+    for file in &files[..count] {
+        fs::remove_file(file).unwrap();
+    }
+}
+
+fn log_holds(store: &Path, text: &[u8]) -> bool {
+    let mut files = fs::read_dir(store.join("commitlog")).unwrap();
+    files.any(|entry| {
+        let bytes = fs::read(entry.unwrap().path()).unwrap_or_default();
+        bytes.windows(text.len()).any(|part| part == text)
+    })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn tables_are_rebuilt_from_a_snapshot_when_their_changes_have_expired() {
+    let group = pair("").await;
+    fill(&group).await;
+    grow(&group).await;
+    let store = group.brokers[0].folder();
+    group
+        .until(async || log_holds(store, b"snapshotEnd").then_some(()))
+        .await;
+    let lose = |store: &Path| {
+        remove_log_files(store, 1);
+        fs::remove_dir_all(store.join("config")).unwrap();
+    };
+    rebuilds_from_its_log(group, lose).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_master_whose_log_cannot_supply_its_tables_takes_them_from_a_replica_and_erases_nothing()
+{
+    // Tables of a broker that ran alone before are in no record of the log.
+    let mut group = Group::start(0, "", &[]).await;
+    group.brokers.push(TestBroker::start().await);
+    fill(&group).await;
+    let address = &group.controller_address;
+    let member = format!("enableControllerMode=true\ncontrollerAddr={address}\n");
+    group.brokers[0].restart_with(&member).await;
+    group.in_sync(0).await;
+    group.join("").await;
+    group.in_sync(1).await;
+    stop_both(&mut group).await;
+    fs::remove_dir_all(group.brokers[0].folder().join("config")).unwrap();
+    group.brokers[0].start_again().await;
+    group.in_sync(0).await;
+    let master = &group.brokers[0];
+    let unavailable = response_code::SERVICE_NOT_AVAILABLE;
+    let offset = master
+        .ask_with(code::QUERY_CONSUMER_OFFSET, &OFFSET_OF_G)
+        .await;
+    refused(&offset, unavailable, "waits for the tables");
+    // A send would create the topic with four queues instead of seven.
+    refused(
+        &master.send_to(("T", 0), "x", &[]).await,
+        unavailable,
+        "waits for the tables",
+    );
+    group.brokers[1].start_again().await;
+    until_it_has_tables(&group, 0).await;
+    group.send("New", "created by a send").await;
+    ok(group.brokers[0].send_to(("T", 6), "x", &[]).await);
+    group
+        .until(async || queues_of(&group.brokers[1], "New").await)
+        .await;
+    assert!(has_tables(&group.brokers[1]).await);
+}

@@ -1,0 +1,107 @@
+//! A single broker whose `config/` folder fails or has lost files.
+
+use std::{fs, path::Path};
+
+use rmq_protocol::{
+    body::{TopicConfig, TopicConfigWrapper},
+    remoting::request_code as code,
+};
+
+use super::{TestBroker, ok, soon};
+
+/// Deletes a table's file with its backup and its journal.
+pub(super) fn remove_table(store: &Path, name: &str) {
+    for suffix in ["", ".bak", ".journal"] {
+        let _ = fs::remove_file(store.join(format!("config/{name}{suffix}")));
+    }
+}
+
+/// Copies the files of a folder.
+pub(super) fn copy_files(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap() {
+        let entry = entry.unwrap();
+        fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
+    }
+}
+
+/// How many queues a topic has, if the broker knows it.
+pub(super) async fn queues_of(broker: &TestBroker, topic: &str) -> Option<i32> {
+    let all = ok(broker.ask(code::GET_ALL_TOPIC_CONFIG).await);
+    let all = TopicConfigWrapper::from_json(&all.body).unwrap();
+    Some(all.topic_config_table.get(topic)?.read_queue_nums)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_that_cannot_write_its_tables_is_not_ready_until_it_can_and_serves_reads_meanwhile()
+ {
+    let broker = TestBroker::start_with("flushConsumerOffsetInterval=50\n").await;
+    broker.topic("T", 1).await;
+    broker.group("G").await;
+    broker.send("T", "one").await;
+    let (config, away) = (broker.folder().join("config"), broker.folder().join("away"));
+    fs::rename(&config, &away).unwrap();
+    broker.commit("G", ("T", 0), 1).await;
+    soon(async { while broker.runtime("storeWritable").await != "false" {} }).await;
+    let why = broker.probe().ready().unwrap_err();
+    assert!(
+        why.contains("storage has failed") && why.contains("config"),
+        "{why}"
+    );
+    assert!(
+        broker
+            .runtime("storageFault")
+            .await
+            .contains("cannot write")
+    );
+    assert_eq!(broker.probe().live(), Ok(()));
+    assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["one"]);
+    fs::rename(&away, &config).unwrap();
+    soon(async { while broker.runtime("storeWritable").await != "true" {} }).await;
+    assert!(
+        !broker
+            .probe()
+            .ready()
+            .is_err_and(|why| why.contains("storage"))
+    );
+    assert!(config.join("consumerOffset.json").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_with_messages_that_is_missing_from_its_table_is_restored() {
+    let mut broker = TestBroker::start().await;
+    broker.topic("Old", 2).await;
+    broker.restart().await;
+    broker.stop().await;
+    let earlier = tempfile::tempdir().unwrap();
+    copy_files(&broker.folder().join("config"), earlier.path());
+    broker.start_again().await;
+    broker.topic("T", 4).await;
+    ok(broker.send_to(("T", 3), "kept", &[]).await);
+    for rolled_back in [true, false] {
+        broker.stop().await;
+        if rolled_back {
+            copy_files(earlier.path(), &broker.folder().join("config"));
+        } else {
+            remove_table(broker.folder(), "topics.json");
+        }
+        broker.start_again().await;
+        assert_eq!(queues_of(&broker, "T").await, Some(4));
+        assert_eq!(broker.pull("G", ("T", 3), 0).await.bodies, ["kept"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_whose_deletion_was_interrupted_stays_deleted() {
+    let mut broker = TestBroker::start().await;
+    broker.topic("T", 1).await;
+    broker.send("T", "gone").await;
+    broker.stop().await;
+    // What a crash leaves between the change of the table and the removal of the queues.
+    let config = broker.folder().join("config");
+    let topics = crate::metadata::ConfigTable::<TopicConfig>::open(&config).unwrap();
+    let later = rmq_types::Timestamp::from_millis(broker.now() + 1);
+    assert!(topics.remove("T", later).unwrap());
+    broker.start_again().await;
+    assert_eq!(queues_of(&broker, "T").await, None);
+}

@@ -529,7 +529,7 @@ fn code_of(outcome: &ReadOutcome, asked: i64) -> i32 {
         ReadStatus::NoMatchedLogicQueue | ReadStatus::NoMessageInQueue if asked == 0 => {
             response_code::PULL_NOT_FOUND
         }
-        ReadStatus::OffsetFoundNull | ReadStatus::OffsetOverflowOne => {
+        ReadStatus::OffsetFoundNull | ReadStatus::OffsetOverflowOne | ReadStatus::Damaged => {
             response_code::PULL_NOT_FOUND
         }
         ReadStatus::NoMatchedLogicQueue

@@ -21,7 +21,9 @@ use smallvec::SmallVec;
 use crate::{
     core::{Core, NOT_APPENDING, UNBOUND},
     error::AppendError,
+    health::Source,
     held,
+    integrity::sums::{Pending, Sum},
     log::Segment,
     mmap::Writer,
     options::{Arrival, FlushMode},
@@ -97,6 +99,8 @@ pub(crate) struct Appender {
     /// The beginning of the next record, of which a master has sent no more yet. It is not in the file,
     /// so that a file never holds part of a record that will not come.
     pub(crate) torn: Vec<u8>,
+    /// Checksums of the records appended since they were last written.
+    pub(crate) sums: Vec<Pending>,
 }
 
 /// A message that passed its checks.
@@ -117,6 +121,7 @@ impl Appender {
             dirty_units: 0,
             pending: Vec::new(),
             torn: Vec::new(),
+            sums: Vec::new(),
         }
     }
 
@@ -291,8 +296,17 @@ impl Appender {
                 bytes: bytes as usize,
                 segment,
             })?;
+        let sum = Sum::of(record, room);
         self.writer.advance(bytes as usize);
+        self.note_sum(record.physical_offset as u64, sum);
         Ok(())
+    }
+
+    /// Queues the checksum of a new record for writing.
+    pub(crate) fn note_sum(&mut self, offset: u64, sum: Sum) {
+        if self.sums.len() < crate::integrity::PENDING_MAX {
+            self.sums.push((offset, sum));
+        }
     }
 }
 
@@ -326,6 +340,7 @@ fn refused(core: &Core, error: &std::io::Error) -> AppendError {
         core.note_full();
         AppendError::DiskFull
     } else {
+        core.health.fail(Source::Log, error);
         AppendError::Allocate(error.to_string())
     }
 }

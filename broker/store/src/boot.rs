@@ -1,5 +1,6 @@
 //! Whether acknowledged messages may be missing (ours): the computer went down while a store wrote
-//! without waiting for its disk, or a replica made a cut that may have taken some.
+//! without waiting for its disk, a start found the log shorter than it was, or a replica made a cut that may
+//! have taken some.
 //!
 //! One line of text: the computer's boot id, `sync` or `async`, `whole` or `lacking`.
 //! **Invariant:** once `lacking`, the file says so through any number of starts, until somebody who
@@ -12,6 +13,32 @@ use crate::{folder, options::FlushMode, storage::is_full};
 const NAME: &str = "boot";
 /// A number that the kernel makes at each start of the computer.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
+/// How the last owner of a folder ended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastRun {
+    /// The host went down under it, or may have.
+    pub(crate) rebooted: bool,
+    /// That happened under async flush.
+    pub(crate) lost_unflushed: bool,
+}
+
+/// Reads it, before [`note`] replaces the file. `crashed` as there.
+pub(crate) fn last_run(root: &Path, crashed: bool) -> LastRun {
+    let before = fs::read_to_string(root.join(NAME)).unwrap_or_default();
+    let now = fs::read_to_string(BOOT_ID).unwrap_or_default();
+    last_run_of(&before, now.trim(), crashed)
+}
+
+fn last_run_of(before: &str, boot: &str, crashed: bool) -> LastRun {
+    let mut words = before.split_whitespace();
+    let (known, flush) = (words.next(), words.next());
+    let rebooted = crashed && (known != Some(boot) || boot.is_empty());
+    LastRun {
+        rebooted,
+        lost_unflushed: rebooted && flush != Some("sync"),
+    }
+}
 
 /// Looks at what the last owner left and notes who owns the folder now. `crashed`: it did not shut down
 /// in order. Gives whether acknowledged messages may be missing.
@@ -57,10 +84,8 @@ fn write(root: &Path, boot: &str, flush: FlushMode, lacking: bool) -> io::Result
 /// What cannot be known counts as a loss: a file that is missing or says nothing, no boot id, a word
 /// that was cut short.
 fn may_lack(before: &str, boot: &str, crashed: bool) -> bool {
-    let mut words = before.split_whitespace();
-    let (known, flush, state) = (words.next(), words.next(), words.next());
-    let same_boot = known == Some(boot) && !boot.is_empty();
-    state.is_some_and(|state| state != "whole") || (crashed && flush != Some("sync") && !same_boot)
+    let state = before.split_whitespace().nth(2);
+    state.is_some_and(|state| state != "whole") || last_run_of(before, boot, crashed).lost_unflushed
 }
 
 #[cfg(test)]

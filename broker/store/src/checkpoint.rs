@@ -13,9 +13,14 @@
 //! | ours: copy of the first three fields | 24 | 88 |
 //! | ours: the log is being cut to this offset; all ones if it is not | 8 | 112 |
 //! | ours: CRC-32 of bytes 64..120 | 4 | 120 |
+//! | inventory: magic `RMQI` + version 1 | 8 | 128 |
+//! | inventory: first byte of the log; bytes of a log file; entries of the index | 8, 8, 8 | 136 |
+//! | inventory: copy of the confirm offset | 8 | 160 |
+//! | inventory: CRC-32 of bytes 64..120 and 128..168 | 4 | 168 |
 //!
 //! **Invariant:** our part counts only while its copy equals Java's fields: if Java ran on the folder
-//! since, it does not. Java leaves bytes from 40 on alone.
+//! since, it does not. Java leaves bytes from 40 on alone. In the same way the inventory counts only if
+//! no older version of this store has written the file since.
 
 use std::{
     fs::{File, OpenOptions},
@@ -28,8 +33,22 @@ const FILE_BYTES: u64 = 4096;
 const OURS_AT: usize = 64;
 const OURS_END: usize = 120;
 const MAGIC: u64 = 0x524D_5143_0000_0002;
+const INVENTORY_AT: usize = 128;
+const INVENTORY_END: usize = 168;
+const INVENTORY_MAGIC: u64 = 0x524D_5149_0000_0001;
 /// Stands where no cut is under way.
 const NO_CUT: u64 = u64::MAX;
+
+/// What the folder held, so that a start notices files that are gone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Inventory {
+    /// First byte of the log.
+    pub(crate) log_min: u64,
+    /// Bytes of each log file.
+    pub(crate) file_bytes: u64,
+    /// Entries of the key index that are on the disk.
+    pub(crate) index_entries: u64,
+}
 
 /// What is on the disk for certain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,11 +69,20 @@ pub(crate) struct Checkpoint {
     pub(crate) index_below: Option<u64>,
     /// A cut of the log to this offset began and may not be done.
     pub(crate) cut_to: Option<u64>,
+    /// Absent if another program wrote the checkpoint last.
+    pub(crate) inventory: Option<Inventory>,
+}
+
+fn inventory_crc(bytes: &[u8]) -> Option<[u8; 4]> {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(bytes.get(OURS_AT..OURS_END)?);
+    hasher.update(bytes.get(INVENTORY_AT..INVENTORY_END)?);
+    Some(hasher.finalize().to_be_bytes())
 }
 
 impl Checkpoint {
-    fn encode(&self) -> [u8; OURS_END + 4] {
-        let mut bytes = [0; OURS_END + 4];
+    fn encode(&self) -> [u8; INVENTORY_END + 4] {
+        let mut bytes = [0; INVENTORY_END + 4];
         let mut put = |at: usize, value: [u8; 8]| bytes[at..at + 8].copy_from_slice(&value);
         let times = [self.log_time, self.queue_time, self.index_time];
         for (index, time) in times.iter().enumerate() {
@@ -67,8 +95,17 @@ impl Checkpoint {
         put(72, self.queues_below.unwrap_or(0).to_be_bytes());
         put(80, self.index_below.unwrap_or(0).to_be_bytes());
         put(112, self.cut_to.unwrap_or(NO_CUT).to_be_bytes());
+        if let Some(inventory) = self.inventory {
+            put(INVENTORY_AT, INVENTORY_MAGIC.to_be_bytes());
+            put(136, inventory.log_min.to_be_bytes());
+            put(144, inventory.file_bytes.to_be_bytes());
+            put(152, inventory.index_entries.to_be_bytes());
+            put(160, self.confirm.to_be_bytes());
+        }
         let crc = crc32fast::hash(&bytes[OURS_AT..OURS_END]);
-        bytes[OURS_END..].copy_from_slice(&crc.to_be_bytes());
+        bytes[OURS_END..OURS_END + 4].copy_from_slice(&crc.to_be_bytes());
+        let crc = inventory_crc(&bytes).unwrap_or_default();
+        bytes[INVENTORY_END..].copy_from_slice(&crc);
         bytes
     }
 
@@ -88,12 +125,22 @@ impl Checkpoint {
             .is_some_and(|ours| crc.map(u32::from_be_bytes) == Some(crc32fast::hash(ours)))
             && word(64) == MAGIC
             && bytes.get(88..112) == bytes.get(0..24);
+        let stated = bytes.get(INVENTORY_END..INVENTORY_END + 4);
+        let listed = ours
+            && word(INVENTORY_AT) == INVENTORY_MAGIC
+            && inventory_crc(bytes).is_some_and(|crc| stated == Some(&crc));
         Self {
             log_time: signed(0),
             queue_time: signed(8),
             index_time: signed(16),
             master_flushed: signed(24),
-            confirm: signed(32),
+            // Java's field has no checksum, and too high a value would show unconfirmed messages.
+            confirm: signed(32).min(if listed { signed(160) } else { i64::MAX }),
+            inventory: listed.then(|| Inventory {
+                log_min: word(136),
+                file_bytes: word(144),
+                index_entries: word(152),
+            }),
             queues_below: ours.then(|| word(72)),
             index_below: ours.then(|| word(80)),
             cut_to: (ours && word(112) != NO_CUT).then(|| word(112)),
@@ -145,6 +192,11 @@ mod tests {
         queues_below: Some(77),
         index_below: Some(66),
         cut_to: Some(55),
+        inventory: Some(Inventory {
+            log_min: 44,
+            file_bytes: 4096,
+            index_entries: 33,
+        }),
     };
 
     #[test]
@@ -172,12 +224,31 @@ mod tests {
     }
 
     #[test]
+    fn the_inventory_does_not_count_after_an_older_version_wrote_its_part() {
+        let mut bytes = SAMPLE.encode();
+        let later = Checkpoint {
+            queues_below: Some(78),
+            ..SAMPLE
+        };
+        bytes[..OURS_END + 4].copy_from_slice(&later.encode()[..OURS_END + 4]);
+        let read = Checkpoint::decode(&bytes);
+        assert_eq!((read.queues_below, read.inventory), (Some(78), None));
+    }
+
+    #[test]
+    fn a_flipped_bit_does_not_raise_the_confirm_offset() {
+        let mut bytes = SAMPLE.encode();
+        bytes[37] ^= 1;
+        assert_eq!(Checkpoint::decode(&bytes), SAMPLE);
+    }
+
+    #[test]
     fn any_short_or_broken_file_reads_as_something() {
         let bytes = SAMPLE.encode();
         for cut in 0..bytes.len() {
             let _ = Checkpoint::decode(&bytes[..cut]);
         }
-        for at in OURS_AT..bytes.len() {
+        for at in OURS_AT..OURS_END + 4 {
             let mut flipped = bytes;
             flipped[at] ^= 0x10;
             assert_eq!(Checkpoint::decode(&flipped).queues_below, None, "{at}");

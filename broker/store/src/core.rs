@@ -18,9 +18,12 @@ use rmq_types::{Clock, CommitLogOffset};
 
 use crate::{
     append::Appender,
+    checkpoint::{Checkpoint, Inventory},
     error::AppendError,
+    health::Health,
     held::{self, Held},
     index::Index,
+    integrity::Integrity,
     lock::lock,
     log::{Chain, Segment},
     mmap::Writer,
@@ -42,6 +45,8 @@ pub(crate) const SHUT_DOWN: u8 = 8;
 pub(crate) const CUTTING: u8 = 16;
 /// Only a master's log is taken.
 pub(crate) const CLOSED: u8 = 32;
+/// The folder is gone, replaced or read-only.
+pub(crate) const UNUSABLE: u8 = 64;
 
 /// [`Core::bound`] while reads have none.
 pub(crate) const UNBOUND: u64 = u64::MAX;
@@ -61,6 +66,10 @@ pub(crate) struct Core {
     /// Not the standard lock, for which nobody can wait with a limit.
     pub(crate) appender: parking_lot::Mutex<Appender>,
     pub(crate) index: Index,
+    pub(crate) integrity: Integrity,
+    pub(crate) health: Health,
+    /// No log file with bytes at or above this offset expires.
+    pub(crate) keep_from: AtomicU64,
     /// Behind the last record.
     pub(crate) log_end: AtomicU64,
     /// Behind the last byte that a master sent, which may lie inside a record; meaningless where it is
@@ -105,6 +114,7 @@ pub(crate) struct Parts {
     pub(crate) table: Table,
     pub(crate) appender: Appender,
     pub(crate) index: Index,
+    pub(crate) integrity: Integrity,
     pub(crate) log_end: u64,
     pub(crate) queues_durable: u64,
     pub(crate) rounds: crate::upkeep::Rounds,
@@ -138,6 +148,9 @@ impl Core {
             appending_since: AtomicI64::new(NOT_APPENDING),
             appender: parking_lot::Mutex::new(parts.appender),
             index: parts.index,
+            integrity: parts.integrity,
+            health: Health::default(),
+            keep_from: AtomicU64::new(u64::MAX),
             log_end: AtomicU64::new(parts.log_end),
             received: AtomicU64::new(parts.log_end),
             bound: AtomicU64::new(UNBOUND),
@@ -203,6 +216,8 @@ impl Core {
             AppendError::ShutDown
         } else if bits & POISONED != 0 {
             AppendError::Poisoned(self.poison.get().cloned().unwrap_or_default())
+        } else if bits & UNUSABLE != 0 {
+            AppendError::Allocate(self.health.first().unwrap_or_default())
         } else if bits & CUTTING != 0 {
             AppendError::Cutting
         } else if bits & CLOSED != 0 {
@@ -332,6 +347,22 @@ impl Core {
         held::release(self);
         self.listener.durable(CommitLogOffset::new(target));
         Ok(())
+    }
+
+    /// Writes the checkpoint for a log that begins at `log_min`.
+    pub(crate) fn save_checkpoint(
+        &self,
+        checkpoint: &mut Checkpoint,
+        log_min: u64,
+    ) -> io::Result<()> {
+        checkpoint.inventory = Some(Inventory {
+            log_min,
+            file_bytes: self.chain.segment_bytes(),
+            index_entries: self.index.synced_entries(),
+        });
+        self.disk
+            .before(crate::storage::DiskAction::WriteCheckpoint)?;
+        checkpoint.save(&self.options.root)
     }
 
     /// Keeps the log from being flushed while the guard lives; waits for a flush that is under way.

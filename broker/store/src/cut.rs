@@ -22,10 +22,11 @@ use crate::{
     checkpoint::Checkpoint,
     core::{CLOSED, CUTTING, Core, NO_SPACE, OVER_LIMIT, UNBOUND},
     error::{AppendPartError, CutError},
+    integrity,
     lock::lock,
     log::{self, Found, Segment, walk},
-    recover::tails_of,
     storage::DiskAction,
+    tails::Tails,
     upkeep::SYNC_FILES_MAX,
 };
 
@@ -50,11 +51,7 @@ pub(crate) fn boundary(core: &Core, to: u64) -> io::Result<Boundary> {
     let Some(segment) = core.chain.find(to).filter(|segment| segment.base < to) else {
         return Ok(found);
     };
-    found.at = segment.base;
-    for queue in core.table.all() {
-        let last = queue.last_below(&core.table.files, to)?;
-        found.at = found.at.max(last.unwrap_or(0));
-    }
+    found.at = nearest_start(core, &segment, to)?;
     let bytes = segment.region.bytes();
     while found.at < to {
         let position = (found.at - segment.base) as usize;
@@ -65,12 +62,26 @@ pub(crate) fn boundary(core: &Core, to: u64) -> io::Result<Boundary> {
             }
             walk::Entry::Record(..) | walk::Entry::Filler => break,
             walk::Entry::End => {
-                found.damaged = true;
-                break;
+                let next = walk::resume(&segment, found.at..core.end().min(segment.end()));
+                found.damaged = next > to || next <= found.at;
+                if found.damaged {
+                    break;
+                }
+                found.at = next;
             }
         }
     }
     Ok(found)
+}
+
+/// The last start of a record below `to` that a queue names, or else the start of `segment`.
+pub(crate) fn nearest_start(core: &Core, segment: &Segment, to: u64) -> io::Result<u64> {
+    let mut start = segment.base;
+    for queue in core.table.all() {
+        let last = queue.last_below(&core.table.files, to)?;
+        start = start.max(last.filter(|last| *last < to).unwrap_or(0));
+    }
+    Ok(start)
 }
 
 /// Cuts the log to `to`.
@@ -153,11 +164,12 @@ fn take_away(
     // A topic that is deleted now must not be noted with an offset that no longer is.
     let mut tombstones = lock(&core.tombstones);
     tombstones.cut(end)?;
+    integrity::truncate(core, end)?;
     cut_queues(core, end)?;
     core.index.cut(end)?;
     let segment = Arc::new(cut_files(core, end)?);
     core.chain.replace_last(Arc::clone(&segment));
-    tails_of(&core.table, end).save(&core.options.root)?;
+    Tails::of(&core.table, core.chain.min()..end).save(&core.options.root)?;
     checkpoint.cut_to = None;
     save(core, checkpoint)?;
     go_on(core, segment, boundary.stored_at, torn)
@@ -191,9 +203,8 @@ fn hide(core: &Core, end: u64) {
     drop((held, appender));
 }
 
-fn save(core: &Core, checkpoint: &Checkpoint) -> io::Result<()> {
-    core.disk.before(DiskAction::WriteCheckpoint)?;
-    checkpoint.save(&core.options.root)
+fn save(core: &Core, checkpoint: &mut Checkpoint) -> io::Result<()> {
+    core.save_checkpoint(checkpoint, core.chain.min())
 }
 
 /// Deletes the files behind `end`, zeroes the rest of the one that holds it, and maps that one anew.
@@ -277,9 +288,11 @@ fn begin_file(core: &Core, checkpoint: &mut Checkpoint, start: u64) -> io::Resul
         core.chain.replace_last(Arc::clone(&segment));
         segment
     };
+    integrity::truncate(core, 0)?;
     lock(&core.tombstones).cut(start)?;
     checkpoint.queues_below = Some(start);
     checkpoint.index_below = Some(start);
+    checkpoint.confirm = checkpoint.confirm.min(start as i64);
     save(core, checkpoint)?;
     go_on(core, segment, None, Vec::new())?;
     core.index.begin_at(start);
@@ -318,7 +331,8 @@ fn forget_all(core: &Core, checkpoint: &mut Checkpoint) -> io::Result<()> {
     }
     fs::File::open(core.table.files.dir())?.sync_all()?;
     core.index.cut(0)?;
-    tails_of(&core.table, 0).save(&core.options.root)?;
+    integrity::truncate(core, 0)?;
+    Tails::of(&core.table, 0..0).save(&core.options.root)?;
     // An offset of the old log must not be trusted in the new file.
     checkpoint.queues_below = Some(0);
     checkpoint.index_below = Some(0);

@@ -184,6 +184,26 @@ pub enum ReadAtError {
     /// The bytes there are no start of a record.
     #[error("no record starts at {0}")]
     NoRecord(CommitLogOffset),
+    /// The record there fails its checksums.
+    #[error("the commit log is damaged at {0}; `rocketmq admin verify` shows and repairs damage")]
+    Damaged(CommitLogOffset),
+}
+
+/// Why damage was not repaired.
+#[derive(Debug, thiserror::Error)]
+pub enum RepairError {
+    /// No damaged range begins there: it was repaired, truncated or deleted meanwhile.
+    #[error("no damaged range begins at {0}")]
+    NotDamaged(CommitLogOffset),
+    /// The new bytes are not the record that stood there. Another member may have a better copy.
+    #[error("the copy has no sound record for offset {0}")]
+    BadCopy(CommitLogOffset),
+    /// The store is poisoned or shut down.
+    #[error(transparent)]
+    Store(#[from] AppendError),
+    /// The file system refused.
+    #[error("cannot write the repair: {0}")]
+    Io(#[from] io::Error),
 }
 
 /// Why bytes of a master were not taken. Whole records before the fault are in the log all the same:

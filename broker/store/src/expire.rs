@@ -1,11 +1,20 @@
 //! Deletes log files that are too old or for which there is no room, and queue and index files with
 //! them (`CleanCommitLogService`).
 //!
-//! **Invariant:** the file being written is never deleted, nor the last file of a queue.
+//! **Invariant:** the file being written is never deleted, nor the last file of a queue. A log file is
+//! deleted only when the queue entries of its records are on the disk, unless the disk has no room for them.
 
-use std::time::Duration;
+use std::{io, sync::atomic::Ordering, time::Duration};
 
-use crate::{core::Core, queue::unit::UNIT};
+use crate::{
+    core::Core,
+    health::Source,
+    integrity,
+    lock::lock,
+    queue::unit::UNIT,
+    storage::is_full,
+    upkeep::{self, Rounds},
+};
 
 /// Most files of one round.
 const FILES_MAX: usize = 10;
@@ -24,9 +33,7 @@ pub struct Cleaned {
 /// Runs one round; `manual` deletes expired files at any hour.
 pub(crate) fn run(core: &Core, manual: bool) -> Cleaned {
     let mut cleaned = Cleaned::default();
-    let used = core
-        .log_disk_used
-        .load(std::sync::atomic::Ordering::Relaxed);
+    let used = core.log_disk_used.load(Ordering::Relaxed);
     let options = core.tuned.get();
     let at_once = used > options.disk_force_clean_percent;
     let hour = hour_of_day(core);
@@ -37,16 +44,27 @@ pub(crate) fn run(core: &Core, manual: bool) -> Cleaned {
     {
         return cleaned;
     }
+    let mut rounds = lock(&core.rounds);
     while cleaned.log_files < FILES_MAX {
         let oldest = {
             let segments = core.chain.segments();
             if segments.len() < 2 {
                 break;
             }
-            segments.first().map(|segment| segment.path.clone())
+            segments
+                .first()
+                .map(|segment| (segment.path.clone(), segment.end()))
         };
-        let Some(path) = oldest else { break };
-        if !at_once && !is_expired(core, &path, options.reserved_for) {
+        let Some((path, end)) = oldest else { break };
+        let needed = end > core.keep_from.load(Ordering::Acquire);
+        if !at_once && (needed || !is_expired(core, &path, options.reserved_for)) {
+            break;
+        }
+        // On a full disk only deleting makes the room that this needs.
+        if let Err(error) = prepare(core, &mut rounds, end)
+            && !(at_once && is_full(&error))
+        {
+            tracing::warn!(%error, "old log files stay until queues and checkpoint are written");
             break;
         }
         match core.chain.remove_first() {
@@ -68,12 +86,25 @@ pub(crate) fn run(core: &Core, manual: bool) -> Cleaned {
         );
         cleaned.queue_files = trim_queues(core, min);
         cleaned.index_files = core.index.trim(min);
-        if let Err(error) = crate::lock::lock(&core.tombstones).forget_below(min) {
+        if let Err(error) = integrity::expire(core, min) {
+            core.health.fail(Source::Checksums, &error);
+        }
+        // The next start must not miss the files that are gone now. A failure is an I/O fault.
+        let _ = upkeep::write_queues_in(core, &mut rounds);
+        if let Err(error) = lock(&core.tombstones).forget_below(min) {
             tracing::warn!(%error, "cannot shorten the list of deleted topics");
         }
-        crate::upkeep::check_disk(core);
+        upkeep::check_disk(core);
     }
     cleaned
+}
+
+/// Makes the disk ready for a log that begins at `log_min`.
+fn prepare(core: &Core, rounds: &mut Rounds, log_min: u64) -> io::Result<()> {
+    if core.health.has(Source::Folder) || rounds.checkpoint.queues_below < Some(log_min) {
+        upkeep::write_queues_in(core, rounds)?;
+    }
+    core.save_checkpoint(&mut rounds.checkpoint, log_min)
 }
 
 fn hour_of_day(core: &Core) -> u8 {

@@ -135,7 +135,9 @@ impl Tombstones {
             .append(true)
             .create(true)
             .open(&self.path)?;
-        file.write_all(format!("{offset} {topic}\n").as_bytes())
+        file.write_all(format!("{offset} {topic}\n").as_bytes())?;
+        // Without this line a start would rebuild the topic's queues as lost ones.
+        file.sync_data()
     }
 
     /// The log was cut to `end`: records that are written from there on are new ones.

@@ -13,9 +13,12 @@ mod cut;
 mod dispatch;
 mod error;
 mod expire;
+mod extent;
 mod folder;
+mod health;
 mod held;
 mod index;
+mod integrity;
 mod lock;
 mod log;
 mod mmap;
@@ -26,6 +29,7 @@ mod queue;
 mod read;
 mod recover;
 mod replicated;
+mod saved;
 mod storage;
 mod store;
 mod tails;
@@ -34,9 +38,16 @@ mod tuning;
 mod upkeep;
 
 pub use append::{Append, Appended};
-pub use error::{AppendError, AppendPartError, CutError, ErrorClass, OpenError, ReadAtError};
+pub use error::{
+    AppendError, AppendPartError, CutError, ErrorClass, OpenError, ReadAtError, RepairError,
+};
 pub use expire::Cleaned;
 pub use index::Found;
+pub use integrity::{
+    damage::{DamageReport, DamagedRange},
+    offline::{VerifyReport, verify_folder},
+    scan::ScrubStep,
+};
 pub use mmap::RecordSlice;
 pub use options::{
     Arrival, FlushMode, NoListener, ReadLimits, RecoveryProgress, StoreListener, StoreOptions,
@@ -45,6 +56,7 @@ pub use options::{
 pub use part::{LogBounds, LogPart};
 pub use read::{Boundary, ReadOutcome, ReadRequest, ReadStatus};
 pub use recover::RecoveryReport;
+pub use saved::SavedTail;
 pub use storage::{DiskAction, FaultHook};
 pub use store::{MessageStore, NotWritable, QueueBounds, StoreState};
 pub use tuning::Tuning;

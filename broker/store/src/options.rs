@@ -99,6 +99,8 @@ pub struct StoreOptions {
     /// What stands in the queue entry of a record in place of its tag's hash, if anything: appends
     /// and recovery ask it for delayed messages, whose entries carry a delivery time.
     pub tags_code_of: Option<TagsCodeOf>,
+    /// Most bytes of truncated log that are kept in `truncated/`.
+    pub saved_bytes_max: u64,
     /// Lets tests make the disk fail.
     pub faults: Option<Arc<dyn FaultHook>>,
 }
@@ -141,6 +143,7 @@ impl StoreOptions {
             read_limits: ReadLimits::default(),
             prepare_bytes: 8 * 1024 * 1024,
             tags_code_of: None,
+            saved_bytes_max: 1024 * 1024 * 1024,
             faults: None,
         }
     }

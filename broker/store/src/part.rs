@@ -16,6 +16,7 @@ use crate::{
     cut, dispatch,
     error::{AppendError, AppendPartError, ReadAtError},
     held::{self, Arrived},
+    integrity::{scan, sums::Sum},
     log::walk,
     mmap::RecordSlice,
     options::{Arrival, FlushMode},
@@ -62,7 +63,10 @@ pub(crate) fn read(core: &Core, from: u64, max: usize) -> Result<LogPart, ReadAt
     let end = core.end();
     let left = end.checked_sub(from).ok_or(outside)?;
     let segment = core.chain.find(from).ok_or(outside)?;
-    let len = left.min(segment.end() - from).min(max as u64);
+    let mut len = left.min(segment.end() - from).min(max as u64);
+    if len > 0 && (from < core.integrity.fresh_from() || left > crate::read::NEAR) {
+        len = scan::sound_until(core, &segment, from..from + len)? - from;
+    }
     let start = (from - segment.base) as usize;
     segment.region.slice(start, len as usize).ok_or(outside)
 }
@@ -198,6 +202,7 @@ impl Taking<'_> {
             _ => return Err(self.no_record()),
         };
         self.appender.copy(self.core, bytes)?;
+        self.appender.note_sum(at, Sum::of(&record, bytes));
         self.appender.last_stored_at = record.stored_at;
         if let Some((id, tags_code)) = dispatch::entry_of(&self.core.options, &record) {
             let unit = Unit {

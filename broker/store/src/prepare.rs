@@ -15,6 +15,7 @@ use std::{
 
 use crate::{
     core::{Core, NO_SPACE},
+    health::Source,
     lock::lock,
     log::Segment,
     options::FlushMode,
@@ -64,7 +65,7 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
             if storage::is_full(&error) {
                 core.note_full();
             } else {
-                tracing::warn!(%error, "cannot prepare log space");
+                core.health.fail(Source::Log, &error);
             }
             core.prepare_at.store(u64::MAX - 1, Ordering::Relaxed);
             if stop.wait(Duration::from_secs(1)) {
@@ -72,6 +73,7 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
             }
             continue;
         }
+        core.health.clear(Source::Log);
         if core.set_refusal(NO_SPACE, false) {
             tracing::info!("disk has room again: appends are taken");
         }

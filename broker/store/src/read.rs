@@ -1,15 +1,23 @@
 //! Reading a queue (`DefaultMessageStore.getMessage`): the nine statuses and where to go on.
 //!
 //! **Invariant:** reads never create a queue, never wait for a writer's disk, and hand out nothing
-//! above the confirm offset. The store does not filter by text; the caller's filter sees tags codes.
+//! above the confirm offset. Records are verified unless this process appended them recently and they are
+//! still in memory. The store does not filter by text; the caller's filter sees tags codes.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
+
+use rmq_protocol::message::record;
 
 use rmq_types::{CommitLogOffset, Timestamp};
 
 use crate::{
     core::Core,
     error::ReadAtError,
+    health::Source,
+    integrity::{
+        check::{Checked, View},
+        entries, scan,
+    },
     log::{self, Segment},
     mmap::RecordSlice,
     options::ReadLimits,
@@ -52,7 +60,7 @@ pub enum ReadStatus {
     NoMatchedMessage,
     /// The messages asked for were deleted from the log meanwhile.
     MessageWasRemoving,
-    /// A hole in the queue's files, or one that cannot be read now: then the next offset is the same.
+    /// The queue's files cannot be read or rebuilt now; the next offset is the same.
     OffsetFoundNull,
     /// Beyond the end.
     OffsetOverflowBadly,
@@ -67,6 +75,9 @@ pub enum ReadStatus {
     /// The next message is on the disk only, and the reader would not wait for it. Not of Java, whose
     /// readers have threads to wait with.
     NotInMemory,
+    /// The message at `next` is damaged, and readers are [held](crate::MessageStore::hold_at_damage) until
+    /// it is repaired. Not of Java.
+    Damaged,
 }
 
 impl ReadStatus {
@@ -84,6 +95,7 @@ impl ReadStatus {
             Self::NoMatchedLogicQueue => "NO_MATCHED_LOGIC_QUEUE",
             Self::NoMessageInQueue => "NO_MESSAGE_IN_QUEUE",
             Self::NotInMemory => "NOT_IN_MEMORY",
+            Self::Damaged => "DAMAGED",
         }
     }
 }
@@ -127,7 +139,7 @@ impl ReadOutcome {
 /// Entries fetched at a time.
 const CHUNK: u64 = 64;
 /// Log so near to the end is taken to be in memory.
-const NEAR: u64 = 64 * 1024 * 1024;
+pub(crate) const NEAR: u64 = 64 * 1024 * 1024;
 /// One page tells of so much log around it: disks read ahead, and memory is taken back, in larger parts.
 const LOOKED_AT: u64 = 256 * 1024;
 
@@ -144,6 +156,32 @@ pub(crate) fn read(core: &Core, request: &ReadRequest<'_>, patience: Patience) -
     let Some(queue) = core.table.get(request.topic, request.queue_id) else {
         return ReadOutcome::empty(ReadStatus::NoMatchedLogicQueue, 0, 0, 0);
     };
+    let (mut outcome, broken) = read_queue(core, request, &queue, patience);
+    if !broken || !outcome.messages.is_empty() {
+        return outcome;
+    }
+    if patience == Patience::InMemory {
+        // Rebuilding the entry walks the log.
+        outcome.status = ReadStatus::NotInMemory;
+        return outcome;
+    }
+    if let Err(error) = entries::rebuild_around(core, &queue, outcome.next as u64) {
+        core.health.fail(Source::Repair, &error);
+    }
+    let (mut outcome, broken) = read_queue(core, request, &queue, patience);
+    if broken && outcome.next == request.offset {
+        outcome.status = ReadStatus::OffsetFoundNull;
+    }
+    outcome
+}
+
+/// The second value says that the read ended at a queue entry that does not lead to its record.
+fn read_queue(
+    core: &Core,
+    request: &ReadRequest<'_>,
+    queue: &Arc<Queue>,
+    patience: Patience,
+) -> (ReadOutcome, bool) {
     let limit = core.confirmed();
     let files = &core.table.files;
     let bounds = queue
@@ -152,9 +190,10 @@ pub(crate) fn read(core: &Core, request: &ReadRequest<'_>, patience: Patience) -
     let (min, max) = match bounds {
         Ok((min, max)) => (min.min(max) as i64, max as i64),
         Err(error) => {
-            tracing::warn!(topic = request.topic, queue = request.queue_id, %error, "queue unreadable");
+            core.health.fail(Source::Read, &error);
             let here = request.offset;
-            return ReadOutcome::empty(ReadStatus::OffsetFoundNull, here, 0, here.max(0));
+            let outcome = ReadOutcome::empty(ReadStatus::OffsetFoundNull, here, 0, here.max(0));
+            return (outcome, false);
         }
     };
     let status = match request.offset {
@@ -165,8 +204,8 @@ pub(crate) fn read(core: &Core, request: &ReadRequest<'_>, patience: Patience) -
         _ => None,
     };
     match status {
-        Some((status, next)) => ReadOutcome::empty(status, next, min, max),
-        None => Scan::new(core, request, &queue, (limit, patience)).run(min, max),
+        Some((status, next)) => (ReadOutcome::empty(status, next, min, max), false),
+        None => Scan::new(core, request, queue, (limit, patience)).run(min, max),
     }
 }
 
@@ -184,9 +223,20 @@ struct Scan<'a> {
     cached_part: Option<u64>,
     segment: Option<Arc<Segment>>,
     outcome: ReadOutcome,
-    /// Log below this offset is gone.
-    removed_below: u64,
+    verifier: scan::Scan<'a>,
+    /// Records below this offset are verified.
+    verify_below: u64,
+    /// Entries were passed whose records are deleted or damaged.
     removed: bool,
+    /// It ended at an entry that must be rebuilt.
+    broken: bool,
+}
+
+/// Why an entry yields no record.
+enum Missing {
+    Damaged,
+    /// The record has expired, or the entry is wrong.
+    Elsewhere,
 }
 
 impl<'a> Scan<'a> {
@@ -196,24 +246,29 @@ impl<'a> Scan<'a> {
         queue: &'a Arc<Queue>,
         (limit, patience): (u64, Patience),
     ) -> Self {
+        let verifier = scan::Scan::new(core);
+        let cold_bytes = core.options.memory_bytes / 100 * 40;
+        let cold_below = verifier.end.saturating_sub(cold_bytes);
         Self {
             core,
             limits: core.tuned.get().read_limits,
             request,
             queue,
             limit,
-            log_end: core.end(),
-            cold_bytes: core.options.memory_bytes / 100 * 40,
+            log_end: verifier.end,
+            cold_bytes,
             patience,
             cached_part: None,
             segment: None,
             outcome: ReadOutcome::empty(ReadStatus::NoMatchedMessage, request.offset, 0, 0),
-            removed_below: 0,
+            verifier,
+            verify_below: core.integrity.fresh_from().max(cold_below),
             removed: false,
+            broken: false,
         }
     }
 
-    fn run(mut self, min: i64, max: i64) -> ReadOutcome {
+    fn run(mut self, min: i64, max: i64) -> (ReadOutcome, bool) {
         self.outcome.min = min;
         self.outcome.max = max;
         let units_max = (self.limits.filter_bytes / crate::queue::unit::UNIT)
@@ -228,18 +283,13 @@ impl<'a> Scan<'a> {
                 .queue
                 .units(&self.core.table.files, at, want, self.limit, &mut units);
             if let Err(error) = &read {
-                tracing::warn!(topic = self.request.topic, %error, "queue unreadable");
+                self.core.health.fail(Source::Read, error);
             }
             if units.is_empty() {
+                // What a disk, or a want of open files, hides is not passed over.
+                self.broken = read.is_ok();
                 if at == start {
                     self.outcome.status = ReadStatus::OffsetFoundNull;
-                    if read.is_ok() {
-                        // A hole. What a disk, or a want of open files, hides is not passed over.
-                        let file = self.core.table.files.file_units();
-                        let next = ((at / file + 1) * file).min(max as u64);
-                        self.outcome.next = next as i64;
-                    }
-                    return self.outcome;
                 }
                 break;
             }
@@ -253,10 +303,10 @@ impl<'a> Scan<'a> {
         self.outcome.next = at as i64;
         if !self.outcome.messages.is_empty() {
             self.outcome.status = ReadStatus::Found;
-        } else if self.removed {
+        } else if self.removed && self.outcome.status == ReadStatus::NoMatchedMessage {
             self.outcome.status = ReadStatus::MessageWasRemoving;
         }
-        self.outcome
+        (self.outcome, self.broken)
     }
 
     /// Looks at one entry; `false` if the answer is full before it.
@@ -272,25 +322,54 @@ impl<'a> Scan<'a> {
         if self.is_full(size, behind > self.cold_bytes) {
             return false;
         }
-        if unit.offset < self.removed_below || !(self.request.filter)(unit.tags_code) {
+        // Before the filter: the tag of a damaged message may not be known.
+        if self.core.integrity.damage.containing(unit.offset).is_some() {
+            return self.passes_damage(unit);
+        }
+        if !(self.request.filter)(unit.tags_code) {
             return true;
         }
-        if self.patience == Patience::InMemory && behind > NEAR && !self.is_in_memory(unit) {
-            self.outcome.status = ReadStatus::NotInMemory;
-            return false;
-        }
-        if let Some(record) = self.record(unit) {
-            self.outcome.bytes += size;
-            self.outcome.messages.push(record);
-            self.outcome.queue_offsets.push(index as i64);
-            self.outcome.cold = behind > self.cold_bytes;
-        } else {
-            self.removed = true;
-            if unit.offset < self.core.chain.min() {
-                let segment = self.core.chain.segment_bytes();
-                self.removed_below = (unit.offset / segment + 1) * segment;
+        if behind > NEAR && !self.is_in_memory(unit) {
+            // Older pages leave memory first, and read-ahead brings back more than was asked for.
+            self.verify_below = self.verify_below.max(self.log_end - NEAR);
+            self.core.integrity.verify_below(self.log_end - NEAR);
+            if self.patience == Patience::InMemory {
+                self.outcome.status = ReadStatus::NotInMemory;
+                return false;
             }
         }
+        match self.record(unit, index) {
+            Ok(record) => {
+                self.outcome.bytes += size;
+                self.outcome.messages.push(record);
+                self.outcome.queue_offsets.push(index as i64);
+                self.outcome.cold = behind > self.cold_bytes;
+                true
+            }
+            Err(Missing::Damaged) => self.passes_damage(unit),
+            Err(Missing::Elsewhere) => {
+                let min = self
+                    .queue
+                    .min(&self.core.table.files, self.core.chain.min());
+                let gone = min.is_ok_and(|min| index < min) || self.queue.borrows_records();
+                self.removed |= gone;
+                self.broken = !gone;
+                gone
+            }
+        }
+    }
+
+    /// Whether the reader goes on after a damaged message.
+    fn passes_damage(&mut self, unit: &Unit) -> bool {
+        let integrity = &self.core.integrity;
+        let held = integrity.hold.load(Ordering::Acquire)
+            && !integrity.damage.ranges().is_skipped(unit.offset);
+        // After a repair or a truncation, what looked damaged may be sound.
+        if held || !self.verifier.is_current() {
+            self.outcome.status = ReadStatus::Damaged;
+            return false;
+        }
+        self.removed = true;
         true
     }
 
@@ -318,13 +397,38 @@ impl<'a> Scan<'a> {
                 self.cached_part = Some(part);
             }
             cached
-        })
+        }) && self.has_checksum_in_memory(unit)
     }
 
-    fn record(&mut self, unit: &Unit) -> Option<RecordSlice> {
-        let segment = self.segment(unit.offset)?;
-        let record = log::record_in(segment, unit.offset).ok()?;
-        (record.len() == unit.size as usize).then_some(record)
+    fn has_checksum_in_memory(&mut self, unit: &Unit) -> bool {
+        if unit.offset >= self.verify_below {
+            return true;
+        }
+        let base = self.segment(unit.offset).map(|segment| segment.base);
+        base.is_none_or(|base| self.verifier.checker.slots.is_cached(base, unit.offset))
+    }
+
+    fn record(&mut self, unit: &Unit, index: u64) -> Result<RecordSlice, Missing> {
+        self.segment(unit.offset);
+        let segment = self.segment.as_ref().ok_or(Missing::Elsewhere)?;
+        let slice = log::record_in(segment, unit.offset).map_err(|_| Missing::Elsewhere)?;
+        if slice.len() != unit.size as usize {
+            return Err(Missing::Elsewhere);
+        }
+        let stated = slice.get(record::QUEUE_OFFSET_AT..record::QUEUE_OFFSET_AT + 8);
+        if unit.offset >= self.verify_below && stated == Some(&index.to_be_bytes()) {
+            return Ok(slice);
+        }
+        match self.verifier.checker.check(View::of(segment), unit.offset) {
+            Checked::Sound(framed) if entries::belongs(&framed.record, self.queue, index) => {
+                Ok(slice)
+            }
+            Checked::Sound(_) | Checked::Filler => Err(Missing::Elsewhere),
+            _ => {
+                self.verifier.note(segment, unit.offset..unit.end());
+                Err(Missing::Damaged)
+            }
+        }
     }
 
     fn is_full(&self, size: usize, cold: bool) -> bool {

@@ -1,8 +1,9 @@
 //! Opening a folder: where the log ends, and queues that agree with it.
 //!
 //! The checkpoint says below which offset queue entries are on the disk. From there the log is walked,
-//! each record checked, each missing entry made again; behind the first bad record the log is cut and
-//! zeroed, so that a stale record can never follow a new one. Queue files are only probed for their
+//! each record checked, each missing entry made again. A bad record is kept as damage or ends the log
+//! ([`crate::extent`]); the rest is then zeroed, so that a stale record can never follow a new one.
+//! Queue files are only probed for their
 //! last trusted entry. If a queue turns out to lack more (its folder or a file was lost), the walk
 //! starts again further back. **Invariant:** afterwards every queue is dense and unique and names only
 //! records that are in the log, and everything is on the disk, except queue entries for which it has no
@@ -11,22 +12,30 @@
 use std::{
     fs::{self, File},
     io,
+    ops::Range,
     sync::Arc,
 };
 
-use rmq_protocol::message::Record;
+use rmq_protocol::message::{Record, record::RECORD_BYTES_MIN};
 use rmq_types::{CommitLogOffset, TopicName};
 use rustc_hash::FxHashMap;
 
 use crate::{
     append::Appender,
     boot,
-    checkpoint::Checkpoint,
+    checkpoint::{Checkpoint, Inventory},
     core::Parts,
     cut, dispatch,
     error::OpenError,
+    extent::{self, Evidence, LogEnd},
     folder::{Folder, Tombstones},
     index::Index,
+    integrity::{
+        Integrity, PENDING_MAX,
+        check::{Checked, Checker, Framed, View},
+        damage::{Damage, Ranges},
+        sums::{Pending, Sums},
+    },
     log::{self, Chain, Segment, walk},
     options::{RecoveryProgress, StoreListener, StoreOptions},
     queue::{
@@ -63,8 +72,10 @@ pub struct RecoveryReport {
     pub rebuilt_entries: u64,
     /// Bytes behind the last good record that were not zero ended the log early.
     pub torn_tail: bool,
-    /// Ranges of the log that hold no readable record and were kept.
+    /// Ranges of the log that hold no sound record and were kept.
     pub damaged: Vec<(u64, u64)>,
+    /// Ranges that the log had and this start found missing. An empty range is a loss of unknown size.
+    pub lost: Vec<(u64, u64)>,
     /// Topics with queues.
     pub topics: usize,
     /// Queues.
@@ -72,7 +83,7 @@ pub struct RecoveryReport {
     /// Clients could read the log below this when the checkpoint was last written; not behind the end.
     pub confirmed: CommitLogOffset,
     /// The computer went down, not just the process, while the store wrote without waiting for its
-    /// disk: messages that were acknowledged may be missing. Stays so at later starts until
+    /// disk, or the log has lost bytes: acknowledged messages may be missing. Stays so at later starts until
     /// [`MessageStore::set_whole`](crate::MessageStore::set_whole).
     pub may_lack_acknowledged: bool,
 }
@@ -86,76 +97,103 @@ pub(crate) fn recover(
     let clean = !folder.was_aborted();
     folder.mark_open()?;
     let root = &folder.root;
+    let last_run = boot::last_run(root, !clean);
     // After the marker: the sync of this file's folder keeps the marker too.
     let may_lack_acknowledged = boot::note(root, !clean, options.flush)
         .map_err(OpenError::io("write", root.join("boot")))?;
     let mut checkpoint =
         Checkpoint::load(root).map_err(OpenError::io("read", root.join("checkpoint")))?;
-    let mut found = log::list(&folder.log, options.segment_bytes)?;
-    if let Some(to) = checkpoint.cut_to.take() {
-        cut::finish(&folder.log, &mut found, to, options.segment_bytes)
-            .map_err(OpenError::io("cut the log in", &folder.log))?;
-    }
-    let mut segments = Vec::with_capacity(found.len());
-    for file in &found {
-        let bytes = options.segment_bytes;
-        let segment = Segment::open(&file.path, file.base, bytes, bytes, options.log_way())
-            .map_err(OpenError::io("map", &file.path))?;
-        segments.push(Arc::new(segment));
-    }
-    let (trusted, known) = trusted_below(&segments, &checkpoint);
-    let files = Files::new(root.join("consumequeue"), options.queue_file_units);
-    let table = Table::new(files);
-    let mut recovery = Recovery {
-        options,
-        listener,
-        segments,
-        table,
-        tombstones: Tombstones::load(root),
-        trusted,
-        known,
-        stale: Vec::new(),
-        cut_queues: false,
-        last_stored_at: checkpoint.log_time,
-        report: RecoveryReport {
-            clean,
-            may_lack_acknowledged,
-            ..RecoveryReport::default()
-        },
-    };
     let io = |source| OpenError::Io {
         action: "recover",
         path: root.clone(),
         source,
     };
-    let tails = Tails::load(root);
+    let mut report = RecoveryReport {
+        clean,
+        may_lack_acknowledged,
+        ..RecoveryReport::default()
+    };
+    let missing = extent::missing_parts(&folder.log, &checkpoint, options.segment_bytes)?;
+    for (base, part) in &missing {
+        note_loss(&mut report, options, part.clone()).map_err(io)?;
+        extent::restore_file(&folder.log, *base, options.segment_bytes).map_err(io)?;
+    }
+    let segments = map_log(folder, options, checkpoint.cut_to)?;
+    let (tails, sums) = (Tails::load(root), Sums::new(root));
+    let evidence = Evidence::gather(&checkpoint, tails.as_ref(), last_run, &segments, &sums);
+    let evidence = evidence.map_err(io)?;
+    sums.truncate(evidence.sums_below).map_err(io)?;
+    checkpoint.cut_to = None;
+    let files = Files::new(root.join("consumequeue"), options.queue_file_units);
+    let mut recovery = Recovery {
+        options,
+        listener,
+        segments,
+        table: Table::new(files),
+        tombstones: Tombstones::load(root),
+        trusted: evidence.trusted,
+        evidence,
+        checker: Checker::new(&sums),
+        damage: Ranges::default(),
+        new_sums: Vec::new(),
+        stale: Vec::new(),
+        cut_queues: false,
+        last_stored_at: checkpoint.log_time,
+        report,
+    };
+    let own = checkpoint.inventory.is_some();
     recovery.load_queues(tails.as_ref()).map_err(io)?;
-    let end = recovery.replay(tails).map_err(io)?;
-    recovery.finish(folder, checkpoint, end, io)
+    let mut from = recovery.start(tails.as_ref());
+    if own && tails.is_none() {
+        tracing::warn!("the file queuetails is missing: checking all queues against the whole log");
+        from = 0;
+    }
+    from = from.min(missing.first().map_or(from, |(base, _)| *base));
+    if own {
+        recovery.load_damage();
+    }
+    let end = recovery.replay(from).map_err(io)?;
+    if let Some(tails) = tails.filter(|tails| own && tails.log_end <= end) {
+        recovery.keep_offsets(&tails).map_err(io)?;
+    }
+    recovery.finish(folder, checkpoint, end, &sums, io)
 }
 
-/// Below which offset queues are complete on the disk, and whether a checkpoint says so.
-fn trusted_below(segments: &[Arc<Segment>], checkpoint: &Checkpoint) -> (u64, bool) {
-    let (Some(first), Some(last)) = (segments.first(), segments.last()) else {
-        return (0, false);
-    };
-    if let Some(below) = checkpoint.queues_below
-        && (first.base..=last.end()).contains(&below)
-    {
-        return (below, true);
+/// Maps the log files, after finishing a truncation that a crash interrupted.
+fn map_log(
+    folder: &Folder,
+    options: &StoreOptions,
+    cut_to: Option<u64>,
+) -> Result<Vec<Arc<Segment>>, OpenError> {
+    let bytes = options.segment_bytes;
+    let mut found = log::list(&folder.log, bytes)?;
+    if let Some(to) = cut_to {
+        cut::finish(&folder.log, &mut found, to, bytes)
+            .map_err(OpenError::io("cut the log in", &folder.log))?;
     }
-    // Java's rule: the newest file whose first record is older than the checkpoint by three seconds.
-    let time = checkpoint.safe_time();
-    for segment in segments.iter().rev() {
-        if let walk::Entry::Record(record, _) =
-            walk::entry_at(segment.region.bytes(), segment.base, 0, false)
-            && record.stored_at > 0
-            && record.stored_at <= time
-        {
-            return (segment.base, true);
-        }
+    let mut segments = Vec::with_capacity(found.len());
+    for file in &found {
+        let segment = Segment::open(&file.path, file.base, bytes, bytes, options.log_way())
+            .map_err(OpenError::io("map", &file.path))?;
+        segments.push(Arc::new(segment));
     }
-    (first.base, false)
+    Ok(segments)
+}
+
+/// Durably records that the log has lost `range`, before recovery overwrites the evidence.
+fn note_loss(
+    report: &mut RecoveryReport,
+    options: &StoreOptions,
+    range: Range<u64>,
+) -> io::Result<()> {
+    tracing::error!(
+        from = range.start,
+        to = range.end,
+        "the commit log has lost bytes: acknowledged messages may be missing from this broker"
+    );
+    report.lost.push((range.start, range.end));
+    report.may_lack_acknowledged = true;
+    boot::set_lacking(&options.root, options.flush, true)
 }
 
 struct Recovery<'a> {
@@ -165,7 +203,11 @@ struct Recovery<'a> {
     table: Table,
     tombstones: Tombstones,
     trusted: u64,
-    known: bool,
+    evidence: Evidence,
+    checker: Checker<'a>,
+    damage: Ranges,
+    /// Checksums for the sound records that were walked and had none.
+    new_sums: Vec<Pending>,
     stale: Vec<Arc<Queue>>,
     cut_queues: bool,
     last_stored_at: i64,
@@ -191,10 +233,10 @@ impl Recovery<'_> {
     }
 
     fn load_queues(&mut self, tails: Option<&Tails>) -> io::Result<()> {
-        let mut hints: FxHashMap<(&str, u32), u64> = FxHashMap::default();
-        for (topic, id, next) in tails.iter().flat_map(|tails| &tails.queues) {
-            hints.insert((topic, *id), *next);
-        }
+        let listed = tails.iter().flat_map(|tails| &tails.queues);
+        let hints: FxHashMap<_, _> = listed.map(|tail| ((&*tail.topic, tail.id), tail)).collect();
+        // Queues lose their first files when log files expire.
+        let same_start = tails.is_some_and(|tails| tails.log_min == self.log_min());
         for topic in fs::read_dir(self.table.files.dir())? {
             let topic = topic?;
             let name = topic.file_name();
@@ -219,7 +261,12 @@ impl Recovery<'_> {
                     queue_id,
                     serial,
                 };
-                let loaded = load::load(&self.table.files, probe, self.trusted, hint)?;
+                let next = hint.map(|hint| hint.next);
+                let mut loaded = load::load(&self.table.files, probe, self.trusted, next)?;
+                if let Some(hint) = hint.filter(|_| same_start && loaded.last_offset.is_some()) {
+                    // If its first files are gone, their entries are rebuilt when they are needed.
+                    loaded.min = loaded.min.min(hint.min);
+                }
                 self.table.files.close(serial);
                 let queue = self.table.insert(name, queue_id, loaded);
                 if loaded.stale {
@@ -231,32 +278,97 @@ impl Recovery<'_> {
     }
 
     /// Where the first walk must start so that queues which lost files are whole again.
-    fn start(&self, tails: Option<Tails>) -> u64 {
+    fn start(&self, tails: Option<&Tails>) -> u64 {
         let mut from = self.trusted;
         let Some(tails) = tails.filter(|tails| tails.log_end <= self.trusted) else {
             return from;
         };
-        for (topic, id, next) in tails.queues {
-            if self.tombstones.below(&topic) >= tails.log_end {
-                continue;
-            }
-            let queue = self.table.get(&topic, id);
-            if queue.as_ref().map_or(0, |queue| queue.next()) < next {
+        for tail in &tails.queues {
+            let deleted_below = self.tombstones.below(&tail.topic);
+            let queue = self.table.get(&tail.topic, tail.id);
+            if deleted_below < tails.log_end
+                && queue.as_ref().map_or(0, |queue| queue.next()) < tail.next
+            {
                 tracing::warn!(
-                    topic,
-                    queue = id,
+                    topic = &*tail.topic,
+                    queue = tail.id,
                     "queue files are missing: rebuilding from the log"
                 );
                 let last = queue.and_then(|queue| queue.last_offset());
-                from = from.min(last.unwrap_or(0).max(self.log_min()));
+                from = from.min(self.record_start(last.unwrap_or(0).max(deleted_below)));
             }
         }
         from
     }
 
-    /// Walks until every queue is whole; gives the end of the log.
-    fn replay(&mut self, tails: Option<Tails>) -> io::Result<u64> {
-        let mut from = self.start(tails).max(self.log_min());
+    /// `offset` if a record starts there, or else the start of its file: a queue entry may be damaged.
+    fn record_start(&self, offset: u64) -> u64 {
+        let Some(segment) = self.segment_of(offset) else {
+            return self.log_min();
+        };
+        match walk::entry_at(View::of(&segment).at(offset), offset, 0, false) {
+            walk::Entry::End => segment.base,
+            _ => offset,
+        }
+    }
+
+    /// Takes over the damage that was known, unless checksums prove that it is gone.
+    fn load_damage(&mut self) {
+        for range in Damage::load(&self.options.root) {
+            let Some(segment) = self.segment_of(range.start) else {
+                continue;
+            };
+            let (mut at, end) = (range.start, range.end.min(segment.end()));
+            while at < end {
+                at = match self.checker.check(View::of(&segment), at) {
+                    Checked::Sound(framed) if framed.summed => framed.range().end,
+                    Checked::Filler => end,
+                    _ => break,
+                };
+            }
+            self.note_damage(at..end);
+        }
+    }
+
+    /// Keeps queues from giving out an offset again whose record is damaged or has expired.
+    fn keep_offsets(&mut self, tails: &Tails) -> io::Result<()> {
+        for tail in &tails.queues {
+            let known = self.table.get(&tail.topic, tail.id);
+            let last = known.as_ref().and_then(|queue| queue.last_offset());
+            let short = known.map_or(0, |queue| queue.next()) < tail.next;
+            // A topic that was deleted since counts from 0 again.
+            if !short || self.tombstones.below(&tail.topic) > 0 || last >= Some(tails.log_end) {
+                continue;
+            }
+            let Some(queue) = self.table.of_record(&tail.topic, tail.id) else {
+                continue;
+            };
+            self.bridge_damage(&queue, tail.next, tails.log_end);
+            if queue.next() < tail.next && last < Some(self.log_min()) && self.log_min() > 0 {
+                queue.restart(&self.table.files, tail.next - 1)?;
+            }
+            queue.fill_until(tail.next, Unit::BLANK);
+            self.cut_queues = true;
+        }
+        Ok(())
+    }
+
+    /// Gives the entries below index `next` placeholders, if damage between the queue's last record and
+    /// offset `before` can account for them.
+    fn bridge_damage(&self, queue: &Queue, next: u64, before: u64) {
+        let between = queue.last_offset().map_or(0, |last| last + 1)..before;
+        let parts = self.damage.within(between.clone());
+        let room = parts.map(|part| part.end - part.start).sum::<u64>() / RECORD_BYTES_MIN as u64;
+        if next.saturating_sub(queue.next()) <= room
+            && let Some(placeholder) = self.damage.placeholder(between)
+        {
+            queue.fill_until(next, placeholder);
+        }
+    }
+
+    /// Walks from `from` until every queue is whole; gives the end of the log.
+    fn replay(&mut self, from: u64) -> io::Result<u64> {
+        let mut from = from.max(self.log_min());
         let mut end = None;
         for force in [false, false, true] {
             let mut pass = Pass {
@@ -275,7 +387,7 @@ impl Recovery<'_> {
             end = Some(end.unwrap_or(reached));
             match pass.needed {
                 None => break,
-                Some(needed) => from = needed.max(self.log_min()),
+                Some(needed) => from = self.record_start(needed),
             }
         }
         Ok(end.unwrap_or(from))
@@ -288,28 +400,23 @@ impl Recovery<'_> {
             let Some(segment) = self.segment_of(at) else {
                 break;
             };
-            let position = (at - segment.base) as usize;
-            let check_crc = pass.first && at >= self.trusted && self.options.check_crc_on_recover;
-            let bytes = segment.region.bytes();
-            match walk::entry_at(bytes, segment.base, position, check_crc) {
-                walk::Entry::Record(record, len) => {
-                    self.take(pass, &record, at, len)?;
-                    at += len as u64;
+            self.checker.bodies = at < self.trusted || self.options.check_crc_on_recover;
+            match self.checker.check(View::of(&segment), at) {
+                Checked::Sound(framed) => {
+                    self.take(pass, &framed.record, at, framed.bytes.len())?;
+                    if pass.first && !framed.summed && self.new_sums.len() < PENDING_MAX {
+                        self.new_sums.push((at, framed.sum));
+                    }
+                    at = framed.range().end;
                 }
-                walk::Entry::Filler => {
+                Checked::Filler => {
                     segment.region.release(0, segment.region.len());
                     at = segment.end();
                 }
-                walk::Entry::End => {
-                    let Some(next) = self.after_damage(&segment, at) else {
-                        let rest = bytes.get(position..).unwrap_or_default();
-                        self.report.torn_tail |=
-                            pass.first && rest.iter().take(4096).any(|byte| *byte != 0);
-                        break;
-                    };
-                    self.note_damage(pass, bytes, at, segment.base, next);
-                    at = next;
-                }
+                bad => match self.pass_damage(pass, &segment, at, &bad)? {
+                    Some(next) => at = next,
+                    None => break,
+                },
             }
             if pass.first {
                 self.progress(pass, at, total);
@@ -326,43 +433,52 @@ impl Recovery<'_> {
         self.segments.get(index as usize).cloned()
     }
 
-    /// Damage below the trusted offset, or anywhere in an old file when nothing says what may be
-    /// trusted, does not end the log if what follows is sound.
-    fn after_damage(&self, segment: &Segment, at: u64) -> Option<u64> {
-        let next = if self.known && at < self.trusted {
-            self.trusted.min(segment.end())
-        } else if self.known {
-            return None;
-        } else {
-            segment.end()
+    /// Handles the bad record at `at` and returns where the log goes on, or `None` if it ends there.
+    fn pass_damage(
+        &mut self,
+        pass: &mut Pass,
+        segment: &Segment,
+        at: u64,
+        bad: &Checked<'_>,
+    ) -> io::Result<Option<u64>> {
+        let (checker, found) = (&mut self.checker, (at, bad.end()));
+        let next = match self
+            .evidence
+            .resume(checker, &self.segments, segment, found)
+        {
+            Ok(next) => next,
+            Err(end) => {
+                let mut rest = View::of(segment).at(at).iter().take(4096);
+                self.report.torn_tail |= pass.first && rest.any(|byte| *byte != 0);
+                if let LogEnd::Hole { resumes } = end {
+                    // It may be damage after all, and the records after it acknowledged.
+                    note_loss(&mut self.report, self.options, at..resumes)?;
+                }
+                return Ok(None);
+            }
         };
-        if next <= at {
-            return None;
+        match bad {
+            Checked::BadBody(framed) => self.take(pass, &framed.record, at, framed.bytes.len())?,
+            Checked::BadHeader(framed) if self.continues_queue(framed) => {
+                self.take(pass, &framed.record, at, framed.bytes.len())?;
+            }
+            _ => {}
         }
-        if next < segment.end() {
-            return Some(next);
-        }
-        let follower = self.segment_of(next)?;
-        let sound = matches!(
-            walk::entry_at(follower.region.bytes(), next, 0, true),
-            walk::Entry::Record(..)
-        );
-        (sound || next < self.trusted).then_some(next)
+        self.note_damage(at..next);
+        Ok(Some(next))
     }
 
-    fn note_damage(&mut self, pass: &Pass, bytes: &[u8], at: u64, base: u64, next: u64) {
-        let range = ((at - base) as usize)..((next - base) as usize).min(bytes.len());
-        if pass.first
-            && bytes
-                .get(range)
-                .is_some_and(|part| part.iter().any(|byte| *byte != 0))
-        {
-            tracing::error!(
-                from = at,
-                to = next,
-                "commit log is damaged: records here are lost"
-            );
-            self.report.damaged.push((at, next));
+    /// Whether a record with a damaged header states exactly the next index of an existing queue, which
+    /// a damaged field is unlikely to do.
+    fn continues_queue(&self, framed: &Framed<'_>) -> bool {
+        let record = &framed.record;
+        let queue = self.table.get(record.topic, record.queue_id as u32);
+        queue.is_some_and(|queue| queue.next() == record.queue_offset as u64)
+    }
+
+    fn note_damage(&mut self, range: Range<u64>) {
+        if let Some(segment) = self.segment_of(range.start) {
+            self.damage.add(range, segment.base..segment.end());
         }
     }
 
@@ -437,20 +553,15 @@ impl Recovery<'_> {
         if made_again {
             return self.enter(pass, queue, 0, unit);
         }
-        let range = (unit.offset, unit.end());
-        if !self.report.damaged.contains(&range) {
-            tracing::error!(
-                topic = %queue.topic,
-                queue = queue.id,
-                at = unit.offset,
-                "the queue offset of a record is damaged: its message is lost"
-            );
-            self.report.damaged.push(range);
-        }
+        self.note_damage(unit.offset..unit.end());
         Ok(())
     }
 
     fn enter(&mut self, pass: &mut Pass, queue: &Queue, index: u64, unit: Unit) -> io::Result<()> {
+        let walked_since_last = pass.from <= queue.last_offset().unwrap_or(0).max(self.log_min());
+        if index > queue.next() && walked_since_last {
+            self.bridge_damage(queue, index, unit.offset);
+        }
         let lacks_start = queue.last_offset().is_none()
             && index > queue.next()
             && pass.from > self.log_min()
@@ -513,13 +624,20 @@ impl Recovery<'_> {
         folder: &Folder,
         mut checkpoint: Checkpoint,
         end: u64,
+        sums: &Sums,
         io: impl Fn(io::Error) -> OpenError + Copy,
     ) -> Result<(Parts, RecoveryReport), OpenError> {
+        for range in self.evidence.lost(self.log_min()..end) {
+            note_loss(&mut self.report, self.options, range).map_err(io)?;
+        }
+        sums.truncate(end).map_err(io)?;
+        sums.expire(self.log_min()).map_err(io)?;
+        self.damage.remove(end..u64::MAX);
         let segments = self.cut_log(folder, end).map_err(io)?;
         // A power cut may have taken the end at which a topic was deleted: what comes there is new.
         self.tombstones.cut(end).map_err(io)?;
         let written = self.write_queues_if_room(&checkpoint, end).map_err(io)?;
-        self.cut_queues = !self.stale.is_empty();
+        self.cut_queues |= !self.stale.is_empty();
         for queue in std::mem::take(&mut self.stale) {
             self.table
                 .files
@@ -539,14 +657,19 @@ impl Recovery<'_> {
             &folder.root,
             self.options,
             self.report.clean,
-            checkpoint.index_below,
+            &checkpoint,
             log_min..end,
         )
         .map_err(io)?;
         index.checkpoint(&mut checkpoint);
+        checkpoint.inventory = Some(Inventory {
+            log_min,
+            file_bytes: self.options.segment_bytes,
+            index_entries: index.synced_entries(),
+        });
         checkpoint.save(&folder.root).map_err(io)?;
         if written {
-            tails_of(&self.table, end).save_if_room(&folder.root)
+            Tails::of(&self.table, log_min..end).save_if_room(&folder.root)
         } else {
             // The old hint may be all that tells of lost files.
             Tails::forget_behind(&folder.root, end)
@@ -564,7 +687,14 @@ impl Recovery<'_> {
         (self.report.topics, self.report.queues) = self.table.counts();
         let mut appender = Appender::new(current, writer, self.last_stored_at);
         appender.dirty = self.unwritten();
+        appender.sums = std::mem::take(&mut self.new_sums);
+        appender
+            .sums
+            .retain(|(offset, _)| self.damage.containing(*offset).is_none());
+        self.report.damaged = self.damage.all().map(|one| (one.start, one.end)).collect();
+        let damage = Damage::new(&folder.root, self.damage);
         let parts = Parts {
+            integrity: Integrity::new(Sums::new(&folder.root), damage, end),
             appender,
             chain: Chain::new(folder.log.clone(), self.options.segment_bytes, segments),
             table: self.table,
@@ -623,14 +753,4 @@ impl Recovery<'_> {
         self.segments.clone_from(&kept);
         Ok(kept)
     }
-}
-
-/// What the next start compares queue files with.
-pub(crate) fn tails_of(table: &Table, log_end: u64) -> Tails {
-    let queues = table
-        .all()
-        .iter()
-        .map(|queue| (queue.topic.to_string(), queue.id, queue.next()))
-        .collect();
-    Tails { log_end, queues }
 }

@@ -28,11 +28,12 @@ impl MessageStore {
 
     /// Bytes of the log from `from` on, as a replica needs them to have the same log, fillers at the
     /// ends of files included: at most `max`, of one file, and none of a record that is not whole.
-    /// Empty at the end of the log. Readers cost appenders nothing, however far behind they are; bytes
-    /// that left memory are read from the disk when they are looked at.
+    /// Empty at the end of the log. Readers cost appenders nothing, however far behind they are. Bytes
+    /// that were not appended recently are verified, which may wait for the disk, and end before damage.
     ///
     /// # Errors
-    /// [`ReadAtError::Outside`] below the first and behind the last byte.
+    /// [`ReadAtError::Outside`] below the first and behind the last byte; [`ReadAtError::Damaged`] if the
+    /// byte at `from` belongs to a damaged record.
     pub fn log_part(&self, from: CommitLogOffset, max: usize) -> Result<LogPart, ReadAtError> {
         part::read(self.core(), from.get(), max)
     }

@@ -25,6 +25,14 @@ pub enum DiskAction {
     WriteCheckpoint,
     /// Delete or zero log behind a new end.
     CutLog,
+    /// Write record checksums.
+    WriteChecksums,
+    /// Write over a damaged range of the log.
+    RepairLog,
+    /// Copy the end of the log before it is truncated.
+    SaveTail,
+    /// Test that the folder can be written.
+    Probe,
 }
 
 /// Decides whether an action may go on; the production store has none.

@@ -16,7 +16,9 @@ use crate::{
     error::{AppendError, OpenError, ReadAtError},
     expire::{self, Cleaned},
     folder::Folder,
+    health::Source,
     index::Found,
+    integrity::{self, scan},
     lock::lock,
     mmap::RecordSlice,
     options::{StoreListener, StoreOptions},
@@ -108,6 +110,7 @@ impl MessageStore {
         let root = options.root.clone();
         let core = Arc::new(Core::new(options, listener, clock, parts));
         upkeep::check_disk(&core);
+        integrity::persist(&core, false);
         let threads = Threads::start(&core).map_err(OpenError::io("start threads for", root))?;
         let owner = Owner {
             core,
@@ -174,16 +177,18 @@ impl MessageStore {
     /// Reads into memory what a request is for, and waits for it.
     pub fn fetch(&self, request: &ReadRequest<'_>) {
         for record in &self.read(request).messages {
-            record.fetch();
+            if let Err(error) = record.fetch() {
+                self.core().health.fail(Source::Read, &error);
+            }
         }
     }
 
-    /// The record that starts at an offset of the log.
+    /// The record that starts at an offset of the log, verified.
     pub fn read_at(&self, offset: CommitLogOffset) -> Result<RecordSlice, ReadAtError> {
         if offset.get() >= self.core().confirmed() {
             return Err(ReadAtError::Outside(offset));
         }
-        self.core().chain.record_at(offset.get())
+        scan::record_at(self.core(), offset.get())
     }
 
     /// Everything below is on the disk.
@@ -373,9 +378,18 @@ impl MessageStore {
         expire::run(self.core(), manual)
     }
 
+    /// Keeps log files with bytes at or above `offset` from expiring, because the caller has state that
+    /// only they hold; `None` lifts that. A disk that is nearly full deletes them all the same.
+    pub fn keep_log_from(&self, offset: Option<CommitLogOffset>) {
+        let offset = offset.map_or(u64::MAX, CommitLogOffset::get);
+        self.core().keep_from.store(offset, Ordering::Release);
+    }
+
     /// Forces everything appended so far to the disk.
     pub fn flush(&self) -> std::io::Result<()> {
-        self.core().flush_log()
+        self.core().flush_log()?;
+        integrity::persist(self.core(), false);
+        Ok(())
     }
 
     /// Writes queue entries and the checkpoint now instead of at the next interval.
@@ -463,7 +477,8 @@ impl MessageStore {
         core.flush_log()?;
         core.index.close()?;
         upkeep::write_queues(core, true)?;
-        recover::tails_of(&core.table, core.end()).save_if_room(&core.options.root)?;
+        // A probe that is under way would write the marker again.
+        let _rounds = lock(&core.rounds);
         if let Some(next) = lock(&core.next).take() {
             std::fs::remove_file(&next.path)?;
         }

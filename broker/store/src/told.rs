@@ -39,8 +39,11 @@ impl fmt::Display for RecoveryReport {
             let damaged = count(self.damaged.len(), "damaged part");
             write!(f, "; {damaged} of the log cannot be read and stay")?;
         }
+        for (from, to) in &self.lost {
+            write!(f, "; the log has lost its bytes from offset {from} to {to}")?;
+        }
         if self.may_lack_acknowledged {
-            f.write_str("; the computer went down: acknowledged messages may be missing")?;
+            f.write_str("; acknowledged messages may be missing")?;
         }
         Ok(())
     }
@@ -61,6 +64,7 @@ mod tests {
             rebuilt_entries: 2,
             torn_tail: false,
             damaged: Vec::new(),
+            lost: Vec::new(),
             topics: 1,
             queues: 8,
             confirmed: rmq_types::CommitLogOffset::default(),

@@ -14,11 +14,14 @@ use std::{
 
 use crate::{
     checkpoint::Checkpoint,
-    core::{Core, OVER_LIMIT},
+    core::{Core, OVER_LIMIT, UNBOUND},
+    health::{self, Source},
+    integrity,
     lock::lock,
     options::FlushMode,
     prepare,
     storage::DiskAction,
+    tails::Tails,
 };
 
 /// Entries that may wait in memory before queues are written early.
@@ -36,13 +39,19 @@ const FLUSH_STEP_PARTS: u32 = 3;
 /// Shortest step, and part of one.
 const FLUSH_STEP_MIN: Duration = Duration::from_millis(10);
 /// Largest block in which the page cache keeps and writes a file.
-const FOLIO_MAX: u64 = 2 * 1024 * 1024;
+pub(crate) const FOLIO_MAX: u64 = 2 * 1024 * 1024;
 /// Queues written between two pauses.
 const PACE_QUEUES: usize = 128;
 /// Between two looks of the index while the log grows: what came meanwhile is a short piece of work.
 const INDEX_PAUSE: Duration = Duration::from_millis(20);
 /// The same while it does not.
 const INDEX_REST: Duration = Duration::from_millis(100);
+/// Checksums are written this many times between two rounds of queue writes.
+const CHECKSUM_STEPS: u32 = 100;
+/// Every so many probes of the folder force a write to the disk.
+const PROBE_WRITES_EVERY: u64 = 5;
+/// A record counts as recently appended for at least this long, and at most twice as long.
+const FRESH_FOR: Duration = Duration::from_mins(3);
 
 /// State of the rounds that write queues and checkpoint.
 #[derive(Debug, Default)]
@@ -128,6 +137,7 @@ impl Threads {
         let preparer = threads.spawn("store-prepare", core, prepare::run)?;
         let _ = core.preparer.set(preparer);
         threads.spawn("store-upkeep", core, upkeep_loop)?;
+        threads.spawn("store-checksums", core, checksum_loop)?;
         if core.options.index_enabled {
             threads.spawn("store-index", core, index_loop)?;
         }
@@ -217,14 +227,18 @@ fn upkeep_loop(core: &Core, stop: &Stop) {
     let mut last_round = Instant::now();
     let mut pause = core.options.queue_flush_interval;
     let mut ticks = 0u64;
+    let mut last_probe = (Instant::now(), 0u64);
     while !stop.wait(tick) {
         ticks += 1;
+        if last_probe.0.elapsed() >= Duration::from_secs(1) {
+            last_probe = (Instant::now(), last_probe.1 + 1);
+            health::probe(core, last_probe.1.is_multiple_of(PROBE_WRITES_EVERY));
+        }
         let waiting = core.appender.lock().dirty_units;
         if waiting > WAITING_UNITS_MAX || last_round.elapsed() >= pause {
             let started = Instant::now();
-            if let Err(error) = write_paced(core, false, stop) {
-                tracing::warn!(%error, "queue entries stay in memory");
-            }
+            // A failure is reported as an I/O fault, and the entries stay in memory.
+            let _ = write_paced(core, false, stop);
             last_round = Instant::now();
             pause = (started.elapsed() * ROUND_SHARE).clamp(
                 core.options.queue_flush_interval,
@@ -234,6 +248,20 @@ fn upkeep_loop(core: &Core, stop: &Stop) {
         if ticks.is_multiple_of(10) {
             core.index.release();
             crate::expire::run(core, false);
+        }
+    }
+}
+
+fn checksum_loop(core: &Core, stop: &Stop) {
+    let step = (core.options.queue_flush_interval / CHECKSUM_STEPS).max(FLUSH_STEP_MIN);
+    let mut aging = (Instant::now(), core.end());
+    while !stop.wait(step) {
+        if !core.health.has(Source::Folder) {
+            integrity::persist(core, false);
+        }
+        if aging.0.elapsed() >= FRESH_FOR {
+            core.integrity.verify_below(aging.1.min(core.end()));
+            aging = (Instant::now(), core.end());
         }
     }
 }
@@ -276,7 +304,26 @@ pub(crate) fn write_queues(core: &Core, always: bool) -> io::Result<()> {
 }
 
 fn write_paced(core: &Core, always: bool, pace: &Stop) -> io::Result<()> {
-    let mut rounds = lock(&core.rounds);
+    write_round(core, &mut lock(&core.rounds), always, pace)
+}
+
+/// [`write_queues`] for a caller that holds the lock of the rounds.
+pub(crate) fn write_queues_in(core: &Core, rounds: &mut Rounds) -> io::Result<()> {
+    write_round(core, rounds, true, &Stop::stopped())
+}
+
+fn write_round(core: &Core, rounds: &mut Rounds, always: bool, pace: &Stop) -> io::Result<()> {
+    if core.health.has(Source::Folder) {
+        // Whatever stands at that path now may be another store's.
+        return Err(io::Error::other(core.health.first().unwrap_or_default()));
+    }
+    let always = always || core.health.has(Source::Queues);
+    let written = try_round(core, rounds, always, pace);
+    core.health.note(Source::Queues, &written);
+    written
+}
+
+fn try_round(core: &Core, rounds: &mut Rounds, always: bool, pace: &Stop) -> io::Result<()> {
     let (dirty, end, time) = {
         let mut appender = core.appender.lock();
         appender.dirty_units = 0;
@@ -285,7 +332,13 @@ fn write_paced(core: &Core, always: bool, pace: &Stop) -> io::Result<()> {
         (dirty, appender.at(), appender.last_stored_at)
     };
     if !always && dirty.is_empty() && core.queues_durable.load(Ordering::Acquire) == end {
-        return Ok(());
+        // In a group the last messages are confirmed some time after they were written.
+        let confirmed = core.confirmed() as i64;
+        if core.bound.load(Ordering::Acquire) == UNBOUND || confirmed <= rounds.checkpoint.confirm {
+            return Ok(());
+        }
+        rounds.checkpoint.confirm = confirmed;
+        return core.save_checkpoint(&mut rounds.checkpoint, core.chain.min());
     }
     await_flush(core, end, pace);
     let written = core
@@ -300,14 +353,16 @@ fn write_paced(core: &Core, always: bool, pace: &Stop) -> io::Result<()> {
         }
         return Err(error);
     }
+    integrity::persist(core, true);
     core.queues_durable.store(end, Ordering::Release);
     rounds.checkpoint.log_time = time;
     rounds.checkpoint.queue_time = time;
     rounds.checkpoint.queues_below = Some(end);
     rounds.checkpoint.confirm = core.confirmed() as i64;
     core.index.checkpoint(&mut rounds.checkpoint);
-    core.disk.before(DiskAction::WriteCheckpoint)?;
-    rounds.checkpoint.save(&core.options.root)
+    let log_min = core.chain.min();
+    core.save_checkpoint(&mut rounds.checkpoint, log_min)?;
+    Tails::of(&core.table, log_min..end).save_if_room(&core.options.root)
 }
 
 /// Leaves the log up to `end` to the flusher, which gets there within its interval and disturbs nobody.
@@ -381,14 +436,10 @@ fn sync_queues(core: &Core, files: &[std::fs::File], all: bool) -> io::Result<()
 fn index_loop(core: &Core, stop: &Stop) {
     while !stop.is_set() {
         let grows = core.index.seen() < core.confirmed();
-        match core.index.follow(core, stop_check(stop)) {
-            Ok(()) => {}
-            Err(error) => {
-                tracing::warn!(%error, "index waits");
-                if stop.wait(Duration::from_secs(1)) {
-                    break;
-                }
-            }
+        let followed = core.index.follow(core, stop_check(stop));
+        core.health.note(Source::Index, &followed);
+        if followed.is_err() && stop.wait(Duration::from_secs(1)) {
+            break;
         }
         if stop.wait(if grows { INDEX_PAUSE } else { INDEX_REST }) {
             break;

@@ -110,7 +110,7 @@ fn a_byte_flipped_anywhere_in_the_tail_never_shows_a_broken_record() {
 }
 
 #[test]
-fn a_log_cut_short_is_refused_like_java_does_and_an_empty_last_file_is_removed() {
+fn a_short_log_file_of_unknown_size_is_refused_like_java_does_and_an_empty_last_file_is_removed() {
     let dir = tempfile::tempdir().unwrap();
     sample(dir.path());
     let copy = crash_copy(dir.path());
@@ -119,6 +119,7 @@ fn a_log_cut_short_is_refused_like_java_does_and_an_empty_last_file_is_removed()
         .open(copy.path().join(LOG))
         .unwrap();
     file.set_len(1000).unwrap();
+    fs::remove_file(copy.path().join("checkpoint")).unwrap();
     let refused = MessageStore::open(
         options(copy.path()),
         std::sync::Arc::new(NoListener),

@@ -162,6 +162,10 @@ impl IndexFile {
         self.i32(COUNT).clamp(1, self.shape.entries as i32)
     }
 
+    pub(super) fn entries(&self) -> u64 {
+        self.count() as u64 - 1
+    }
+
     pub(super) fn is_full(&self) -> bool {
         self.count() >= self.shape.entries as i32
     }

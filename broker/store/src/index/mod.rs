@@ -55,6 +55,8 @@ pub(crate) struct Index {
 struct Synced {
     below: u64,
     time: i64,
+    /// Entries of all files.
+    entries: u64,
     at: Instant,
 }
 
@@ -64,7 +66,7 @@ impl Index {
         root: &Path,
         options: &StoreOptions,
         clean: bool,
-        known: Option<u64>,
+        checkpoint: &Checkpoint,
         log: std::ops::Range<u64>,
     ) -> io::Result<Self> {
         let shape = Shape {
@@ -73,6 +75,7 @@ impl Index {
         };
         let dir = root.join("index");
         let mut files: Vec<IndexFile> = Vec::new();
+        let known = checkpoint.index_below;
         let mut from = known;
         for path in list(&dir)? {
             if fs::metadata(&path)?.len() != shape.bytes() as u64 {
@@ -82,6 +85,15 @@ impl Index {
                 continue;
             }
             files.push(IndexFile::open(&path, shape)?);
+        }
+        let expected = checkpoint.inventory.map_or(0, |known| known.index_entries);
+        if entries(&files) < expected {
+            tracing::warn!("index files are missing or damaged: rebuilding the index from the log");
+            for file in files.drain(..) {
+                fs::remove_file(file.path())?;
+            }
+            fs::File::open(&dir)?.sync_all()?;
+            from = Some(log.start);
         }
         let synced = known.unwrap_or(0);
         if !clean && let Some(newest) = files.pop_if(|newest| !newest.is_consistent(synced)) {
@@ -106,6 +118,7 @@ impl Index {
         cut(&mut files, log.end)?;
         let seen = from.unwrap_or(log.start).clamp(log.start, log.end);
         let time = files.last().map_or(0, IndexFile::end_time);
+        let entries = entries(&files);
         Ok(Self {
             dir,
             shape,
@@ -117,6 +130,7 @@ impl Index {
             synced: Mutex::new(Synced {
                 below: seen,
                 time,
+                entries,
                 at: Instant::now(),
             }),
         })
@@ -139,6 +153,37 @@ impl Index {
         checkpoint.index_time = synced.time;
     }
 
+    /// Entries that are on the disk.
+    pub(crate) fn synced_entries(&self) -> u64 {
+        lock(&self.synced).entries
+    }
+
+    /// Indexes the log again from the first of these repaired records that has a key missing. Entries
+    /// must be in the order of the log, so they cannot simply be added.
+    pub(crate) fn restore<'a>(
+        &self,
+        mut records: impl Iterator<Item = &'a Record<'a>>,
+    ) -> io::Result<()> {
+        let files = read_lock(&self.files);
+        let missing = records.find(|record| {
+            let offset = record.physical_offset as u64;
+            let has = |hash| {
+                let covers =
+                    |file: &&IndexFile| (file.begin_offset()..=file.end_offset()).contains(&offset);
+                let mut near = files.iter().filter(covers);
+                near.any(|file| file.hits(hash).any(|hit| hit.offset == offset))
+            };
+            sys_flag::transaction(record.sys_flag) != sys_flag::TRANSACTION_ROLLBACK
+                && offset < self.seen()
+                && !properties::keys(record.properties).all(|word| has(hash_of(record.topic, word)))
+        });
+        drop(files);
+        match missing {
+            Some(record) if self.enabled => self.cut(record.physical_offset as u64),
+            _ => Ok(()),
+        }
+    }
+
     fn sync(&self, synced: &mut Synced) -> io::Result<()> {
         let files = read_lock(&self.files);
         let seen = self.seen();
@@ -147,6 +192,7 @@ impl Index {
             synced.time = newest.end_time();
         }
         synced.below = seen;
+        synced.entries = entries(&files);
         synced.at = Instant::now();
         Ok(())
     }
@@ -171,6 +217,7 @@ impl Index {
             newest.sync()?;
         }
         synced.below = synced.below.min(end);
+        synced.entries = entries(&files);
         synced.time = files.last().map_or(0, IndexFile::end_time);
         Ok(())
     }
@@ -192,6 +239,7 @@ impl Index {
 
     /// Deletes files whose records are all gone; the newest stays.
     pub(crate) fn trim(&self, log_min: u64) -> usize {
+        let mut synced = lock(&self.synced);
         let mut files = write_lock(&self.files);
         let mut deleted = 0;
         while files.len() > 1
@@ -200,6 +248,7 @@ impl Index {
                 .is_some_and(|first| first.end_offset() < log_min)
         {
             let first = files.remove(0);
+            synced.entries = synced.entries.saturating_sub(first.entries());
             if let Err(error) = fs::remove_file(first.path()) {
                 tracing::warn!(%error, path = %first.path().display(), "cannot delete index file");
                 break;
@@ -283,6 +332,10 @@ impl Index {
             &self.disk,
         )
     }
+}
+
+fn entries(files: &[IndexFile]) -> u64 {
+    files.iter().map(IndexFile::entries).sum()
 }
 
 /// Drops what files, oldest first, have of records at or behind `end`.

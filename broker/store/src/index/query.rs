@@ -14,7 +14,7 @@ use rmq_types::{Timestamp, limits};
 use rustc_hash::FxHashSet;
 
 use super::{Index, hash_of};
-use crate::{core::Core, lock::read_lock, mmap::RecordSlice};
+use crate::{core::Core, integrity::scan, lock::read_lock, mmap::RecordSlice};
 
 /// Most hits one query looks at.
 const HITS_MAX: usize = 200_000;
@@ -105,7 +105,7 @@ fn matching(
     key: &str,
     window: &RangeInclusive<Timestamp>,
 ) -> Option<RecordSlice> {
-    let slice = core.chain.record_at(offset).ok()?;
+    let slice = scan::record_at(core, offset).ok()?;
     let (record, _) = Record::decode(&slice).ok()?;
     let fits = record.topic == topic
         && properties::keys(record.properties).any(|word| word == key.as_bytes())

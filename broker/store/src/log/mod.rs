@@ -39,8 +39,8 @@ pub(crate) struct Found {
     pub(crate) base: u64,
 }
 
-/// The files of `dir`, checked as Java does: equal sizes, no gap; an empty last file is removed.
-pub(crate) fn list(dir: &Path, segment_bytes: u64) -> Result<Vec<Found>, OpenError> {
+/// The log files in `dir` with their lengths, oldest first.
+pub(crate) fn files_in(dir: &Path) -> Result<Vec<(Found, u64)>, OpenError> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir).map_err(OpenError::io("list", dir))? {
         let entry = entry.map_err(OpenError::io("list", dir))?;
@@ -61,6 +61,12 @@ pub(crate) fn list(dir: &Path, segment_bytes: u64) -> Result<Vec<Found>, OpenErr
         ));
     }
     files.sort_by_key(|(found, _)| found.base);
+    Ok(files)
+}
+
+/// The files of `dir`, checked as Java does: equal sizes, no gap; an empty last file is removed.
+pub(crate) fn list(dir: &Path, segment_bytes: u64) -> Result<Vec<Found>, OpenError> {
+    let mut files = files_in(dir)?;
     if let Some((found, 0)) = files.last() {
         fs::remove_file(&found.path).map_err(OpenError::io("remove", &found.path))?;
         files.pop();

@@ -52,7 +52,17 @@ impl Segment {
     ) -> io::Result<Self> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         let region = Region::open(file, len as usize, published as usize)?;
-        Ok(Self {
+        Ok(Self::new(path, base, region, way))
+    }
+
+    /// Opens a file of `len` bytes for reading only.
+    pub(crate) fn open_read_only(path: &Path, base: u64, len: u64) -> io::Result<Self> {
+        let region = Region::open_read_only(std::fs::File::open(path)?, len as usize)?;
+        Ok(Self::new(path, base, region, Way::Mapped))
+    }
+
+    fn new(path: &Path, base: u64, region: Arc<Region>, way: Way) -> Self {
+        Self {
             base,
             region,
             path: path.to_path_buf(),
@@ -62,7 +72,7 @@ impl Segment {
             allocating: Mutex::new(()),
             retired: AtomicBool::new(false),
             way,
-        })
+        }
     }
 
     /// Makes a new, empty file. One that exists is never touched: it may hold records.
@@ -78,17 +88,7 @@ impl Segment {
             .and_then(|()| Region::open(file, len as usize, 0))
             .and_then(|region| std::fs::File::open(dir)?.sync_all().map(|()| region));
         match made {
-            Ok(region) => Ok(Self {
-                base,
-                region,
-                path,
-                ready: AtomicU64::new(0),
-                allocated: AtomicU64::new(0),
-                preparing: Mutex::new(()),
-                allocating: Mutex::new(()),
-                retired: AtomicBool::new(false),
-                way,
-            }),
+            Ok(region) => Ok(Self::new(&path, base, region, way)),
             Err(error) => {
                 let _ = std::fs::remove_file(&path);
                 Err(error)

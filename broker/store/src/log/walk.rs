@@ -66,11 +66,59 @@ pub(crate) fn records<E>(
                 at += len as u64;
             }
             Entry::Filler => at = segment.end(),
-            // Damage that recovery kept: nothing to read before the next file.
-            Entry::End => at = segment.end().min(end),
+            // Damage. Readers and the scrub report it.
+            Entry::End => at = resume(segment, at..end.min(segment.end())),
         }
     }
     (at, Ok(()))
+}
+
+/// Where records go on after the damage at the start of `range`; its end if they do not.
+pub(crate) fn resume(segment: &Segment, range: Range<u64>) -> u64 {
+    let (bytes, base) = (segment.region.bytes(), segment.base);
+    let found = find(
+        bytes,
+        base,
+        range.start + 1..range.end,
+        |at| match entry_at(bytes, base, (at - base) as usize, true) {
+            Entry::Record(..) => true,
+            Entry::Filler => {
+                let head = record::peek(&bytes[(at - base) as usize..]);
+                head.is_some_and(|(size, _)| size as u64 == segment.end() - at)
+            }
+            Entry::End => false,
+        },
+    );
+    found.unwrap_or(range.end)
+}
+
+/// The first offset in `range` that has the magic of a record or filler and that `accept` takes. `bytes`
+/// begin at log offset `base`.
+pub(crate) fn find(
+    bytes: &[u8],
+    base: u64,
+    range: Range<u64>,
+    mut accept: impl FnMut(u64) -> bool,
+) -> Option<u64> {
+    const ZEROS: [u8; 256] = [0; 256];
+    let mut at = range.start.max(base);
+    while at < range.end {
+        let rest = bytes.get((at - base) as usize..)?;
+        let (_, magic) = record::peek(rest)?;
+        if at.is_multiple_of(ZEROS.len() as u64) && rest[4..].starts_with(&ZEROS) {
+            at += ZEROS.len() as u64;
+            continue;
+        }
+        let known = matches!(
+            magic,
+            record::MAGIC_V1 | record::MAGIC_V2 | record::MAGIC_FILLER
+        );
+        if known && accept(at) {
+            return Some(at);
+        }
+        at += 1;
+    }
+    None
 }
 
 /// Whether the part behind the body ends in zeros, as a write cut at a sector leaves it. Appends refuse

@@ -4,7 +4,8 @@
 //! the writer publishes (Release) and they read (Acquire). Bytes below the watermark never change,
 //! bytes above it are reachable through the writer alone, so no byte is ever shared while it is
 //! written. Where a log is cut, its readers keep the old bytes in a file of their own
-//! ([`Region::set_apart`]). [`Pages`] is a mapping with one owner, for files that are changed in place.
+//! ([`Region::set_apart`]). The one exception is damage, which is repaired through the file and whose
+//! bytes are handed to nobody ([`Region::overwrite`]). [`Pages`] is a mapping with one owner, for files that are changed in place.
 //!
 //! **Invariant:** a file is never cut while it is mapped, and its blocks are allocated before they
 //! are written ([`Region::prepare`]), so no access faults: the folder lock keeps other owners out.
@@ -86,6 +87,49 @@ impl Region {
             published: AtomicUsize::new(published),
             has_writer: AtomicBool::new(false),
         }))
+    }
+
+    /// Maps all `len` bytes of a file that is open for reading only. The region has no writer.
+    pub(crate) fn open_read_only(file: File, len: usize) -> io::Result<Arc<Self>> {
+        let map = MmapOptions::new().len(len).map_raw_read_only(&file)?;
+        hole::cover_last(&map, &file)?;
+        Ok(Arc::new(Self {
+            map,
+            file,
+            published: AtomicUsize::new(len),
+            has_writer: AtomicBool::new(true),
+        }))
+    }
+
+    /// Metadata of the mapped file.
+    pub(crate) fn metadata(&self) -> io::Result<std::fs::Metadata> {
+        self.file.metadata()
+    }
+
+    /// Durably replaces published bytes that are damaged.
+    pub(crate) fn overwrite(&self, start: usize, bytes: &[u8]) -> io::Result<()> {
+        use std::os::unix::fs::FileExt;
+        let range = start..start + bytes.len();
+        if range.end > self.published() {
+            return Err(io::ErrorKind::InvalidInput.into());
+        }
+        self.file.write_all_at(bytes, start as u64)?;
+        self.file.sync_data()?;
+        if self.bytes().get(range) != Some(bytes) {
+            return Err(io::Error::other(
+                "the new bytes are written but cannot be read yet; restart the broker",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Lets the page cache drop a range that nobody has mapped.
+    pub(crate) fn evict(&self, start: usize, len: usize) {
+        let len = std::num::NonZeroU64::new(len as u64);
+        if len.is_some() {
+            let _ =
+                rustix::fs::fadvise(&self.file, start as u64, len, rustix::fs::Advice::DontNeed);
+        }
     }
 
     /// The writer, which starts at the watermark; `None` if there was one already.
@@ -187,14 +231,20 @@ impl Region {
     }
 
     /// Reads a range into the page cache, and waits for it. Without the advice (old kernels) the next
-    /// reader does.
-    pub(crate) fn fetch(&self, start: usize, len: usize) {
+    /// reader does. An error means that touching the range would kill the process.
+    pub(crate) fn fetch(&self, start: usize, len: usize) -> io::Result<()> {
+        use rustix::io::Errno;
         let first = start / PAGE * PAGE;
         let end = (start + len).min(self.map.len());
-        if end > first {
-            let _ = self
-                .map
-                .advise_range(Advice::PopulateRead, first, end - first);
+        if end <= first {
+            return Ok(());
+        }
+        let read = self
+            .map
+            .advise_range(Advice::PopulateRead, first, end - first);
+        match read.as_ref().err().and_then(Errno::from_io_error) {
+            Some(Errno::FAULT | Errno::IO | Errno::HWPOISON) => Err(Errno::IO.into()),
+            _ => Ok(()),
         }
     }
 
@@ -327,8 +377,8 @@ pub struct RecordSlice {
 
 impl RecordSlice {
     /// Reads its bytes into the page cache, and waits for them.
-    pub(crate) fn fetch(&self) {
-        self.region.fetch(self.start, self.len);
+    pub(crate) fn fetch(&self) -> io::Result<()> {
+        self.region.fetch(self.start, self.len)
     }
 }
 

@@ -26,6 +26,9 @@ use crate::lock::lock;
 /// Missing entries that recovery replaces by blanks; a larger jump is a damaged record.
 const BLANKS_MAX: u64 = 1_000_000;
 
+/// Blanks in a row that are looked past for the entry before them.
+const BLANK_RUN_MAX: u64 = 256;
+
 /// A consume queue.
 #[derive(Debug)]
 pub(crate) struct Queue {
@@ -108,6 +111,17 @@ impl Queue {
     /// Where the last entry's record starts.
     pub(crate) fn last_offset(&self) -> Option<u64> {
         lock(&self.state).last_offset
+    }
+
+    /// The entries that are in its files; `None` if it has none there.
+    pub(crate) fn written(&self) -> Option<Range<u64>> {
+        let state = lock(&self.state);
+        (state.written_end > 0).then(|| state.min..state.tail_base)
+    }
+
+    /// Whether it is one of Java's lite queues, whose entries name records of another topic.
+    pub(crate) fn borrows_records(&self) -> bool {
+        self.topic.starts_with("%LMQ%")
     }
 
     /// Whether it goes on from entries that the start found in its files.
@@ -254,9 +268,17 @@ impl Queue {
             }
             (state.min, state.next)
         };
+        let first = low;
         let there = |index| -> io::Result<bool> {
-            let unit = self.unit(files, index)?;
-            Ok(unit.is_some_and(|unit| !unit.is_blank() && unit.offset >= log_min))
+            // A blank for a lost message counts as the entry before it does.
+            for index in (first.max(u64::saturating_sub(index, BLANK_RUN_MAX))..=index).rev() {
+                match self.unit(files, index)? {
+                    Some(unit) if unit.is_blank() => {}
+                    // A missing entry is rebuilt when it is read; it must not hide those before it.
+                    unit => return Ok(unit.is_none_or(|unit| unit.offset >= log_min)),
+                }
+            }
+            Ok(false)
         };
         if there(low)? {
             high = low;
@@ -361,6 +383,60 @@ impl Queue {
         }
         state.push(unit);
         Ok(Replayed::Added)
+    }
+
+    /// Adds `filler` until the next entry gets index `next`, unless that takes implausibly many.
+    pub(crate) fn fill_until(&self, next: u64, filler: Unit) {
+        let mut state = lock(&self.state);
+        if next.saturating_sub(state.next) <= BLANKS_MAX {
+            while state.next < next {
+                state.push(filler);
+            }
+        }
+    }
+
+    /// Replaces entries, given in ascending order, and returns the files to be synced. Nobody else may
+    /// write the queue's files meanwhile.
+    pub(crate) fn replace(&self, files: &Files, units: &[(u64, Unit)]) -> io::Result<Vec<File>> {
+        let in_files = {
+            let mut state = lock(&self.state);
+            if state.gone {
+                return Ok(Vec::new());
+            }
+            let (base, next) = (state.tail_base, state.next);
+            let (in_files, waiting) = units.split_at(units.partition_point(|(at, _)| *at < base));
+            for (index, unit) in waiting.iter().filter(|(index, _)| *index < next) {
+                state.tail.set((index - base) as usize, *unit);
+            }
+            in_files
+        };
+        let mut written = Vec::new();
+        let Some((first, _)) = in_files.first() else {
+            return Ok(written);
+        };
+        // Blanks go in first: written later, they would cover these entries.
+        let unfilled = {
+            let state = lock(&self.state);
+            state.starts_inside.then_some(state.tail_base)
+        };
+        if let Some(base) = unfilled {
+            files.fill_before(self.name(), base)?;
+            lock(&self.state).starts_inside = false;
+        }
+        for run in in_files.chunk_by(|one, next| one.0 + 1 == next.0) {
+            let bytes: Vec<u8> = run.iter().flat_map(|(_, unit)| unit.encode()).collect();
+            let changed = files.write(self.name(), run[0].0, &bytes)?;
+            if written.len() >= crate::upkeep::SYNC_FILES_MAX {
+                written.drain(..).try_for_each(|file| file.sync_data())?;
+            }
+            written.extend(changed);
+        }
+        // A file that was deleted under its readers has been made again.
+        files.close(self.serial);
+        let mut state = lock(&self.state);
+        state.min = state.min.min(*first);
+        state.min_for = None;
+        Ok(written)
     }
 
     /// Lets the first entry have `index`, unless there was one.

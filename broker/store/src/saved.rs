@@ -1,0 +1,323 @@
+//! The `truncated/` folder: copies of log tails, taken before they are truncated.
+//!
+//! **Invariant:** a file is whole and on the disk before it gets its name. The folder is bounded, and a
+//! tail with confirmed messages is deleted only on request. The layout is in FORMAT.md.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufWriter, Write},
+    ops::Range,
+    os::unix::fs::FileExt,
+    path::{Path, PathBuf},
+};
+
+use rmq_protocol::message::{Record, record};
+use rmq_types::{CommitLogOffset, Timestamp};
+
+use crate::{
+    core::Core,
+    cut,
+    integrity::scan::{Scan, Step},
+    lock::lock,
+    log::{file_name, parse_name},
+    storage::DiskAction,
+    store::MessageStore,
+};
+
+const MAGIC: u64 = 0x524D_5153_0000_0001;
+const HEADER: usize = 64;
+const TAILS_MAX: usize = 256;
+
+/// A tail of the log that was saved before a truncation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SavedTail {
+    /// Its number in this folder.
+    pub id: u64,
+    /// Log offset of its first record.
+    pub start: CommitLogOffset,
+    /// Log offset after its last record.
+    pub end: CommitLogOffset,
+    /// The confirm offset when it was saved: messages below it may have been acknowledged.
+    pub confirmed: CommitLogOffset,
+    /// When it was saved.
+    pub saved_at: Timestamp,
+    /// Its records.
+    pub messages: u64,
+    /// Their total size.
+    pub bytes: u64,
+}
+
+impl SavedTail {
+    /// Whether it holds messages that were confirmed.
+    pub fn has_confirmed(&self) -> bool {
+        self.confirmed > self.start
+    }
+
+    /// The file's header; `content` is the CRC of the records.
+    fn encode(&self, content: u32) -> Vec<u8> {
+        let offsets = [self.start, self.end, self.confirmed].map(CommitLogOffset::get);
+        let rest = [self.saved_at.millis() as u64, self.messages, self.bytes];
+        let words = [MAGIC].into_iter().chain(offsets).chain(rest);
+        let mut bytes: Vec<u8> = words.flat_map(u64::to_be_bytes).collect();
+        bytes.extend(content.to_be_bytes());
+        bytes.extend(crc32fast::hash(&bytes).to_be_bytes());
+        bytes
+    }
+
+    fn decode(id: u64, bytes: &[u8; HEADER]) -> Option<(Self, u32)> {
+        let word = |at: usize| Some(u64::from_be_bytes(*bytes.get(at * 8..)?.first_chunk()?));
+        let crc = crc32fast::hash(&bytes[..HEADER - 4]);
+        if word(0)? != MAGIC || word(7)? as u32 != crc {
+            return None;
+        }
+        let tail = Self {
+            id,
+            start: CommitLogOffset::new(word(1)?),
+            end: CommitLogOffset::new(word(2)?),
+            confirmed: CommitLogOffset::new(word(3)?),
+            saved_at: Timestamp::from_millis(word(4)? as i64),
+            messages: word(5)?,
+            bytes: word(6)?,
+        };
+        Some((tail, (word(7)? >> 32) as u32))
+    }
+}
+
+impl MessageStore {
+    /// Durably copies the records from `from` to the end of the log into `truncated/`; `None` if there
+    /// are none. Saving the same tail again returns the first copy. To make room, the oldest tails without
+    /// confirmed messages are deleted; if that is not enough, records above `confirmed` are left out.
+    ///
+    /// # Errors
+    /// If the records below `confirmed` do not fit, or the disk fails. The caller must not truncate then.
+    pub fn save_tail(
+        &self,
+        from: CommitLogOffset,
+        confirmed: CommitLogOffset,
+    ) -> io::Result<Option<SavedTail>> {
+        save(self.core(), from.get(), confirmed.get())
+    }
+
+    /// The saved tails, oldest first.
+    pub fn saved_tails(&self) -> Vec<SavedTail> {
+        let tails = list(&dir(self.core())).unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot list the saved tails");
+            Vec::new()
+        });
+        tails.into_iter().map(|(tail, _)| tail).collect()
+    }
+
+    /// Whole records of a saved tail, one after the other: about `max_bytes`, at least one, none at the
+    /// end. `from` is 0 at first, and then the number of bytes read so far.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::NotFound`] if there is no such tail; [`io::ErrorKind::InvalidData`] if no sound
+    /// record starts at `from`.
+    pub fn read_saved(&self, id: u64, from: u64, max_bytes: usize) -> io::Result<Vec<u8>> {
+        let file = File::open(dir(self.core()).join(file_name(id)))?;
+        read(&file, from, max_bytes)
+    }
+
+    /// Deletes a saved tail; `false` if there is none with this id.
+    pub fn delete_saved(&self, id: u64) -> io::Result<bool> {
+        let dir = dir(self.core());
+        match fs::remove_file(dir.join(file_name(id))) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            removed => removed.and_then(|()| File::open(dir)?.sync_all().map(|()| true)),
+        }
+    }
+}
+
+fn dir(core: &Core) -> PathBuf {
+    core.options.root.join("truncated")
+}
+
+fn ids(dir: &Path) -> io::Result<Vec<u64>> {
+    let entries = match fs::read_dir(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut ids = Vec::new();
+    for entry in entries {
+        ids.extend(entry?.file_name().to_str().and_then(parse_name));
+    }
+    ids.sort_unstable();
+    Ok(ids)
+}
+
+/// The tails with the CRC of their records. A file with a damaged header is left alone.
+fn list(dir: &Path) -> io::Result<Vec<(SavedTail, u32)>> {
+    let mut tails = Vec::new();
+    for id in ids(dir)? {
+        let mut header = [0; HEADER];
+        let file = File::open(dir.join(file_name(id)));
+        if file.is_ok_and(|file| file.read_exact_at(&mut header, 0).is_ok()) {
+            tails.extend(SavedTail::decode(id, &header));
+        }
+    }
+    Ok(tails)
+}
+
+/// Hands the sound records of `range` to `take` until it returns `false`.
+fn each_record(
+    core: &Core,
+    range: Range<u64>,
+    mut take: impl FnMut(Range<u64>, &[u8]) -> io::Result<bool>,
+) -> io::Result<()> {
+    let mut scan = Scan::new(core);
+    let mut at = range.start;
+    while let Some(segment) = core.chain.find(at).filter(|_| at < range.end) {
+        while at < range.end.min(segment.end()) {
+            let (step, next) = scan.step(&segment, at);
+            if let Step::Record(framed) = step
+                && !take(framed.range(), framed.bytes)?
+            {
+                return Ok(());
+            }
+            at = next;
+        }
+    }
+    Ok(())
+}
+
+fn save(core: &Core, from: u64, confirmed: u64) -> io::Result<Option<SavedTail>> {
+    // Keeps truncation, expiry and other saves out.
+    let _rounds = lock(&core.rounds);
+    let (from, end) = (from.max(core.chain.min()), core.end());
+    if from >= end {
+        return Ok(None);
+    }
+    let start = cut::boundary(core, from)?.at;
+    let dir = dir(core);
+    let tails = list(&dir)?;
+    let kept = || tails.iter().filter(|(tail, _)| tail.has_confirmed());
+    let limit = core.options.saved_bytes_max;
+    let mut tail = SavedTail {
+        id: ids(&dir)?.last().map_or(1, |last| last.saturating_add(1)),
+        start: CommitLogOffset::new(start),
+        end: CommitLogOffset::new(start),
+        confirmed: CommitLogOffset::new(confirmed),
+        saved_at: core.clock.now(),
+        messages: 0,
+        bytes: 0,
+    };
+    for (old, content) in tails.iter().filter(|(old, _)| old.start == tail.start) {
+        let covers = old.end.get() == end && old.confirmed.get() >= confirmed.min(end);
+        if covers && checksum(core, start..end)? == *content {
+            return Ok(Some(*old));
+        }
+    }
+    let room = if kept().count() < TAILS_MAX {
+        limit.saturating_sub(kept().map(|(tail, _)| tail.bytes).sum())
+    } else {
+        0
+    };
+    each_record(core, start..end, |range, bytes| {
+        if tail.bytes + bytes.len() as u64 <= room {
+            tail.end = CommitLogOffset::new(range.end);
+            tail.messages += 1;
+            tail.bytes += bytes.len() as u64;
+            return Ok(true);
+        }
+        if range.start < confirmed {
+            return Err(io::Error::other(format!(
+                "the confirmed messages from offset {start} to {confirmed} do not fit into {}, which \
+                 holds at most {limit} bytes in {TAILS_MAX} tails; resend and delete saved tails with \
+                 `rocketmq admin truncated`, or elect the member that has these messages",
+                dir.display()
+            )));
+        }
+        let from = range.start;
+        tracing::warn!(from, to = end, "no room to save these unconfirmed records");
+        Ok(false)
+    })?;
+    if tail.messages == 0 {
+        return Ok(None);
+    }
+    evict(&dir, &tails, limit - tail.bytes)?;
+    let temporary = dir.join("saving.tmp");
+    write(core, &temporary, &tail).inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+    fs::rename(&temporary, dir.join(file_name(tail.id)))?;
+    File::open(&dir)?.sync_all()?;
+    File::open(&core.options.root)?.sync_all()?;
+    Ok(Some(tail))
+}
+
+fn checksum(core: &Core, range: Range<u64>) -> io::Result<u32> {
+    let mut hasher = crc32fast::Hasher::new();
+    each_record(core, range, |_, bytes| {
+        hasher.update(bytes);
+        Ok(true)
+    })?;
+    Ok(hasher.finalize())
+}
+
+/// Deletes tails without confirmed messages, oldest first, until one more fits and at most `bytes` remain.
+fn evict(dir: &Path, tails: &[(SavedTail, u32)], bytes: u64) -> io::Result<()> {
+    let mut used: u64 = tails.iter().map(|(tail, _)| tail.bytes).sum();
+    let mut count = tails.len();
+    for (old, _) in tails.iter().filter(|(tail, _)| !tail.has_confirmed()) {
+        if used <= bytes && count < TAILS_MAX {
+            break;
+        }
+        tracing::warn!(id = old.id, "deleting an unconfirmed saved tail for room");
+        fs::remove_file(dir.join(file_name(old.id)))?;
+        (used, count) = (used - old.bytes, count - 1);
+    }
+    Ok(())
+}
+
+fn write(core: &Core, path: &Path, tail: &SavedTail) -> io::Result<()> {
+    core.disk.before(DiskAction::SaveTail)?;
+    fs::create_dir_all(dir(core))?;
+    let file = File::create(path)?;
+    let mut writer = BufWriter::with_capacity(256 * 1024, &file);
+    writer.write_all(&[0; HEADER])?;
+    let mut hasher = crc32fast::Hasher::new();
+    each_record(core, tail.start.get()..tail.end.get(), |_, bytes| {
+        hasher.update(bytes);
+        writer.write_all(bytes).map(|()| true)
+    })?;
+    writer.flush()?;
+    file.write_all_at(&tail.encode(hasher.finalize()), 0)?;
+    file.sync_all()
+}
+
+fn read(file: &File, from: u64, max_bytes: usize) -> io::Result<Vec<u8>> {
+    let len = file.metadata()?.len();
+    let mut at = from.saturating_add(HEADER as u64);
+    let mut records = Vec::new();
+    while at < len {
+        let next = read_record(file, at, len - at)?;
+        match next {
+            Some(bytes) if records.is_empty() || records.len() + bytes.len() <= max_bytes => {
+                at += bytes.len() as u64;
+                records.extend(bytes);
+            }
+            None if records.is_empty() => {
+                let reason = format!("no sound record starts at byte {from} of the saved tail");
+                return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+            }
+            _ => break,
+        }
+    }
+    Ok(records)
+}
+
+fn read_record(file: &File, at: u64, left: u64) -> io::Result<Option<Vec<u8>>> {
+    let mut head = [0; 8];
+    if left < head.len() as u64 {
+        return Ok(None);
+    }
+    file.read_exact_at(&mut head, at)?;
+    let size = match record::peek(&head) {
+        Some((size, record::MAGIC_V1 | record::MAGIC_V2)) if size > 0 && size as u64 <= left => {
+            size
+        }
+        _ => return Ok(None),
+    };
+    let mut bytes = vec![0; size as usize];
+    file.read_exact_at(&mut bytes, at)?;
+    let sound = Record::decode(&bytes).is_ok_and(|(record, _)| record.verify_body().is_ok());
+    Ok(sound.then_some(bytes))
+}

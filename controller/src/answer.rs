@@ -38,6 +38,15 @@ impl Call {
         Ok(T::decode(&self.ext)?)
     }
 
+    /// A field of ours that holds JSON, if the sender added it.
+    pub(crate) fn json_field<T: serde::de::DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> Result<Option<T>, Refusal> {
+        let parsed = self.ext.get(name).map(serde_json::from_str).transpose();
+        parsed.map_err(|_| Refusal::invalid(format!("the field {name} is malformed")))
+    }
+
     pub(crate) fn success(&self) -> Command {
         Command::success(self.opaque)
     }

@@ -204,7 +204,9 @@ pub(crate) fn peers_text(peers: &BTreeMap<u64, Peer>) -> String {
 /// The seeds are values that the replicated state would take.
 fn check_seeds(seeds: &BTreeMap<String, String>) -> Result<(), ConfigError> {
     let command = rmq_controller_fsm::Command::SetConfig(seeds.clone());
-    let outcome = rmq_controller_fsm::apply(&mut State::default(), &command);
+    let mut state = State::default();
+    rmq_controller_fsm::apply(&mut state, &rmq_controller_fsm::Command::Upgrade);
+    let outcome = rmq_controller_fsm::apply(&mut state, &command);
     match outcome.refusal() {
         None => Ok(()),
         Some(refusal) => Err(ConfigError::Value {

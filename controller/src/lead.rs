@@ -6,7 +6,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use rmq_controller_fsm::{Command, Election, Outcome, Settle, detector::Action, settings_of};
+use rmq_controller_fsm::{
+    Command, Election, Outcome, RESTART_WAIT_KEY, Settle, detector::Action, settings_of,
+};
 use rmq_raft::{Leadership, ProposeError};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -54,6 +56,14 @@ fn look(core: &Arc<Core>) {
             } => notice::ask_reports(core, &group, &brokers, round),
             Action::Elect(election) => begin_election(core, leadership, election),
             Action::Settle(settle) => begin_settling(core, leadership, settle),
+            Action::Record(progress) => {
+                let task = Arc::clone(core);
+                core.tasks.run(async move {
+                    if let Err(error) = task.node.propose(Command::Record(progress)).await {
+                        tracing::debug!(%error, "confirm offsets were not recorded");
+                    }
+                });
+            }
             Action::MasterLost {
                 group,
                 epoch,
@@ -121,10 +131,11 @@ fn begin_settling(core: &Arc<Core>, leadership: Leadership, settle: Settle) {
 }
 
 /// Sets the keys of this controller's file that nobody has set.
-fn plant(core: &Arc<Core>) {
+pub(crate) fn plant(core: &Arc<Core>) {
     let missing: BTreeMap<String, String> = core.node.state(|state| {
         let seeds = core.options.seeds.iter();
         let missing = seeds.filter(|(key, _)| !state.config().contains_key(*key));
+        let missing = missing.filter(|(key, _)| state.is_fencing() || *key != RESTART_WAIT_KEY);
         missing
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect()

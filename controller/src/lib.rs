@@ -12,6 +12,7 @@
 mod answer;
 mod config;
 mod core;
+mod format;
 mod handler;
 mod lead;
 mod notice;

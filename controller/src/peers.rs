@@ -11,7 +11,9 @@ use std::{
 };
 
 use rmq_protocol::{
-    header::{APPLIED_FIELD, DecodeHeader as _, GetControllerMetadataResponse, VOTES_FIELD},
+    header::{
+        APPLIED_FIELD, DecodeHeader as _, FORMAT_FIELD, GetControllerMetadataResponse, VOTES_FIELD,
+    },
     remoting::{Command, request_code},
 };
 use rmq_raft::BEHIND_MAX;
@@ -33,6 +35,8 @@ struct Seen {
     leader: String,
     votes: bool,
     applied: u64,
+    /// The newest format of the replicated state that it reads.
+    format: u32,
 }
 
 /// The others by number.
@@ -43,6 +47,13 @@ impl Others {
     fn note(&self, id: u64, seen: Seen) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.insert(id, seen);
+    }
+
+    /// The newest format that a controller reads, if it answered lately.
+    pub(crate) fn format_of(&self, id: u64) -> Option<u32> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = all.get(&id).filter(|seen| seen.at.elapsed() <= FRESH);
+        seen.map(|seen| seen.format)
     }
 
     /// Those that could go on alone.
@@ -69,7 +80,7 @@ pub(crate) async fn run(core: Arc<Core>) {
 }
 
 /// Asks all others once; takes as long as one that does not answer is waited for.
-async fn ask_all(core: &Core) {
+pub(crate) async fn ask_all(core: &Core) {
     let mut calls = JoinSet::new();
     let others = core.node.members().into_iter();
     for (id, other) in others.filter(|(id, _)| *id != core.options.id) {
@@ -95,6 +106,11 @@ fn seen(answer: &Command) -> Option<Seen> {
         leader: leader.into_owned(),
         votes: answer.ext.is_true(VOTES_FIELD),
         applied: answer.ext.get(APPLIED_FIELD)?.parse().ok()?,
+        format: answer
+            .ext
+            .get(FORMAT_FIELD)
+            .and_then(|format| format.parse().ok())
+            .unwrap_or(1),
     })
 }
 
@@ -203,6 +219,7 @@ mod tests {
         let now = Instant::now();
         let others = Others::default();
         let seen = |leader: &str, votes, applied| Seen {
+            format: 2,
             at: now,
             leader: leader.to_owned(),
             votes,

@@ -17,7 +17,8 @@ use rmq_types::Clock;
 use tokio::{runtime::Handle, sync::watch, task::JoinSet};
 
 use crate::{
-    answer::Call, config::ControllerOptions, core::Core, handler::handle, lead, peers, tasks::Tasks,
+    answer::Call, config::ControllerOptions, core::Core, format, handler::handle, lead, peers,
+    tasks::Tasks,
 };
 
 /// A peer whose computer acknowledges nothing for so long is dialled anew: it is back in touch soon
@@ -64,6 +65,8 @@ pub struct Figures {
     pub votes: bool,
     /// Groups that are known.
     pub groups: usize,
+    /// Groups without a master.
+    pub groups_waiting: usize,
     /// Index of the last applied entry.
     pub applied: u64,
 }
@@ -120,6 +123,7 @@ impl Controller {
             }
         });
         tasks.spawn(lead::run(Arc::clone(&core)));
+        tasks.spawn(format::run(Arc::clone(&core)));
         tasks.spawn(peers::run(Arc::clone(&core)));
         tracing::info!(addr = %listener.local_addr(), id = core.options.id, "controller listens");
         Ok(Self {
@@ -190,6 +194,10 @@ impl Probe {
             leads: node.leadership().is_some(),
             votes: node.votes(),
             groups: node.state(|state| state.groups().count()),
+            groups_waiting: node.state(|state| {
+                let groups = state.groups();
+                groups.filter(|(_, group)| group.master().is_none()).count()
+            }),
             applied: node.log_range().0,
         }
     }

@@ -15,6 +15,8 @@ pub(crate) struct Follower {
     pub(crate) link: Option<LinkId>,
     /// Never a member of the set.
     pub(crate) learner: bool,
+    /// The generation of its registration; none if it cannot fence.
+    pub(crate) generation: Option<u64>,
     /// An empty replica asked to begin with the newest file.
     pub(crate) from_last_file: bool,
     /// Up to where it has the log, said over the present link or an earlier one of this epoch.
@@ -43,6 +45,7 @@ impl Follower {
         Self {
             link: Some(link),
             learner,
+            generation: None,
             from_last_file: false,
             acked: None,
             in_transfer: false,

@@ -95,12 +95,13 @@ impl Lease {
         self.fence.as_ref().is_some_and(|fence| now < fence.until)
     }
 
-    /// Whether writes may be taken.
-    pub(crate) fn writes(&self, now: Moment) -> bool {
+    /// Whether no fence stands in the way of writes: none is up, and a controller has confirmed this master
+    /// since the last one.
+    pub(crate) fn is_armed(&self, now: Moment) -> bool {
         let armed = self
             .fenced_until
             .is_none_or(|end| self.confirmed.is_some_and(|(sent, _)| sent > end));
-        self.holds(now) && !self.fenced(now) && armed
+        !self.fenced(now) && armed
     }
 
     pub(crate) fn fence(
@@ -136,6 +137,10 @@ impl Lease {
 mod tests {
     use super::*;
 
+    fn writes(lease: &Lease, now: Moment) -> bool {
+        lease.holds(now) && lease.is_armed(now)
+    }
+
     fn at(millis: u64) -> Moment {
         Moment::from_millis(millis)
     }
@@ -143,13 +148,13 @@ mod tests {
     #[test]
     fn a_lease_counts_from_the_sending_and_only_grows() {
         let mut lease = Lease::default();
-        assert!(!lease.writes(at(0)));
+        assert!(!writes(&lease, at(0)));
         lease.sent(at(100), 1);
         lease.sent(at(600), 2);
         lease.granted(2, 3000);
         lease.granted(1, 3000);
         assert_eq!(lease.until(), Some(at(3600)));
-        assert!(lease.writes(at(3599)) && !lease.writes(at(3600)));
+        assert!(writes(&lease, at(3599)) && !writes(&lease, at(3600)));
         lease.granted(99, 3000);
         assert_eq!(lease.until(), Some(at(3600)));
     }
@@ -162,10 +167,10 @@ mod tests {
         lease.sent(at(500), 2);
         lease.forget();
         lease.granted(2, 3000);
-        assert!(!lease.writes(at(501)));
+        assert!(!writes(&lease, at(501)));
         lease.sent(at(502), 3);
         lease.granted(3, 3000);
-        assert!(lease.writes(at(503)));
+        assert!(writes(&lease, at(503)));
     }
 
     #[test]
@@ -174,13 +179,13 @@ mod tests {
         lease.sent(at(0), 1);
         lease.granted(1, 3000);
         lease.fence(at(100), "op", 1000).unwrap();
-        assert!(lease.fenced(at(1099)) && !lease.writes(at(1099)));
+        assert!(lease.fenced(at(1099)) && !writes(&lease, at(1099)));
         lease.sent(at(1000), 2);
         lease.granted(2, 3000);
-        assert!(!lease.fenced(at(1100)) && !lease.writes(at(1200)));
+        assert!(!lease.fenced(at(1100)) && !writes(&lease, at(1200)));
         lease.sent(at(1201), 3);
         lease.granted(3, 3000);
-        assert!(lease.writes(at(1202)));
+        assert!(writes(&lease, at(1202)));
     }
 
     #[test]

@@ -4,9 +4,9 @@
 //! Times are [`rmq_types::Moment`]s of the caller's own monotonic clock.
 //!
 //! **Invariant:** what a master acknowledged is in the log of whoever the controllers may elect
-//! after it; two masters never take writes at one time. What that rests on: a lease counted from a
-//! heartbeat's sending, acknowledgement by the present and every possible set, truncation that is
-//! durable before anything is said about it.
+//! after it. What that rests on: electors that fence an epoch before they report, acknowledgement by the
+//! present and every possible set, truncation that is durable before anything is said about it. Where
+//! nothing is fenced or the master acknowledges alone, it rests on a lease counted from a request's sending.
 //!
 //! # How the shell (`replication` in the broker) drives it
 //!
@@ -19,14 +19,21 @@
 //! in an epoch it had before. The same broker elected again: drop the machine and *all links*.
 //!
 //! A broker whose computer went down while it wrote without waiting for the disk may lack bytes: it
-//! remembers that until [`Replica::holds_everything`], says so in heartbeats, and declines to become
-//! master unless the election was an unclean one that somebody acknowledged.
+//! remembers that until [`Replica::holds_everything`] and says so in heartbeats. A broker takes office only if
+//! the election was based on a report of its own process; under controllers that do not say whose it was,
+//! one that may lack bytes declines unless somebody acknowledged an unclean election.
+//!
+//! *Membership.* One [`Membership`] outlives all roles. Every response to a heartbeat goes to
+//! [`Membership::directed`]; then the shell carries out [`Membership::fence_due`] and writes
+//! [`Membership::unsaved`] before it takes a role. It leads or dials only where [`Membership::may_act_in`],
+//! and hands [`Membership::terms`] to the replica before each handshake.
 //!
 //! *Lease.* Every 500 ms, and at once when a controller asks for a report: [`Master::heartbeat`]
 //! stamps the request *before* it is written to the socket; its answer goes to
 //! [`Master::heartbeat_answered`]. Each group of writes asks [`Master::admit`] before it is appended
-//! and its answers wait for [`Master::acknowledge`]. Before the process ends, or a connection to the
-//! controllers' leader is closed for any reason: [`Master::resign`] first.
+//! and its answers wait for [`Master::acknowledge`]. While [`Master::needs_vouchers`], the shell asks every
+//! member to [`Membership::vouch`] and reports to [`Master::vouched`]. Before the process ends:
+//! [`Master::resign`], then a heartbeat after [`Membership::leave`].
 //!
 //! *Links, master's side.* One task a replica: hello (ours) or the peer's address among the
 //! registered ones (Java), handshake to [`Master::linked`], answer with [`Master::epochs`]; then
@@ -48,11 +55,13 @@ mod follower;
 mod growth;
 mod lease;
 mod master;
+mod membership;
 mod replica;
 mod routing;
 mod set;
 #[cfg(test)]
 mod tests;
+mod vouchers;
 
 pub use ack::AckRule;
 pub use epochs::{EPOCHS_MAX, EpochOrderError, EpochStart, Epochs};
@@ -62,7 +71,8 @@ pub use master::{
     FOLLOWERS_MAX, HeartbeatStamp, LinkRefused, Master, MasterOptions, NotWritable, Promotion,
     ReplicaHandshake, Transfer,
 };
-pub use replica::{FollowError, Replica, ReplicaAction, ReplicaOptions};
+pub use membership::{Membership, Record};
+pub use replica::{FollowError, Replica, ReplicaAction, ReplicaOptions, Terms};
 pub use routing::{Candidate, Choice, Reader, Reason, RoutingOptions, suggest_at_replica};
 pub use set::MasterAction;
 

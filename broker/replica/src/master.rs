@@ -87,7 +87,7 @@ pub struct Promotion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotWritable {
     /// No controller confirms that this broker is master.
-    #[error("the master has no lease: no controller confirms it")]
+    #[error("the master has no lease: no controller confirms it, and too few replicas do")]
     NoLease,
     /// A switchover is under way.
     #[error("writes are fenced for a switchover")]
@@ -120,6 +120,9 @@ pub enum LinkRefused {
     /// It names a newer epoch. Anybody can: ask the controllers.
     #[error("the replica knows epoch {0}")]
     NewerEpoch(MasterEpoch),
+    /// A process that registered later holds the replica's id.
+    #[error("broker id {0} now belongs to another process")]
+    Superseded(BrokerId),
     /// Too many replicas.
     #[error("{FOLLOWERS_MAX} replicas are linked")]
     TooMany,
@@ -155,6 +158,8 @@ pub struct ReplicaHandshake {
     pub learner: bool,
     /// An empty replica begins with the newest file.
     pub from_last_file: bool,
+    /// The generation of its registration; a Java replica or an older release does not say.
+    pub generation: Option<u64>,
 }
 
 /// A part of the log to send.
@@ -184,6 +189,8 @@ pub struct HeartbeatStamp {
 pub struct Master {
     pub(crate) options: MasterOptions,
     pub(crate) rule: AckRule,
+    /// What elections rely on; `rule` may be stricter.
+    pub(crate) elected_rule: AckRule,
     pub(crate) me: BrokerId,
     pub(crate) registered: BTreeSet<BrokerId>,
     pub(crate) epochs: Epochs,
@@ -191,6 +198,8 @@ pub struct Master {
     pub(crate) change: SetChange,
     pub(crate) followers: BTreeMap<BrokerId, Follower>,
     pub(crate) lease: Lease,
+    /// Until when each member has promised to report no fence.
+    pub(crate) vouchers: BTreeMap<BrokerId, Moment>,
     pub(crate) log_min: CommitLogOffset,
     pub(crate) log_end: CommitLogOffset,
     pub(crate) last_file: CommitLogOffset,
@@ -213,6 +222,8 @@ impl Master {
         let epoch = epochs.last().filter(|last| last.epoch == promotion.epoch)?;
         Some(Self {
             rule: options.rule.at_least(promotion.rule_at_least),
+            elected_rule: promotion.rule_at_least,
+            vouchers: BTreeMap::new(),
             options,
             me: promotion.me,
             registered: promotion.registered,
@@ -257,6 +268,8 @@ impl Master {
         self.observe_epoch(epoch);
         if let Some(millis) = lease_millis.filter(|_| epoch == self.epoch.epoch) {
             self.lease.granted(sequence, millis);
+            let until = self.lease.until();
+            self.vouchers.retain(|_, promised| Some(*promised) > until);
         }
     }
 
@@ -298,10 +311,14 @@ impl Master {
         Ok(self.log_end)
     }
 
-    /// When the lease ends.
+    /// When the lease ends, whether a controller or the replicas gave it.
     #[must_use]
     pub fn lease_until(&self) -> Option<Moment> {
-        self.lease.until()
+        self.lease.until().max(self.vouched_until())
+    }
+
+    fn has_lease(&self, now: Moment) -> bool {
+        self.lease_until().is_some_and(|until| now < until)
     }
 
     /// Whether a write may be taken now. Asked for each group of writes before it is appended.
@@ -309,10 +326,10 @@ impl Master {
         if self.deposed {
             return Err(NotWritable::Deposed);
         }
-        if !self.lease.holds(now) {
+        if !self.has_lease(now) {
             return Err(NotWritable::NoLease);
         }
-        if !self.lease.writes(now) {
+        if !self.lease.is_armed(now) {
             return Err(NotWritable::Fenced);
         }
         let (have, need) = (self.change.least_members(), self.options.min_in_sync);
@@ -336,7 +353,7 @@ impl Master {
 
     /// Up to where messages may be acknowledged and read. Moves only with a lease.
     pub fn acknowledge(&mut self, now: Moment) -> CommitLogOffset {
-        if self.deposed || !self.lease.holds(now) {
+        if self.deposed || !self.has_lease(now) {
             return self.acknowledged;
         }
         let mut held = self.held();
@@ -399,6 +416,13 @@ impl Master {
         if !self.followers.contains_key(&broker) && self.followers.len() >= FOLLOWERS_MAX {
             return Err(LinkRefused::TooMany);
         }
+        let known = self
+            .followers
+            .get(&broker)
+            .and_then(|known| known.generation);
+        if handshake.generation.is_some() && handshake.generation < known {
+            return Err(LinkRefused::Superseded(broker));
+        }
         let end = self.log_end;
         let follower = self
             .followers
@@ -406,6 +430,7 @@ impl Master {
             .or_insert_with(|| Follower::new(now, link, handshake.learner, end));
         let earlier = follower.link.filter(|earlier| *earlier != link);
         follower.relinked(now, link, handshake.learner);
+        follower.generation = handshake.generation;
         follower.from_last_file = handshake.from_last_file;
         Ok(earlier)
     }

@@ -35,6 +35,17 @@ impl Default for ReplicaOptions {
     }
 }
 
+/// On which terms a log is compared with the master's. The default protects nothing, which is all that
+/// controllers without directives allow.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Terms {
+    /// Confirmed bytes must not be truncated.
+    pub keeps_confirmed: bool,
+    /// Both logs are of one history that never discarded confirmed bytes, so confirmed bytes are equal in
+    /// both even if this one has lost its list of epochs.
+    pub never_forked: bool,
+}
+
 /// What the shell must do, and then report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaAction {
@@ -45,8 +56,7 @@ pub enum ReplicaAction {
         to: CommitLogOffset,
         /// The epochs that are left, with those of the master up to there.
         epochs: Epochs,
-        /// Acknowledged messages go: somebody acknowledged that with an unclean election, or two
-        /// failures met. Worth an alarm.
+        /// Acknowledged messages go, which the [`Terms`] allow. Worth an alarm.
         loses_confirmed: bool,
         /// The master may have what goes, and may have counted on it here: note on the disk before the
         /// cut that this log may lack messages, until [`Replica::holds_everything`].
@@ -67,12 +77,18 @@ pub enum ReplicaAction {
     Close,
 }
 
-/// Why a link cannot go on: close it. `NoCommonHistory` needs somebody to look; the rest passes.
+/// Why a link cannot go on: close it. `NoCommonHistory` and `Ahead` may need a person; the rest passes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FollowError {
     /// The two logs agree nowhere: this one is of another group, or both were cut too far.
     #[error("this log and the master's have no epoch in common")]
     NoCommonHistory,
+    /// To follow the master, this replica would have to truncate confirmed bytes.
+    #[error("this log holds confirmed messages that the master lacks")]
+    Ahead {
+        /// It holds everything that the master had when its epoch began.
+        extends: bool,
+    },
     /// The epochs of the master end before the epoch that is followed, or their order is wrong.
     #[error("the master's epochs end with {found:?}, epoch {wanted} is followed")]
     Epochs {
@@ -125,6 +141,10 @@ pub struct Replica {
     compared: bool,
     /// With whose log it was before this machine was made, in which epoch.
     compared_before: Option<(BrokerId, MasterEpoch)>,
+    terms: Terms,
+    /// The first confirm offset that the master told over the present link.
+    first_told: Option<CommitLogOffset>,
+    caught_up: bool,
     phase: Phase,
     epochs: Epochs,
     master_epochs: Epochs,
@@ -159,6 +179,9 @@ impl Replica {
             java_until: MasterEpoch::default(),
             compared: false,
             compared_before: None,
+            terms: Terms::default(),
+            first_told: None,
+            caught_up: false,
             phase: Phase::Unlinked,
             epochs,
             master_epochs: Epochs::default(),
@@ -179,6 +202,11 @@ impl Replica {
     pub fn compared_with(mut self, master: Option<(BrokerId, MasterEpoch)>) -> Self {
         self.compared_before = master;
         self
+    }
+
+    /// The next handshake compares the logs on these terms.
+    pub fn set_terms(&mut self, terms: Terms) {
+        self.terms = terms;
     }
 
     /// Follow this master. An older epoch than the one that is followed changes nothing; another one
@@ -224,18 +252,28 @@ impl Replica {
         self.confirmed
     }
 
-    /// Whether it holds everything that its master had and knew to be acknowledged when it began: a
-    /// replica that lost bytes may be elected again from here on. What a Java master knows may be nothing
-    /// at first, and less when this replica comes back with less: there all counts that it had.
+    /// Whether, at some time since its last truncation, it held everything that was acknowledged before it
+    /// linked. From then on its log contains all that any process ever acknowledged under its id, and a
+    /// replica that lost bytes may be elected again. A Java master's confirm offset may be nothing at first,
+    /// or fall when this replica returns with less: there, all counts that the master had.
     #[must_use]
     pub fn holds_everything(&self) -> bool {
+        self.caught_up
+    }
+
+    fn note_caught_up(&mut self) {
         let needed = if self.java {
-            self.master_end
+            Some(self.master_end)
         } else {
-            self.told
+            self.first_told
         };
-        let newest = self.master_epochs.last();
-        self.is_streaming() && self.epochs.last() == newest && self.end >= needed
+        let held = if self.options.sync_flush {
+            self.durable
+        } else {
+            self.end
+        };
+        let current = self.is_streaming() && self.epochs.last() == self.master_epochs.last();
+        self.caught_up |= current && needed.is_some_and(|needed| held >= needed);
     }
 
     /// Bytes of the master's log that are acknowledged and not here yet, as far as it said.
@@ -272,6 +310,7 @@ impl Replica {
         self.java = false;
         self.java_until = MasterEpoch::default();
         self.told = CommitLogOffset::new(u64::MAX);
+        self.first_told = None;
         self.phase = Phase::AwaitHandshake;
         self.heard_at = now;
         self.said_at = now;
@@ -333,8 +372,11 @@ impl Replica {
             return Err(FollowError::Epochs { found, wanted });
         }
         let empty = self.end == CommitLogOffset::default();
+        let unmarked = !empty && self.epochs.last().is_none() && self.terms.never_forked;
         let common = if empty {
             self.end
+        } else if unmarked {
+            self.confirmed.min(master_end)
         } else {
             self.epochs
                 .common_end(self.end, &master_epochs, master_end)
@@ -345,6 +387,12 @@ impl Replica {
         } else {
             common.min(self.surely_common(&master_epochs))
         };
+        if to < self.confirmed && self.terms.keeps_confirmed {
+            let began = master_epochs.last().map(|last| last.start);
+            return Err(FollowError::Ahead {
+                extends: !unmarked && began == Some(to),
+            });
+        }
         self.compared = true;
         self.master_end = master_end;
         self.master_epochs = master_epochs;
@@ -356,11 +404,12 @@ impl Replica {
             return Ok(self.store(now, epochs, None));
         }
         self.phase = Phase::Cutting { to };
+        self.caught_up = false;
         Ok(ReplicaAction::Cut {
             to,
             epochs,
             loses_confirmed: to < self.confirmed,
-            in_doubt: to < common,
+            in_doubt: to < common || unmarked,
         })
     }
 
@@ -423,6 +472,7 @@ impl Replica {
     }
 
     fn say(&mut self, now: Moment) -> ReplicaAction {
+        self.note_caught_up();
         self.said_at = now;
         self.said = if self.options.sync_flush {
             self.durable
@@ -489,6 +539,8 @@ impl Replica {
             });
         }
         self.told = transfer.confirm;
+        self.first_told.get_or_insert(transfer.confirm);
+        self.note_caught_up();
         self.confirmed = self.confirmed.max(transfer.confirm.min(self.end));
         if transfer.bytes == 0 {
             return Ok(None);

@@ -3,7 +3,7 @@
 //! **Invariant:** a set that was proposed and whose fate is not known counts like the present one
 //! until the set's epoch has moved past it, for a lost answer may have been a yes. Only members whose
 //! leaving loses nothing are proposed to leave, only replicas that hold all that is acknowledged to
-//! join, and nothing is proposed without a lease.
+//! join, and nothing is proposed without a controller's lease.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ pub(crate) struct SetChange {
     epoch: SyncStateSetEpoch,
     possible: Vec<BTreeSet<BrokerId>>,
     /// When this master began.
-    began: Moment,
+    pub(crate) began: Moment,
     /// Since when an answer is awaited, and whether its refusal takes a possible set back.
     asked: Option<(Moment, bool)>,
     /// Some proposal's answer was lost.

@@ -99,6 +99,7 @@ settings! {
     Restart broker_election_priority: Int<0, 2_147_483_647> = int(2_147_483_647), "brokerElectionPriority", "The smaller, the rather master among equals.";
     Restart in_sync_replicas: Int<1, 64> = int(1), "inSyncReplicas", "Brokers that hold a message before it is acknowledged, the master counted.";
     Restart min_in_sync_replicas: Int<1, 64> = int(1), "minInSyncReplicas", "Fewer brokers in sync refuse sends.";
+    Live expected_members: Int<0, 64> = int(0), "expectedMembers", "Members of the group, learners included; its first election waits for that many. 0: not known.";
     Restart all_ack_in_sync_state_set: bool = false, "allAckInSyncStateSet", "Whether every broker in sync holds a message before it is acknowledged.";
     Live slave_timeout: Millis = int(3000), "slaveTimeout", "Milliseconds a send waits for replicas.";
     Restart async_learner: bool = false, "asyncLearner", "Whether this broker only ever follows.";

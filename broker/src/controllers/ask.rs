@@ -6,7 +6,7 @@ use rmq_protocol::{
     body::{BrokerReplicasInfo, SyncStateSet},
     header::{
         APPLIED_FIELD, AlterSyncStateSet, ControllerHeartbeat, DecodeHeader as _, ElectMaster,
-        GetControllerMetadataResponse, GetReplicaInfo,
+        GetControllerMetadataResponse, GetReplicaInfo, MEMBER_FIELD,
     },
     remoting::{Command, request_code},
 };
@@ -33,7 +33,7 @@ pub(super) fn heartbeat(core: &Core, replication: &Replication, report: &Report)
         broker_name: Some(identity.name.as_str().into()),
         broker_id: Some(wire_id(report.id)),
         epoch: Some(report.epoch.get()),
-        max_offset: Some(core.store.log_bounds().end.get() as i64),
+        max_offset: Some(report.end.get() as i64),
         confirm_offset: Some(report.confirmed.get() as i64),
         heartbeat_timeout_mills: Some(replication.options.beat_timeout),
         election_priority: Some(replication.options.priority),
@@ -47,7 +47,9 @@ pub(super) fn heartbeat(core: &Core, replication: &Replication, report: &Report)
         declined_master_epoch: report.declined.map(rmq_types::MasterEpoch::get),
         may_lack: Some(report.may_lack),
     };
-    Command::request(request_code::BROKER_HEARTBEAT).with_header(&header)
+    Command::request(request_code::BROKER_HEARTBEAT)
+        .with_header(&header)
+        .with_ext(MEMBER_FIELD, serde_json::json!(report.member).to_string())
 }
 
 /// 1002 of a group that has no master.
@@ -121,9 +123,11 @@ pub(super) fn members_of(
         .in_sync_replicas
         .iter()
         .chain(&info.not_in_sync_replicas);
-    let known = all.filter_map(|replica| {
-        let id = u64::try_from(replica.broker_id).ok()?;
-        Some((BrokerId::new(id), replica.broker_address.clone()))
-    });
+    let known = all
+        .filter(|replica| !replica.replaced)
+        .filter_map(|replica| {
+            let id = u64::try_from(replica.broker_id).ok()?;
+            Some((BrokerId::new(id), replica.broker_address.clone()))
+        });
     Some(known.collect())
 }

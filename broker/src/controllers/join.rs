@@ -1,16 +1,20 @@
 //! Joining the group: an id of its own, and the address under which this broker is found.
 //!
 //! **Invariant:** a broker whose log belongs to a group never begins that group anew: controllers that
-//! lost what they knew must not elect somebody who has less.
+//! lost what they knew must not elect somebody who has less. Controllers in format 2 rebuild the group from
+//! the claims that come with registrations; with any others this broker waits.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 use rmq_net::{CallError, Client};
 use rmq_protocol::{
     header::{
-        ApplyBrokerId, DecodeHeader as _, FieldError, GetControllerMetadataResponse,
-        GetNextBrokerId, GetNextBrokerIdResponse, GetReplicaInfoResponse,
-        RegisterBrokerToController,
+        ApplyBrokerId, CLAIM_FIELD, DISOWNED_FIELD, DecodeHeader as _, FieldError,
+        GetControllerMetadataResponse, GetNextBrokerId, GetNextBrokerIdResponse,
+        GetReplicaInfoResponse, HOLDER_SILENT_FIELD, RegisterBrokerToController,
     },
     remoting::{Command, request_code, response_code},
 };
@@ -25,7 +29,9 @@ use super::{
 use crate::metadata::{LoadError, PersistError};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// Allowance for the travel of a response, when the holder's silence is compared with this broker's wait.
+const TRAVEL_MILLIS: u64 = 250;
 
 /// Why this broker is in no group yet; it goes on trying.
 #[derive(Debug, thiserror::Error)]
@@ -44,6 +50,12 @@ enum JoinError {
     },
     #[error("another broker took the id {0} a moment ago")]
     Taken(BrokerId),
+    #[error(
+        "a broker at another address holds the id {0}; waiting to see whether it is still running"
+    )]
+    Contested(BrokerId),
+    #[error("the id {0} belongs to another broker; this one keeps its log and takes a new id")]
+    Disowned(BrokerId),
     #[error(
         "the controllers do not know this broker's group, whose log is here. If they lost their data: \
          stop all brokers of the group, remove the file {0} of each, and start the one with the \
@@ -66,6 +78,8 @@ impl Loop {
                 Ok(id) => {
                     tracing::info!(%id, "in the group of its controllers");
                     self.replication.set_id(id);
+                    self.joined_at = Instant::now();
+                    self.contested_since = None;
                     return;
                 }
                 Err(error) => {
@@ -88,6 +102,8 @@ impl Loop {
         }
         let leader = find_leader(&self.client, self.addresses.all()).await;
         let leader = leader.ok_or(JoinError::NoLeader)?;
+        // The controllers must not learn of a volume id that a crash would replace with another.
+        self.replication.save_membership()?;
         let file = self.replication.options.identity_file.clone();
         let id = match id_file::load(&file, &self.core.identity)? {
             Some(id) => id,
@@ -97,6 +113,12 @@ impl Loop {
             .client
             .call(&leader, self.register(id), ASK_MAX)
             .await?;
+        if self.has_lost_id(id, &answer)? {
+            self.replication.disown();
+            self.contested_since = None;
+            id_file::forget(&file)?;
+            return Err(JoinError::Disowned(id));
+        }
         if answer.code == response_code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED {
             if self.is_begun_elsewhere(&leader).await? || !self.replication.has_history() {
                 // This broker was taken out of the group, or never had anything of it.
@@ -109,6 +131,23 @@ impl Loop {
         Ok(id)
     }
 
+    /// Whether the response to a registration shows that the id is not this broker's.
+    fn has_lost_id(&mut self, id: BrokerId, answer: &Command) -> Result<bool, JoinError> {
+        let silent = answer.ext.get(HOLDER_SILENT_FIELD);
+        let Some(silent) = silent.and_then(|millis| millis.parse::<u64>().ok()) else {
+            return Ok(answer.ext.is_true(DISOWNED_FIELD));
+        };
+        // If the holder has spoken since this broker first asked, both run, on copies of one volume.
+        let waited = self
+            .contested_since
+            .get_or_insert_with(Instant::now)
+            .elapsed();
+        if Duration::from_millis(silent.saturating_add(TRAVEL_MILLIS)) < waited {
+            return Ok(true);
+        }
+        Err(JoinError::Contested(id))
+    }
+
     fn register(&self, id: BrokerId) -> Command {
         let identity = &self.core.identity;
         let header = RegisterBrokerToController {
@@ -118,7 +157,10 @@ impl Loop {
             broker_address: identity.advertised().into(),
             invoke_time: self.core.now().millis(),
         };
-        Command::request(request_code::CONTROLLER_REGISTER_BROKER).with_header(&header)
+        let claim = serde_json::json!(self.replication.claim()).to_string();
+        Command::request(request_code::CONTROLLER_REGISTER_BROKER)
+            .with_header(&header)
+            .with_ext(CLAIM_FIELD, claim)
     }
 
     /// Whether the group goes on without this broker.

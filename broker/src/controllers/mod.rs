@@ -19,10 +19,12 @@ use std::{
 use rmq_net::{CallError, Client, ClientOptions, Connection, Service};
 use rmq_protocol::{
     body::{BrokerReplicasInfo, SyncStateSet},
-    header::{ControllerHeartbeatResponse, DecodeHeader as _, GetReplicaInfoResponse},
+    header::{
+        ControllerHeartbeatResponse, DIRECTIVE_FIELD, DecodeHeader as _, GetReplicaInfoResponse,
+    },
     remoting::{Command, request_code, response_code},
 };
-use rmq_types::{BrokerId, MasterEpoch, SyncStateSetEpoch};
+use rmq_types::{BrokerId, MasterEpoch, SyncStateSetEpoch, member::Directive};
 use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, interval},
@@ -94,6 +96,10 @@ struct Loop {
     elects: bool,
     /// Somebody took this broker out of the group.
     forgotten: bool,
+    /// When this broker last registered.
+    joined_at: Instant,
+    /// Since when the controllers say that another process holds this broker's id.
+    contested_since: Option<Instant>,
 }
 
 /// Joins the group and stays in touch; ends when its task is cancelled. Nothing without controllers.
@@ -131,6 +137,8 @@ pub(crate) async fn run(core: Arc<Core>) {
         elect_at: None,
         elects: false,
         forgotten: false,
+        joined_at: Instant::now(),
+        contested_since: None,
     };
     loop {
         state.join().await;
@@ -177,7 +185,7 @@ impl Loop {
     /// One heartbeat to everybody.
     fn beat(&mut self) {
         self.note_silence();
-        let Some(report) = self.replication.stamp() else {
+        let Some(report) = self.replication.stamp(&self.core) else {
             return;
         };
         let command = ask::heartbeat(&self.core, &self.replication, &report);
@@ -233,7 +241,7 @@ impl Loop {
         let silent = heard_at.elapsed() > Duration::from_millis(JAVA_LEASE_MILLIS);
         if silent && !self.silent {
             tracing::warn!(
-                "no controller that leads answers: a master takes no writes until one does"
+                "no controller that leads answers: roles cannot change, and a master serves only while its replicas confirm it"
             );
         }
         if !silent && self.silent {
@@ -282,8 +290,15 @@ impl Loop {
                 // Ours elect by themselves after the first time; Java's wait for a broker to ask.
                 let waits = heard.java || heard.view.epoch == MasterEpoch::default();
                 let stands = waits && heard.view.master.is_none();
+                let rebuilding = heard
+                    .directive
+                    .is_some_and(|directive| directive.rebuilding);
+                if rebuilding && self.joined_at.elapsed() >= ELECT_EVERY {
+                    // A master that serves is adopted when it registers, which spares the group an election.
+                    self.forgotten |= self.replication.claim().serving.is_some();
+                }
                 let released = self.replication.released(&heard);
-                self.replication.heard(heard);
+                self.replication.heard(&self.core, heard);
                 self.replication.release(&self.core);
                 if let Some(epoch) = released {
                     self.give_way(epoch);
@@ -299,7 +314,10 @@ impl Loop {
                     self.ask_controllers();
                 }
                 if code == response_code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED {
-                    tracing::warn!(address, "the controllers do not know this broker any more");
+                    tracing::warn!(
+                        address,
+                        "the controllers do not know this broker; it registers again"
+                    );
                     self.forgotten = true;
                 }
             }
@@ -461,10 +479,16 @@ impl Loop {
 fn heard(sequence: u64, answer: &Command) -> Option<Heard> {
     let header = ControllerHeartbeatResponse::decode(&answer.ext).ok()?;
     let set = SyncStateSet::from_json(&answer.body).unwrap_or_default();
-    let view = View::of_heartbeat(&header, &set)?;
+    let directive = answer.ext.get(DIRECTIVE_FIELD);
+    let directive: Option<Directive> = directive.and_then(|text| serde_json::from_str(text).ok());
+    let view = View::of_heartbeat(&header, &set, directive.and_then(|one| one.elected))?;
     let lease = header.lease_millis.filter(|_| header.lease == Some(true));
     Some(Heard {
         sequence,
+        directive,
+        lease_length: header
+            .lease_millis
+            .and_then(|millis| u64::try_from(millis).ok()),
         lease_millis: lease.and_then(|millis| u64::try_from(millis).ok()),
         round: header
             .round
@@ -497,6 +521,8 @@ async fn of_java(
         Heard {
             sequence,
             lease_millis: is_me.then_some(JAVA_LEASE_MILLIS),
+            lease_length: None,
+            directive: None,
             round: 0,
             view,
             java: true,

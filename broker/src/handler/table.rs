@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rmq_protocol::{
-    header::{FENCE_WRITES, REPORT_NOW},
+    header::{FENCE_WRITES, REPORT_NOW, VOUCH},
     remoting::request_code as code,
 };
 
@@ -46,6 +46,7 @@ pub(crate) fn handler_of(request_code: i32) -> Option<Kind> {
         code::POP_ROLLBACK => Quick(pop::rollback),
         code::SEND_REPLY_MESSAGE | code::SEND_REPLY_MESSAGE_V2 => Kind::Reply,
         code::NOTIFY_BROKER_ROLE_CHANGED => Quick(replication::role_changed),
+        VOUCH => Quick(replication::vouch),
         REPORT_NOW => Quick(replication::report_now),
         FENCE_WRITES => Slow(replication::fence),
         code::EXCHANGE_BROKER_HA_INFO => Quick(replication::exchange_ha),

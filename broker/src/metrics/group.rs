@@ -40,6 +40,26 @@ pub(super) fn figures(page: &mut Page, core: &Core) {
             "What a replica lacks of its master's log.",
             standing.behind,
         ),
+        (
+            "rocketmq_replication_log_end_bytes",
+            "The end of this broker's log.",
+            standing.end.get(),
+        ),
+        (
+            "rocketmq_replication_trusted",
+            "Whether an election may rely on this broker's log without waiting for others.",
+            u64::from(standing.trusted),
+        ),
+        (
+            "rocketmq_replication_diverged",
+            "Whether this broker's log has diverged from its group's or belongs to another history.",
+            u64::from(standing.excluded),
+        ),
+        (
+            "rocketmq_replication_controllers_reachable",
+            "Whether the controllers' leader answers this broker.",
+            u64::from(standing.controllers_reachable),
+        ),
     ] {
         page.family(gauge(name, help), |family| family.sample(&[], value));
     }

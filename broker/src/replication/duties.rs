@@ -144,6 +144,9 @@ impl Core {
         if tells_readers(request) && !replication.is_somebody() {
             return Some(nobody_yet());
         }
+        if tells_readers(request) && replication.is_excluded() {
+            return Some(excluded());
+        }
         if !needs_master(request) || replication.admits() {
             return None;
         }
@@ -200,6 +203,9 @@ impl Core {
         if !replication.is_somebody() {
             return Some(nobody_yet());
         }
+        if replication.is_excluded() {
+            return Some(excluded());
+        }
         let open = self.settings.get().slave_read_enable || replication.led_lately();
         if open {
             return None;
@@ -209,6 +215,10 @@ impl Core {
             "this broker is a replica and is not read from (slaveReadEnable=false)",
         ))
     }
+}
+
+fn excluded() -> Failure {
+    Failure::new(response_code::SLAVE_NOT_AVAILABLE, super::status::EXCLUDED)
 }
 
 fn nobody_yet() -> Failure {

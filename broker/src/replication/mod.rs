@@ -5,6 +5,8 @@
 //! | `state` | role, machine, and what every thread may ask of them without a lock |
 //! | `view` | what the controllers say of the group |
 //! | `role` | becoming master or replica, with all that starts and stops with it |
+//! | `membership` | the volume's record of its group, and fencing an epoch |
+//! | `vouch` | the lease that replicas give while no controller answers |
 //! | `start` | opening a member, and leaving the group in order |
 //! | `run` | the thread: its port, its links, what is due |
 //! | `to_replica`, `to_master` | a link, seen from either end |
@@ -24,6 +26,7 @@
 mod behind;
 mod duties;
 mod epoch_file;
+mod membership;
 mod metadata;
 mod old_queues;
 mod options;
@@ -38,6 +41,7 @@ mod status;
 mod to_master;
 mod to_replica;
 mod view;
+mod vouch;
 
 use std::time::Duration;
 
@@ -51,6 +55,7 @@ pub(crate) use start::{Running, listen, open, start};
 pub(crate) use state::{Heard, Proposal, Replication, Report};
 pub(crate) use status::standing;
 pub(crate) use view::View;
+pub(crate) use vouch::vouch;
 
 /// A broker of the group whose computer acknowledges nothing for so long is dialled anew.
 pub(crate) const UNACKED_MAX: Duration = Duration::from_secs(5);

@@ -32,6 +32,8 @@ pub(crate) struct Options {
     pub(crate) lookup_every: Duration,
     /// The file of epochs.
     pub(crate) epoch_file: PathBuf,
+    /// The file of the volume's record of its group.
+    pub(crate) membership_file: PathBuf,
     /// The file of the broker's id.
     pub(crate) identity_file: PathBuf,
     /// The controllers as they are configured.
@@ -83,6 +85,11 @@ impl Options {
             members_every: period(settings.sync_broker_metadata_period.get()),
             lookup_every: period(settings.sync_controller_metadata_period.get()),
             epoch_file: file(&settings.store_path_epoch_file, "epochFileCheckpoint"),
+            // Brokers that name their own epoch files may keep them in one folder.
+            membership_file: match settings.store_path_epoch_file.as_str() {
+                "" => root.join("membership.json"),
+                named => PathBuf::from(format!("{named}.membership.json")),
+            },
             identity_file: file(&settings.store_path_broker_identity, "brokerIdentity"),
             // Checked at the start.
             controllers: crate::config::parse_controllers(&settings.controller_addr)

@@ -21,6 +21,8 @@ use crate::{
 
 /// In the answer to 906: replicas introduce themselves before Java's handshake.
 pub(super) const HELLO_FIELD: &str = "rmqHello";
+/// In the same response: the introduction may carry credentials.
+pub(super) const CREDENTIALS_FIELD: &str = "rmqCredentials";
 /// In the same answer: the newest epoch in which a Java broker led the master's log.
 pub(super) const JAVA_UNTIL_FIELD: &str = "rmqJavaUntil";
 /// In the same answer: where the master's log begins.
@@ -28,7 +30,7 @@ pub(super) const LOG_MIN_FIELD: &str = "rmqLogMin";
 /// Replica to master, ours: where each queue ended at the offset of the log in [`LOG_MIN_FIELD`].
 pub(crate) const QUEUE_ENDS: i32 = 10_905;
 
-fn member(core: &Core) -> Result<&Arc<Replication>, Failure> {
+pub(super) fn member(core: &Core) -> Result<&Arc<Replication>, Failure> {
     let none = || Failure::system("this broker has no controllers and no replicas");
     core.replication.as_ref().ok_or_else(none)
 }
@@ -84,6 +86,7 @@ pub(crate) fn exchange_ha(core: &Arc<Core>, _call: &Call<'_>) -> Answer {
         .with_ext("masterAddress", core.identity.advertised())
         .with_ext("masterFlushOffset", flushed.to_string())
         .with_ext(HELLO_FIELD, "true")
+        .with_ext(CREDENTIALS_FIELD, "true")
         .with_ext(LOG_MIN_FIELD, core.store.log_bounds().min.get().to_string())
         .with_ext(JAVA_UNTIL_FIELD, java_until.to_string()))
 }

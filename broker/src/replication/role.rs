@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use rmq_protocol::remoting::response_code;
 use rmq_replica::{AckRule, EpochStart, Epochs, Master, Promotion, Replica, ReplicaAction};
 use rmq_store::CutError;
-use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch};
+use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, member::Contact};
 
 use super::{
     Replication, View, epoch_file, metadata,
@@ -42,10 +42,21 @@ enum Step {
 pub(super) fn follow_view(core: &Arc<Core>, replication: &Replication) {
     let (step, view) = {
         let mut state = replication.state();
-        let Some(view) = state.view.clone() else {
+        let directive = state.membership.directive();
+        let waits = directive.is_some_and(|one| one.rebuilding || one.history.is_none());
+        let view = state
+            .view
+            .clone()
+            .filter(|view| view.epoch > MasterEpoch::default());
+        let Some(view) = view else {
+            drop(state);
+            // As a replica it is known to the NameServers, through which tools find the group that waits.
+            if waits && core.settings.get().expected_members.get() > 1 {
+                become_replica(core, replication);
+            }
             return;
         };
-        (next_step(&mut state, &view), view)
+        (next_step(&mut state, &view, replication.incarnation), view)
     };
     match step {
         Step::Stay => {}
@@ -61,21 +72,31 @@ pub(super) fn follow_view(core: &Arc<Core>, replication: &Replication) {
     }
 }
 
-fn next_step(state: &mut State, view: &View) -> Step {
+fn next_step(state: &mut State, view: &View, incarnation: u64) -> Step {
     let Some(me) = state.id else {
         return Step::Stay;
     };
-    if view.epoch < state.known_epoch() || view.epoch == MasterEpoch::default() {
+    if state.membership.is_foreign() {
+        return Step::Follow(None);
+    }
+    if view.epoch < state.known_epoch() {
         return Step::Stay;
     }
     let master = view.master.as_ref().map(|(id, _)| *id);
     if master != Some(me) {
         return Step::Follow(master);
     }
-    let gone_by = state.declined == Some(view.epoch) || state.stored_epoch() >= Some(view.epoch);
+    let gone_by = state.declined == Some(view.epoch)
+        || state.stored_epoch() >= Some(view.epoch)
+        || state.membership.has_fenced(view.epoch);
+    // The election was based on a report. Only the process that made it knows that it still holds.
+    let outdated = view.elected.map_or_else(
+        || lacks_what_was_promised(state, view),
+        |elected| elected != incarnation,
+    );
     match &state.role {
         Role::Master(master) if master.epoch() == view.epoch => Step::Stay,
-        _ if gone_by || lacks_what_was_promised(state, view) => {
+        _ if gone_by || outdated => {
             if state.declined.replace(view.epoch) != Some(view.epoch) {
                 tracing::warn!(epoch = %view.epoch,
                     "declines to be master: it was started anew since, or may lack messages");
@@ -90,6 +111,12 @@ fn next_step(state: &mut State, view: &View) -> Step {
 /// What the controllers know may be older than the power cut that took bytes from this broker.
 fn lacks_what_was_promised(state: &State, view: &View) -> bool {
     state.may_lack && !view.unclean && view.rule != AckRule::Async
+}
+
+/// Ends the present role; readers are served as by a replica that follows nobody.
+pub(super) fn step_down(core: &Arc<Core>, replication: &Replication) {
+    leave(core, replication);
+    become_replica(core, replication);
 }
 
 /// Ends the present role: nobody is served, nothing is appended, no link is left.
@@ -125,6 +152,8 @@ fn lead(
         epoch: view.epoch,
         start,
     })?;
+    replication.state().membership.adopt_history();
+    replication.save_membership()?;
     epoch_file::store(&replication.options.epoch_file, &epochs)?;
     let promotion = Promotion {
         me,
@@ -150,6 +179,7 @@ fn lead(
     }
     replication.state().declined = None;
     replication.install(Role::Master(Box::new(master)), rule);
+    note_idle_end(core, replication, view.epoch, start);
     replication.advance(core);
     core.registrar.refresh();
     replication.beat.notify_one();
@@ -158,6 +188,22 @@ fn lead(
     Replication::answer_waiting(core);
     tracing::info!(epoch = %view.epoch, %start, set = ?view.set, ?rule, "master of the group");
     Ok(())
+}
+
+/// Writes what every new master writes by itself, so that any later byte is known to come from a client.
+fn note_idle_end(
+    core: &Core,
+    replication: &Replication,
+    epoch: MasterEpoch,
+    start: CommitLogOffset,
+) {
+    metadata::replicate_progress(core);
+    let end = core.store.log_bounds().end;
+    let leased = replication.with_master(|master, _| master.lease_until().is_some());
+    let idle_end = if leased == Some(false) { end } else { start };
+    let mut state = replication.state();
+    state.membership.leads(epoch, idle_end);
+    replication.publish_exclusion(&state);
 }
 
 /// A log that was written before there were controllers is epoch 0.
@@ -171,32 +217,33 @@ fn begin_history(epochs: &mut Epochs, min: CommitLogOffset, end: CommitLogOffset
     }
 }
 
-fn follow(core: &Arc<Core>, replication: &Replication, master: Option<BrokerId>, view: &View) {
-    let is_replica = {
-        let mut state = replication.state();
-        if let Role::Master(machine) = &mut state.role {
-            machine.observe_epoch(view.epoch);
-            if !machine.is_deposed() {
-                return;
-            }
-        }
-        matches!(state.role, Role::Replica(_))
-    };
-    if !is_replica {
-        leave(core, replication);
-        let (java, epoch) = epoch_file::led_by_java(&replication.options.epoch_file);
-        let replica = {
-            let state = replication.state();
-            let end = core.store.log_bounds().end;
-            let options = replication.options.replica;
-            Replica::new(options, state.epochs.clone(), end, state.confirmed)
-                .compared_with(java.map(|java| (java, epoch)))
-        };
-        core.store.bound_reads(Some(replica.confirmed()));
-        replication.install(Role::Replica(Box::new(replica)), AckRule::AllInSync);
-        core.registrar.refresh();
-        Replication::answer_waiting(core);
+fn become_replica(core: &Arc<Core>, replication: &Replication) {
+    if matches!(replication.state().role, Role::Replica(_)) {
+        return;
     }
+    leave(core, replication);
+    let (java, epoch) = epoch_file::led_by_java(&replication.options.epoch_file);
+    let replica = {
+        let state = replication.state();
+        let end = core.store.log_bounds().end;
+        let options = replication.options.replica;
+        Replica::new(options, state.epochs.clone(), end, state.confirmed)
+            .compared_with(java.map(|java| (java, epoch)))
+    };
+    core.store.bound_reads(Some(replica.confirmed()));
+    replication.install(Role::Replica(Box::new(replica)), AckRule::AllInSync);
+    core.registrar.refresh();
+    Replication::answer_waiting(core);
+}
+
+fn follow(core: &Arc<Core>, replication: &Replication, master: Option<BrokerId>, view: &View) {
+    if let Role::Master(machine) = &mut replication.state().role {
+        machine.observe_epoch(view.epoch);
+        if !machine.is_deposed() {
+            return;
+        }
+    }
+    become_replica(core, replication);
     let Some(master) = master else {
         return;
     };
@@ -207,6 +254,7 @@ fn follow(core: &Arc<Core>, replication: &Replication, master: Option<BrokerId>,
         replication.close_links();
     }
     if before != view.epoch {
+        replication.state().membership.set_contact(Contact::Unknown);
         tracing::info!(%master, epoch = %view.epoch, "replica of the group");
     }
 }

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use super::{
-    Replication, role,
+    Replication, membership, role,
     state::{Proposal, Role},
     to_master, to_replica,
 };
@@ -80,6 +80,9 @@ async fn run(core: Arc<Core>, replication: Arc<Replication>, listener: TcpListen
                 }
             }
         }
+        // Before a fence, so that its report says what this process has seen.
+        note_whole(&core, &replication);
+        membership::maintain(&core, &replication);
         role::follow_view(&core, &replication);
         lead(&replication);
         replication.lift_fence(&core);
@@ -90,7 +93,6 @@ async fn run(core: Arc<Core>, replication: Arc<Replication>, listener: TcpListen
             let following = to_master::follow(Arc::clone(&core), Arc::clone(&replication), link);
             replication.keep_link(link, tasks.spawn(following));
         }
-        note_whole(&core, &replication);
     }
     tasks.shutdown().await;
 }
@@ -122,13 +124,16 @@ fn lead(replication: &Replication) {
 /// A log that lost bytes has them again.
 fn note_whole(core: &Core, replication: &Replication) {
     let whole = {
-        let state = replication.state();
+        let mut state = replication.state();
         let holds = match &state.role {
             Role::Replica(replica) => replica.holds_everything(),
-            // It was elected although it may lack something, which somebody acknowledged.
+            // It was elected although it may lack something: no other copy has more, or somebody said so.
             Role::Master(_) => true,
             Role::Nobody => false,
         };
+        if holds {
+            state.membership.caught_up();
+        }
         state.may_lack && holds
     };
     if whole {

@@ -164,6 +164,9 @@ mod tests {
             min_in_sync: 1,
             learner: false,
             rule: AckRule::AllInSync,
+            trusted: true,
+            excluded: false,
+            controllers_reachable: true,
         }
     }
 

@@ -12,7 +12,7 @@ use rmq_net::BindError;
 use rmq_store::{MessageStore, RecoveryReport};
 use tokio::task::JoinSet;
 
-use super::{Options, Replication, epoch_file, metadata, run};
+use super::{Options, Replication, epoch_file, membership, metadata, run, vouch};
 use crate::{
     broker::StartError, config::Settings, controllers, core::Core, identity::Identity,
     metadata::LoadError, pop,
@@ -20,6 +20,8 @@ use crate::{
 
 /// How long a leaving master waits for its replicas.
 const HAND_OVER_MAX: Duration = Duration::from_secs(3);
+/// How long it waits for the controllers to hear its goodbye.
+const GOODBYE_MAX: Duration = Duration::from_millis(500);
 const LOOK_EVERY: Duration = Duration::from_millis(1);
 
 /// What runs as long as the broker is in its group.
@@ -66,12 +68,23 @@ pub(crate) fn open(
     store.take_appends(false);
     store.bound_reads(Some(report.confirmed));
     let options = Options::of(settings);
-    let epochs = epoch_file::load(&options.epoch_file)?;
+    let mut epochs = epoch_file::load(&options.epoch_file)?;
+    // A log that lost its end must not be reported under an epoch of which it has nothing.
+    let highest = epochs.last().map(|last| last.epoch).unwrap_or_default();
+    let bounds = store.log_bounds();
+    epochs.normalise(bounds.end);
+    let membership = membership::load(&options.membership_file, &identity.advertised())?;
     let (_, java_until) = epoch_file::led_by_java(&options.epoch_file);
     let metadata = metadata::Shared::open(folder, identity.name.as_str());
-    let found = (report.confirmed, report.may_lack_acknowledged);
-    let replication = Replication::new(options, epochs, found, metadata);
-    replication.state().java_until = java_until;
+    // A member of a history whose list of epochs is gone cannot show how recent its log is.
+    let unmarked =
+        membership.history().is_some() && epochs.last().is_none() && bounds.end > bounds.min;
+    let found = (report.confirmed, report.may_lack_acknowledged || unmarked);
+    let replication = Replication::new(options, epochs, found, membership, metadata);
+    let mut state = replication.state();
+    state.java_until = java_until;
+    state.highest_stored = highest;
+    drop(state);
     Ok(Some(Arc::new(replication)))
 }
 
@@ -95,6 +108,7 @@ pub(crate) fn start(
     })?;
     let mut tasks = JoinSet::new();
     tasks.spawn(controllers::run(Arc::clone(core)));
+    tasks.spawn(vouch::run(Arc::clone(core), Arc::clone(replication)));
     tasks.spawn(metadata::run(Arc::clone(core)));
     Ok(Running {
         thread: Some(thread),
@@ -115,6 +129,10 @@ impl Running {
             tracing::error!(%error, "the group was not handed over in order");
         }
         replication.stop();
+        if replication.is_master() {
+            // Controllers that miss the goodbye notice the end of this master a little later.
+            let _ = tokio::time::timeout(GOODBYE_MAX, replication.say_goodbye()).await;
+        }
         self.tasks.shutdown().await;
         if let Some(thread) = self.thread.take() {
             let _ = tokio::task::spawn_blocking(move || thread.join()).await;

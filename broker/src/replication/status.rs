@@ -7,6 +7,10 @@ use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Moment, SyncStateSetEpoc
 use super::{Replication, state::Role};
 use crate::core::{Core, lock};
 
+/// Why a member serves nobody.
+pub(super) const EXCLUDED: &str =
+    "this broker's log differs from its group's; `rocketmq admin status` shows what to do";
+
 /// A member's standing.
 #[derive(Clone, Debug)]
 pub(crate) struct Standing {
@@ -43,6 +47,12 @@ pub(crate) struct Standing {
     pub(crate) learner: bool,
     /// When a message is acknowledged.
     pub(crate) rule: AckRule,
+    /// It has been master or has caught up since it started, and has lost no bytes since.
+    pub(crate) trusted: bool,
+    /// Its log has diverged from the group's or belongs to another history.
+    pub(crate) excluded: bool,
+    /// A controller that leads has answered within the length of a lease.
+    pub(crate) controllers_reachable: bool,
 }
 
 /// How this broker stands; `None` if it has no controllers.
@@ -76,6 +86,11 @@ pub(crate) fn standing(core: &Core) -> Option<Standing> {
     let options = &replication.options;
     let rule = view.map_or(AckRule::Async, |view| view.rule);
     Some(Standing {
+        trusted: state.membership.is_unbroken() && !state.may_lack && !replication.is_excluded(),
+        excluded: replication.is_excluded(),
+        controllers_reachable: state
+            .heard_at
+            .is_some_and(|at| now.since(at) < state.lease_millis),
         role,
         id: state.id,
         master: master.map(|(id, _)| *id),
@@ -164,6 +179,7 @@ impl Replication {
             Role::Nobody => Err("no controller has said yet what this broker is".to_owned()),
             Role::Master(master) => master.admit(now).map_err(|reason| reason.to_string()),
             Role::Replica(replica) if replica.is_streaming() => Ok(()),
+            Role::Replica(_) if self.is_excluded() => Err(EXCLUDED.to_owned()),
             Role::Replica(_) => Err("this replica gets nothing from its master".to_owned()),
         }
     }

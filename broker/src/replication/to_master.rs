@@ -13,14 +13,17 @@ use std::{
 use bytes::{Buf, BytesMut};
 use rmq_net::{CallError, watch_for_silence};
 use rmq_protocol::{
-    ha::{HaError, Hello, MasterFrame, ReplicaFrame, Taken, TransferHead, take_from_master},
+    ha::{
+        Credentials, HaError, Hello, MasterFrame, ReplicaFrame, Taken, TransferHead,
+        take_from_master,
+    },
     remoting::{Command, request_code, response_code},
 };
 use rmq_replica::{
-    EpochOrderError, EpochStart, FollowError, LinkId, Replica, ReplicaAction, Transfer,
+    EpochOrderError, EpochStart, Epochs, FollowError, LinkId, Replica, ReplicaAction, Transfer,
 };
 use rmq_store::{AppendPartError, CutError};
-use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Moment};
+use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Moment, member::Contact};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -29,7 +32,8 @@ use tokio::{
 
 use super::{
     Replication, UNACKED_MAX, behind, epoch_file,
-    requests::{HELLO_FIELD, JAVA_UNTIL_FIELD, LOG_MIN_FIELD},
+    requests::{CREDENTIALS_FIELD, HELLO_FIELD, JAVA_UNTIL_FIELD, LOG_MIN_FIELD},
+    state::Role,
 };
 use crate::{core::Core, metadata::PersistError, pop};
 
@@ -84,6 +88,7 @@ pub(super) async fn follow(core: Arc<Core>, replication: Arc<Replication>, id: L
     replication.dials.store(true, Ordering::Release);
     let _dialling = Dialling(&replication, id);
     let Err(end) = run(&core, &replication, id).await;
+    note_end(&replication, &end);
     match end {
         End::Closed
         | End::Other
@@ -99,7 +104,12 @@ pub(super) async fn follow(core: Arc<Core>, replication: Arc<Replication>, id: L
                 "this broker's log and the master's have nothing in common: it belongs to another \
                  group. Empty the store's folder to copy the master's log"
             );
-            sleep(Duration::from_secs(5)).await;
+        }
+        End::Follow(FollowError::Ahead { .. }) => {
+            tracing::error!(
+                "this broker holds confirmed messages that the master lacks, and does not truncate them; \
+                 `rocketmq admin status` shows what to do"
+            );
         }
         End::Append(_) | End::Cut(_) | End::Persist(_) => {
             // What the machine knows of the disk may be wrong now.
@@ -112,23 +122,53 @@ pub(super) async fn follow(core: Arc<Core>, replication: Arc<Replication>, id: L
     }
 }
 
+/// The end of a link says nothing about the master, since a proxy may have closed it. A failed attempt to
+/// make the next one does, and the controllers hear of it at once.
+fn note_end(replication: &Replication, end: &End) {
+    let mut state = replication.state();
+    let was_linked = matches!(&state.role, Role::Replica(replica) if replica.hears_master());
+    let unreachable = !was_linked && matches!(end, End::Silent | End::Io(_) | End::Ask(_));
+    let contact = if unreachable {
+        Contact::Lost
+    } else {
+        Contact::Unknown
+    };
+    let changed = state.membership.set_contact(contact);
+    if (changed && unreachable) || replication.is_excluded() {
+        replication.beat.notify_one();
+    }
+}
+
 enum Never {}
+
+/// What a master says of itself before a link is made.
+struct Port {
+    /// Where it serves replicas.
+    address: String,
+    /// Where its log begins; 0 if it does not say.
+    log_min: CommitLogOffset,
+    /// If it is of this project: the newest epoch in which a Java broker led its log, 0 if none did.
+    java_until: Option<MasterEpoch>,
+    /// It reads an introduction with credentials.
+    takes_credentials: bool,
+}
 
 async fn run(core: &Core, replication: &Replication, id: LinkId) -> Result<Never, End> {
     let master = replication.master_address().ok_or(End::Other)?;
     let following = replication.with_replica(|replica, _| replica.following());
     let (_, epoch) = following.flatten().ok_or(End::Other)?;
-    let (address, master_min, told) = port_of(core, &master).await?;
+    let port = port_of(core, &master).await?;
+    let (address, master_min, told) = (&port.address, port.log_min, port.java_until);
     let ours = told.is_some();
     replication.follows_java.store(!ours, Ordering::Release);
     let java_until = told.map_or(epoch, |told| told.max(replication.state().java_until));
-    let dialling = timeout(DIAL_MAX, TcpStream::connect(&address)).await;
+    let dialling = timeout(DIAL_MAX, TcpStream::connect(address)).await;
     let mut stream = dialling.map_err(|_| End::Silent)??;
     stream.set_nodelay(true)?;
     watch_for_silence(&stream, UNACKED_MAX)?;
     let me = replication.state().id.ok_or(End::Other)?;
     stream
-        .write_all(&greeting(core, replication, (me, epoch), ours))
+        .write_all(&greeting(core, replication, (me, epoch), &port))
         .await?;
     let linked = replication.with_replica(|replica, now| {
         let same = replica.following().is_some_and(|(_, now)| now == epoch);
@@ -154,12 +194,7 @@ async fn run(core: &Core, replication: &Replication, id: LinkId) -> Result<Never
     link.stream(stream).await
 }
 
-/// Where the master serves replicas, and where its log begins (0 if it does not say). If it is of this
-/// project, also the newest epoch in which a Java broker led its log, 0 if none did.
-async fn port_of(
-    core: &Core,
-    master: &str,
-) -> Result<(String, CommitLogOffset, Option<MasterEpoch>), End> {
+async fn port_of(core: &Core, master: &str) -> Result<Port, End> {
     let ask = Command::request(request_code::EXCHANGE_BROKER_HA_INFO);
     let answer = core.peers.call(master, ask, DIAL_MAX).await?;
     let address = answer.ext.get("masterHaAddress").unwrap_or_default();
@@ -172,19 +207,32 @@ async fn port_of(
     let ours = answer.ext.is_true(HELLO_FIELD);
     let min = answer.ext.get(LOG_MIN_FIELD);
     let min = CommitLogOffset::new(min.and_then(|min| min.parse().ok()).unwrap_or(0));
-    Ok((address.to_owned(), min, ours.then_some(until)))
+    Ok(Port {
+        address: address.to_owned(),
+        log_min: min,
+        java_until: ours.then_some(until),
+        takes_credentials: answer.ext.is_true(CREDENTIALS_FIELD),
+    })
 }
 
 fn greeting(
     core: &Core,
     replication: &Replication,
     (me, epoch): (BrokerId, MasterEpoch),
-    ours: bool,
+    port: &Port,
 ) -> BytesMut {
     let mut out = BytesMut::new();
     let broker_id = me.get() as i64;
-    if ours {
+    if port.java_until.is_some() {
+        let membership = &replication.state().membership;
+        let credentials = Credentials {
+            generation: membership
+                .directive()
+                .map_or(0, |directive| directive.generation),
+            history: membership.history(),
+        };
         let hello = Hello {
+            credentials: port.takes_credentials.then_some(credentials),
             group: core.identity.name.clone(),
             broker_id,
             master_epoch: epoch.get(),
@@ -282,8 +330,7 @@ impl Link<'_> {
                 ) => {
                     let epochs = epoch_file::from_wire(&epochs)?;
                     let end = CommitLogOffset::new(max_offset.unsigned_abs());
-                    let next =
-                        self.machine(|replica, now| replica.handshake(now, id, epochs, end))?;
+                    let next = self.compare(epochs, end)?;
                     let followed = std::mem::replace(&mut self.replication.state().followed, true);
                     if !followed {
                         pop::forget_former(self.core);
@@ -299,6 +346,30 @@ impl Link<'_> {
             inbox.advance(length);
         }
         Ok(())
+    }
+
+    /// Compares this log with the master's, whose epochs and end are given.
+    fn compare(&self, epochs: Epochs, end: CommitLogOffset) -> Result<ReplicaAction, End> {
+        let replication = self.replication;
+        let (epoch, mut terms) = {
+            let state = replication.state();
+            let last = state.stored_epoch().unwrap_or_default();
+            (state.known_epoch(), state.membership.terms(last))
+        };
+        // A Java master's confirm offset is no promise that an election keeps.
+        terms.keeps_confirmed &= !replication.follows_java.load(Ordering::Acquire);
+        let compared = replication.with_replica(|replica, now| {
+            replica.set_terms(terms);
+            replica.handshake(now, self.id, epochs, end)
+        });
+        let compared = compared.ok_or(End::Other)?;
+        let mut state = replication.state();
+        let outcome = compared.as_ref().map(|_| ()).map_err(|error| *error);
+        state.membership.compared(epoch, outcome);
+        state.membership.set_contact(Contact::Linked);
+        replication.publish_exclusion(&state);
+        state.followed &= !replication.is_excluded();
+        Ok(compared?)
     }
 
     /// What comes from now on is the master's: a Java one may not say so of it after a restart. Whoever
@@ -341,9 +412,6 @@ impl Link<'_> {
                 } => {
                     let end = store.log_bounds().end;
                     tracing::info!(%to, %end, loses_confirmed, "cuts what the master does not have");
-                    if loses_confirmed {
-                        tracing::error!(%to, %end, "acknowledged messages are cut off this log");
-                    }
                     if in_doubt {
                         store.set_lacking().map_err(CutError::Io)?;
                         self.replication.state().may_lack = true;

@@ -20,7 +20,7 @@ use rmq_protocol::ha::{
 };
 use rmq_replica::{LinkId, LinkRefused, ReplicaHandshake, Transfer};
 use rmq_store::ReadAtError;
-use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch};
+use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, member::histories_differ};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -61,6 +61,8 @@ enum End {
     Greeting,
     #[error("it is of group {0}")]
     OtherGroup(String),
+    #[error("its log belongs to another history")]
+    OtherHistory,
     #[error("broker {0} does not call from its registered address")]
     Address(BrokerId),
     #[error("this broker is not master")]
@@ -144,6 +146,11 @@ impl Link {
         let (hello, handshake) = hearing.await.map_err(|_| End::Silent)??;
         let broker = handshake.broker;
         self.wait_for_member(broker).await;
+        let credentials = hello.as_ref().and_then(|hello| hello.credentials);
+        let history = credentials.and_then(|credentials| credentials.history);
+        if histories_differ(history, self.replication.state().membership.history()) {
+            return Err(End::OtherHistory);
+        }
         match hello {
             Some(hello) if hello.group != self.core.identity.name => {
                 return Err(End::OtherGroup(hello.group.to_string()));
@@ -213,6 +220,9 @@ impl Link {
                                 epoch: hello.as_ref().map(|h| MasterEpoch::new(h.master_epoch)),
                                 learner: async_learner,
                                 from_last_file: sync_from_last_file,
+                                generation: hello
+                                    .as_ref()
+                                    .and_then(|h| Some(h.credentials?.generation)),
                             };
                             return Ok((hello, handshake));
                         }

@@ -24,6 +24,8 @@ pub(crate) struct View {
     pub(crate) rule: AckRule,
     /// Somebody acknowledged that the master's election may have lost messages.
     pub(crate) unclean: bool,
+    /// The process whose report elected the master, if the controllers say.
+    pub(crate) elected: Option<u64>,
 }
 
 impl View {
@@ -31,6 +33,7 @@ impl View {
     pub(crate) fn of_heartbeat(
         header: &ControllerHeartbeatResponse<'_>,
         body: &SyncStateSet,
+        elected: Option<u64>,
     ) -> Option<Self> {
         let master = master(header.master_broker_id, header.master_address.as_deref());
         Some(Self {
@@ -40,6 +43,7 @@ impl View {
             set_epoch: SyncStateSetEpoch::new(body.sync_state_set_epoch),
             rule: rule(header.acks),
             unclean: header.unclean == Some(true),
+            elected,
         })
     }
 
@@ -55,6 +59,7 @@ impl View {
             set_epoch: SyncStateSetEpoch::new(body.sync_state_set_epoch),
             rule: AckRule::Async,
             unclean: false,
+            elected: None,
         })
     }
 
@@ -103,7 +108,7 @@ mod tests {
             sync_state_set: [1, 2].into(),
             sync_state_set_epoch: 4,
         };
-        View::of_heartbeat(&header, &body)
+        View::of_heartbeat(&header, &body, None)
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use crate::{
     command::Command,
-    config, elect, members,
+    config, elect, enroll, members,
     outcome::{Outcome, Refusal},
     set,
     state::State,
@@ -25,5 +25,14 @@ fn outcome(state: &mut State, command: &Command) -> Result<Outcome, Refusal> {
         Command::Settle(command) => set::settle(state, command),
         Command::CleanBrokerData(command) => members::clean(state, command),
         Command::SetConfig(values) => config::set(state, values),
+        Command::Upgrade => {
+            state.fencing = true;
+            Ok(Outcome::Recorded)
+        }
+        Command::Enroll(command) => enroll::enroll(state, command),
+        Command::Record(progress) => {
+            set::record(state, progress);
+            Ok(Outcome::Recorded)
+        }
     }
 }

@@ -7,7 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rmq_types::{BrokerId, BrokerName, ClusterName, MasterEpoch, SyncStateSetEpoch, Timestamp};
+use rmq_types::{
+    BrokerId, BrokerName, ClusterName, MasterEpoch, SyncStateSetEpoch, Timestamp,
+    member::{Claim, HistoryId, LogMark, MemberReport},
+};
 use serde::{Deserialize, Serialize};
 
 /// One change of the replicated state.
@@ -27,6 +30,38 @@ pub enum Command {
     CleanBrokerData(CleanBrokerData),
     /// Values of the controllers' configuration (request 1009).
     SetConfig(BTreeMap<String, String>),
+    /// Every controller reads format 2, so the state switches to it. The commands below, and
+    /// [`Election::guard`], are proposed only after this one.
+    Upgrade,
+    /// A member registers with what it knows of its group (request 1003 with a claim).
+    Enroll(Enroll),
+    /// Masters report how far their logs are confirmed.
+    Record(Vec<Progress>),
+}
+
+/// See [`Command::Enroll`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Enroll {
+    /// Who registers, and where.
+    pub registration: RegisterBroker,
+    /// What it presents.
+    pub claim: Claim,
+    /// The leader's time.
+    #[serde(with = "crate::stored_time")]
+    pub at: Timestamp,
+}
+
+/// See [`Command::Record`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// The group.
+    pub group: BrokerName,
+    /// The epoch of the master that reported; the report is void in any other.
+    pub epoch: MasterEpoch,
+    /// Every later master must hold the log up to here.
+    pub confirmed: LogMark,
+    /// The history id for a group that began without one.
+    pub history: Option<HistoryId>,
 }
 
 /// See [`Command::ApplyBrokerId`].
@@ -131,6 +166,18 @@ pub struct Election {
     /// The leader's time, for the history only.
     #[serde(with = "crate::stored_time")]
     pub at: Timestamp,
+    /// Present in format 2, where elections weigh what members can vouch for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guard: Option<Guard>,
+}
+
+/// What the leader adds to an election in format 2.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Guard {
+    /// The newest confirm offset that the leader heard; it may be ahead of the recorded one.
+    pub confirmed: LogMark,
+    /// Restarted members have waited `restartWaitMillis` for the others.
+    pub waited: bool,
 }
 
 /// Who wants an election.
@@ -147,7 +194,8 @@ pub enum Trigger {
 /// What the leader knows of the present master's right to take writes.
 ///
 /// **Invariant:** `Released` and `Lost` are stamped only when the master can no longer acknowledge
-/// anything in its epoch: its lease is over and not renewed while this command is under way.
+/// anything in its epoch that the electors lack: its lease is over and not renewed while this command is
+/// under way, or the members that are [`ReplicaFacts::fresh`] have fenced the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MasterStanding {
     /// It may be taking writes.
@@ -172,6 +220,12 @@ pub struct ReplicaFacts {
     /// It may lack bytes that it once acknowledged: the computer under it went down, and it wrote
     /// without waiting for the disk. Such a replica is elected only by an acknowledged command.
     pub may_lack: bool,
+    /// What it reported besides; absent for Java brokers, older releases, and in format 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<MemberReport>,
+    /// The process that reported; present together with `member`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incarnation: Option<u64>,
 }
 
 /// When a master acknowledges a message.
@@ -187,6 +241,16 @@ pub enum AckPolicy {
 }
 
 impl AckPolicy {
+    /// From the number of members that acknowledge, as the wire has it: −1 is the whole set.
+    #[must_use]
+    pub fn from_acks(acks: i32) -> Self {
+        match acks {
+            ..=-1 => Self::AllInSync,
+            0 | 1 => Self::Async,
+            _ => Self::Quorum(acks.unsigned_abs()),
+        }
+    }
+
     /// How many members of a set of `members` must be heard so that one of them holds every
     /// acknowledged message.
     #[must_use]

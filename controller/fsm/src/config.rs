@@ -44,7 +44,10 @@ const KEYS: &[(&str, Form, &str)] = &[
     ),
     ("replicaTimeoutMillis", Form::Millis(500, 120_000), "10000"),
     ("replicationAck", Form::Ack, "AllInSync"),
+    (RESTART_WAIT_KEY, Form::Millis(0, 3_600_000), "30000"),
 ];
+/// The one key that controllers of format 1 do not know.
+pub const RESTART_WAIT_KEY: &str = "restartWaitMillis";
 /// Keys of Java that reach the file system or the quorum: never over the network.
 const FORBIDDEN: &[&str] = &[
     "configBlackList",
@@ -67,8 +70,8 @@ pub struct Settings {
     pub lease_millis: u64,
     /// Silence after which a master is held for lost.
     pub detect_millis: u64,
-    /// Time between a master's closed connection and the election, where fewer than a quorum
-    /// acknowledge.
+    /// Least time between a master's closed connection and the end of its epoch, where it acknowledges
+    /// without replicas.
     pub grace_millis: u64,
     /// Silence after which a replica is not alive, unless its heartbeat says otherwise.
     pub replica_timeout_millis: u64,
@@ -79,6 +82,8 @@ pub struct Settings {
     pub unclean_allowed: bool,
     /// Whether brokers are told of a new master at once (1008).
     pub notify: bool,
+    /// How long an election that must rely on restarted members waits for the others.
+    pub restart_wait_millis: u64,
 }
 
 impl Default for Settings {
@@ -128,6 +133,7 @@ fn settings(stored: &BTreeMap<String, String>) -> Settings {
         ack: parse_ack(text("replicationAck")).unwrap_or_default(),
         unclean_allowed: text("enableElectUncleanMaster") == "true",
         notify: text("notifyBrokerRoleChanged") == "true",
+        restart_wait_millis: millis(RESTART_WAIT_KEY),
     }
 }
 
@@ -157,6 +163,11 @@ pub(crate) fn set(
             return Err(Refusal::ConfigInvalid(format!("{key} is not a known key")));
         };
         check(name, *form, value)?;
+        if key == RESTART_WAIT_KEY && !state.fencing {
+            return Err(Refusal::ConfigInvalid(format!(
+                "{key} can be set once every controller is upgraded"
+            )));
+        }
         wanted.insert(key.clone(), value.clone());
     }
     let settings = settings(&wanted);

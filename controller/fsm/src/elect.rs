@@ -15,13 +15,21 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use rmq_types::{BrokerId, MasterEpoch};
+use rmq_types::{
+    BrokerId, MasterEpoch,
+    member::{HistoryId, LogMark, WaitCause},
+};
 
 use crate::{
+    choose::{Ballot, Grounds},
     command::{AckPolicy, Election, MasterStanding, ReplicaFacts, Trigger, Unclean},
     outcome::{Outcome, Refusal},
     state::{BrokerGroup, ElectionRecord, Electorate, State},
 };
+
+/// A forced election of a group that is being rebuilt skips this many epochs. An absent member may have led
+/// an epoch that nobody present knows of, and two masters must never share a number.
+const EPOCHS_SKIPPED: i32 = 1000;
 
 /// What an election would do.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +58,12 @@ pub fn decide(group: &BrokerGroup, election: &Election) -> Result<Decision, Refu
         Trigger::Designated(id) => Some(id),
         Trigger::Leader | Trigger::Broker(_) => None,
     };
+    if let Some(winner) = designated.filter(|id| overrules(group, election, *id)) {
+        return Ok(Decision::Elect {
+            winner,
+            unclean: true,
+        });
+    }
     if let Some(stay) = master_stays(group, election, designated)? {
         return Ok(stay);
     }
@@ -61,8 +75,7 @@ pub fn decide(group: &BrokerGroup, election: &Election) -> Result<Decision, Refu
     if group.epoch == MasterEpoch::default() {
         return first(group, election);
     }
-    let clean = clean_winner(group, election, designated);
-    if let Some(winner) = clean {
+    if let Some((winner, _)) = clean_winner(group, election, designated) {
         return Ok(Decision::Elect {
             winner,
             unclean: false,
@@ -87,6 +100,16 @@ pub fn decide(group: &BrokerGroup, election: &Election) -> Result<Decision, Refu
             "no living member of the SyncStateSet is known to hold every acknowledged message",
         )),
     }
+}
+
+/// Whether a person prefers the present master's log to that of a member which diverged from it. The new
+/// epoch is what allows that member to truncate.
+fn overrules(group: &BrokerGroup, election: &Election, wanted: BrokerId) -> bool {
+    let mut reports = election.alive.values().filter_map(|facts| facts.member);
+    group.master == Some(wanted)
+        && election.alive.contains_key(&wanted)
+        && election.policy.unclean == Unclean::Acknowledged
+        && reports.any(|report| report.ahead.is_some())
 }
 
 /// The present master stays as long as it may take writes, and when it is alive and nobody else is
@@ -115,6 +138,14 @@ fn first(group: &BrokerGroup, election: &Election) -> Result<Decision, Refusal> 
         return Err(Refusal::ElectionFailed("no broker asked to be the first"));
     };
     let living = living(group, election, |_, _| true);
+    if let Some(guard) = election.guard
+        && election.policy.unclean == Unclean::Forbidden
+        && first_wait(&Ballot::new(group, election, guard)).is_some()
+    {
+        return Err(Refusal::ElectionFailed(
+            "the first election waits for all expected members (expectedMembers)",
+        ));
+    }
     let longer = best(&living).filter(|id| {
         let has = |facts: &ReplicaFacts| (facts.epoch.max(0), facts.max_offset.max(0));
         let own = living.get(&asker).map_or((0, 0), has);
@@ -130,7 +161,35 @@ fn first(group: &BrokerGroup, election: &Election) -> Result<Decision, Refusal> 
     })
 }
 
+/// What the first election of a group waits for, if anything.
+pub(crate) fn first_wait(ballot: &Ballot<'_>) -> Option<WaitCause> {
+    (ballot.present() < ballot.expected()).then_some(WaitCause::FirstElection)
+}
+
+/// A winner that loses no acknowledged message of which a copy is left.
 fn clean_winner(
+    group: &BrokerGroup,
+    election: &Election,
+    designated: Option<BrokerId>,
+) -> Option<(BrokerId, Grounds)> {
+    let Some(guard) = election.guard else {
+        return by_reports(group, election, designated).map(|id| (id, Grounds::Unbroken));
+    };
+    if election.standing != MasterStanding::Released {
+        return Ballot::new(group, election, guard).choose().ok();
+    }
+    // In a switchover the master itself has stopped, so no replica needs to fence it.
+    let mut sure = election.clone();
+    sure.alive
+        .retain(|_, facts| facts.is_unbroken() && !facts.is_foreign(group));
+    let confirmed = guard.confirmed.max(group.log.confirmed);
+    let holds = |id: &BrokerId| sure.alive.get(id).is_some_and(|f| f.holds(confirmed));
+    let winner = by_reports(group, &sure, designated).filter(holds)?;
+    Some((winner, Grounds::Unbroken))
+}
+
+/// The winner when the old master is known to have stopped and every report is believed.
+fn by_reports(
     group: &BrokerGroup,
     election: &Election,
     designated: Option<BrokerId>,
@@ -210,10 +269,38 @@ pub(crate) fn elect(state: &mut State, election: &Election) -> Result<Outcome, R
         Decision::Clear => (None, false),
     };
     let used_up = Refusal::ElectionFailed("no epoch is left");
-    let epoch = group.epoch.next().ok_or(used_up.clone())?;
+    let step = if unclean && group.log.rebuilding {
+        EPOCHS_SKIPPED
+    } else {
+        1
+    };
+    // A winner from another history may know of higher epochs than this group has had.
+    let facts = master.and_then(|winner| election.alive.get(&winner));
+    let known = facts.and_then(|facts| Some(facts.member?.fenced.get().max(facts.epoch)));
+    let epoch = group.epoch.get().max(known.unwrap_or(0));
+    let epoch = epoch.checked_add(step).ok_or(used_up.clone())?;
+    let epoch = MasterEpoch::new(epoch);
     let set_epoch = group.set_epoch.next().ok_or(used_up)?;
+    if let Some(guard) = election.guard {
+        group.log.confirmed = group.log.confirmed.max(guard.confirmed);
+    }
+    let mut incomplete = false;
     if let Some(winner) = master {
+        let designated = matches!(election.trigger, Trigger::Designated(_)).then_some(winner);
+        let grounds = clean_winner(group, election, designated)
+            .filter(|_| !unclean)
+            .map(|(_, grounds)| grounds);
+        if election.guard.is_some() {
+            incomplete = begin_log(group, election, winner, epoch, grounds);
+        }
         begin(group, election, winner, unclean);
+        if matches!(grounds, Some(Grounds::Longest | Grounds::Extends)) {
+            // Until the others have copied it, only the winner is known to hold the whole log.
+            group.unsettled = Some(Electorate {
+                members: BTreeSet::from([winner]),
+                needed: 1,
+            });
+        }
     }
     group.master = master;
     group.epoch = epoch;
@@ -224,6 +311,7 @@ pub(crate) fn elect(state: &mut State, election: &Election) -> Result<Outcome, R
         at: election.at,
         unclean,
         planned: election.standing == MasterStanding::Released,
+        incomplete,
     });
     let view = group.view(&election.group);
     Ok(if master.is_some() {
@@ -231,6 +319,51 @@ pub(crate) fn elect(state: &mut State, election: &Election) -> Result<Outcome, R
     } else {
         Outcome::MasterCleared(view)
     })
+}
+
+/// What is known of the log in the `epoch` that `winner` begins; `grounds` is absent for a forced election and
+/// for the first one. Returns whether a clean election found no log that reaches the confirm offset.
+fn begin_log(
+    group: &mut BrokerGroup,
+    election: &Election,
+    winner: BrokerId,
+    epoch: MasterEpoch,
+    grounds: Option<Grounds>,
+) -> bool {
+    let facts = election.alive.get(&winner);
+    let report = facts.and_then(|facts| facts.member);
+    let first = group.epoch == MasterEpoch::default();
+    let forced = grounds.is_none() && !first;
+    // A rebuilt record does not say how the last epoch acknowledged; the configuration does.
+    let ack = if group.log.rebuilding {
+        election.policy.ack
+    } else {
+        group.ack
+    };
+    let log = &mut group.log;
+    let short = !facts.is_some_and(|facts| facts.holds(log.confirmed));
+    if forced || (ack == AckPolicy::Async && !first) {
+        log.discard.before = epoch;
+    }
+    if grounds == Some(Grounds::Extends) {
+        log.discard.void = Some(group.epoch);
+    }
+    if forced || short || grounds == Some(Grounds::Extends) {
+        log.confirmed = LogMark::default();
+    }
+    let own = report.and_then(|report| report.history);
+    let new = report
+        .filter(|_| first)
+        .map(|report| HistoryId::from(report.volume));
+    let mut known = election.alive.values().filter(|facts| facts.max_offset > 0);
+    let known = known.find_map(|facts| facts.member?.history);
+    let inherited = known.filter(|_| log.rebuilding && !forced);
+    // An empty volume may carry the id of any history, and must not make the others foreign.
+    let filled = facts.is_some_and(|facts| facts.max_offset > 0);
+    log.history = own.filter(|_| filled).or(log.history).or(inherited).or(new);
+    log.elected = facts.and_then(|facts| facts.incarnation);
+    log.rebuilding = false;
+    short && grounds == Some(Grounds::Longest)
 }
 
 /// Set, electorate and policy of the epoch that `winner` begins.

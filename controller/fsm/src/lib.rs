@@ -24,7 +24,7 @@
 //! |---|---|---|
 //! | 1001 | [`AlterSyncStateSet`] | [`Detector::alive`] |
 //! | 1002 | [`Election`] | all of it, by [`Detector::ask`]; policy from [`settings_of`] |
-//! | 1003 | [`RegisterBroker`] | whether [`Detector::alive`] holds the master |
+//! | 1003 | [`RegisterBroker`]; with a claim [`Enroll`], unless [`Detector::holder_silence`] objects | whether [`Detector::alive`] holds the master |
 //! | 1004, 1006, 1010, 1012 | [`State::view`], [`config_in_force`], [`State::next_broker_id`] after a read that a majority confirmed | |
 //! | 1009 | [`Command::SetConfig`] | |
 //! | 1011 | [`CleanBrokerData`] | [`Detector::alive`] |
@@ -40,6 +40,10 @@
 //! [`AckPolicy::Quorum`] the election also waits for reports made late enough and for the wanted
 //! replica to catch up, so a caller sets itself a time limit.
 //!
+//! *Formats.* A state begins in format 1. Once every controller reads format 2 the leader proposes
+//! [`Command::Upgrade`]; from then on members fence an epoch before they count as electors, a master is
+//! chosen by what they can vouch for (`choose`), and a lost state is rebuilt from their claims (`enroll`).
+//!
 //! *A broker that was started anew* never goes on as master of the epoch it had, and one that may
 //! lack bytes never takes office unless [`GroupView::unclean`] or asynchronous acknowledgement says
 //! so (what the leader knew of it may be from before its power was cut): it says
@@ -48,10 +52,12 @@
 #![warn(missing_docs)]
 
 mod apply;
+mod choose;
 mod command;
 mod config;
 pub mod detector;
 mod elect;
+mod enroll;
 mod members;
 mod outcome;
 mod set;
@@ -62,14 +68,15 @@ mod stored_time;
 pub use apply::apply;
 pub use command::{
     AckPolicy, AlterSyncStateSet, ApplyBrokerId, Clean, CleanBrokerData, Command, Election,
-    ElectionPolicy, MasterStanding, RegisterBroker, ReplicaFacts, Settle, Trigger, Unclean,
+    ElectionPolicy, Enroll, Guard, MasterStanding, Progress, RegisterBroker, ReplicaFacts, Settle,
+    Trigger, Unclean,
 };
-pub use config::{Settings, config_in_force, settings_of};
+pub use config::{RESTART_WAIT_KEY, Settings, config_in_force, settings_of};
 pub use detector::{Asked, Asking, Detector};
 pub use elect::{Decision, decide};
 pub use outcome::{Outcome, Refusal};
 pub use snapshot::{SNAPSHOT_VERSION, Snapshot, SnapshotError, StoredSnapshot};
 pub use state::{
-    BrokerGroup, ElectionRecord, Electorate, FIRST_BROKER_ID, GROUPS_MAX, GroupView, HISTORY_MAX,
-    MasterView, REPLICAS_MAX, Replica, State,
+    BrokerGroup, ElectionRecord, Electorate, FIRST_BROKER_ID, GROUPS_MAX, GroupLog, GroupView,
+    HISTORY_MAX, Holder, MasterView, REPLICAS_MAX, Replica, State,
 };

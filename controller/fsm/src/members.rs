@@ -59,6 +59,7 @@ pub(crate) fn apply_id(state: &mut State, command: &ApplyBrokerId) -> Result<Out
         Replica {
             address: address.to_owned(),
             check_code: command.check_code.clone(),
+            ..Replica::default()
         },
     );
     group.next_id = after;
@@ -78,11 +79,18 @@ pub(crate) fn register(state: &mut State, command: &RegisterBroker) -> Result<Ou
     if replica.address != command.address {
         replica.address.clone_from(&command.address);
     }
+    replica.holder = None;
+    replica.replaced = false;
+    Ok(registered(group, command))
+}
+
+/// The outcome of a registration, which names the master only if it is alive.
+pub(crate) fn registered(group: &BrokerGroup, command: &RegisterBroker) -> Outcome {
     let mut view = group.view(&command.group);
     if !command.master_alive {
         view.master = None;
     }
-    Ok(Outcome::Registered(view))
+    Outcome::Registered(view)
 }
 
 pub(crate) fn clean(state: &mut State, command: &CleanBrokerData) -> Result<Outcome, Refusal> {

@@ -43,6 +43,8 @@ pub enum Outcome {
     Cleaned,
     /// The configuration was changed.
     ConfigSet,
+    /// The format, or the progress of masters, was noted.
+    Recorded,
     /// Nothing was changed.
     Refused(Refusal),
 }
@@ -58,6 +60,7 @@ impl Outcome {
             | Self::Elected { .. }
             | Self::Settled
             | Self::Cleaned
+            | Self::Recorded
             | Self::ConfigSet => 0,
             Self::MasterStays(_) => 2011,
             Self::MasterCleared(_) => 2004,

@@ -7,7 +7,7 @@
 use rmq_types::{BrokerId, MasterEpoch, SyncStateSetEpoch};
 
 use crate::{
-    command::{AlterSyncStateSet, Settle},
+    command::{AlterSyncStateSet, Progress, Settle},
     outcome::{Outcome, Refusal},
     state::{BrokerGroup, State},
 };
@@ -60,6 +60,16 @@ pub(crate) fn settle(state: &mut State, command: &Settle) -> Result<Outcome, Ref
     )?;
     group.unsettled = None;
     Ok(Outcome::Settled)
+}
+
+pub(crate) fn record(state: &mut State, progress: &[Progress]) {
+    for report in progress {
+        let group = state.groups.get_mut(&report.group);
+        if let Some(group) = group.filter(|group| group.epoch == report.epoch) {
+            group.log.confirmed = group.log.confirmed.max(report.confirmed);
+            group.log.history = group.log.history.or(report.history);
+        }
+    }
 }
 
 /// Refuses a command that does not speak of the present master in its epoch and of the present set.

@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::State;
 
-/// The version that this program writes.
-pub const SNAPSHOT_VERSION: u32 = 1;
+/// The newest format of the replicated state. A state is written in format 1 until it is upgraded, so
+/// that controllers of an older release can still install it.
+pub const SNAPSHOT_VERSION: u32 = 2;
 
 /// A snapshot to be written.
 #[derive(Debug, Serialize)]
@@ -24,7 +25,7 @@ impl<'a> Snapshot<'a> {
     #[must_use]
     pub fn of(state: &'a State) -> Self {
         Self {
-            version: SNAPSHOT_VERSION,
+            version: if state.fencing { SNAPSHOT_VERSION } else { 1 },
             state,
         }
     }
@@ -51,7 +52,7 @@ impl fmt::Display for SnapshotError {
         match self {
             Self::Version(version) => write!(
                 f,
-                "the snapshot has version {version}, this program reads {SNAPSHOT_VERSION}"
+                "the snapshot has version {version}, this program reads 1 to {SNAPSHOT_VERSION}"
             ),
             Self::Broken(what) => write!(f, "the snapshot's state is broken: {what}"),
         }
@@ -63,7 +64,7 @@ impl std::error::Error for SnapshotError {}
 impl StoredSnapshot {
     /// The state, if it may be believed.
     pub fn into_state(self) -> Result<State, SnapshotError> {
-        if self.version != SNAPSHOT_VERSION {
+        if !(1..=SNAPSHOT_VERSION).contains(&self.version) {
             return Err(SnapshotError::Version(self.version));
         }
         self.state.check().map_err(SnapshotError::Broken)?;

@@ -6,7 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use rmq_types::{BrokerId, BrokerName, ClusterName, MasterEpoch, SyncStateSetEpoch, Timestamp};
+use rmq_types::{
+    BrokerId, BrokerName, ClusterName, MasterEpoch, SyncStateSetEpoch, Timestamp,
+    member::{Discard, HistoryId, LogMark, VolumeId},
+};
 use serde::{Deserialize, Serialize};
 
 use crate::command::AckPolicy;
@@ -29,6 +32,9 @@ pub struct State {
     /// Next ids of dropped groups: an id is never given to two brokers.
     pub(crate) dropped: BTreeMap<BrokerName, BrokerId>,
     pub(crate) config: BTreeMap<String, String>,
+    /// The state is in format 2.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) fencing: bool,
 }
 
 /// One group of brokers.
@@ -44,15 +50,57 @@ pub struct BrokerGroup {
     pub(crate) ack: AckPolicy,
     pub(crate) unsettled: Option<Electorate>,
     pub(crate) history: VecDeque<ElectionRecord>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) log: GroupLog,
+}
+
+/// Fields of format 2 are left out while they are unused, so a state of format 1 is written unchanged.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// What the controllers know of a group's log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupLog {
+    /// Its history; none until a master of this release has led the group.
+    pub history: Option<HistoryId>,
+    /// Every later master must hold the log up to here.
+    pub confirmed: LogMark,
+    /// Which confirmed bytes members may truncate.
+    pub discard: Discard,
+    /// The process whose report elected the master.
+    pub elected: Option<u64>,
+    /// The record of the group was made from its members' claims, and its set is not known yet.
+    pub rebuilding: bool,
+    /// When that last began, in milliseconds since 1970.
+    pub rebuilt_at: Option<i64>,
+}
+
+/// The process that holds a broker id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    /// Its volume.
+    pub volume: VolumeId,
+    /// The process.
+    pub incarnation: u64,
+    /// Rises with each registration under the id.
+    pub generation: u64,
 }
 
 /// A registered broker.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
     /// `host:port`; the address of the check code until the broker registers.
     pub address: String,
-    /// What it applied for its id with.
+    /// What it applied for its id with; empty for an id that was adopted from a member's claim.
     pub check_code: String,
+    /// Absent for Java brokers and older releases, and until the broker has registered.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub holder: Option<Holder>,
+    /// Another id has registered at its address since, so its volume is taken to be gone.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replaced: bool,
 }
 
 /// The members among whom the messages of earlier epochs surely are, until the present master has
@@ -80,6 +128,9 @@ pub struct ElectionRecord {
     /// Asked for while the master before it counted as alive: a switchover, not a failover.
     #[serde(default)]
     pub planned: bool,
+    /// All members were back, and even the longest log ended before a confirmed offset.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub incomplete: bool,
 }
 
 /// The master of a group as answers show it.
@@ -116,6 +167,12 @@ pub struct GroupView {
 }
 
 impl State {
+    /// Whether the state is in format 2, in which members fence an epoch before its successor is elected.
+    #[must_use]
+    pub fn is_fencing(&self) -> bool {
+        self.fencing
+    }
+
     /// A group by name.
     #[must_use]
     pub fn group(&self, name: &BrokerName) -> Option<&BrokerGroup> {
@@ -174,6 +231,7 @@ impl BrokerGroup {
             ack: AckPolicy::default(),
             unsettled: None,
             history: VecDeque::new(),
+            log: GroupLog::default(),
         }
     }
 
@@ -223,6 +281,12 @@ impl BrokerGroup {
     #[must_use]
     pub fn unsettled(&self) -> Option<&Electorate> {
         self.unsettled.as_ref()
+    }
+
+    /// What is known of its log.
+    #[must_use]
+    pub fn log(&self) -> &GroupLog {
+        &self.log
     }
 
     /// The last elections, oldest first.

@@ -364,9 +364,9 @@ fn a_snapshot_gives_the_same_state_and_other_versions_or_broken_states_are_refus
     let stored: StoredSnapshot = serde_json::from_slice(&bytes).unwrap();
     assert_eq!(stored.into_state(), Ok(state));
     let text = String::from_utf8(bytes).unwrap();
-    let newer = text.replacen("\"version\":1", "\"version\":2", 1);
+    let newer = text.replacen("\"version\":1", "\"version\":3", 1);
     let stored: StoredSnapshot = serde_json::from_str(&newer).unwrap();
-    assert_eq!(stored.into_state(), Err(SnapshotError::Version(2)));
+    assert_eq!(stored.into_state(), Err(SnapshotError::Version(3)));
     let broken = text.replacen("\"master\":2", "\"master\":1", 1);
     assert_ne!(text, broken);
     let stored: StoredSnapshot = serde_json::from_str(&broken).unwrap();

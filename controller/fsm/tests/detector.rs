@@ -14,7 +14,9 @@ use rmq_controller_fsm::{
     detector::{Action, ConnectionId, Heartbeat, LastHeard, LostReason, OurHeartbeat},
     settings_of,
 };
-use rmq_types::{BrokerId, MasterEpoch, Moment, SyncStateSetEpoch, Timestamp};
+use rmq_types::{
+    BrokerId, MasterEpoch, Moment, SyncStateSetEpoch, Timestamp, member::MemberReport,
+};
 
 /// A leader with its state and three brokers, each on a connection of its own number.
 struct Leader {
@@ -79,6 +81,15 @@ impl Leader {
         for broker in 1..=3 {
             self.hear(now, broker, one(0));
         }
+    }
+
+    /// Broker 1 says goodbye, which ends its lease at once.
+    fn master_leaves(&mut self, now: u64) {
+        let member = Some(MemberReport {
+            leaving: true,
+            ..MemberReport::default()
+        });
+        self.hear(now, 1, OurHeartbeat { member, ..one(0) });
     }
 
     fn tick(&mut self, now: u64) -> Vec<Action> {
@@ -220,22 +231,15 @@ fn a_new_leader_counts_nobody_as_dead_whom_it_had_no_time_to_hear() {
 }
 
 #[test]
-fn a_closed_connection_ends_the_epoch_at_once_unless_acknowledgement_is_asynchronous() {
-    for (ack, grace) in [
-        (AckPolicy::AllInSync, 0),
-        (AckPolicy::Quorum(2), 0),
-        (AckPolicy::Async, 300),
-    ] {
+fn a_closed_connection_ends_the_epoch_only_once_the_lease_has_run_out() {
+    for ack in [AckPolicy::AllInSync, AckPolicy::Quorum(2), AckPolicy::Async] {
         let mut leader = Leader::new(ack);
         leader.hear_all(1000);
         leader
             .detector
             .closed(at(1100), &leader.state, ConnectionId(1));
-        if grace > 0 {
-            assert_eq!(leader.tick(1100 + grace - 1), [], "{ack:?}");
-        }
-        let actions = leader.tick(1100 + grace);
-        let reason = actions.iter().find_map(|action| match action {
+        assert_eq!(leader.tick(4000), [], "{ack:?}");
+        let reason = leader.tick(4001).iter().find_map(|action| match action {
             Action::MasterLost { reason, .. } => Some(*reason),
             _ => None,
         });
@@ -264,7 +268,7 @@ fn the_end_of_either_connection_of_the_newest_heartbeat_counts_and_that_of_an_ol
         leader
             .detector
             .closed(at(2100), &leader.state, ConnectionId(closed));
-        assert_eq!(!leader.tick(2100).is_empty(), lost, "connection {closed}");
+        assert_eq!(!leader.tick(5001).is_empty(), lost, "connection {closed}");
     }
 }
 
@@ -337,9 +341,7 @@ fn a_lost_master_gets_no_lease_and_cannot_alter_its_set() {
 fn with_a_quorum_an_election_waits_for_reports_made_after_the_masters_end() {
     let mut leader = Leader::new(AckPolicy::Quorum(2));
     leader.hear_all(1000);
-    leader
-        .detector
-        .closed(at(1100), &leader.state, ConnectionId(1));
+    leader.master_leaves(1100);
     let actions = leader.tick(1101);
     let Some(Action::AskReports { brokers, round, .. }) = actions.get(1) else {
         panic!("nobody was asked: {actions:?}");
@@ -361,9 +363,7 @@ fn with_a_quorum_an_election_waits_for_reports_made_after_the_masters_end() {
 fn where_nobody_can_be_elected_the_group_loses_its_master_once_and_gets_one_when_somebody_comes() {
     let mut leader = Leader::new(AckPolicy::Quorum(2));
     leader.hear(1000, 1, one(0));
-    leader
-        .detector
-        .closed(at(1100), &leader.state, ConnectionId(1));
+    leader.master_leaves(1100);
     assert_eq!(leader.elections(1101), []);
     let election = leader.elections(1600).pop().unwrap();
     assert_eq!(leader.hold(election).code(), 2004);
@@ -523,9 +523,7 @@ fn a_master_that_says_its_set_is_settled_has_it_recorded_once() {
     let quorum = AckPolicy::Quorum(2);
     let mut leader = Leader::new(quorum);
     leader.hear_all(1000);
-    leader
-        .detector
-        .closed(at(1100), &leader.state, ConnectionId(1));
+    leader.master_leaves(1100);
     leader.tick(1101);
     leader.hear(1102, 2, one(NEW_ROUND));
     leader.hear(1102, 3, one(NEW_ROUND));

@@ -50,6 +50,8 @@ fn facts() -> impl Strategy<Value = ReplicaFacts> {
             priority,
             fresh: !stale,
             may_lack,
+            member: None,
+            incarnation: None,
         },
     )
 }
@@ -71,6 +73,7 @@ fn election() -> impl Strategy<Value = Command> {
     (group(), trigger, standing, alive, expected, policy).prop_map(
         |(group, trigger, standing, alive, expected, (ack, acknowledged))| {
             Command::ElectMaster(Election {
+                guard: None,
                 group,
                 trigger,
                 expected_epoch: expected.map(MasterEpoch::new),

@@ -54,6 +54,8 @@ pub(crate) fn facts(epoch: i32, max_offset: i64) -> ReplicaFacts {
         priority: i32::MAX,
         fresh: true,
         may_lack: false,
+        member: None,
+        incarnation: None,
     }
 }
 
@@ -76,6 +78,7 @@ pub(crate) fn election(ack: AckPolicy, members: &[(u64, ReplicaFacts)]) -> Elect
             unclean: Unclean::Forbidden,
         },
         at: Timestamp::from_millis(1),
+        guard: None,
     }
 }
 

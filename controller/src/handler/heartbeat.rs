@@ -7,11 +7,13 @@ use std::sync::Arc;
 
 use rmq_controller_fsm::{
     BrokerGroup,
-    detector::{ConnectionId, Heartbeat, OurHeartbeat},
+    detector::{ConnectionId, Heartbeat, OurHeartbeat, is_disowned},
     settings_of,
 };
-use rmq_protocol::header::{ControllerHeartbeat, ControllerHeartbeatResponse};
-use rmq_types::{BrokerName, MasterEpoch, SyncStateSetEpoch};
+use rmq_protocol::header::{
+    ControllerHeartbeat, ControllerHeartbeatResponse, DIRECTIVE_FIELD, MEMBER_FIELD,
+};
+use rmq_types::{BrokerName, MasterEpoch, SyncStateSetEpoch, member::Contact};
 
 use crate::{
     answer::{Call, Handled, Refusal, acks_of, broker_id, set_of, wire_id},
@@ -27,8 +29,10 @@ pub(super) async fn heartbeat(core: &Arc<Core>, call: &Call) -> Handled {
         detector.heartbeat(received, state, &heartbeat);
         let master = state.group(&group).and_then(BrokerGroup::master);
         let alive = detector.alive(received, state, &group);
-        // An election may have waited for just this.
-        master.is_none_or(|master| !alive.contains(&master))
+        let report = heartbeat.ours.and_then(|ours| ours.member);
+        let misses_master = report.is_some_and(|report| report.contact == Contact::Lost);
+        // An election, or the check of a master, may have waited for just this.
+        misses_master || master.is_none_or(|master| !alive.contains(&master))
     })?;
     if urgent {
         core.due.notify_one();
@@ -43,7 +47,10 @@ pub(super) async fn heartbeat(core: &Arc<Core>, call: &Call) -> Handled {
         // The detector must know of the lease that is told.
         detector.set_settings(settings);
         let answer = detector.confirm(received, state, &heartbeat);
-        (answer, state.view(&group), settings.lease_millis)
+        let view = state
+            .view(&group)
+            .filter(|_| !is_disowned(state, &heartbeat));
+        (answer, view, settings.lease_millis)
     })?;
     let Some(view) = view else {
         return Err(Refusal::new(
@@ -64,7 +71,13 @@ pub(super) async fn heartbeat(core: &Arc<Core>, call: &Call) -> Handled {
         sync_state_set_epoch: Some(view.set_epoch.get()),
     };
     let body = set_of(&view).to_json();
-    Ok(call.success().with_header(&header).with_body(body))
+    let response = call.success().with_header(&header).with_body(body);
+    Ok(match answer.directive {
+        Some(directive) => {
+            response.with_ext(DIRECTIVE_FIELD, serde_json::json!(directive).to_string())
+        }
+        None => response,
+    })
 }
 
 /// A connection was closed by its peer.
@@ -85,6 +98,7 @@ fn read(call: &Call) -> Result<Heartbeat, Refusal> {
     let settled_set = header.settled_set_epoch.map(SyncStateSetEpoch::new);
     // Numbers of ours that are negative are nobody's.
     let number = |raw: Option<i64>| raw.and_then(|raw| u64::try_from(raw).ok()).unwrap_or(0);
+    let member = call.json_field(MEMBER_FIELD)?;
     let ours = header.incarnation.map(|incarnation| OurHeartbeat {
         incarnation: number(Some(incarnation)),
         sequence: number(header.sequence),
@@ -93,6 +107,7 @@ fn read(call: &Call) -> Result<Heartbeat, Refusal> {
         settled: epoch(header.settled_master_epoch).zip(settled_set),
         declined: epoch(header.declined_master_epoch),
         may_lack: header.may_lack == Some(true),
+        member,
     });
     Ok(Heartbeat {
         group: BrokerName::parse(name)?,

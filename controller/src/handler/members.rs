@@ -8,20 +8,21 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use rmq_controller_fsm::{
     AlterSyncStateSet, ApplyBrokerId, BrokerGroup, Clean, CleanBrokerData, Command as Proposal,
-    Outcome, RegisterBroker,
+    Enroll, Outcome, Refusal as Refused, RegisterBroker, State,
 };
 use rmq_protocol::{
     body::SyncStateSet,
     header::{
         AlterSyncStateSet as AlterHeader, AlterSyncStateSetResponse, ApplyBrokerId as ApplyHeader,
-        ApplyBrokerIdResponse, CleanControllerBrokerData, RegisterBrokerToController,
-        RegisterBrokerToControllerResponse, broker_ids_to_clean,
+        ApplyBrokerIdResponse, CLAIM_FIELD, CleanControllerBrokerData, DISOWNED_FIELD,
+        HOLDER_SILENT_FIELD, RegisterBrokerToController, RegisterBrokerToControllerResponse,
+        broker_ids_to_clean,
     },
-    remoting::response_code,
+    remoting::{Command, response_code},
 };
-use rmq_types::{BrokerId, BrokerName, MasterEpoch, SyncStateSetEpoch};
+use rmq_types::{BrokerId, BrokerName, MasterEpoch, SyncStateSetEpoch, member::Claim};
 
-use super::{decide, unexpected};
+use super::{decide, unexpected, within};
 use crate::{
     answer::{Call, Handled, Refusal, broker_id, names, set_of, wire_id},
     core::Core,
@@ -29,6 +30,7 @@ use crate::{
 
 pub(super) async fn apply_id(core: &Core, call: &Call) -> Handled {
     let header: ApplyHeader<'_> = call.fields()?;
+    core.await_format().await?;
     let (cluster, group) = names(&header.cluster_name, &header.broker_name)?;
     let answer = ApplyBrokerIdResponse {
         cluster_name: Some(cluster.as_str().to_owned().into()),
@@ -49,6 +51,8 @@ pub(super) async fn apply_id(core: &Core, call: &Call) -> Handled {
 pub(super) async fn register(core: &Core, call: &Call) -> Handled {
     let header: RegisterBrokerToController<'_> = call.fields()?;
     let (cluster, group) = names(&header.cluster_name, &header.broker_name)?;
+    let claim: Option<Claim> = call.json_field(CLAIM_FIELD)?;
+    core.await_format().await?;
     let now = core.now();
     let (_, master_alive) = core.leading(|detector, state| {
         let master = state.group(&group).and_then(BrokerGroup::master);
@@ -61,9 +65,36 @@ pub(super) async fn register(core: &Core, call: &Call) -> Handled {
         address: header.broker_address.into_owned(),
         master_alive,
     };
-    let outcome = decide(core, Proposal::RegisterBroker(command)).await?;
-    let Outcome::Registered(view) = outcome else {
-        return Err(unexpected(&outcome));
+    let outcome = match claim.filter(|_| core.node.state(State::is_fencing)) {
+        None => decide(core, Proposal::RegisterBroker(command)).await?,
+        Some(claim) => {
+            let (_, silence) = core
+                .leading(|detector, state| detector.holder_silence(now, state, &command, &claim))?;
+            if let Some(millis) = silence {
+                let refusal =
+                    Command::response(call.opaque, response_code::CONTROLLER_BROKER_ID_INVALID);
+                return Ok(refusal
+                    .with_remark("a running broker at another address holds this id")
+                    .with_ext(HOLDER_SILENT_FIELD, millis.to_string()));
+            }
+            let enroll = Enroll {
+                registration: command,
+                claim,
+                at: core.wall(),
+            };
+            within(core.node.propose(Proposal::Enroll(enroll))).await??
+        }
+    };
+    let view = match outcome {
+        Outcome::Registered(view) => view,
+        Outcome::Refused(refusal @ Refused::NotRegistered) => {
+            let response = Command::response(call.opaque, refusal.code());
+            return Ok(response
+                .with_remark(refusal.to_string())
+                .with_ext(DISOWNED_FIELD, "true"));
+        }
+        Outcome::Refused(refusal) => return Err(Refusal::from(&refusal)),
+        other => return Err(unexpected(&other)),
     };
     let master = view.master.as_ref();
     let header = RegisterBrokerToControllerResponse {

@@ -6,12 +6,14 @@
 
 use std::sync::Arc;
 
-use rmq_controller_fsm::{BrokerGroup, Detector, ElectionRecord, State};
+use rmq_controller_fsm::{
+    BrokerGroup, Detector, ElectionRecord, SNAPSHOT_VERSION, State, detector,
+};
 use rmq_protocol::{
-    body::{BrokerReplicasInfo, PastElection, ReplicaIdentity, ReplicasInfo},
+    body::{BrokerReplicasInfo, MemberLog, PastElection, ReplicaIdentity, ReplicasInfo, Waiting},
     header::{
-        APPLIED_FIELD, GetControllerMetadataResponse, GetNextBrokerId, GetNextBrokerIdResponse,
-        GetReplicaInfo, GetReplicaInfoResponse, TERM_FIELD, VOTES_FIELD,
+        APPLIED_FIELD, FORMAT_FIELD, GetControllerMetadataResponse, GetNextBrokerId,
+        GetNextBrokerIdResponse, GetReplicaInfo, GetReplicaInfoResponse, TERM_FIELD, VOTES_FIELD,
     },
     remoting::{Command, response_code},
 };
@@ -42,6 +44,7 @@ pub(super) fn metadata(core: &Core, call: &Call) -> Command {
         .success()
         .with_header(&header)
         .with_ext(APPLIED_FIELD, applied.to_string())
+        .with_ext(FORMAT_FIELD, SNAPSHOT_VERSION.to_string())
         .with_ext(VOTES_FIELD, core.node.votes().to_string());
     match leadership {
         Some(leadership) => answer.with_ext(TERM_FIELD, leadership.election().to_string()),
@@ -80,14 +83,18 @@ pub(super) async fn sync_state_data(core: &Arc<Core>, call: &Call) -> Handled {
     core.confirm().await?;
     let now = core.now();
     let (_, info) = core.leading(|detector, state| {
-        let known = asked.iter().filter_map(|name| {
-            let name = BrokerName::parse(name).ok()?;
-            let group = state.group(&name)?;
-            Some((
-                name.to_string(),
-                replicas(now, detector, state, &name, group),
-            ))
-        });
+        let named = asked.iter().filter_map(|name| BrokerName::parse(name).ok());
+        // A group without a master is unknown to the NameServers, so tools cannot name it.
+        let all = state.groups().take_while(|_| asked.is_empty());
+        let known = named
+            .chain(all.map(|(name, _)| name.clone()))
+            .filter_map(|name| {
+                let group = state.group(&name)?;
+                Some((
+                    name.to_string(),
+                    replicas(now, detector, state, &name, group),
+                ))
+            });
         BrokerReplicasInfo {
             replicas_info_table: known.collect(),
         }
@@ -103,13 +110,22 @@ fn replicas(
     group: &BrokerGroup,
 ) -> ReplicasInfo {
     let alive = detector.alive(now, state, name);
+    let logs = detector.logs(now, state, name);
     let members = group.replicas().iter().map(|(id, replica)| {
+        let log = logs.get(id).map(|(facts, trust)| MemberLog {
+            epoch: facts.epoch,
+            end: facts.max_offset,
+            trust: *trust,
+            storage_failed: facts.member.is_some_and(|report| report.storage_failed),
+            damaged: facts.member.is_some_and(|report| report.damaged),
+        });
         let identity = ReplicaIdentity {
             alive: alive.contains(id),
             broker_address: replica.address.clone(),
             broker_id: wire_id(*id),
             broker_name: name.to_string(),
-            ..ReplicaIdentity::default()
+            log,
+            replaced: replica.replaced,
         };
         (group.set().contains(id), identity)
     });
@@ -129,7 +145,21 @@ fn replicas(
         not_in_sync_replicas: identities(outside),
         sync_state_set_epoch: group.set_epoch().get(),
         elections: group.history().map(past).collect(),
-        ..ReplicasInfo::default()
+        waiting: detector
+            .waiting(now, state, name)
+            .map(|found| waiting(now, &found)),
+        rebuilt_at: group.log().rebuilt_at,
+    }
+}
+
+fn waiting(now: Moment, found: &detector::Waiting) -> Waiting {
+    Waiting {
+        cause: found.cause,
+        missing: found.missing.iter().copied().map(wire_id).collect(),
+        present: found.present as u32,
+        expected: found.expected as u32,
+        best: found.best.map(wire_id),
+        remaining_millis: found.until.map(|until| until.since(now)),
     }
 }
 
@@ -140,7 +170,7 @@ fn past(election: &ElectionRecord) -> PastElection {
         master_broker_id: election.master.map(wire_id),
         unclean: election.unclean,
         planned: election.planned,
-        ..PastElection::default()
+        incomplete: election.incomplete,
     }
 }
 

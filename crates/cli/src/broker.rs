@@ -140,6 +140,11 @@ fn configure(args: &BrokerArgs) -> anyhow::Result<(Settings, Vec<String>)> {
     {
         loaded.set("zoneName", &zone)?;
     }
+    if loaded.settings.expected_members.get() == 0
+        && let Ok(members) = std::env::var("ROCKETMQ_EXPECTED_MEMBERS")
+    {
+        loaded.set("expectedMembers", &members)?;
+    }
     if loaded.settings.store_path_root_dir.is_empty() {
         let data = role.data_dir("store")?;
         loaded.settings.store_path_root_dir = data.display().to_string();

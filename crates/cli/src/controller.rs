@@ -134,6 +134,10 @@ impl HealthSource for Health {
         gauge("rocketmq_controller_leads", u64::from(figures.leads));
         gauge("rocketmq_controller_votes", u64::from(figures.votes));
         gauge("rocketmq_controller_broker_groups", figures.groups as u64);
+        gauge(
+            "rocketmq_controller_groups_waiting",
+            figures.groups_waiting as u64,
+        );
         gauge("rocketmq_controller_applied_index", figures.applied);
     }
 }

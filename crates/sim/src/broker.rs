@@ -122,6 +122,7 @@ impl Broker {
                 settled: stamp.and_then(|stamp| stamp.settled),
                 declined: self.declined,
                 may_lack: self.disk.may_lack,
+                member: None,
             }),
         }
     }

@@ -271,7 +271,7 @@ impl Controller {
                     let index = self.quorum.propose(Some(Command::Settle(settle)));
                     self.asked.insert(index, None);
                 }
-                Action::MasterLost { .. } => {}
+                Action::Record(_) | Action::MasterLost { .. } => {}
             }
         }
         messages

@@ -353,6 +353,7 @@ impl World {
                 epoch: Some(epoch),
                 learner: false,
                 from_last_file: false,
+                generation: None,
             };
             self.send_to_master(link, ToMaster::Handshake(handshake));
         }

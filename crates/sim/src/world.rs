@@ -503,6 +503,7 @@ fn first_entries(group: &BrokerName, ack: AckPolicy) -> Vec<Entry> {
             ..ElectionPolicy::default()
         },
         at: Timestamp::from_millis(0),
+        guard: None,
     }));
     let entries = commands.into_iter().map(|command| Entry {
         term: 0,

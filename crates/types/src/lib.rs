@@ -9,6 +9,7 @@ mod epoch;
 mod hash;
 mod ids;
 pub mod limits;
+pub mod member;
 mod names;
 pub mod pop;
 pub mod system;

@@ -69,6 +69,7 @@ pub(super) fn handshake(broker: u64) -> ReplicaHandshake {
         epoch: Some(epoch(2)),
         learner: false,
         from_last_file: false,
+        generation: None,
     }
 }
 

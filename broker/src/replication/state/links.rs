@@ -7,14 +7,17 @@ use std::sync::atomic::Ordering;
 use rmq_replica::LinkId;
 use tokio::task::AbortHandle;
 
-use super::Replication;
+use super::{Replication, Role};
 use crate::core::lock;
 
 impl Replication {
     /// Whether a link to the master is to be made.
     pub(crate) fn wants_link(&self) -> bool {
-        let wants = self.with_replica(|replica, _| replica.wants_link());
-        wants == Some(true) && !self.dials.load(Ordering::Acquire)
+        let state = self.state();
+        let wants = matches!(&state.role, Role::Replica(replica) if replica.wants_link());
+        wants
+            && state.membership.may_act_in(state.known_epoch())
+            && !self.dials.load(Ordering::Acquire)
     }
 
     /// A number for a new link.

@@ -18,7 +18,7 @@ use std::{
     time::Instant,
 };
 
-use rmq_replica::{AckRule, Epochs, Growth, LinkId, Master, Reason, Replica};
+use rmq_replica::{AckRule, Epochs, Growth, LinkId, Master, Membership, Reason, Replica};
 use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Moment};
 use tokio::{sync::Notify, task::AbortHandle};
 
@@ -66,7 +66,24 @@ pub(super) struct State {
     pub(super) led_until: Option<Instant>,
     /// It followed somebody since it started or was master.
     pub(super) followed: bool,
+    /// Its standing in the group across roles.
+    pub(super) membership: Membership,
+    /// The last write of that to the volume failed.
+    pub(super) membership_failed: bool,
+    /// Its id went to another process; the role that it had under it must end.
+    pub(super) disowned: bool,
+    /// The highest epoch in the file at the start, even if the log no longer reaches it.
+    pub(super) highest_stored: MasterEpoch,
+    /// The length of a lease, as the controllers last told it.
+    pub(super) lease_millis: u64,
+    /// When a controller that leads last answered.
+    pub(super) heard_at: Option<Moment>,
+    /// The first heartbeat that says goodbye.
+    goodbye: Option<u64>,
 }
+
+/// The lease that is assumed until a controller tells its own.
+const LEASE_MILLIS: u64 = 3000;
 
 const SERVES_NOBODY: u8 = 0;
 const SERVES_REPLICA: u8 = 1;
@@ -95,6 +112,12 @@ pub(crate) struct Replication {
     /// Nobody else is needed for an acknowledgement.
     alone: AtomicBool,
     serves: AtomicU8,
+    /// Its log is not the group's, so it serves no readers.
+    excluded: AtomicBool,
+    /// Held while the file of the membership is written; when that last failed.
+    pub(super) membership_file: Mutex<Option<Moment>>,
+    /// A controller has answered the goodbye.
+    goodbye_heard: Notify,
     /// Counts roles.
     term: AtomicU64,
     /// The master is a Java broker.
@@ -132,6 +155,7 @@ impl Replication {
         options: Options,
         epochs: Epochs,
         (confirmed, may_lack): (CommitLogOffset, bool),
+        membership: Membership,
         metadata: Shared,
     ) -> Self {
         let state = State {
@@ -148,10 +172,20 @@ impl Replication {
             view: None,
             led_until: None,
             followed: false,
+            membership,
+            membership_failed: false,
+            disowned: false,
+            highest_stored: MasterEpoch::default(),
+            lease_millis: LEASE_MILLIS,
+            heard_at: None,
+            goodbye: None,
         };
         Self {
             options,
-            incarnation: incarnation(),
+            incarnation: random_id(),
+            excluded: AtomicBool::new(false),
+            membership_file: Mutex::default(),
+            goodbye_heard: Notify::new(),
             started: Instant::now(),
             state: Mutex::new(state),
             writes_until: AtomicU64::new(0),
@@ -238,6 +272,13 @@ impl Replication {
         self.alone.store(alone, Ordering::Release);
     }
 
+    /// Publishes whether the log is the group's, after the membership or the view has changed.
+    pub(super) fn publish_exclusion(&self, state: &State) {
+        let epoch = state.view.as_ref().map(|view| view.epoch);
+        let excluded = state.membership.is_excluded(epoch.unwrap_or_default());
+        self.excluded.store(excluded, Ordering::Release);
+    }
+
     /// Installs a role; `rule` is that of a master.
     pub(super) fn install(&self, role: Role, rule: AckRule) {
         let mut state = self.state();
@@ -253,6 +294,9 @@ impl Replication {
                 state.epochs = master.epochs().clone();
                 state.confirmed = master.acknowledged();
                 state.led_until = Some(Instant::now());
+                state
+                    .membership
+                    .confirmed(master.epoch(), master.confirmed_mark());
             }
             Role::Replica(replica) => {
                 state.epochs = replica.epochs().clone();
@@ -287,7 +331,7 @@ impl Replication {
 }
 
 /// A number that another start has not: the keys of a hash table's hasher are made of chance.
-fn incarnation() -> u64 {
+pub(super) fn random_id() -> u64 {
     // Positive as an i64 on the wire, and never 0.
     (RandomState::new().hash_one(0) >> 1) | 1
 }

@@ -115,6 +115,11 @@ impl Replication {
         self.serves.load(Ordering::Acquire) != SERVES_NOBODY
     }
 
+    /// Whether its log has diverged from the group's or belongs to another history.
+    pub(crate) fn is_excluded(&self) -> bool {
+        self.excluded.load(Ordering::Acquire)
+    }
+
     /// Whether it was master a moment ago: readers with an old route still come here.
     pub(crate) fn led_lately(&self) -> bool {
         let led = self.state().led_until;
@@ -135,10 +140,12 @@ impl Replication {
         self.with_master(|master, _| master.resign());
     }
 
-    /// A connection to a controller was closed from this side: a lease that the controller may take
-    /// for over is none.
+    /// A connection to a controller was closed from this side. Controllers that send no directives may take
+    /// that for the end of the lease.
     pub(crate) fn forget_lease(&self) {
-        self.with_master(|master, _| master.forget_lease());
+        if self.state().membership.directive().is_none() {
+            self.with_master(|master, _| master.forget_lease());
+        }
         self.beat.notify_one();
     }
 }

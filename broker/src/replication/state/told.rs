@@ -8,9 +8,12 @@ use std::{
     sync::atomic::Ordering,
 };
 
-use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, SyncStateSetEpoch};
+use rmq_types::{
+    BrokerId, CommitLogOffset, MasterEpoch, SyncStateSetEpoch,
+    member::{Claim, Directive, MemberReport, VolumeId},
+};
 
-use super::{Replication, Role};
+use super::{Replication, Role, random_id};
 use crate::{
     core::{Core, lock},
     replication::View,
@@ -29,6 +32,9 @@ pub(crate) struct Report {
     pub(crate) settled: Option<(MasterEpoch, SyncStateSetEpoch)>,
     pub(crate) declined: Option<MasterEpoch>,
     pub(crate) may_lack: bool,
+    /// The end of its log, read after the fence that `member` reports.
+    pub(crate) end: CommitLogOffset,
+    pub(crate) member: MemberReport,
 }
 
 /// What a controller that leads answered.
@@ -38,6 +44,10 @@ pub(crate) struct Heard {
     pub(crate) sequence: u64,
     /// How long writes may be taken from its sending, if at all.
     pub(crate) lease_millis: Option<u64>,
+    /// The length of a lease, whoever holds it; Java's controllers have none.
+    pub(crate) lease_length: Option<u64>,
+    /// What controllers in format 2 add.
+    pub(crate) directive: Option<Directive>,
     /// The round to repeat.
     pub(crate) round: u64,
     /// The group.
@@ -61,16 +71,32 @@ pub(crate) struct Proposal {
 
 impl Replication {
     /// Stamps a heartbeat, which is to be written to the sockets after this.
-    pub(crate) fn stamp(&self) -> Option<Report> {
+    pub(crate) fn stamp(&self, core: &Core) -> Option<Report> {
+        // Bounded by 64.
+        let expected = core.settings.get().expected_members.get() as u32;
         let mut state = self.state();
         let id = state.id?;
         state.sequence += 1;
         let (sequence, now) = (state.sequence, self.now());
+        let state = &mut *state;
         let stamp = match &mut state.role {
-            Role::Master(master) => Some(master.heartbeat(now, sequence)),
+            Role::Master(master) => {
+                state
+                    .membership
+                    .confirmed(master.epoch(), master.confirmed_mark());
+                Some(master.heartbeat(now, sequence))
+            }
             Role::Nobody | Role::Replica(_) => None,
         };
+        let end = core.store.log_bounds().end;
+        let member = MemberReport {
+            storage_failed: state.membership_failed,
+            expected,
+            ..state.membership.report(now, end)
+        };
         Some(Report {
+            end,
+            member,
             id,
             sequence,
             round: state.round,
@@ -84,9 +110,35 @@ impl Replication {
     }
 
     /// A controller that leads answered a heartbeat.
-    pub(crate) fn heard(&self, heard: Heard) {
+    pub(crate) fn heard(&self, core: &Core, heard: Heard) {
         let mut state = self.state();
         state.round = state.round.max(heard.round);
+        state.heard_at = Some(self.now());
+        state.lease_millis = heard.lease_length.unwrap_or(state.lease_millis);
+        if state.goodbye.is_some_and(|first| heard.sequence >= first) {
+            self.goodbye_heard.notify_one();
+        }
+        let (before, was_foreign) = (state.membership.directive(), state.membership.is_foreign());
+        let empty = core.store.log_bounds().end == CommitLogOffset::default();
+        state
+            .membership
+            .directed(heard.sequence, heard.directive, empty);
+        if state.membership.directive() != before {
+            self.wake.notify_one();
+        }
+        if state.membership.is_foreign() && !was_foreign {
+            tracing::error!(
+                "this broker's log belongs to another history than its group's, so it stays out of the group. \
+                 Attach the right volume, or empty this one to copy the master's log"
+            );
+        }
+        self.publish_exclusion(&state);
+        if heard
+            .directive
+            .is_some_and(|directive| directive.rebuilding)
+        {
+            return;
+        }
         let Heard { view, .. } = heard;
         if let Role::Master(master) = &mut state.role {
             master.heartbeat_answered(heard.sequence, view.epoch, heard.lease_millis);
@@ -99,6 +151,7 @@ impl Replication {
             .is_none_or(|known| known.gives_way_to(&view))
         {
             state.view = Some(view);
+            self.publish_exclusion(&state);
             self.wake.notify_one();
         }
     }
@@ -113,6 +166,46 @@ impl Replication {
             Role::Nobody | Role::Replica(_) => false,
         };
         (leads && me == state.id && heard.lease_millis.is_none()).then_some(heard.view.epoch)
+    }
+
+    /// Tells the controllers that this master has stopped, and waits until one has heard it.
+    pub(crate) async fn say_goodbye(&self) {
+        {
+            let mut state = self.state();
+            state.membership.leave();
+            state.goodbye = Some(state.sequence + 1);
+        }
+        self.beat.notify_one();
+        self.goodbye_heard.notified().await;
+    }
+
+    /// What this broker presents when it registers.
+    pub(crate) fn claim(&self) -> Claim {
+        let state = self.state();
+        let viewed = state.view.as_ref().map(|view| view.epoch);
+        let viewed = viewed.filter(|_| !state.membership.is_foreign());
+        let known = viewed.max(state.stored_epoch()).unwrap_or_default();
+        let serving = match &state.role {
+            Role::Master(master) => master.serving(self.now()),
+            Role::Nobody | Role::Replica(_) => None,
+        };
+        Claim {
+            serving,
+            ..state
+                .membership
+                .claim(self.incarnation, known.max(state.highest_stored))
+        }
+    }
+
+    /// The id belongs to another volume or process: this broker ends its role and joins as a new member.
+    pub(crate) fn disown(&self) {
+        self.resign();
+        let mut state = self.state();
+        state.id = None;
+        state.view = None;
+        state.disowned = true;
+        state.membership.disowned(VolumeId(random_id()));
+        self.wake.notify_one();
     }
 
     /// A controller asks for a heartbeat with this round.
@@ -141,7 +234,10 @@ impl Replication {
     /// These brokers are registered in the group.
     pub(crate) fn set_members(&self, members: BTreeMap<BrokerId, String>) {
         let registered: BTreeSet<BrokerId> = members.keys().copied().collect();
-        self.state().members = members;
+        let mut state = self.state();
+        state.membership.set_members(members.clone());
+        state.members = members;
+        drop(state);
         self.with_master(|master, _| master.registered(registered));
     }
 
@@ -163,11 +259,11 @@ impl Replication {
         self.state().known_epoch()
     }
 
-    /// The address of the present master, if it is somebody else.
+    /// The address of the present master, if it is somebody else and this broker may copy from it.
     pub(crate) fn master_address(&self) -> Option<String> {
         let state = self.state();
         let master = state.view.as_ref().and_then(|view| view.master.as_ref());
-        let other = master.filter(|(id, _)| Some(*id) != state.id);
+        let other = master.filter(|(id, _)| Some(*id) != state.id && !self.is_excluded());
         other.map(|(_, address)| address.clone())
     }
 

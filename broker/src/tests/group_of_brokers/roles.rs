@@ -186,6 +186,7 @@ async fn strangers_get_nothing_on_the_port_for_replicas() {
     };
     let hello = |group: &str, broker_id| {
         ReplicaFrame::Hello(Hello {
+            credentials: None,
             group: BrokerName::parse(group).unwrap(),
             broker_id,
             master_epoch: 1,

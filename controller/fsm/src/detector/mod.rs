@@ -5,12 +5,12 @@
 //! therefore delay an election and never hastens one: whoever judges has listened for a whole detection
 //! time.
 //!
-//! **Invariant:** an election that ends an epoch is proposed only when that epoch's master can have
-//! no lease: it was silent for longer than a lease lasts, or it proved its end (it closed its
-//! connection after fencing itself, or was started anew), or it said that it is fenced; and from the
-//! moment of that judgement on no heartbeat of the epoch is confirmed. Only milliseconds of this
-//! process' own clock are compared; the lease is shorter than the silence, and counts from a
-//! heartbeat's *sending*, which is before its receipt here.
+//! **Invariant:** a member counts as an elector only if the old master can acknowledge nothing more with its
+//! help. Either the member has fenced the epoch (format 2), or it reported after the master's lease ended:
+//! the lease ran out, or the master said goodbye, was restarted or said that it is fenced. From the moment a
+//! master is judged lost, no heartbeat of its epoch is confirmed. A closed connection proves nothing, because
+//! a proxy can close it while both ends live: it only starts a check. Only milliseconds of this process' own
+//! clock are compared; a lease counts from a heartbeat's *sending*, which is before its receipt here.
 //!
 //! # How a shell drives it
 //!
@@ -20,28 +20,37 @@
 //! - For each heartbeat: [`Detector::heartbeat`] with the time of receipt; then, once a round of
 //!   messages that *began after the receipt* has shown a majority that still follows (one round
 //!   serves all heartbeats that wait), [`Detector::confirm`] says what to answer.
-//! - For each connection that the *peer* closed: [`Detector::closed`]. One that this side closed, or
-//!   that timed out, proves nothing; nor does one that was reset, and a process that is killed before
-//!   it read an answer resets its connection. So brokers send each heartbeat over a second connection
-//!   too, over which nothing is answered.
+//! - For each connection that the *peer* closed: [`Detector::closed`]. A process that is killed before it
+//!   read a response resets its connection instead, so brokers send each heartbeat over a second
+//!   connection too, over which nothing is answered.
 //! - Every 50 ms, and after each heartbeat of a group whose master is lost: [`Detector::tick`];
 //!   perform the returned actions in order. An [`Action::Elect`] is proposed to the log;
 //!   whatever became of it goes to [`Detector::decided`].
 //! - On losing leadership: drop it.
 
+mod fencing;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rmq_types::{BrokerId, BrokerName, MasterEpoch, Moment, SyncStateSetEpoch, Timestamp};
+use rmq_types::{
+    BrokerId, BrokerName, MasterEpoch, Moment, SyncStateSetEpoch, Timestamp,
+    member::{Claim, Directive, LogTrust, MemberReport, WaitCause},
+};
 
 use crate::{
-    command::{Election, ElectionPolicy, MasterStanding, Settle, Trigger},
+    command::{
+        Election, ElectionPolicy, MasterStanding, Progress, RegisterBroker, ReplicaFacts, Settle,
+        Trigger,
+    },
     config::Settings,
     outcome::Refusal,
     state::{BrokerGroup, State},
 };
 use watch::Watch;
+
+/// Confirm offsets are written to the replicated log at most this often.
+const RECORD_EVERY_MILLIS: u64 = 1000;
 
 /// A connection of a broker, numbered by the shell and never used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -86,6 +95,8 @@ pub struct OurHeartbeat {
     pub declined: Option<MasterEpoch>,
     /// See [`crate::ReplicaFacts::may_lack`].
     pub may_lack: bool,
+    /// What members that understand fencing add.
+    pub member: Option<MemberReport>,
 }
 
 /// What to answer to a heartbeat.
@@ -97,6 +108,25 @@ pub struct Answer {
     pub lease: bool,
     /// To be repeated in the next heartbeat.
     pub round: u64,
+    /// Present in format 2.
+    pub directive: Option<Directive>,
+}
+
+/// Why a group has no master.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Waiting {
+    /// What the election waits for.
+    pub cause: WaitCause,
+    /// Registered members that are not running.
+    pub missing: Vec<BrokerId>,
+    /// How many members are running.
+    pub present: usize,
+    /// How many the group should have.
+    pub expected: usize,
+    /// The running member with the longest log.
+    pub best: Option<BrokerId>,
+    /// When the election goes ahead without the missing members.
+    pub until: Option<Moment>,
 }
 
 /// What the shell must do.
@@ -115,6 +145,8 @@ pub enum Action {
     Elect(Election),
     /// Propose this to the log; whatever became of it goes to [`Detector::settle_decided`].
     Settle(Settle),
+    /// Propose [`crate::Command::Record`]. A proposal that is lost is made good by the next one.
+    Record(Vec<Progress>),
     /// For the log of events: the master of this epoch is lost.
     MasterLost {
         /// The group.
@@ -131,10 +163,18 @@ pub enum Action {
 pub enum LostReason {
     /// No heartbeat for the whole detection time.
     Silence,
-    /// It closed its connection, which it does after it stopped taking writes.
+    /// Its connection was closed, and it did not return: its replicas cannot reach it, or its lease ran out.
     Closed,
     /// Its process was started anew.
     Restarted,
+    /// It said that it is shutting down.
+    Goodbye,
+    /// A member has fenced its epoch at the request of an earlier leader.
+    Fenced,
+    /// It cannot write to its volume, and another member can take over.
+    StorageFailed,
+    /// It has accepted nothing, and a member has returned with a longer log.
+    Superseded,
 }
 
 /// When and with which rules an election is asked for.
@@ -185,6 +225,8 @@ pub struct Detector {
     settings: Settings,
     round: u64,
     groups: BTreeMap<BrokerName, Watch>,
+    began: Moment,
+    recorded_at: Moment,
 }
 
 impl Detector {
@@ -203,9 +245,11 @@ impl Detector {
             settings,
             round: (term << 32) | 1,
             groups: BTreeMap::new(),
+            began: now,
+            recorded_at: now,
         };
         for (name, group) in state.groups() {
-            let watch = watch(&mut detector.groups, name);
+            let watch = watch(&mut detector.groups, state, name);
             watch.follow(now, group, &detector.settings);
             if let Some((broker, at)) = heard.0.get(name)
                 && group.master() == Some(*broker)
@@ -226,10 +270,10 @@ impl Detector {
         let Some(group) = state.group(&heartbeat.group) else {
             return;
         };
-        if !group.replicas().contains_key(&heartbeat.broker) {
+        if !group.replicas().contains_key(&heartbeat.broker) || is_disowned(state, heartbeat) {
             return;
         }
-        let watch = watch(&mut self.groups, &heartbeat.group);
+        let watch = watch(&mut self.groups, state, &heartbeat.group);
         watch.follow(now, group, &self.settings);
         watch.heartbeat(now, group, &self.settings, heartbeat);
     }
@@ -243,13 +287,16 @@ impl Detector {
                 epoch: MasterEpoch::default(),
                 lease: false,
                 round,
+                directive: None,
             };
         };
-        let watch = watch(&mut self.groups, &heartbeat.group);
+        let watch = watch(&mut self.groups, state, &heartbeat.group);
         Answer {
             epoch: group.epoch(),
-            lease: watch.confirm(received, group, &self.settings, heartbeat),
+            lease: !is_disowned(state, heartbeat)
+                && watch.confirm(received, group, &self.settings, heartbeat),
             round,
+            directive: watch.directive(group, heartbeat.broker),
         }
     }
 
@@ -258,7 +305,7 @@ impl Detector {
         for (name, watch) in &mut self.groups {
             if let Some(group) = state.group(name) {
                 watch.follow(now, group, &self.settings);
-                watch.closed(now, group, &self.settings, connection);
+                watch.closed(now, group, connection);
             }
         }
     }
@@ -273,9 +320,11 @@ impl Detector {
     /// What is due.
     pub fn tick(&mut self, now: Moment, wall: Timestamp, state: &State) -> Vec<Action> {
         let mut actions = Vec::new();
+        let records = now.since(self.recorded_at) >= RECORD_EVERY_MILLIS;
+        let mut progress = Vec::new();
         self.groups.retain(|name, _| state.group(name).is_some());
         for (name, group) in state.groups() {
-            let watch = watch(&mut self.groups, name);
+            let watch = watch(&mut self.groups, state, name);
             watch.follow(now, group, &self.settings);
             let step = watch::Step {
                 now,
@@ -285,6 +334,13 @@ impl Detector {
                 settings: &self.settings,
             };
             watch.tick(&step, &mut self.round, &mut actions);
+            if records {
+                progress.extend(watch.progress(&step));
+            }
+        }
+        if !progress.is_empty() {
+            self.recorded_at = now;
+            actions.push(Action::Record(progress));
         }
         actions
     }
@@ -305,7 +361,7 @@ impl Detector {
         };
         let watch = self.groups.get(group);
         let mut alive: BTreeSet<BrokerId> = watch
-            .map(|watch| watch.alive(now).into_keys().collect())
+            .map(|watch| watch.alive(now, known).into_keys().collect())
             .unwrap_or_default();
         if let Some(master) = known.master() {
             if watch.is_none_or(|watch| watch.counts_as_alive(known)) {
@@ -329,9 +385,56 @@ impl Detector {
             let election = watch::election(moment, BTreeMap::new(), MasterStanding::Lost, trigger);
             return Asked::Propose(election);
         };
-        let watch = watch(&mut self.groups, moment.group);
+        let watch = watch(&mut self.groups, state, moment.group);
         watch.follow(moment.now, known, &self.settings);
-        watch.asked(moment, known, &mut self.round, trigger)
+        watch.asked(moment, known, &self.settings, &mut self.round, trigger)
+    }
+
+    /// For how many milliseconds another process that holds the registrant's id has been silent, if that
+    /// process may be alive: the registration must then be refused. A registrant that learns that the holder
+    /// spoke after its own first attempt runs on a copy of the holder's volume, and takes a new id.
+    #[must_use]
+    pub fn holder_silence(
+        &self,
+        now: Moment,
+        state: &State,
+        registration: &RegisterBroker,
+        claim: &Claim,
+    ) -> Option<u64> {
+        let group = state.group(&registration.group)?;
+        let replica = group.replicas().get(&registration.broker)?;
+        let holder = replica.holder?;
+        let rival = holder.volume == claim.volume
+            && holder.incarnation != claim.incarnation
+            && replica.address != registration.address;
+        if !rival {
+            return None;
+        }
+        let watch = self.groups.get(&registration.group);
+        fencing::holder_silence(watch, now, self.began, registration.broker)
+    }
+
+    /// What each running member last reported, and whether an election may rely on it.
+    #[must_use]
+    pub fn logs(
+        &self,
+        now: Moment,
+        state: &State,
+        name: &BrokerName,
+    ) -> BTreeMap<BrokerId, (ReplicaFacts, LogTrust)> {
+        let found = self.groups.get(name).zip(state.group(name));
+        found.map_or_else(BTreeMap::new, |(watch, group)| watch.logs(now, group))
+    }
+
+    /// Why the group has no master; nothing if it has one.
+    #[must_use]
+    pub fn waiting(&self, now: Moment, state: &State, name: &BrokerName) -> Option<Waiting> {
+        let group = state.group(name).filter(|group| group.master().is_none())?;
+        Some(
+            self.groups
+                .get(name)?
+                .waiting(now, name, group, &self.settings),
+        )
     }
 
     /// The master keeps its right after all.
@@ -342,6 +445,23 @@ impl Detector {
     }
 }
 
-fn watch<'a>(groups: &'a mut BTreeMap<BrokerName, Watch>, name: &BrokerName) -> &'a mut Watch {
-    groups.entry(name.clone()).or_insert_with(Watch::new)
+/// Whether the sender of a heartbeat must register again because it is not the holder of its id.
+#[must_use]
+pub fn is_disowned(state: &State, heartbeat: &Heartbeat) -> bool {
+    let Some(ours) = heartbeat.ours.filter(|ours| ours.member.is_some()) else {
+        return false;
+    };
+    let group = state.group(&heartbeat.group);
+    let holder = group.and_then(|group| group.replicas().get(&heartbeat.broker)?.holder);
+    state.is_fencing() && holder.is_none_or(|holder| holder.incarnation != ours.incarnation)
+}
+
+fn watch<'a>(
+    groups: &'a mut BTreeMap<BrokerName, Watch>,
+    state: &State,
+    name: &BrokerName,
+) -> &'a mut Watch {
+    let watch = groups.entry(name.clone()).or_insert_with(Watch::new);
+    watch.fencing = state.is_fencing();
+    watch
 }

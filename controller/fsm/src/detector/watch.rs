@@ -6,7 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use rmq_types::{BrokerId, BrokerName, MasterEpoch, Moment, Timestamp};
+use rmq_types::{
+    BrokerId, BrokerName, MasterEpoch, Moment, Timestamp,
+    member::{Continuity, LogMark, MemberReport},
+};
 
 use super::{Action, Asked, Asking, ConnectionId, Heartbeat, LostReason, OurHeartbeat};
 use crate::{
@@ -27,8 +30,10 @@ const JAVA_REPORT_AGE_MAX_MILLIS: u64 = 2000;
 const RELEASE_MAX_MILLIS: u64 = 10_000;
 
 #[derive(Clone, Debug)]
-struct Member {
-    heard_at: Moment,
+pub(super) struct Member {
+    /// When this process was first heard.
+    pub(super) first_heard_at: Moment,
+    pub(super) heard_at: Moment,
     connection: ConnectionId,
     /// Over which the same heartbeat came once more.
     twin: Option<ConnectionId>,
@@ -36,16 +41,16 @@ struct Member {
     epoch: i32,
     max_offset: i64,
     priority: i32,
-    ours: Option<OurHeartbeat>,
-    connected: bool,
+    pub(super) ours: Option<OurHeartbeat>,
+    pub(super) connected: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
+pub(super) enum Phase {
     Holding,
-    /// It closed its connection; lost at `lost_at` unless it comes back.
+    /// Its connection was closed, and it has not been heard since.
     Closing {
-        lost_at: Moment,
+        since: Moment,
     },
     /// Its right to write is being taken. Until its last lease has `lapsed` it still acknowledges
     /// what it took, so reports of others made before that may miss acknowledged messages.
@@ -60,12 +65,22 @@ enum Phase {
 
 #[derive(Clone, Debug)]
 pub(super) struct Watch {
-    members: BTreeMap<BrokerId, Member>,
+    /// The state is in format 2.
+    pub(super) fencing: bool,
+    pub(super) members: BTreeMap<BrokerId, Member>,
     /// Whose epoch is watched; none before the first look.
     epoch: Option<(MasterEpoch, Option<BrokerId>)>,
-    phase: Phase,
+    pub(super) phase: Phase,
     heard_at: Moment,
-    granted_until: Moment,
+    pub(super) granted_until: Moment,
+    /// The master has shown that it takes no more writes, whatever is left of its lease.
+    pub(super) stopped: bool,
+    /// The newest confirm offset that the master reported.
+    pub(super) confirmed: LogMark,
+    /// Since when the election has needed only the members that are still away.
+    pub(super) waiting_since: Option<Moment>,
+    /// The members of a group that is being rebuilt are asked to fence their epoch.
+    pub(super) closes_rebuild: bool,
     /// The incarnation that has held a lease of the epoch.
     incarnation: Option<u64>,
     /// An election was proposed and its result is not known: nobody gets a lease until it is, and
@@ -75,6 +90,8 @@ pub(super) struct Watch {
     settling: bool,
     /// Reports of this round were made after nobody could acknowledge any more; its beginning.
     round: Option<(u64, Moment)>,
+    /// The round began while the master could still hold a lease, so only fenced members count in it.
+    early: bool,
     asked: bool,
     newly_lost: Option<LostReason>,
 }
@@ -91,6 +108,12 @@ pub(super) struct Step<'a> {
 impl Watch {
     pub(super) fn new() -> Self {
         Self {
+            fencing: false,
+            stopped: false,
+            confirmed: LogMark::default(),
+            waiting_since: None,
+            closes_rebuild: false,
+            early: false,
             members: BTreeMap::new(),
             epoch: None,
             phase: Phase::Holding,
@@ -105,7 +128,7 @@ impl Watch {
         }
     }
 
-    fn master(&self) -> Option<BrokerId> {
+    pub(super) fn master(&self) -> Option<BrokerId> {
         self.epoch.and_then(|(_, master)| master)
     }
 
@@ -122,7 +145,11 @@ impl Watch {
         self.phase = Phase::Holding;
         self.heard_at = now;
         self.granted_until = now.plus_millis(lease);
-        self.incarnation = None;
+        self.incarnation = group.log().elected.filter(|_| group.master().is_some());
+        self.stopped = false;
+        self.confirmed = LogMark::default();
+        self.waiting_since = None;
+        self.closes_rebuild = false;
         self.proposed = false;
         self.settling = false;
         self.round = None;
@@ -148,9 +175,15 @@ impl Watch {
         now > detected.max(self.granted_until)
     }
 
+    /// Whether the master can no longer hold a lease of the controllers.
+    pub(super) fn is_lease_over(&self, now: Moment) -> bool {
+        self.master().is_none() || self.stopped || now > self.granted_until
+    }
+
     fn begin_round(&mut self, now: Moment, round: &mut u64) {
         *round += 1;
         self.round = Some((*round, now));
+        self.early = matches!(self.phase, Phase::Lost { .. }) && !self.is_lease_over(now);
         self.asked = false;
     }
 
@@ -173,9 +206,14 @@ impl Watch {
         }
         let timeout = heartbeat.timeout_millis;
         let timeout = timeout.unwrap_or(settings.replica_timeout_millis);
+        let incarnation = |ours: Option<OurHeartbeat>| ours.map(|ours| ours.incarnation);
+        let known = self.members.get(&heartbeat.broker);
+        let known = known.filter(|known| incarnation(known.ours) == incarnation(heartbeat.ours));
+        let report = heartbeat.ours.and_then(|ours| ours.member);
         self.members.insert(
             heartbeat.broker,
             Member {
+                first_heard_at: known.map_or(now, |known| known.first_heard_at),
                 heard_at: now,
                 connection: heartbeat.connection,
                 twin: None,
@@ -184,7 +222,7 @@ impl Watch {
                 max_offset: heartbeat.max_offset,
                 priority: heartbeat.priority,
                 ours: heartbeat.ours,
-                connected: true,
+                connected: !report.is_some_and(|report| report.leaving),
             },
         );
         if Some(heartbeat.broker) == group.master() {
@@ -193,17 +231,13 @@ impl Watch {
     }
 
     fn master_heard(&mut self, now: Moment, settings: &Settings, heartbeat: &Heartbeat) {
+        let ended = heartbeat.ours.and_then(|ours| self.master_reported(&ours));
         if matches!(self.phase, Phase::Lost { .. }) {
             return;
         }
-        if let Some(ours) = heartbeat.ours {
-            let known = *self.incarnation.get_or_insert(ours.incarnation);
-            let declined = ours.declined.is_some() && ours.declined == self.epoch.map(|e| e.0);
-            if known != ours.incarnation || declined {
-                // The process that had the lease is gone, and its memory with it.
-                self.lose(now, LostReason::Restarted);
-                return;
-            }
+        if let Some(reason) = ended {
+            self.lose(now, reason);
+            return;
         }
         if self.is_silent(now, settings) {
             // It was silent for so long that it counts as lost, whoever looks first.
@@ -214,6 +248,27 @@ impl Watch {
         if matches!(self.phase, Phase::Closing { .. }) {
             self.phase = Phase::Holding;
         }
+    }
+
+    /// Notes what the master says of its epoch; returns why the epoch is over, if it is.
+    fn master_reported(&mut self, ours: &OurHeartbeat) -> Option<LostReason> {
+        let (epoch, _) = self.epoch?;
+        let report = ours.member.unwrap_or_default();
+        let same = *self.incarnation.get_or_insert(ours.incarnation) == ours.incarnation;
+        if let Some(led) = report.led.filter(|led| led.epoch == epoch) {
+            self.confirmed = self.confirmed.max(led.confirmed);
+        }
+        let ended = if !same || ours.declined == Some(epoch) {
+            Some(LostReason::Restarted)
+        } else if report.leaving {
+            Some(LostReason::Goodbye)
+        } else {
+            (report.fenced == epoch).then_some(LostReason::Fenced)
+        };
+        // A process at another address may run on a copy of the volume, beside the one that has the lease.
+        let copy = self.fencing && report.continuity == Continuity::Moved;
+        self.stopped |= ended.is_some() && !copy;
+        ended
     }
 
     pub(super) fn confirm(
@@ -227,7 +282,7 @@ impl Watch {
         let is_master = group.master() == Some(heartbeat.broker)
             && self.epoch == Some((group.epoch(), group.master()));
         let granted = is_master
-            && self.phase == Phase::Holding
+            && matches!(self.phase, Phase::Holding | Phase::Closing { .. })
             && (ours.is_none() || ours == self.incarnation);
         if granted {
             let until = received.plus_millis(settings.lease_millis);
@@ -236,15 +291,8 @@ impl Watch {
         granted
     }
 
-    /// Only the end of a connection that the newest heartbeat came over says something: after an
-    /// earlier one the broker may have got another lease.
-    pub(super) fn closed(
-        &mut self,
-        now: Moment,
-        group: &BrokerGroup,
-        settings: &Settings,
-        connection: ConnectionId,
-    ) {
+    /// Starts a check of the master if its newest heartbeat came over this connection.
+    pub(super) fn closed(&mut self, now: Moment, group: &BrokerGroup, connection: ConnectionId) {
         let over = |member: &Member| {
             member.connected && (member.connection == connection || member.twin == Some(connection))
         };
@@ -253,22 +301,13 @@ impl Watch {
             return;
         };
         member.connected = false;
-        let fences = member.ours.is_some();
-        // A Java master does not fence itself before it closes: only silence ends its epoch.
-        if Some(*id) != group.master() || !fences || self.phase != Phase::Holding {
-            return;
-        }
-        let lost_at = match group.ack() {
-            AckPolicy::Async => now.plus_millis(settings.grace_millis),
-            AckPolicy::Quorum(_) | AckPolicy::AllInSync => now,
-        };
-        self.phase = Phase::Closing { lost_at };
-        if lost_at <= now {
-            self.lose(now, LostReason::Closed);
+        // The loss of a Java master is noticed by its silence alone.
+        if Some(*id) == group.master() && member.ours.is_some() && self.phase == Phase::Holding {
+            self.phase = Phase::Closing { since: now };
         }
     }
 
-    fn lose(&mut self, now: Moment, reason: LostReason) {
+    pub(super) fn lose(&mut self, now: Moment, reason: LostReason) {
         self.phase = Phase::Lost { since: now };
         self.round = None;
         self.newly_lost = Some(reason);
@@ -298,6 +337,7 @@ impl Watch {
         &mut self,
         asking: Asking<'_>,
         group: &BrokerGroup,
+        settings: &Settings,
         round: &mut u64,
         trigger: Trigger,
     ) -> Asked {
@@ -323,7 +363,7 @@ impl Watch {
         }
         self.lapse(now, round);
         let standing = self.standing(now, group);
-        let alive = self.alive(now);
+        let alive = self.electors(now, group, settings);
         let opened = self.round.map_or(now, |(_, since)| since);
         let awaited = alive.values().any(|facts| !facts.fresh);
         let patient = now.since(opened) < REPORTS_WAIT_MILLIS;
@@ -333,7 +373,8 @@ impl Watch {
         if replaces && awaited && patient {
             return Asked::Wait(now.plus_millis(20));
         }
-        let election = election(asking, alive, standing, trigger).expecting(group.epoch());
+        let mut election = election(asking, alive, standing, trigger).expecting(group.epoch());
+        election.guard = self.guard(now, settings);
         if replaces && decide(group, &election).is_err() {
             // Whoever is wanted may be catching up: hear them all again, until the release ends.
             if !awaited {
@@ -370,11 +411,12 @@ impl Watch {
             // This leader may be too new to have heard it.
             return Some(wait);
         }
-        let Some(facts) = self.alive(asking.now).remove(&wanted) else {
+        let Some(facts) = self.alive(asking.now, group).remove(&wanted) else {
             return refuse("the wanted broker is not alive");
         };
         // One that has just caught up says so with its next heartbeat.
-        (clean && facts.may_lack && group.ack() != AckPolicy::Async).then_some(wait)
+        let lacks = facts.may_lack && group.ack() != AckPolicy::Async;
+        (clean && (lacks || !facts.is_unbroken())).then_some(wait)
     }
 
     /// Notes that the last lease of a master that is released is over: reports count from here.
@@ -384,6 +426,7 @@ impl Watch {
             lapsed: false,
         } = self.phase
             && now > self.granted_until
+            && !self.may_be_vouched_for()
         {
             self.phase = Phase::Releasing {
                 since,
@@ -424,19 +467,32 @@ impl Watch {
             || !matches!(self.phase, Phase::Lost { .. })
     }
 
-    pub(super) fn alive(&self, now: Moment) -> BTreeMap<BrokerId, ReplicaFacts> {
-        let round = self.round;
-        let living = self
-            .members
-            .iter()
-            .filter(|(_, member)| member.is_alive(now));
+    pub(super) fn alive(
+        &self,
+        now: Moment,
+        group: &BrokerGroup,
+    ) -> BTreeMap<BrokerId, ReplicaFacts> {
+        let round = self.round.filter(|_| !self.early);
+        let living = self.members.iter().filter(|(id, member)| {
+            // The report of a process that has lost its id says nothing about the id's new holder.
+            let holder = group.replicas().get(id).map(|replica| replica.holder);
+            let holds = |incarnation| {
+                holder
+                    .flatten()
+                    .is_none_or(|one| Some(one.incarnation) == incarnation)
+            };
+            holder.is_some()
+                && member.is_alive(now)
+                && holds(member.ours.map(|ours| ours.incarnation))
+        });
         living
-            .map(|(id, member)| (*id, member.facts(round)))
+            .map(|(id, member)| (*id, member.facts(round, self.fencing)))
             .collect()
     }
 
     pub(super) fn tick(&mut self, step: &Step<'_>, round: &mut u64, actions: &mut Vec<Action>) {
         self.pass_time(step);
+        self.review(step);
         self.lapse(step.now, round);
         if let Some(reason) = self.newly_lost.take() {
             actions.push(Action::MasterLost {
@@ -453,10 +509,13 @@ impl Watch {
             Phase::Releasing { .. } => None,
             Phase::Holding | Phase::Closing { .. } => return,
         };
-        if self.round.is_none() {
+        if self.round.is_none() || (self.early && self.is_lease_over(step.now)) {
             self.begin_round(step.now, round);
         }
-        let alive = self.alive(step.now);
+        if self.note_wait(step) {
+            self.asked = false;
+        }
+        let alive = self.electors(step.now, step.group, step.settings);
         self.ask_reports(step, &alive, actions);
         if let Some(since) = open {
             self.propose(step, since, alive, actions);
@@ -469,7 +528,9 @@ impl Watch {
         match self.phase {
             Phase::Lost { .. } => {}
             _ if self.master().is_some() && silent => self.lose(now, LostReason::Silence),
-            Phase::Closing { lost_at } if now >= lost_at => self.lose(now, LostReason::Closed),
+            Phase::Closing { since } if self.is_gone(step, since) => {
+                self.lose(now, LostReason::Closed);
+            }
             Phase::Releasing { since, .. } if now > since.plus_millis(RELEASE_MAX_MILLIS) => {
                 self.keep();
             }
@@ -519,7 +580,8 @@ impl Watch {
         alive: BTreeMap<BrokerId, ReplicaFacts>,
         actions: &mut Vec<Action>,
     ) {
-        if self.proposed {
+        // Without fences, nobody may be elected while the master can hold a lease.
+        if self.proposed || !(self.fencing || self.is_lease_over(step.now)) {
             return;
         }
         // Whoever is alive may have the longer log, so all of them are heard, but not for ever.
@@ -536,11 +598,15 @@ impl Watch {
                 unclean: Unclean::Forbidden,
             },
         };
-        let election = election(asking, alive, MasterStanding::Lost, Trigger::Leader)
+        let mut election = election(asking, alive, MasterStanding::Lost, Trigger::Leader)
             .expecting(step.group.epoch());
+        election.guard = self.guard(step.now, step.settings);
+        // A member fences only once the lease that it vouched for is over.
+        let fence_max = step.settings.lease_millis + 2 * REPORTS_WAIT_MILLIS;
+        let fenced = !self.fencing || all_heard || step.now.since(since) >= fence_max;
         let due = match decide(step.group, &election) {
-            Ok(Decision::Elect { .. }) => all_heard || waited || !by_quorum,
-            Ok(Decision::Clear) => waited,
+            Ok(Decision::Elect { .. }) => all_heard || waited || !(by_quorum || self.fencing),
+            Ok(Decision::Clear) => waited && fenced && self.is_lease_over(step.now),
             Ok(Decision::Stay) | Err(_) => false,
         };
         if due {
@@ -565,6 +631,7 @@ pub(super) fn election(
         alive,
         policy: asking.policy,
         at: asking.wall,
+        guard: None,
     }
 }
 
@@ -576,17 +643,24 @@ impl Election {
 }
 
 impl Member {
-    fn is_alive(&self, now: Moment) -> bool {
+    pub(super) fn report(&self) -> Option<MemberReport> {
+        self.ours?.member
+    }
+
+    pub(super) fn is_alive(&self, now: Moment) -> bool {
         self.connected && now <= self.heard_at.plus_millis(self.timeout_millis)
     }
 
-    fn facts(&self, round: Option<(u64, Moment)>) -> ReplicaFacts {
+    fn facts(&self, round: Option<(u64, Moment)>, fencing: bool) -> ReplicaFacts {
         let fresh = round.is_some_and(|(round, since)| match self.ours {
             Some(ours) => ours.round >= round,
             None => self.heard_at.since(since) >= JAVA_REPORT_AGE_MAX_MILLIS,
         });
         let may_lack = self.ours.is_some_and(|ours| ours.may_lack);
+        let member = self.report().filter(|_| fencing);
         ReplicaFacts {
+            member,
+            incarnation: member.and(self.ours).map(|ours| ours.incarnation),
             epoch: self.epoch,
             max_offset: self.max_offset,
             priority: self.priority,

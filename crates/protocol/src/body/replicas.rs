@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use rmq_types::member::{LogTrust, WaitCause};
 use serde::{Deserialize, Serialize};
 
 use super::{BrokerMemberGroup, json_body};
@@ -85,27 +86,6 @@ pub struct Waiting {
     pub remaining_millis: Option<u64>,
 }
 
-/// What an election waits for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum WaitCause {
-    /// A new group waits for all its expected members.
-    FirstElection,
-    /// The controllers lost their state and wait for all members. A master that was serving goes on.
-    Rebuilding,
-    /// The running members have restarted, so they wait a limited time for the rest of the set.
-    RestartedMembers,
-    /// Too few members of the in-sync set are running.
-    MembersDown,
-    /// Enough members are running, but too few are trusted to hold every acknowledged message.
-    UntrustedMembers,
-    /// Members hold logs that cannot be compared; a person must choose one.
-    ConflictingLogs,
-    /// The election is under way. A cause that a later release adds also reads as this one.
-    #[default]
-    #[serde(other)]
-    Electing,
-}
-
 /// What a running member last reported about its log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -120,26 +100,6 @@ pub struct MemberLog {
     pub storage_failed: bool,
     /// The log has damaged records that are not repaired yet.
     pub damaged: bool,
-}
-
-/// Whether an election may rely on a member's log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LogTrust {
-    /// The member has been master, or has caught up with one, since its process started.
-    Trusted,
-    /// The member knows that it may have lost bytes: a power cut, or missing files.
-    LostBytes,
-    /// The log ends before an offset that the group has confirmed.
-    Behind,
-    /// The member holds confirmed messages that the master lacks, and refuses to truncate them.
-    Diverged,
-    /// The log belongs to another history. The member stays out, untouched.
-    Foreign,
-    /// The member has restarted and has not caught up with a master since. A state that a later release
-    /// adds also reads as this one.
-    #[default]
-    #[serde(other)]
-    Restarted,
 }
 
 /// An election that was held; Java's controllers do not tell.

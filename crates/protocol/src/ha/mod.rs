@@ -20,8 +20,8 @@ pub use master::{
     take_from_master, write_handshake,
 };
 pub use replica::{
-    HELLO_HEAD_BYTES, Hello, REPLICA_HANDSHAKE_BYTES, REPLICA_TRANSFER_BYTES, ReplicaFrame,
-    take_from_replica,
+    Credentials, HELLO_HEAD_BYTES, Hello, REPLICA_HANDSHAKE_BYTES, REPLICA_TRANSFER_BYTES,
+    ReplicaFrame, take_from_replica,
 };
 
 /// Entries of an epoch list, in a handshake or in the file.

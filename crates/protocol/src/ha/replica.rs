@@ -3,6 +3,7 @@
 //! | frame | bytes | layout |
 //! |---|---|---|
 //! | hello (ours) | 20 + n | `52 4d 51 48` · version i16 = 1 · group bytes n i16 · broker id i64 · master epoch i32 · group |
+//! | hello, version 2 | 36 + n | the same, then generation u64 · history id u64, 0 for none |
 //! | handshake | 16 | state i32 = 1 · sync from last file i16 · async learner i16 · broker id i64 |
 //! | transfer | 12 | state i32 = 2 · max offset i64 |
 //!
@@ -12,7 +13,7 @@
 //! **Invariant:** every length is bounded by this file's constants before bytes are waited for.
 
 use bytes::{BufMut, BytesMut};
-use rmq_types::BrokerName;
+use rmq_types::{BrokerName, member::HistoryId};
 
 use super::{HaError, STATE_HANDSHAKE, STATE_TRANSFER, Taken, at_least, i16_at, i32_at, i64_at};
 
@@ -25,6 +26,9 @@ pub const HELLO_HEAD_BYTES: usize = 20;
 /// `RMQH`.
 const HELLO: i32 = 0x524D_5148;
 const HELLO_VERSION: i16 = 1;
+/// The version that carries [`Credentials`], and their length.
+const HELLO_VERSION_2: i16 = 2;
+const CREDENTIALS_BYTES: usize = 16;
 const GROUP_BYTES_MAX: usize = 255;
 
 /// Who a replica is and what it follows.
@@ -36,6 +40,17 @@ pub struct Hello {
     pub broker_id: i64,
     /// The epoch whose master it means to follow.
     pub master_epoch: i32,
+    /// Sent only to a master that says it reads them.
+    pub credentials: Option<Credentials>,
+}
+
+/// Which process and which log stand behind a replica's id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Credentials {
+    /// The generation of its registration with the controllers; 0 if they gave it none.
+    pub generation: u64,
+    /// The history of its log.
+    pub history: Option<HistoryId>,
 }
 
 /// A frame from a replica.
@@ -66,12 +81,16 @@ impl ReplicaFrame {
             Self::Hello(hello) => {
                 let group = hello.group.as_str().as_bytes();
                 out.put_i32(HELLO);
-                out.put_i16(HELLO_VERSION);
+                out.put_i16(hello.credentials.map_or(HELLO_VERSION, |_| HELLO_VERSION_2));
                 // A name has at most 255 bytes.
                 out.put_i16(group.len() as i16);
                 out.put_i64(hello.broker_id);
                 out.put_i32(hello.master_epoch);
                 out.put_slice(group);
+                if let Some(credentials) = hello.credentials {
+                    out.put_u64(credentials.generation);
+                    out.put_u64(credentials.history.map_or(0, |history| history.0));
+                }
             }
             Self::Handshake {
                 sync_from_last_file,
@@ -129,7 +148,7 @@ fn take_hello(buf: &[u8]) -> Result<Taken<ReplicaFrame>, HaError> {
             needed: HELLO_HEAD_BYTES,
         });
     };
-    if version != HELLO_VERSION {
+    if version != HELLO_VERSION && version != HELLO_VERSION_2 {
         return Err(HaError::Range {
             field: "the version of an introduction",
             value: i64::from(version),
@@ -143,14 +162,24 @@ fn take_hello(buf: &[u8]) -> Result<Taken<ReplicaFrame>, HaError> {
     let length = usize::try_from(group_bytes).ok();
     let length = length.filter(|length| (1..=GROUP_BYTES_MAX).contains(length));
     let length = length.ok_or(HaError::Group)?;
-    let needed = HELLO_HEAD_BYTES + length;
+    let name_end = HELLO_HEAD_BYTES + length;
+    let extended = version == HELLO_VERSION_2;
+    let needed = name_end + if extended { CREDENTIALS_BYTES } else { 0 };
     let fields = (i64_at(buf, 8), i32_at(buf, 16));
-    let name = buf.get(HELLO_HEAD_BYTES..needed);
+    let name = buf
+        .get(HELLO_HEAD_BYTES..name_end)
+        .filter(|_| buf.len() >= needed);
     let ((Some(broker_id), Some(master_epoch)), Some(name)) = (fields, name) else {
         return Ok(Taken::Incomplete { needed });
     };
     let name = std::str::from_utf8(name).map_err(|_| HaError::Group)?;
+    let word = |at: usize| i64_at(buf, at).unwrap_or(0) as u64;
+    let credentials = extended.then(|| Credentials {
+        generation: word(name_end),
+        history: Some(HistoryId(word(name_end + 8))).filter(|history| history.0 != 0),
+    });
     let hello = Hello {
+        credentials,
         group: BrokerName::parse(name).map_err(|_| HaError::Group)?,
         broker_id: at_least("the broker id", broker_id, 0)?,
         master_epoch,

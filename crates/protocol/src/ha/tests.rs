@@ -179,17 +179,25 @@ fn a_changed_epoch_file_gives_nothing() {
 
 fn replica_frame() -> impl Strategy<Value = ReplicaFrame> {
     prop_oneof![
-        ("[a-zA-Z0-9_.-]{1,100}", 0..i64::MAX, any::<i32>()).prop_filter_map(
-            "a name",
-            |(group, broker_id, master_epoch)| {
+        (
+            "[a-zA-Z0-9_.-]{1,100}",
+            0..i64::MAX,
+            any::<i32>(),
+            any::<Option<(u64, u64)>>()
+        )
+            .prop_filter_map("a name", |(group, broker_id, master_epoch, credentials)| {
                 let group = rmq_types::BrokerName::parse(&group).ok()?;
                 Some(ReplicaFrame::Hello(Hello {
                     group,
                     broker_id,
                     master_epoch,
+                    credentials: credentials.map(|(generation, history)| Credentials {
+                        generation,
+                        history: (history % 2 == 1)
+                            .then_some(rmq_types::member::HistoryId(history)),
+                    }),
                 }))
-            }
-        ),
+            }),
         (any::<bool>(), any::<bool>(), 0..i64::MAX).prop_map(
             |(sync_from_last_file, async_learner, broker_id)| ReplicaFrame::Handshake {
                 sync_from_last_file,

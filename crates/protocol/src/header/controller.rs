@@ -17,6 +17,21 @@ pub const FENCE_WRITES: i32 = 10_902;
 pub const ADD_CONTROLLER: i32 = 10_903;
 /// Administrator to the controllers' leader, ours: let a controller go.
 pub const REMOVE_CONTROLLER: i32 = 10_904;
+/// Master to replica, ours: confirm that you still follow me, which extends the master's lease.
+pub const VOUCH: i32 = 10_906;
+/// In a controller's response to 1005, ours: the newest format of the replicated state that it reads.
+pub const FORMAT_FIELD: &str = "rmqFormat";
+/// In a heartbeat (904), ours: a [`rmq_types::member::MemberReport`] as JSON.
+pub const MEMBER_FIELD: &str = "rmqMember";
+/// In the response to a heartbeat, ours: a [`rmq_types::member::Directive`] as JSON.
+pub const DIRECTIVE_FIELD: &str = "rmqDirective";
+/// In a registration (1003), ours: a [`rmq_types::member::Claim`] as JSON.
+pub const CLAIM_FIELD: &str = "rmqClaim";
+/// In the refusal of a registration, ours: the claim was considered, and the id is not the sender's.
+pub const DISOWNED_FIELD: &str = "rmqDisowned";
+/// In the refusal of a registration, ours: another process holds the id and was last heard this many
+/// milliseconds ago.
+pub const HOLDER_SILENT_FIELD: &str = "rmqHolderSilentMillis";
 /// In a controller's answer to 1005, ours: index of the last applied entry.
 pub const APPLIED_FIELD: &str = "rmqApplied";
 /// In a controller's answer to 1005, ours: whether it votes.
@@ -217,6 +232,27 @@ headers! {
     pub struct ReportNow<'a> {
         broker_name: Cow<'a, str> = "brokerName",
         round: i64 = "rmqRound",
+    }
+
+    /// [`VOUCH`].
+    pub struct Vouch<'a> {
+        broker_name: Cow<'a, str> = "brokerName",
+        /// The history of the master's log, if it has one.
+        history: Option<i64> = "rmqHistory",
+        master_broker_id: i64 = "masterBrokerId",
+        master_epoch: i32 = "masterEpoch",
+        /// For how long the replica promises to help elect nobody else.
+        millis: i64 = "millis",
+    }
+
+    /// Response to [`Vouch`].
+    pub struct VouchResponse {
+        /// The replica follows the master and makes the promise.
+        vouched: bool = "vouched",
+        /// The master's epoch has ended.
+        ended: bool = "ended",
+        /// The id of the replica that responds.
+        broker_id: i64 = "brokerId" or -1,
     }
 
     /// [`FENCE_WRITES`].

@@ -1,0 +1,249 @@
+//! The part of a group's watch that reads what members report about their logs: when a master is given up,
+//! who is asked to fence, who counts as an elector, and why a group waits.
+//!
+//! **Invariant:** once members are asked to fence an epoch, that epoch ends.
+
+use std::collections::BTreeMap;
+
+use rmq_types::{
+    BrokerId, BrokerName, MasterEpoch, Moment, Timestamp,
+    member::{Contact, Directive, HistoryId, LogTrust, WaitCause, histories_differ},
+};
+
+use super::{
+    Asking, LostReason, Waiting,
+    watch::{Phase, Step, Watch, election},
+};
+use crate::{
+    choose::Ballot,
+    command::{
+        AckPolicy, Election, ElectionPolicy, Guard, MasterStanding, Progress, ReplicaFacts, Trigger,
+    },
+    config::Settings,
+    elect::first_wait,
+    state::BrokerGroup,
+};
+
+/// The holder of an id that has been silent for this long may be replaced by a process at another address.
+const HOLDER_SILENCE_MILLIS: u64 = 2000;
+
+/// See [`super::Detector::holder_silence`]. `began` is when this controller came to lead.
+pub(super) fn holder_silence(
+    watch: Option<&Watch>,
+    now: Moment,
+    began: Moment,
+    broker: BrokerId,
+) -> Option<u64> {
+    let Some(holder) = watch.and_then(|watch| watch.members.get(&broker)) else {
+        // This leader may be too new to have heard it.
+        return (now.since(began) < HOLDER_SILENCE_MILLIS).then_some(u64::MAX);
+    };
+    let silence = now.since(holder.heard_at);
+    let left = holder.report().is_some_and(|report| report.leaving);
+    (silence < HOLDER_SILENCE_MILLIS && !left).then_some(silence)
+}
+
+impl Watch {
+    pub(super) fn guard(&self, now: Moment, settings: &Settings) -> Option<Guard> {
+        let waited = |since| now.since(since) >= settings.restart_wait_millis;
+        self.fencing.then(|| Guard {
+            confirmed: self.confirmed,
+            waited: self.waiting_since.is_some_and(waited),
+        })
+    }
+
+    pub(super) fn directive(&self, group: &BrokerGroup, broker: BrokerId) -> Option<Directive> {
+        let log = group.log();
+        let headless = group.master().is_none() && group.epoch() > MasterEpoch::default();
+        // A master that served through the loss of the controllers is not fenced while it may be adopted.
+        let spared = log.rebuilding && !self.closes_rebuild;
+        let ends = !self.counts_as_alive(group) || (headless && !spared);
+        let holder = group.replicas().get(&broker).and_then(|one| one.holder);
+        self.fencing.then(|| Directive {
+            history: log.history,
+            fence: ends.then_some(group.epoch()),
+            elected: log.elected,
+            discard: log.discard,
+            generation: holder.map_or(0, |holder| holder.generation),
+            rebuilding: log.rebuilding,
+        })
+    }
+
+    /// Whether the master can get a lease from its replicas, so that the end of ours proves nothing.
+    pub(super) fn may_be_vouched_for(&self) -> bool {
+        let master = self.master().and_then(|id| self.members.get(&id));
+        self.fencing && master.is_none_or(|master| master.report().is_some())
+    }
+
+    /// The verdict on a master whose connection was closed at `since`.
+    pub(super) fn is_gone(&self, step: &Step<'_>, since: Moment) -> bool {
+        let now = step.now;
+        if step.group.ack() == AckPolicy::Async && now.since(since) < step.settings.grace_millis {
+            return false;
+        }
+        let witnesses = self.alive(now, step.group);
+        let says = |contact| {
+            let mut reports = witnesses.values().filter_map(|facts| facts.member);
+            reports.any(|report| report.contact == contact)
+        };
+        !says(Contact::Linked) && (says(Contact::Lost) || self.is_lease_over(now))
+    }
+
+    /// The running members, each `fresh` if the old master can acknowledge nothing more with its help.
+    pub(super) fn electors(
+        &self,
+        now: Moment,
+        group: &BrokerGroup,
+        settings: &Settings,
+    ) -> BTreeMap<BrokerId, ReplicaFacts> {
+        let mut alive = self.alive(now, group);
+        if matches!(self.phase, Phase::Releasing { .. }) {
+            return alive;
+        }
+        for (id, facts) in &mut alive {
+            let (Some(report), Some(member)) = (facts.member, self.members.get(id)) else {
+                continue;
+            };
+            // A fence does not stop a master that acknowledges alone: its leases must have run out, also one
+            // that this member vouched for before it restarted.
+            let remembers = facts.is_unbroken()
+                || Some(*id) == group.master()
+                || now.since(member.first_heard_at) > settings.lease_millis;
+            let quiet = group.ack() != AckPolicy::Async
+                || self.stopped
+                || (self.is_lease_over(now) && remembers);
+            facts.fresh = report.fenced >= group.epoch() && quiet;
+        }
+        alive
+    }
+
+    /// The election as it would be if every running member had fenced the epoch.
+    fn outlook(&self, now: Moment, name: &BrokerName, group: &BrokerGroup) -> Election {
+        let mut alive = self.alive(now, group);
+        for facts in alive.values_mut() {
+            facts.fresh = true;
+        }
+        let asking = Asking {
+            now,
+            wall: Timestamp::from_millis(0),
+            group: name,
+            policy: ElectionPolicy::default(),
+        };
+        election(asking, alive, MasterStanding::Lost, Trigger::Leader)
+    }
+
+    /// Ends the epoch of a living master where its members' reports call for it.
+    pub(super) fn review(&mut self, step: &Step<'_>) {
+        let (now, group) = (step.now, step.group);
+        let (Some(master), Some(guard)) = (group.master(), self.guard(now, step.settings)) else {
+            return;
+        };
+        if matches!(self.phase, Phase::Lost { .. }) {
+            return;
+        }
+        let living = self.members.values().filter(|member| member.is_alive(now));
+        let reports = living.filter_map(super::watch::Member::report);
+        let mut reports = reports.filter(|one| !histories_differ(one.history, group.log().history));
+        if reports.clone().any(|report| report.fenced == group.epoch()) {
+            self.lose(now, LostReason::Fenced);
+            return;
+        }
+        if !reports.any(|report| report.storage_failed || report.ahead.is_some()) {
+            return;
+        }
+        let outlook = self.outlook(now, step.name, group);
+        let own = outlook.alive.get(&master).and_then(|facts| facts.member);
+        let ballot = Ballot::new(group, &outlook, guard);
+        if ballot.extending().is_some() {
+            self.lose(now, LostReason::Superseded);
+        } else if own.is_some_and(|own| own.storage_failed) && ballot.healthy_winner().is_some() {
+            self.lose(now, LostReason::StorageFailed);
+        }
+    }
+
+    /// Keeps the time of a wait for restarted members. Returns whether members must now be asked to fence.
+    pub(super) fn note_wait(&mut self, step: &Step<'_>) -> bool {
+        let Some(guard) = self.guard(step.now, step.settings) else {
+            return false;
+        };
+        let outlook = self.outlook(step.now, step.name, step.group);
+        let choice = Ballot::new(step.group, &outlook, guard).choose();
+        match choice {
+            Err(WaitCause::RestartedMembers) => {
+                self.waiting_since.get_or_insert(step.now);
+            }
+            Err(_) => self.waiting_since = None,
+            Ok(_) => {}
+        }
+        let closes = step.group.log().rebuilding && choice.is_ok() && !self.closes_rebuild;
+        self.closes_rebuild |= closes;
+        closes
+    }
+
+    /// What the master has reported and the replicated state does not have yet.
+    pub(super) fn progress(&self, step: &Step<'_>) -> Option<Progress> {
+        let (group, log) = (step.group, step.group.log());
+        let master = self.members.get(&group.master()?)?.report();
+        let master = master.filter(|_| self.fencing && self.counts_as_alive(group))?;
+        let upgraded = |id| {
+            self.members
+                .get(id)
+                .and_then(super::watch::Member::report)
+                .is_some()
+        };
+        let named = log.history.is_none()
+            && group.set().iter().all(upgraded)
+            && self.alive(step.now, group).keys().all(upgraded);
+        let history = master.history.unwrap_or(HistoryId::from(master.volume));
+        (named || self.confirmed > log.confirmed).then(|| Progress {
+            group: step.name.clone(),
+            epoch: group.epoch(),
+            confirmed: self.confirmed,
+            history: named.then_some(history),
+        })
+    }
+
+    pub(super) fn logs(
+        &self,
+        now: Moment,
+        group: &BrokerGroup,
+    ) -> BTreeMap<BrokerId, (ReplicaFacts, LogTrust)> {
+        let confirmed = self.confirmed.max(group.log().confirmed);
+        let alive = self.alive(now, group).into_iter();
+        alive
+            .map(|(id, facts)| (id, (facts, facts.trust(group, confirmed))))
+            .collect()
+    }
+
+    pub(super) fn waiting(
+        &self,
+        now: Moment,
+        name: &BrokerName,
+        group: &BrokerGroup,
+        settings: &Settings,
+    ) -> Waiting {
+        let outlook = self.outlook(now, name, group);
+        let guard = self.guard(now, settings).unwrap_or_default();
+        let ballot = Ballot::new(group, &outlook, guard);
+        let cause = if group.epoch() == MasterEpoch::default() {
+            first_wait(&ballot)
+        } else {
+            ballot.choose().err()
+        };
+        let since = self
+            .waiting_since
+            .filter(|_| cause == Some(WaitCause::RestartedMembers));
+        let missing = ballot.missing();
+        Waiting {
+            cause: cause.unwrap_or(WaitCause::Electing),
+            present: ballot.present(),
+            expected: match ballot.expected() {
+                0 => ballot.present() + missing.len(),
+                expected => expected,
+            },
+            missing,
+            best: ballot.longest(),
+            until: since.map(|since| since.plus_millis(settings.restart_wait_millis)),
+        }
+    }
+}

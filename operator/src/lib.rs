@@ -14,6 +14,7 @@ pub mod config_keys;
 pub mod guard;
 pub mod ha_keys;
 pub mod local;
+mod logs;
 pub mod observe;
 pub mod plan;
 pub mod run;

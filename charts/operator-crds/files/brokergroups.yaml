@@ -186,6 +186,15 @@ spec:
                 - pod
                 - since
                 type: object
+              diverged:
+                description: |-
+                  Ordinals whose volumes hold confirmed messages that the master lacks, also while their pods are
+                  away. The operator deletes such a volume only if the loss is acknowledged.
+                items:
+                  format: int32
+                  type: integer
+                maxItems: 17
+                type: array
               drain:
                 description: How far its removal has come.
                 nullable: true
@@ -293,6 +302,20 @@ spec:
                 description: Pod that was master last, while nobody is.
                 nullable: true
                 type: string
+              logEndsAt:
+                description: >-
+                  When the log ends in `members` were read. Traffic alone updates them every five
+                  minutes.
+                format: date-time
+                nullable: true
+                type: string
+              lossyEpoch:
+                description: |-
+                  The latest epoch whose election may have lost acknowledged messages: it was forced, or no member
+                  had the whole log.
+                format: int64
+                nullable: true
+                type: integer
               managedKeys:
                 description: Live configuration keys that the operator has set, so that removed ones go back.
                 items:
@@ -321,6 +344,57 @@ spec:
                       format: int64
                       nullable: true
                       type: integer
+                    log:
+                      description: Its log and volume; absent when nothing is known of them.
+                      nullable: true
+                      properties:
+                        damageFound:
+                          default: 0
+                          description: Damaged ranges found since the broker started.
+                          format: int64
+                          type: integer
+                        damageRepaired:
+                          default: 0
+                          description: Damaged ranges repaired from other members since the broker started.
+                          format: int64
+                          type: integer
+                        damagedRanges:
+                          default: 0
+                          description: Damaged ranges that are not repaired yet.
+                          format: int64
+                          type: integer
+                        end:
+                          description: The end of the log in bytes, at `logEndsAt`.
+                          format: int64
+                          nullable: true
+                          type: integer
+                        problem:
+                          description: What is wrong, and what to do about it.
+                          nullable: true
+                          type: string
+                        savedTails:
+                          default: 0
+                          description: >-
+                            Truncated log tails that are saved on the volume; `rocketmq admin truncated
+                            list` shows them.
+                          format: int64
+                          type: integer
+                        storageFault:
+                          description: Why the broker cannot use its volume.
+                          nullable: true
+                          type: string
+                        trust:
+                          description: Whether an election may rely on a member's log.
+                          enum:
+                          - Trusted
+                          - Restarted
+                          - LostBytes
+                          - Behind
+                          - Diverged
+                          - Foreign
+                          nullable: true
+                          type: string
+                      type: object
                     node:
                       description: Its node.
                       nullable: true
@@ -448,6 +522,11 @@ spec:
                     nullable: true
                     type: integer
                 type: object
+              rebuiltAt:
+                description: When the controllers last rebuilt their record of the group from its members.
+                format: date-time
+                nullable: true
+                type: string
               routes:
                 description: Whether NameServers agree about the group.
                 nullable: true
@@ -531,6 +610,31 @@ spec:
                 description: Why it does not.
                 nullable: true
                 type: string
+              waiting:
+                description: Why the controllers elect no master, and how to end the wait.
+                nullable: true
+                properties:
+                  cause:
+                    default: ""
+                    description: |-
+                      `FirstElection`, `Rebuilding`, `RestartedMembers`, `MembersDown`, `UntrustedMembers`,
+                      `ConflictingLogs` or `Electing`.
+                    type: string
+                  command:
+                    description: |-
+                      The command that elects the running member with the longest log. It may lose acknowledged
+                      messages.
+                    nullable: true
+                    type: string
+                  endsByItself:
+                    default: false
+                    description: Whether the wait ends by itself with the members that are running.
+                    type: boolean
+                  message:
+                    default: ""
+                    description: The cause in words, with the next step.
+                    type: string
+                type: object
               writable:
                 default: false
                 description: Whether it takes sends.

@@ -6352,6 +6352,13 @@ spec:
                     description: Ready.
                     format: int32
                     type: integer
+                  rebuiltAt:
+                    description: >-
+                      When they last rebuilt their record of a group from its members, after losing
+                      their state.
+                    format: date-time
+                    nullable: true
+                    type: string
                   term:
                     description: The term in which it leads.
                     format: int64

@@ -56,6 +56,27 @@ impl BrokerRuntime {
         self.get("commitLogMaxOffset")?.parse().ok()
     }
 
+    /// One value that is a whole number.
+    #[must_use]
+    pub fn number(&self, name: &str) -> Option<i64> {
+        self.get(name)?.parse().ok()
+    }
+
+    /// Its id at the controllers, once it has one.
+    #[must_use]
+    pub fn controller_id(&self) -> Option<i64> {
+        self.number("brokerControllerId").filter(|id| *id > 0)
+    }
+
+    /// The ids in sync, if it is a master under controllers and takes sends.
+    #[must_use]
+    pub fn serving_set(&self) -> Option<Vec<i64>> {
+        let serves = self.get("replicationRole") == Some("master")
+            && self.get("replicationWritable") == Some("true");
+        let ids = self.get("syncStateSet").filter(|_| serves)?.split(',');
+        Some(ids.filter_map(|id| id.parse().ok()).collect())
+    }
+
     /// Messages stored since midnight.
     #[must_use]
     pub fn in_today(&self) -> Option<i64> {

@@ -14,7 +14,7 @@ use rmq_protocol::{
     header::GetRoute,
     remoting::{Command, request_code},
 };
-use rmq_types::{ClusterName, system};
+use rmq_types::{BrokerName, ClusterName, system};
 
 use crate::{
     AdminClient, AskError, BrokerRuntime, ControllerSight, NameServerError, TargetError,
@@ -77,6 +77,24 @@ pub struct MemberSight {
     pub runtime: Result<BrokerRuntime, AskError>,
 }
 
+impl Survey {
+    /// Adds a group that no NameServer knows, unless it is listed.
+    pub(crate) fn add_unregistered(&mut self, cluster: &str, broker: &str) {
+        if self.groups.iter().all(|group| group.broker != broker) {
+            self.groups.push(GroupSight {
+                cluster: cluster.to_owned(),
+                broker: broker.to_owned(),
+                members: Vec::new(),
+                perm: None,
+                replication: None,
+                epoch: None,
+                decided: None,
+                missing_on: Vec::new(),
+            });
+        }
+    }
+}
+
 impl GroupSight {
     /// The registered master.
     #[must_use]
@@ -109,9 +127,11 @@ impl GroupSight {
     /// How many members are in sync, the master included, and how many there are.
     #[must_use]
     pub fn in_sync(&self) -> Option<(usize, usize)> {
-        if let Some(decided) = &self.decided {
-            let now = decided.in_sync_replicas.len();
-            return Some((now, now + decided.not_in_sync_replicas.len()));
+        if self.decided.is_some() {
+            let mut members = self.replicas();
+            members.retain(|(member, _)| !member.replaced);
+            let now = members.iter().filter(|(_, in_sync)| *in_sync).count();
+            return Some((now, members.len()));
         }
         let all = self.members.len();
         let master = self.master().is_some_and(|master| master.runtime.is_ok());
@@ -171,6 +191,17 @@ impl AdminClient {
     /// Asks every NameServer and then every broker of one cluster or of all (codes 106, 105, 28,
     /// 907 and 1007), and the controllers if there are some (1005, 1006). Fails if no NameServer answers, or if none knows the cluster that is asked for.
     pub async fn survey(&self, cluster: Option<&ClusterName>) -> Result<Survey, TargetError> {
+        self.survey_with(cluster, &[], &[]).await
+    }
+
+    /// As [`Self::survey`], for a caller that knows the controllers or the groups. The members of a group
+    /// that waits for its election may be registered at no NameServer.
+    pub async fn survey_with(
+        &self,
+        cluster: Option<&ClusterName>,
+        controllers: &[String],
+        expected: &[BrokerName],
+    ) -> Result<Survey, TargetError> {
         let admin = self.clone();
         let addresses = self.name_servers().to_vec();
         let views = in_parallel(addresses, |addr| {
@@ -180,7 +211,8 @@ impl AdminClient {
         .await;
         let (groups, known) = merge(&views, cluster);
         let answering = views.iter().any(|view| view.info.is_ok());
-        if let (Some(wanted), true, true) = (cluster, answering, groups.is_empty()) {
+        let unknown = groups.is_empty() && expected.is_empty();
+        if let (Some(wanted), true, true) = (cluster, answering, unknown) {
             return Err(TargetError::NoSuchCluster {
                 name: wanted.to_string(),
                 known,
@@ -197,7 +229,12 @@ impl AdminClient {
             groups,
             controllers: Vec::new(),
         };
-        self.add_decisions(&mut survey).await;
+        let name = cluster.map_or("", ClusterName::as_str);
+        for group in expected {
+            survey.add_unregistered(name, group.as_str());
+        }
+        self.add_decisions(&mut survey, controllers, cluster.is_none())
+            .await;
         Ok(survey)
     }
 

@@ -144,6 +144,16 @@ words! {
         NotReady,
         /// Degraded: draining takes longer than `scaleIn.timeout`.
         DrainLate,
+        /// Degraded: a group has no master until members return or one is elected by force.
+        GroupWaiting,
+        /// Degraded: a member holds confirmed messages that its master lacks.
+        MemberDiverged,
+        /// Degraded: a member holds the log of another history.
+        ForeignLog,
+        /// Degraded: a broker cannot read or write its volume.
+        StorageFault,
+        /// Degraded: a log has damaged records that are not repaired yet.
+        LogDamaged,
         /// ConfigApplied: all the same.
         InSync,
         /// ConfigApplied: some keys count after a restart.
@@ -297,6 +307,11 @@ const DEGRADED: &[R] = &[
     R::NodeLost,
     R::NotReady,
     R::DrainLate,
+    R::GroupWaiting,
+    R::MemberDiverged,
+    R::ForeignLog,
+    R::StorageFault,
+    R::LogDamaged,
     R::InvalidSpec,
 ];
 const CONFIG_APPLIED: &[R] = &[

@@ -80,6 +80,22 @@ words! {
         BecameReady,
         /// Not everything runs any more.
         NoLongerReady,
+        /// A group has no master until members return or one is elected by force.
+        GroupWaiting,
+        /// A member holds confirmed messages that its master lacks.
+        MemberDiverged,
+        /// A member holds the log of another history.
+        ForeignLog,
+        /// A broker cannot read or write its volume.
+        StorageFault,
+        /// A log has damaged records that are not repaired yet.
+        LogDamaged,
+        /// Damaged records were repaired from another member.
+        DamageRepaired,
+        /// The controllers rebuilt their record of a group from its members.
+        ControllersRebuilt,
+        /// An election may have lost acknowledged messages.
+        LossyElection,
     }
 }
 
@@ -107,6 +123,13 @@ impl EventReason {
             | Self::WaitingTooLong
             | Self::DeletionBlocked
             | Self::MasterLost
+            | Self::GroupWaiting
+            | Self::MemberDiverged
+            | Self::ForeignLog
+            | Self::StorageFault
+            | Self::LogDamaged
+            | Self::ControllersRebuilt
+            | Self::LossyElection
             | Self::NoLongerReady => EventKind::Warning,
             _ => EventKind::Normal,
         }

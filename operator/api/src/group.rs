@@ -3,6 +3,7 @@
 //! **Invariant:** its spec is written by the operator alone, from the `RocketMQCluster` that owns it;
 //! its status has what brokers report, rounded so that a healthy group at rest is never written.
 
+use crate::condition::ConditionReason;
 use crate::quantity::ByteQuantity;
 use crate::words::words;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -155,6 +156,24 @@ pub struct BrokerGroupStatus {
     /// Why it does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unwritable_reason: Option<String>,
+    /// Why the controllers elect no master, and how to end the wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<WaitingStatus>,
+    /// When the controllers last rebuilt their record of the group from its members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebuilt_at: Option<Time>,
+    /// The latest epoch whose election may have lost acknowledged messages: it was forced, or no member
+    /// had the whole log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lossy_epoch: Option<i64>,
+    /// Ordinals whose volumes hold confirmed messages that the master lacks, also while their pods are
+    /// away. The operator deletes such a volume only if the loss is acknowledged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 17))]
+    pub diverged: Vec<i32>,
+    /// When the log ends in `members` were read. Traffic alone updates them every five minutes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_ends_at: Option<Time>,
     /// Whether it may have taken sends: written when its metadata is complete, before it is opened.
     #[serde(default)]
     pub opened: bool,
@@ -285,6 +304,97 @@ pub struct MemberStatus {
     pub restarts: i32,
     /// Whether it may be restarted now.
     pub safety: SafetyStatus,
+    /// Its log and volume; absent when nothing is known of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<LogStatus>,
+}
+
+words! {
+    /// Whether an election may rely on a member's log.
+    Trust {
+        /// It has been master, or has caught up with one, since its process started.
+        Trusted,
+        /// It has restarted and has not caught up with a master since.
+        Restarted,
+        /// It may have lost bytes: a power cut, or missing files.
+        LostBytes,
+        /// Its log ends before an offset that the group has confirmed.
+        Behind,
+        /// It holds confirmed messages that the master lacks, and refuses to truncate them.
+        Diverged,
+        /// Its log belongs to another history. It stays out, untouched.
+        Foreign,
+    }
+}
+
+/// A member's log and volume.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct LogStatus {
+    /// The end of the log in bytes, at `logEndsAt`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end: Option<i64>,
+    /// Whether an election may rely on it; absent when the controllers do not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trust: Option<Trust>,
+    /// Damaged ranges that are not repaired yet.
+    pub damaged_ranges: i64,
+    /// Damaged ranges found since the broker started.
+    pub damage_found: i64,
+    /// Damaged ranges repaired from other members since the broker started.
+    pub damage_repaired: i64,
+    /// Truncated log tails that are saved on the volume; `rocketmq admin truncated list` shows them.
+    pub saved_tails: i64,
+    /// Why the broker cannot use its volume.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub storage_fault: Option<String>,
+    /// What is wrong, and what to do about it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+impl LogStatus {
+    /// The most serious thing that is wrong, as a reason of the condition `Degraded`.
+    #[must_use]
+    pub const fn fault(&self) -> Option<ConditionReason> {
+        match self.trust {
+            Some(Trust::Diverged) => Some(ConditionReason::MemberDiverged),
+            Some(Trust::Foreign) => Some(ConditionReason::ForeignLog),
+            _ if self.storage_fault.is_some() => Some(ConditionReason::StorageFault),
+            _ if self.damaged_ranges > 0 => Some(ConditionReason::LogDamaged),
+            _ => None,
+        }
+    }
+}
+
+/// Why the controllers elect no master.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct WaitingStatus {
+    /// `FirstElection`, `Rebuilding`, `RestartedMembers`, `MembersDown`, `UntrustedMembers`,
+    /// `ConflictingLogs` or `Electing`.
+    pub cause: String,
+    /// The cause in words, with the next step.
+    pub message: String,
+    /// Whether the wait ends by itself with the members that are running.
+    pub ends_by_itself: bool,
+    /// The command that elects the running member with the longest log. It may lose acknowledged
+    /// messages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
+}
+
+impl std::fmt::Display for WaitingStatus {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.message)?;
+        match &self.command {
+            Some(command) => write!(
+                f,
+                ". To elect the longest running log now, which may lose acknowledged messages: {command}"
+            ),
+            None => Ok(()),
+        }
+    }
 }
 
 /// Whether a member may be restarted.

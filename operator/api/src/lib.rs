@@ -79,8 +79,8 @@ pub use duration::{DurationError, DurationText};
 pub use event::{EventKind, EventReason};
 pub use group::{
     BrokerGroup, BrokerGroupSpec, BrokerGroupStatus, DrainPhase, DrainStatus, GroupSummary,
-    MasterStatus, MemberRole, MemberStatus, ReadCandidate, ReadRouting, RoutesStatus, SafetyStatus,
-    Transition,
+    LogStatus, MasterStatus, MemberRole, MemberStatus, ReadCandidate, ReadRouting, RoutesStatus,
+    SafetyStatus, Transition, Trust, WaitingStatus,
 };
 pub use manifest::{ManifestError, parse_manifest};
 pub use operation::{

@@ -113,7 +113,8 @@ words! {
         ResetOffsets,
         /// Gives a member an empty disk.
         ReplaceReplica,
-        /// Makes a member master that may lack messages, when nobody else can be. Needs controllers.
+        /// Makes a member master that may lack messages: in a group that waits for a master, or to settle
+        /// a divergence by naming the present master or the diverged member. Needs controllers.
         ForceElect,
     }
 }

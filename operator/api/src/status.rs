@@ -165,6 +165,9 @@ pub struct ControllersStatus {
     /// The term in which it leads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<i64>,
+    /// When they last rebuilt their record of a group from its members, after losing their state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rebuilt_at: Option<Time>,
 }
 
 /// Broker groups in numbers.

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 const API_VERSION: &str = "monitoring.coreos.com/v1";
 
 /// Name, expression, for how long, severity, and what it means. `SELF` stands for the cluster's own figures.
-const ALERTS: [(&str, &str, &str, &str, &str); 8] = [
+const ALERTS: [(&str, &str, &str, &str, &str); 16] = [
     (
         "RocketMQPodDown",
         "up{SELF} == 0",
@@ -26,7 +26,7 @@ const ALERTS: [(&str, &str, &str, &str, &str); 8] = [
         "max(rocketmq_controller_leads{SELF}) == 0",
         "1m",
         "critical",
-        "no controller leads: a lost master is not replaced, and masters stop taking sends",
+        "no controller leads: masters keep taking sends, but a lost one is not replaced",
     ),
     (
         "RocketMQGroupNotWritable",
@@ -34,6 +34,62 @@ const ALERTS: [(&str, &str, &str, &str, &str); 8] = [
         "1m",
         "critical",
         "no member of a broker group takes sends",
+    ),
+    (
+        "RocketMQGroupWaiting",
+        "max(rocketmq_controller_groups_waiting{SELF}) > 0",
+        "1m",
+        "critical",
+        "a broker group waits for a master: kubectl rmq status names the cause and the command",
+    ),
+    (
+        "RocketMQMemberDiverged",
+        "rocketmq_replication_diverged{SELF} == 1",
+        "1m",
+        "critical",
+        "a member has a diverged or foreign log and stays out: kubectl rmq status names the command",
+    ),
+    (
+        "RocketMQMemberUntrusted",
+        "rocketmq_replication_trusted{SELF} == 0",
+        "15m",
+        "warning",
+        "a member has not caught up since its start, so an election cannot rely on its log",
+    ),
+    (
+        "RocketMQControllersUnreachable",
+        "rocketmq_replication_controllers_reachable{SELF} == 0",
+        "2m",
+        "warning",
+        "a broker reaches no controller",
+    ),
+    (
+        "RocketMQStorageFault",
+        "rocketmq_store_io_fault{SELF} == 1",
+        "1m",
+        "critical",
+        "a broker cannot read or write its volume",
+    ),
+    (
+        "RocketMQLogDamaged",
+        "rocketmq_store_damaged_ranges{SELF} > 0",
+        "5m",
+        "critical",
+        "a log has damaged records that no member has repaired",
+    ),
+    (
+        "RocketMQDamageRepaired",
+        "increase(rocketmq_store_damage_repaired_total{SELF}[1h]) > 0",
+        "0m",
+        "warning",
+        "a broker repaired damaged records from another member: check its volume",
+    ),
+    (
+        "RocketMQTruncatedMessagesSaved",
+        "delta(rocketmq_store_saved_tails{SELF}[1h]) > 0",
+        "0m",
+        "info",
+        "a member truncated its log and saved the messages: rocketmq admin truncated list shows them",
     ),
     (
         "RocketMQReplicaBehind",

@@ -81,6 +81,7 @@ impl Case<'_> {
                 "too few other members have everything",
             );
         }
+        self.spares_diverged(group, ordinal)?;
         if others == 0 {
             return self.ensure(
                 pod.is_some_and(|pod| pod.loss_accepted),
@@ -99,9 +100,25 @@ impl Case<'_> {
         )
     }
 
+    /// The volume of a diverged member has confirmed messages that no other member has.
+    pub(super) fn spares_diverged(&self, group: &GroupSeen, ordinal: i32) -> Result<(), Refusal> {
+        let accepted = group.pod(ordinal).is_some_and(|pod| pod.loss_accepted);
+        self.ensure(
+            accepted || !group.diverged.contains(&ordinal),
+            Invariant::I9,
+            format!(
+                "member {ordinal} has diverged and holds the only copy of confirmed messages: settle that \
+                 with a forced election, or replace its volume with acknowledgeDataLoss: true"
+            ),
+        )
+    }
+
     /// Whether a pod may end without the only copy of anything: a disk that somebody deleted goes with its pod.
     pub(super) fn keeps_disk(&self, group: &GroupSeen, pod: &PodSeen) -> Result<(), Refusal> {
         let goes = group.disk_goes(pod.ordinal);
+        if goes {
+            self.spares_diverged(group, pod.ordinal)?;
+        }
         self.ensure(
             !goes || pod.loss_accepted || group.others_in_sync(pod.ordinal) > 0,
             Invariant::I9,
@@ -117,6 +134,11 @@ impl Case<'_> {
             return Ok(());
         };
         let sleeps = group.set.as_ref().is_some_and(|set| set.replicas == 0);
+        for pod in &group.pods {
+            if !sleeps && !pod.deleting && group.disk_goes(pod.ordinal) {
+                self.spares_diverged(group, pod.ordinal)?;
+            }
+        }
         let keeps = |pod: &PodSeen| !group.disk_goes(pod.ordinal) && group.in_sync(pod.ordinal);
         if sleeps || group.pods.iter().any(keeps) {
             return Ok(());
@@ -150,7 +172,8 @@ impl Case<'_> {
         let set = group.set.as_ref();
         let away = !lost && set.is_some_and(|set| set.lacks_pods(&group.pods));
         self.ensure(
-            !others_down && !away,
+            // A member that stays out serves nobody, and others may be unready for lack of it.
+            (!others_down && !away) || group.stays_out(ordinal),
             Invariant::I4,
             "another member of the group is not ready",
         )?;

@@ -129,6 +129,10 @@ impl Case<'_> {
         if self.desired.deleting {
             return self.goes_with_cluster();
         }
+        let mut volumes = group.volumes.iter();
+        if let Some((ordinal, _)) = volumes.find(|(_, volume)| volume.name == claim) {
+            self.spares_diverged(group, *ordinal)?;
+        }
         if let Some(wanted) = self.desired.groups.get(&index) {
             return self.delete_unused(group, wanted.members, claim);
         }

@@ -68,8 +68,10 @@ impl Case<'_> {
         let group = self.group(index)?;
         let sync = self.controlled(group)?;
         self.same_epoch(sync, epoch)?;
+        // The controllers have refused a safe election, or a person has to choose between two logs.
+        let undecided = sync.is_waiting() || group.settles_divergence(ordinal);
         self.ensure(
-            sync.master.is_none(),
+            sync.master.is_none() || undecided,
             Invariant::I1,
             "the group has a master",
         )?;
@@ -84,7 +86,7 @@ impl Case<'_> {
             .iter()
             .any(|id| sync.members.get(id).is_some_and(|member| member.alive));
         self.ensure(
-            !whole,
+            !whole || undecided,
             Invariant::I18,
             "a member that has everything is alive, and is elected without a loss",
         )

@@ -212,7 +212,11 @@ impl Case<'_> {
                 .groups
                 .get(&index)
                 .and_then(|group| group.sync.as_ref())
-                .is_none_or(|sync| sync.quorum),
+                .is_none_or(|sync| {
+                    // Controllers that rebuild their state beside a serving master can be forced.
+                    sync.quorum
+                        || (sync.is_waiting() && matches!(self.step, Step::ForceMaster { .. }))
+                }),
             Component::Shared
             | Component::NameServers
             | Component::Controllers

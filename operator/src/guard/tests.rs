@@ -158,7 +158,7 @@ fn build(
             .collect(),
         in_sync,
         set_epoch: epoch,
-        elections: Vec::new(),
+        ..SyncStateSeen::default()
     });
     group
 }

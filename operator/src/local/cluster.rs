@@ -11,7 +11,7 @@ use crate::local::crew::{Crew, Hiring, Member};
 use crate::local::external::{self, ExternalError};
 use crate::local::folder::{self, ClaimError, ProcessLock};
 use crate::local::found::{self, FoundError};
-use crate::local::plan::{LocalPlan, Others, ProcessPlan};
+use crate::local::plan::{LocalPlan, Others, ProcessPlan, Role};
 use crate::local::ports::{self, PortProblem};
 use crate::local::report::{Report, Row};
 use crate::local::routes::{self, Expected, Seats};
@@ -32,6 +32,11 @@ const LEFTOVER_POLL: Duration = Duration::from_millis(50);
 const ROUTES_POLL: Duration = Duration::from_millis(25);
 /// How long replicas may take to catch up before the cluster is shown all the same.
 const CATCH_UP: Duration = Duration::from_secs(10);
+/// How long groups may take to elect their masters before the cluster is shown as it is. It is longer than
+/// the controllers wait for restarted members.
+const ELECTION_PATIENCE: Duration = Duration::from_secs(45);
+/// How long members get to report their logs before a wait is taken for one that needs a person.
+const REPORT_PATIENCE: Duration = Duration::from_secs(5);
 
 /// How to run a plan.
 #[derive(Clone, Debug)]
@@ -148,7 +153,7 @@ impl LocalCluster {
         &self.remarks
     }
 
-    /// Starts everything and returns when all is ready. `waiting` hears, at most once a second,
+    /// Starts everything and returns when all is ready, but for brokers that wait for a person. `waiting` hears, at most once a second,
     /// what is still missing, and besides of each controller that comes or goes. After an error, or when
     /// dropped half-way, [`LocalCluster::stop`] stops what runs.
     pub async fn bring_up(&mut self, waiting: &mut dyn FnMut(&str)) -> Result<(), StartError> {
@@ -173,31 +178,59 @@ impl LocalCluster {
         for plan in self.plan.proxies.clone() {
             self.proxies.start(&self.hiring, plan, others.clone());
         }
-        self.until(waiting, |state| state.phase == Phase::Ready)
-            .await?;
+        let is_up = |plan: &ProcessPlan, state: &ProcessState| {
+            plan.role == Role::Broker || state.phase == Phase::Ready
+        };
+        self.until_each(waiting, is_up).await?;
         self.await_replicas(waiting).await;
         Ok(())
     }
 
-    /// Waits until every broker is ready, and every NameServer knows it and a master of its group.
+    /// Waits until every broker is ready, and every NameServer knows it and a master of its group. A group
+    /// that gets no master, or a member that stays out, ends the wait too: the cluster has to run for a person
+    /// to repair it.
     async fn await_routes(&mut self, waiting: &mut dyn FnMut(&str)) -> Result<(), StartError> {
-        let mut said = Instant::now();
+        let listens = |state: &ProcessState| state.address.is_some();
+        self.until(waiting, listens).await?;
+        let began = Instant::now();
+        let mut said = began;
         loop {
-            self.until(waiting, |state| state.phase == Phase::Ready)
-                .await?;
-            match routes::complete(&self.name_server_addresses(), &self.expected()).await {
-                Ok(seats) => {
-                    self.seats = seats;
+            let unready = self.unready_brokers().next().map(|member| {
+                let reason = member.state.borrow().reason.clone();
+                let reason = reason.unwrap_or_else(|| "is starting".to_owned());
+                format!("{}: {reason}", member.plan.name)
+            });
+            let missing = match unready {
+                Some(missing) => missing,
+                None => {
+                    match routes::complete(&self.name_server_addresses(), &self.expected()).await {
+                        Ok(seats) => {
+                            self.seats = seats;
+                            return Ok(());
+                        }
+                        Err(missing) => missing,
+                    }
+                }
+            };
+            if said.elapsed() >= Duration::from_secs(1) {
+                let waited = began.elapsed();
+                if !self.plan.controllers.is_empty()
+                    && waited >= REPORT_PATIENCE
+                    && (waited >= ELECTION_PATIENCE || self.needs_a_person().await)
+                {
+                    self.refresh().await;
                     return Ok(());
                 }
-                Err(missing) if said.elapsed() >= Duration::from_secs(1) => {
-                    waiting(&missing);
-                    said = Instant::now();
-                }
-                Err(_) => {}
+                waiting(&missing);
+                said = Instant::now();
             }
             sleep(ROUTES_POLL).await;
         }
+    }
+
+    fn unready_brokers(&self) -> impl Iterator<Item = &Member> {
+        let brokers = self.brokers.members.iter();
+        brokers.filter(|member| member.state.borrow().phase != Phase::Ready)
     }
 
     /// Waits for the next change of any process.
@@ -274,6 +307,14 @@ impl LocalCluster {
         waiting: &mut dyn FnMut(&str),
         wanted: fn(&ProcessState) -> bool,
     ) -> Result<(), StartError> {
+        self.until_each(waiting, |_, state| wanted(state)).await
+    }
+
+    async fn until_each(
+        &mut self,
+        waiting: &mut dyn FnMut(&str),
+        wanted: impl Fn(&ProcessPlan, &ProcessState) -> bool,
+    ) -> Result<(), StartError> {
         loop {
             self.seen.mark_unchanged();
             let mut missing = None;
@@ -285,7 +326,7 @@ impl LocalCluster {
                         reason,
                     });
                 }
-                if missing.is_none() && !wanted(&state) {
+                if missing.is_none() && !wanted(plan, &state) {
                     let reason = state.reason.unwrap_or_else(|| "is starting".to_owned());
                     missing = Some(format!("{}: {reason}", plan.name));
                 }

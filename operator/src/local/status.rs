@@ -90,6 +90,10 @@ fn controllers(
         ready: count(answers.count()),
         leader,
         term: None,
+        rebuilt_at: own_groups(survey, facts.plan)
+            .filter_map(|group| group.decided.as_ref()?.rebuilt_at)
+            .max()
+            .and_then(|millis| Timestamp::from_millisecond(millis).ok().map(Time)),
     })
 }
 

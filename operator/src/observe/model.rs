@@ -4,7 +4,8 @@
 //! whose `fresh` is false takes no disruptive step.
 
 use super::{PodSeen, VolumeSeen};
-use rmq_operator_api::{DrainPhase, OutsideEndpoints};
+use rmq_operator_api::{DrainPhase, LogStatus, OutsideEndpoints};
+use rmq_protocol::body::{LogTrust, MemberLog, WaitCause, Waiting};
 use rmq_types::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -228,6 +229,8 @@ pub struct GroupSeen {
     pub backlog: Option<Answer<Backlog>>,
     /// What the controllers say; none without controllers.
     pub sync: Option<SyncStateSeen>,
+    /// Ordinals whose volumes hold confirmed messages that the master lacks, as last reported.
+    pub diverged: BTreeSet<i32>,
     /// `BrokerGroup.status.opened`: it may have taken sends.
     pub opened: bool,
     /// Whether its status has never called it writable.
@@ -251,6 +254,12 @@ pub struct BrokerSeen {
     /// Its id in the group: 0 without controllers, else the one that they gave it. [`NO_ID`] until
     /// then.
     pub broker_id: i64,
+    /// The id that it reports itself, once the controllers have given it one.
+    pub own_id: Option<i64>,
+    /// The ids in sync as it reports them, while it is a master that takes sends.
+    pub serving_set: Option<BTreeSet<i64>>,
+    /// What it reports of damage and of its volume.
+    pub store: LogStatus,
     /// The address it registers.
     pub address: String,
     /// The address it should register.
@@ -270,7 +279,7 @@ pub struct BrokerSeen {
     pub disk_used_permille: u32,
     /// Whether it has read its files and serves.
     pub recovered: bool,
-    /// Whether it takes no sends although it may: it has lost the controllers, or its place.
+    /// Whether it takes no sends although it may: it has no lease, or no role.
     pub fenced: bool,
     /// Whether its store takes no messages: the disk is full, or a write failed.
     pub store_closed: bool,
@@ -380,6 +389,12 @@ pub struct SyncStateSeen {
     pub members: BTreeMap<i64, MemberKnown>,
     /// The last elections, oldest first.
     pub elections: Vec<ElectionSeen>,
+    /// Why they elect no master.
+    pub waiting: Option<Waiting>,
+    /// When they rebuilt their record of the group from its members.
+    pub rebuilt_at: Option<Timestamp>,
+    /// The latest epoch whose election may have lost acknowledged messages.
+    pub lossy_epoch: Option<i64>,
 }
 
 /// A member as the controllers know it.
@@ -389,6 +404,10 @@ pub struct MemberKnown {
     pub address: String,
     /// Whether they heard of it lately.
     pub alive: bool,
+    /// What it last reported about its log, while it is running.
+    pub log: Option<MemberLog>,
+    /// Whether another id has registered at its address since.
+    pub replaced: bool,
 }
 
 /// An election that was held.
@@ -453,6 +472,13 @@ impl Observed {
 }
 
 impl SyncStateSeen {
+    /// Whether the controllers have found that they cannot elect a member safely now.
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
+        let waiting = self.waiting.as_ref();
+        waiting.is_some_and(|waiting| waiting.cause != WaitCause::Electing)
+    }
+
     /// The id of the member that listens at `address`: the newest, for an emptied disk makes a new
     /// member at an old address.
     #[must_use]
@@ -598,10 +624,34 @@ impl GroupSeen {
     #[must_use]
     pub fn in_sync(&self, ordinal: i32) -> bool {
         match (&self.sync, self.broker(ordinal)) {
-            (Some(sync), Some(broker)) => sync.in_sync.contains(&broker.broker_id),
+            (Some(sync), Some(broker)) => {
+                sync.in_sync.contains(&broker.broker_id) && !self.stays_out(ordinal)
+            }
             (None, Some(broker)) => broker.broker_id == 0,
             (_, None) => false,
         }
+    }
+
+    /// What the controllers report about the log of member `ordinal`.
+    #[must_use]
+    pub fn log(&self, ordinal: i32) -> Option<MemberLog> {
+        let members = &self.sync.as_ref()?.members;
+        members.get(&self.broker(ordinal)?.broker_id)?.log
+    }
+
+    /// Whether member `ordinal` refuses to follow the master: its log has diverged, or is foreign.
+    #[must_use]
+    pub fn stays_out(&self, ordinal: i32) -> bool {
+        let log = self.log(ordinal);
+        self.diverged.contains(&ordinal) || log.is_some_and(|log| log.trust == LogTrust::Foreign)
+    }
+
+    /// Whether a forced election of member `ordinal` settles a divergence: it keeps the present master,
+    /// or prefers a diverged member.
+    #[must_use]
+    pub fn settles_divergence(&self, ordinal: i32) -> bool {
+        self.diverged.contains(&ordinal)
+            || (!self.diverged.is_empty() && self.master() == Some(ordinal))
     }
 
     /// Members besides `ordinal` that have everything; none where nobody can say who has.

@@ -23,6 +23,8 @@ pub type Classify<'a> = &'a dyn Fn(&str) -> crate::config_keys::KeyChange;
 pub struct Desired {
     /// `metadata.name`.
     pub name: String,
+    /// `metadata.namespace`.
+    pub namespace: String,
     /// `metadata.generation`.
     pub generation: i64,
     /// Version of the programs.
@@ -277,6 +279,7 @@ impl Desired {
                 lag_bytes_max: spec.brokers.read_from_replica.max_lag.bytes(),
             },
             name,
+            namespace: (cluster.metadata.namespace.as_deref().unwrap_or("default")).to_owned(),
         }
     }
 

@@ -74,10 +74,13 @@ pub(super) fn switch_over(group: i32, pod: &PodSeen, epoch: i64, why: SwitchReas
     }
 }
 
-/// The pod that shall be master whatever is lost, while nobody is.
+/// The pod that shall be master whatever is lost: while nobody is, or to settle a divergence.
 fn forced<'a>(seen: &'a GroupSeen, sync: &SyncStateSeen) -> Option<&'a PodSeen> {
     let mut pods = seen.pods.iter();
-    pods.find(|pod| pod.force_asked == Some(sync.epoch) && sync.master.is_none())
+    let open = sync.master.is_none() || sync.is_waiting();
+    pods.find(|pod| {
+        pod.force_asked == Some(sync.epoch) && (open || seen.settles_divergence(pod.ordinal))
+    })
 }
 
 /// Who shall take the master's place, and why.
@@ -189,7 +192,7 @@ fn loses_disk(seen: &GroupSeen, pod: &PodSeen) -> bool {
 }
 
 /// A member that the controllers know and that no disk holds any more. Nobody can say so while a pod
-/// is away, or while a disk is kept that may be its own.
+/// is away, or while a disk is kept that may be its own; a replaced id has none.
 fn left(seen: &GroupSeen, sync: &SyncStateSeen, wanted: &GroupWanted) -> Option<i64> {
     let all_there = seen.pods.len() == wanted.members.max(0) as usize
         && seen
@@ -205,12 +208,13 @@ fn left(seen: &GroupSeen, sync: &SyncStateSeen, wanted: &GroupWanted) -> Option<
         .map(|(_, broker)| broker.broker_id)
         .collect();
     let known = ids.iter().all(|id| sync.members.contains_key(id));
-    if !all_there || kept || !known {
+    if !all_there || !known {
         return None;
     }
     let mut others = sync.members.iter();
     let gone = others.find(|(id, member)| {
         !ids.contains(id)
+            && (member.replaced || !kept)
             && !member.alive
             && !sync.in_sync.contains(id)
             && sync.master != Some(**id)

@@ -239,6 +239,9 @@ async fn broker(
     )?;
     Ok(BrokerSeen {
         broker_id: number(&config, "brokerId").unwrap_or_default(),
+        own_id: runtime.controller_id(),
+        serving_set: runtime.serving_set().map(BTreeSet::from_iter),
+        store: crate::logs::of_runtime(&runtime),
         address: registered(&config),
         intended_address: ask.intended.clone(),
         version: runtime.version().map(str::to_owned),
@@ -249,7 +252,7 @@ async fn broker(
             .map_or(0, |ratio| (ratio * 1000.0).round() as u32),
         // A broker listens once it has read its files.
         recovered: true,
-        fenced: runtime.get("replicationRole") == Some("master")
+        fenced: runtime.get("replicationRole") != Some("replica")
             && runtime.get("replicationWritable") == Some("false"),
         store_closed: runtime.get("storeWritable") == Some("false"),
         replicas: replicas(&runtime.0.table),

@@ -6,6 +6,7 @@ use prometheus::{
     Encoder as _, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts,
     Registry, TextEncoder,
 };
+use rmq_operator_api::EventReason;
 use std::time::Duration;
 
 /// Figures.
@@ -19,6 +20,7 @@ pub(crate) struct Metrics {
     drift: IntCounterVec,
     writes: IntCounterVec,
     failovers: IntCounterVec,
+    group_events: IntCounterVec,
     leader: IntGauge,
 }
 
@@ -77,6 +79,11 @@ impl Metrics {
                 "Moves of mastership that were seen",
                 &["planned"],
             )?,
+            group_events: counter(
+                "rocketmq_operator_group_events_total",
+                "Changes in broker groups, by the reason of their event",
+                &["reason"],
+            )?,
             leader,
             registry,
         })
@@ -113,6 +120,12 @@ impl Metrics {
         self.failovers.with_label_values(&[planned]).inc();
     }
 
+    pub(crate) fn group_event(&self, reason: EventReason) {
+        self.group_events
+            .with_label_values(&[reason.as_str()])
+            .inc();
+    }
+
     pub(crate) fn leads(&self, leads: bool) {
         self.leader.set(i64::from(leads));
     }
@@ -143,6 +156,7 @@ mod tests {
         metrics.corrected("Service");
         metrics.wrote("ConfigMap");
         metrics.failover(false);
+        metrics.group_event(EventReason::ControllersRebuilt);
         metrics.leads(true);
         let mut text = String::new();
         metrics.text(&mut text);
@@ -154,6 +168,7 @@ mod tests {
             "rocketmq_operator_drift_corrections_total{kind=\"Service\"} 1",
             "rocketmq_operator_writes_total{kind=\"ConfigMap\"} 1",
             "rocketmq_operator_failovers_total{planned=\"false\"} 1",
+            "rocketmq_operator_group_events_total{reason=\"ControllersRebuilt\"} 1",
             "rocketmq_operator_leader 1",
         ] {
             assert!(text.lines().any(|found| found == line), "{line} in {text}");

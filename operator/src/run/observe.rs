@@ -235,6 +235,7 @@ async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
         brokers: BTreeMap::new(),
         backlog: None,
         sync: None,
+        diverged: BTreeSet::new(),
         opened: status.opened,
         being_made: is_being_made(&status),
         older_disks,

@@ -8,9 +8,9 @@ use crate::observe::{
     Answer, BrokerSeen, ElectionSeen, GroupSeen, MemberKnown, NO_ID, SyncStateSeen,
 };
 use rmq_operator_api::BrokerGroupStatus;
-use rmq_protocol::body::ReplicasInfo;
+use rmq_protocol::body::{LogTrust, ReplicasInfo, WaitCause};
 use rmq_types::Timestamp;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const CONTROLLER_MODE: &str = "enableControllerMode";
 
@@ -30,10 +30,18 @@ pub(super) fn add(group: &mut GroupSeen, said: &ControllersSaid, status: &Broker
         // Its broker was started before there were controllers, and is master by itself.
         return;
     }
-    let sync = match known {
+    let mut sync = match known {
+        // They have lost their state and have not heard from the group yet.
+        Some(None) if serving(group).is_some() => known_last(status),
         Some(info) => state(info),
         None => known_last(status),
     };
+    let cause = sync.waiting.as_ref().map(|waiting| waiting.cause);
+    let rebuilding = sync.master.is_none() && cause == Some(WaitCause::Rebuilding);
+    if let Some((id, set)) = serving(group).filter(|_| !sync.quorum || rebuilding) {
+        // A master serves without controllers. Nothing is disturbed until they know the group again.
+        (sync.quorum, sync.master, sync.in_sync) = (false, Some(id), set.clone());
+    }
     let last: BTreeMap<i32, i64> = status
         .members
         .iter()
@@ -45,14 +53,36 @@ pub(super) fn add(group: &mut GroupSeen, said: &ControllersSaid, status: &Broker
         }
     }
     group.sync = Some(sync);
+    group.diverged = diverged(group, status);
+}
+
+/// The id of a master that takes sends, and its own in-sync set.
+fn serving(group: &GroupSeen) -> Option<(i64, &BTreeSet<i64>)> {
+    let mut brokers = group.known_brokers();
+    brokers.find_map(|(_, broker)| broker.own_id.zip(broker.serving_set.as_ref()))
+}
+
+/// Only a running member reports that it has diverged, and it finds that out again after each restart. Its
+/// volume stays marked until the member has caught up, or the volume is gone.
+fn diverged(group: &GroupSeen, status: &BrokerGroupStatus) -> BTreeSet<i32> {
+    let trust = |ordinal: i32| group.log(ordinal).map(|log| log.trust);
+    let reported = group.brokers.keys().copied();
+    let reported = reported.filter(|ordinal| trust(*ordinal) == Some(LogTrust::Diverged));
+    let remembered = status.diverged.iter().copied().filter(|ordinal| {
+        group.volumes.contains_key(ordinal) && trust(*ordinal) != Some(LogTrust::Trusted)
+    });
+    reported.chain(remembered).collect()
 }
 
 fn id(sync: &SyncStateSeen, broker: &BrokerSeen, last: Option<i64>) -> i64 {
-    if sync.quorum {
-        sync.id_at(&broker.address).unwrap_or(NO_ID)
+    let id = if sync.quorum {
+        let is_here = |id: &i64| sync.members.get(id).map(|m| &m.address) == Some(&broker.address);
+        let own = broker.own_id.filter(is_here);
+        own.or_else(|| sync.id_at(&broker.address))
     } else {
-        last.unwrap_or(NO_ID)
-    }
+        broker.own_id.or(last)
+    };
+    id.unwrap_or(NO_ID)
 }
 
 fn state(info: Option<&ReplicasInfo>) -> SyncStateSeen {
@@ -77,6 +107,8 @@ fn state(info: Option<&ReplicasInfo>) -> SyncStateSeen {
                 let member = MemberKnown {
                     address: replica.broker_address.clone(),
                     alive: replica.alive,
+                    log: replica.log,
+                    replaced: replica.replaced,
                 };
                 (replica.broker_id, member)
             })
@@ -91,6 +123,9 @@ fn state(info: Option<&ReplicasInfo>) -> SyncStateSeen {
                 planned: election.planned,
             })
             .collect(),
+        waiting: info.waiting.clone(),
+        rebuilt_at: info.rebuilt_at.map(Timestamp::from_millis),
+        lossy_epoch: crate::logs::lossy_epoch(info),
     }
 }
 
@@ -181,6 +216,7 @@ mod tests {
             pvc: None,
             restarts: 0,
             safety: rmq_operator_api::SafetyStatus::default(),
+            log: None,
         };
         let status = BrokerGroupStatus {
             epoch: 3,
@@ -210,5 +246,66 @@ mod tests {
         };
         add(&mut seen, &nobody, &BrokerGroupStatus::default());
         assert_eq!((seen.sync.is_none(), seen.master()), (true, Some(0)));
+    }
+
+    fn serve(seen: &mut GroupSeen) {
+        for (ordinal, answer) in &mut seen.brokers {
+            if let Answer::Known(broker) = answer {
+                broker.own_id = Some(i64::from(*ordinal) + 1);
+                broker.recovered = true;
+                broker.serving_set = (*ordinal == 1).then(|| [1, 2].into());
+            }
+        }
+    }
+
+    #[test]
+    fn a_serving_master_keeps_its_group_writable_while_controllers_are_away_or_rebuild() {
+        let emptied = ControllersSaid {
+            groups: Some(BTreeMap::new()),
+            ..ControllersSaid::default()
+        };
+        let rebuilding = ReplicasInfo {
+            not_in_sync_replicas: vec![replica(2, 1)],
+            waiting: Some(rmq_protocol::body::Waiting {
+                cause: WaitCause::Rebuilding,
+                ..Default::default()
+            }),
+            ..ReplicasInfo::default()
+        };
+        for controllers in [said(None), emptied, said(Some(rebuilding))] {
+            let mut seen = group("true");
+            serve(&mut seen);
+            add(&mut seen, &controllers, &BrokerGroupStatus::default());
+            assert!(seen.is_writable() && seen.in_sync(0), "{controllers:?}");
+            assert_eq!(seen.master(), Some(1));
+            assert!(!seen.sync.unwrap().quorum);
+        }
+    }
+
+    #[test]
+    fn a_volume_stays_marked_as_diverged_until_its_member_has_caught_up() {
+        let marked = |trust: Option<LogTrust>, before: &[i32]| {
+            let mut member = replica(1, 0);
+            member.log = trust.map(|trust| rmq_protocol::body::MemberLog {
+                trust,
+                ..Default::default()
+            });
+            let info = ReplicasInfo {
+                not_in_sync_replicas: vec![member],
+                ..ReplicasInfo::default()
+            };
+            let status = BrokerGroupStatus {
+                diverged: before.to_vec(),
+                ..BrokerGroupStatus::default()
+            };
+            let mut seen = group("true");
+            seen.volumes
+                .insert(0, crate::observe::VolumeSeen::default());
+            add(&mut seen, &said(Some(info)), &status);
+            seen.diverged.contains(&0)
+        };
+        assert!(marked(Some(LogTrust::Diverged), &[]));
+        assert!(marked(None, &[0]) && marked(Some(LogTrust::Restarted), &[0]));
+        assert!(!marked(Some(LogTrust::Trusted), &[0]) && !marked(None, &[]));
     }
 }

@@ -77,6 +77,7 @@ async fn one_group(
         parts.context.metrics.failover(record.planned);
     }
     for note in status::of_group_change(index, before, after) {
+        parts.context.metrics.group_event(note.reason);
         tell(parts, &note).await;
     }
     Ok(())

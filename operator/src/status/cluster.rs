@@ -31,7 +31,7 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
         phase: Some(phase(&conditions)),
         endpoints: Some(endpoints(facts)),
         name_servers: Some(name_servers(facts)),
-        controllers: controllers(facts, previous),
+        controllers: controllers(facts, previous, members),
         proxies: proxies(facts),
         groups: Some(groups(facts)),
         rollout: rollout(facts, previous),
@@ -215,7 +215,11 @@ fn endpoints(facts: &Facts<'_>) -> Endpoints {
 }
 
 /// While the pods are stopped the number stays: it is the one with which they come back.
-fn controllers(facts: &Facts<'_>, previous: &RocketMQClusterStatus) -> Option<ControllersStatus> {
+fn controllers(
+    facts: &Facts<'_>,
+    previous: &RocketMQClusterStatus,
+    groups: &[BrokerGroupStatus],
+) -> Option<ControllersStatus> {
     let seen = &facts.observed.controllers;
     let wanted = facts.desired.controllers.target;
     let before = previous.controllers.as_ref().map_or(0, |c| c.desired);
@@ -234,6 +238,8 @@ fn controllers(facts: &Facts<'_>, previous: &RocketMQClusterStatus) -> Option<Co
             .find(|pod| Some(pod.ordinal) == leader)
             .map(|pod| pod.name.clone()),
         term: seen.term.filter(|_| leader.is_some()),
+        rebuilt_at: (groups.iter().filter_map(|group| group.rebuilt_at.clone()))
+            .max_by_key(|at| at.0),
     })
 }
 

@@ -8,7 +8,8 @@ use super::texts::shortened;
 use crate::plan::Step;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use rmq_operator_api::{
-    BrokerGroupStatus, ConditionReason as R, ConditionType as T, EventReason, RocketMQClusterStatus,
+    BrokerGroupStatus, ConditionReason as R, ConditionType as T, EventReason, LogStatus,
+    RocketMQClusterStatus,
 };
 
 /// What an event is about.
@@ -159,7 +160,19 @@ fn asked<'a>(change: impl Fn(T) -> Option<Change<'a>>, add: &mut impl FnMut(Even
     }
 }
 
+/// Reasons of `Degraded` whose events are written about the group.
+const OF_GROUPS: [R; 5] = [
+    R::GroupWaiting,
+    R::MemberDiverged,
+    R::ForeignLog,
+    R::StorageFault,
+    R::LogDamaged,
+];
+
 fn of_degraded(degraded: &Change<'_>, add: &mut impl FnMut(EventReason, &str)) {
+    if OF_GROUPS.iter().any(|reason| degraded.is(*reason)) {
+        return;
+    }
     if degraded.after.status == "True" && !degraded.same_reason() {
         let reason = if degraded.is(R::VolumeLost) || degraded.is(R::VolumeDeleted) {
             EventReason::VolumeLost
@@ -224,7 +237,65 @@ pub fn of_group_change(
         let text = format!("{} is master in epoch {}", record.to, record.epoch);
         add(EventReason::MasterElected, &text);
     }
+    of_elections(before, after, &mut add);
+    of_logs(before, after, &mut add);
     notes
+}
+
+fn of_elections(
+    before: &BrokerGroupStatus,
+    after: &BrokerGroupStatus,
+    add: &mut impl FnMut(EventReason, &str),
+) {
+    let cause = before.waiting.as_ref().map(|waiting| &waiting.cause);
+    if let Some(waiting) = &after.waiting
+        && !waiting.ends_by_itself
+        && cause != Some(&waiting.cause)
+        && before.opened
+        && !after.writable
+    {
+        add(EventReason::GroupWaiting, &waiting.to_string());
+    }
+    if after.rebuilt_at != before.rebuilt_at {
+        let text = "the controllers lost their state and rebuilt their record of the group from its members";
+        add(EventReason::ControllersRebuilt, text);
+    }
+    if let Some(epoch) = after
+        .lossy_epoch
+        .filter(|_| after.lossy_epoch != before.lossy_epoch)
+    {
+        let text = format!(
+            "the election of epoch {epoch} may have lost acknowledged messages; `rocketmq admin truncated \
+             list` shows what members saved"
+        );
+        add(EventReason::LossyElection, &text);
+    }
+}
+
+fn of_logs(
+    before: &BrokerGroupStatus,
+    after: &BrokerGroupStatus,
+    add: &mut impl FnMut(EventReason, &str),
+) {
+    for member in &after.members {
+        let Some(log) = &member.log else { continue };
+        let earlier = before.members.iter().find(|one| one.pod == member.pod);
+        let earlier = earlier.and_then(|earlier| earlier.log.as_ref());
+        let new = log
+            .fault()
+            .filter(|fault| earlier.and_then(LogStatus::fault) != Some(*fault));
+        let reason = new.and_then(|fault| EventReason::from_word(fault.as_str()));
+        if let Some((reason, problem)) = reason.zip(log.problem.as_ref()) {
+            add(reason, &format!("pod {} {problem}", member.pod));
+        }
+        if earlier.is_some_and(|earlier| log.damage_repaired > earlier.damage_repaired) {
+            let text = format!(
+                "pod {} repaired damaged records from another member ({} of {} ranges since it started)",
+                member.pod, log.damage_repaired, log.damage_found
+            );
+            add(EventReason::DamageRepaired, &text);
+        }
+    }
 }
 
 /// A condition before and after.

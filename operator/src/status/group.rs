@@ -9,7 +9,7 @@ use super::health::{missing_on, name_server_name};
 use super::history::history;
 use super::replication::{is_writable, lacking, read_routing, said};
 use super::texts::{rounded, rounded_bytes, rounded_millis, shortened, sized};
-use super::{Facts, time};
+use super::{Facts, durability, time};
 use crate::observe::{Answer, GroupSeen, NO_ID, PodSeen};
 use crate::plan::{Component, GroupWanted, Step, WaitKind, held, member_role, unsafe_to_restart};
 use rmq_operator_api::{
@@ -35,19 +35,17 @@ pub fn group(
     let members: Vec<MemberStatus> = seen
         .pods
         .iter()
-        .map(|pod| member(seen, wanted, pod))
+        .map(|pod| MemberStatus {
+            log: durability::log(facts, index, seen, pod),
+            ..member(seen, wanted, pod)
+        })
         .collect();
-    let in_sync: Vec<i64> = match &seen.sync {
-        Some(sync) => sync.in_sync.iter().copied().collect(),
-        None => seen
-            .known_brokers()
-            .filter(|(ordinal, _)| seen.in_sync(*ordinal))
-            .map(|(_, broker)| broker.broker_id)
-            .collect(),
-    };
+    let in_sync = in_sync_ids(seen);
+    let sync = seen.sync.as_ref();
+    let rebuilt_at = sync.and_then(|sync| sync.rebuilt_at).map(time);
     let transition = transition(facts, index, previous);
     let drain = drain(facts, index, seen, previous);
-    BrokerGroupStatus {
+    let status = BrokerGroupStatus {
         observed_generation: generation,
         epoch: seen.sync.as_ref().map_or(0, |sync| sync.epoch),
         sync_state_set_epoch: seen.sync.as_ref().map_or(0, |sync| sync.set_epoch),
@@ -69,7 +67,14 @@ pub fn group(
         in_sync,
         min_in_sync: wanted.map_or(previous.min_in_sync, |wanted| wanted.min_in_sync),
         writable,
-        unwritable_reason: (!writable).then(|| shortened(&unwritable(facts, index, seen), 512)),
+        unwritable_reason: (!writable).then(|| shortened(&unwritable(facts, index, seen), 1024)),
+        waiting: durability::waiting(facts, index, seen),
+        rebuilt_at: rebuilt_at.or_else(|| previous.rebuilt_at.clone()),
+        lossy_epoch: sync
+            .and_then(|sync| sync.lossy_epoch)
+            .or(previous.lossy_epoch),
+        diverged: seen.diverged.iter().copied().collect(),
+        log_ends_at: None,
         // Also of one that somebody else opened.
         opened: seen.opened
             || previous.opened
@@ -80,7 +85,24 @@ pub fn group(
         routes: Some(routes(facts, seen)),
         drain,
         conditions: conditions(facts, index, seen, previous, generation),
-    }
+    };
+    durability::pace_log_ends(status, previous, facts.now)
+}
+
+/// Whether there is a master to be in sync with, as far as is known.
+fn has_master(seen: &GroupSeen) -> bool {
+    seen.sync.as_ref().is_none_or(|sync| sync.master.is_some())
+}
+
+fn in_sync_ids(seen: &GroupSeen) -> Vec<i64> {
+    let Some(sync) = &seen.sync else {
+        let brokers = seen.known_brokers();
+        let whole = brokers.filter(|(ordinal, _)| seen.in_sync(*ordinal));
+        return whole.map(|(_, broker)| broker.broker_id).collect();
+    };
+    let replaced = |id: &i64| sync.members.get(id).is_some_and(|member| member.replaced);
+    let ids = sync.in_sync.iter().copied();
+    ids.filter(|id| has_master(seen) && !replaced(id)).collect()
 }
 
 /// Whether a group was never seen writable. It is called opened before that.
@@ -99,6 +121,9 @@ fn successor(facts: &Facts<'_>, index: i32) -> Option<String> {
 
 /// Why clients cannot send to the group.
 pub(crate) fn unwritable(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
+    if let (None, Some(waiting)) = (seen.master(), durability::waiting(facts, index, seen)) {
+        return format!("it has no master: {waiting}");
+    }
     let why = obstacle(facts, index, seen);
     if lost_master(seen) {
         return format!("it has no master: {why}");
@@ -115,6 +140,16 @@ fn lost_master(seen: &GroupSeen) -> bool {
 fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
     if let (true, Some((has, min))) = (seen.is_writable(), lacking(facts, index, seen)) {
         return format!("{has} members are in sync, replication.minInSync asks for {min}");
+    }
+    let master = seen.master().and_then(|ordinal| seen.broker(ordinal));
+    if let Some(fault) = master.and_then(|master| master.store.storage_fault.as_ref()) {
+        return format!("its master cannot use its volume: {fault}");
+    }
+    let unruled = seen.sync.as_ref().is_some_and(|sync| !sync.quorum);
+    if unruled && master.is_some_and(|master| master.fenced) {
+        return "no controller leads, and its master has restarted or lacks its replicas: start the \
+                controllers"
+            .to_owned();
     }
     if let Some(pod) = seen.pods.iter().find(|pod| pod.stuck.is_some()) {
         let message = pod
@@ -155,7 +190,7 @@ fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
         }
         Some(broker) if !broker.takes_sends() => "it is read-only until it is opened".to_owned(),
         Some(broker) if broker.fenced => {
-            "its master has not heard from the controllers in time".to_owned()
+            "its master has no lease, or too few members in sync".to_owned()
         }
         Some(broker) if broker.store_closed => {
             "its master's disk is full, or a write to it failed".to_owned()
@@ -216,7 +251,7 @@ fn member(seen: &GroupSeen, wanted: Option<&GroupWanted>, pod: &PodSeen) -> Memb
             .map(|broker| broker.broker_id)
             .filter(|id| *id != NO_ID),
         role: member_role(seen, pod.ordinal),
-        in_sync: seen.in_sync(pod.ordinal),
+        in_sync: has_master(seen) && seen.in_sync(pod.ordinal),
         readable: !seen.is_fenced(pod.ordinal) && broker.is_some_and(|broker| broker.recovered),
         lag_bytes: broker.map_or(0, |broker| {
             let behind = end.saturating_sub(broker.max_offset);
@@ -237,6 +272,7 @@ fn member(seen: &GroupSeen, wanted: Option<&GroupWanted>, pod: &PodSeen) -> Memb
             safe: pod.is_healthy() && unsafe_to_restart(seen, wanted, pod).is_none(),
             risks,
         },
+        log: None,
     }
 }
 
@@ -470,15 +506,13 @@ fn conditions(
         let message = unwritable(facts, index, seen);
         all.set(T::Ready, Truth::False, R::Provisioning, &message);
     }
-    match seen
-        .pods
-        .iter()
-        .find_map(|pod| Some((pod, pod.stuck.as_ref()?)))
-    {
-        Some((pod, stuck)) => {
-            let message = format!("pod {}: {}", pod.name, stuck.message);
-            all.set(T::Degraded, Truth::True, stuck.reason.condition(), &message);
-        }
+    let stuck = seen.pods.iter().find_map(|pod| {
+        let stuck = pod.stuck.as_ref()?;
+        let message = format!("pod {}: {}", pod.name, stuck.message);
+        Some((stuck.reason.condition(), message))
+    });
+    match durability::fault(facts, index, seen).or(stuck) {
+        Some((reason, message)) => all.set(T::Degraded, Truth::True, reason, &message),
         None => all.set(
             T::Degraded,
             Truth::False,

@@ -66,8 +66,15 @@ pub(super) fn ready(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let controllers = facts.desired.controllers.replicas;
     let led = controllers == 0 || facts.observed.controllers.leader(controllers).is_some();
     if !led && facts.observed.opened_once() {
-        let message = "no controller leads: masters stop taking sends";
-        return set(Truth::False, R::ControllerQuorumLost, message);
+        let serves = |(index, group): &(i32, Option<&GroupSeen>)| {
+            group.is_some_and(|group| is_writable(facts, *index, group))
+        };
+        let message = format!(
+            "no controller leads: {} of {} groups still take sends, but a lost master is not replaced",
+            wanted(facts).filter(serves).count(),
+            facts.desired.groups.len()
+        );
+        return set(Truth::False, R::ControllerQuorumLost, &message);
     }
     for (index, group) in wanted(facts) {
         let name = &facts.desired.groups[&index].broker_name;
@@ -381,6 +388,11 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         |truth, reason, message: &str| conditions.set(T::Degraded, truth, reason, message);
     if let Some(message) = deleted_disk(facts) {
         return set(Truth::True, R::VolumeDeleted, &message);
+    }
+    let mut groups = facts.observed.groups.iter();
+    let fault = groups.find_map(|(index, group)| super::durability::fault(facts, *index, group));
+    if let Some((reason, message)) = fault {
+        return set(Truth::True, reason, &message);
     }
     let mut all = pods(facts).chain(&facts.observed.proxies.pods);
     if let Some((pod, stuck)) = all.find_map(|pod| Some((pod, pod.stuck.as_ref()?))) {

@@ -72,7 +72,7 @@ fn lost_before(sync: &SyncStateSeen, at: usize) -> Option<&ElectionSeen> {
 }
 
 /// The pod of a member, or its id when nobody has it any more.
-fn pod_of(seen: &GroupSeen, id: i64) -> String {
+pub(super) fn pod_of(seen: &GroupSeen, id: i64) -> String {
     let address = seen
         .sync
         .as_ref()

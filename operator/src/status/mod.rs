@@ -5,6 +5,7 @@
 
 mod cluster;
 mod conditions;
+mod durability;
 mod events;
 mod group;
 mod health;

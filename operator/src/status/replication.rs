@@ -39,7 +39,9 @@ fn fails_over(group: &GroupSeen) -> bool {
     // A master that is silent in a ready pod may still serve others.
     let lost = sync.master.is_none() || (group.master().is_none() && group.unready() > 0);
     let mut heirs = group.known_brokers();
-    lost && group.opened && heirs.any(|(_, broker)| sync.in_sync.contains(&broker.broker_id))
+    lost && group.opened
+        && !sync.is_waiting()
+        && heirs.any(|(_, broker)| sync.in_sync.contains(&broker.broker_id))
 }
 
 /// The move of a master that was asked for in this pass.
@@ -101,6 +103,11 @@ fn members(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         let name = &group.broker_name;
         let message = format!("the controllers do not say who is in sync in {name}");
         return set(Truth::Unknown, R::Unreachable, &message);
+    }
+    let masterless = |group: &GroupSeen| group.sync.as_ref().is_some_and(|s| s.master.is_none());
+    if let Some((_, group)) = groups().find(|(_, group)| masterless(group)) {
+        let message = format!("{} has no master to be in sync with", group.broker_name);
+        return set(Truth::False, R::BelowMinInSync, &message);
     }
     let below = groups().find_map(|(index, group)| Some((group, lacking(facts, index, group)?)));
     if let Some((group, (has, min))) = below {

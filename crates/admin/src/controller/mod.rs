@@ -7,6 +7,7 @@ mod config;
 mod elect;
 mod find;
 mod members;
+mod waiting;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -250,7 +251,8 @@ impl Controllers {
         }
     }
 
-    /// Master, members and sets of broker groups (code 1006). Unknown groups are left out.
+    /// Master, members and sets of broker groups (code 1006). Unknown groups are left out. Without
+    /// names, controllers of this release list every group.
     pub async fn groups(
         &self,
         names: &[BrokerName],
@@ -262,8 +264,9 @@ impl Controllers {
             .ask_leader(&command, self.admin.options.timeout)
             .await?;
         let info = body(&leader, code, &answer, BrokerReplicasInfo::from_json);
-        let info = info.map_err(ControllerError::Leader)?;
-        Ok(info.replicas_info_table)
+        let mut groups = info.map_err(ControllerError::Leader)?.replicas_info_table;
+        groups.values_mut().for_each(waiting::skip_replaced);
+        Ok(groups)
     }
 
     /// Forgets brokers of a group that are gone for good (code 1011), or the whole group if no id is

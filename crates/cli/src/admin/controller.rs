@@ -29,13 +29,17 @@ pub(super) struct ControllersArgs {
     cluster: Option<ClusterName>,
 }
 
+/// The addresses in the value of `--controllers`.
+pub(super) fn split_addresses(text: &str) -> Vec<String> {
+    let parts = text.split([';', ',']).map(str::trim);
+    let parts = parts.filter(|part| !part.is_empty());
+    parts.map(str::to_owned).collect()
+}
+
 impl ControllersArgs {
     pub(super) async fn find(&self, admin: &AdminClient) -> anyhow::Result<Controllers> {
         if let Some(text) = &self.controllers {
-            let parts = text.split([';', ',']).map(str::trim);
-            let parts = parts.filter(|part| !part.is_empty());
-            let addresses: Vec<String> = parts.map(str::to_owned).collect();
-            return Ok(admin.controllers_at(&addresses));
+            return Ok(admin.controllers_at(&split_addresses(text)));
         }
         let found = admin.find_controllers(self.cluster.as_ref()).await;
         found.map_err(advise)?.context(

@@ -5,7 +5,7 @@
 
 use jiff::Timestamp;
 use rmq_admin::{ControllerSight, GroupSight};
-use rmq_protocol::body::PastElection;
+use rmq_protocol::body::{LogTrust, PastElection, ReplicaIdentity};
 use serde::Serialize;
 
 use super::{
@@ -76,6 +76,12 @@ struct ReplicaView {
     /// What it needs next is not in the master's log any more.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     too_far_behind: bool,
+    /// The word of the STATE column.
+    state: &'static str,
+    log_end: Option<i64>,
+    /// Whether an election may rely on its log, and why not; none if the controllers do not report it.
+    trusted: Option<bool>,
+    trust: Option<LogTrust>,
 }
 
 #[derive(Debug, Serialize)]
@@ -110,47 +116,78 @@ fn last_change(elections: &[PastElection]) -> Option<ChangeView> {
 }
 
 impl ReplicationView {
-    /// None without controllers, or while they do not say.
+    /// None without controllers.
     pub(super) fn of(group: &GroupSight) -> Option<Self> {
-        let decided = group.decided.as_ref()?;
-        let runtime = |addr: &str| {
-            let mut members = group.members.iter();
-            let member = members.find(|member| member.addr == addr)?;
-            member.runtime.as_ref().ok()
-        };
-        let end = |addr: &str| runtime(addr)?.log_end();
-        let begin = |addr: &str| runtime(addr)?.get("commitLogMinOffset")?.parse().ok();
-        let kept_from: Option<i64> = decided.master_address.as_deref().and_then(begin);
-        let master = decided.master_address.as_deref().and_then(end);
-        let in_sync = decided.in_sync_replicas.iter().map(|member| (member, true));
-        let others = decided.not_in_sync_replicas.iter();
-        let all = in_sync.chain(others.map(|member| (member, false)));
-        let mut replicas: Vec<ReplicaView> = all
-            .map(|(member, in_sync)| ReplicaView {
-                id: member.broker_id,
-                address: member.broker_address.clone(),
-                role: if Some(member.broker_id) == decided.master_broker_id {
-                    "master"
-                } else {
-                    "replica"
-                },
-                alive: member.alive,
-                in_sync,
-                lag_bytes: master
-                    .zip(end(&member.broker_address))
-                    .map(|(master, own)| master.saturating_sub(own).max(0)),
-                // An empty replica begins wherever the master's log does.
-                too_far_behind: !in_sync
-                    && end(&member.broker_address)
-                        .is_some_and(|own| own > 0 && Some(own) < kept_from),
-            })
-            .collect();
-        replicas.sort_by_key(|replica| replica.id);
+        let members = group.replicas();
+        if group.decided.is_none() && members.is_empty() {
+            return None;
+        }
+        let master = group.master_id();
+        let master = members
+            .iter()
+            .find(|(member, _)| Some(member.broker_id) == master);
+        let master = master.map(|(master, _)| master);
+        let replicas = members.iter();
+        let replicas =
+            replicas.map(|(member, in_sync)| ReplicaView::of(group, member, *in_sync, master));
         Some(Self {
             read_routing: ReadRoutingView::of(group),
-            last_change: last_change(&decided.elections),
-            replicas,
+            last_change: (group.decided.as_ref())
+                .and_then(|decided| last_change(&decided.elections)),
+            replicas: replicas.collect(),
         })
+    }
+}
+
+impl ReplicaView {
+    fn of(
+        group: &GroupSight,
+        member: &ReplicaIdentity,
+        in_sync: bool,
+        master: Option<&ReplicaIdentity>,
+    ) -> Self {
+        // The address of a replaced id belongs to another member.
+        let runtime = |one: &ReplicaIdentity| {
+            group
+                .runtime_at(&one.broker_address)
+                .filter(|_| !one.replaced)
+        };
+        let end = |one: &ReplicaIdentity| {
+            let own = runtime(one).and_then(rmq_admin::BrokerRuntime::log_end);
+            own.or(one.log.map(|log| log.end))
+        };
+        let kept_from = master.and_then(|master| runtime(master)?.number("commitLogMinOffset"));
+        let (log_end, trust) = (end(member), member.log.map(|log| log.trust));
+        let stays_out = matches!(trust, Some(LogTrust::Diverged | LogTrust::Foreign));
+        // An empty replica begins wherever the master's log does.
+        let too_far_behind =
+            !in_sync && !stays_out && log_end.is_some_and(|own| own > 0 && Some(own) < kept_from);
+        let state = match trust {
+            _ if member.replaced => "replaced",
+            _ if !member.alive => "not alive",
+            Some(LogTrust::Diverged) => "diverged",
+            Some(LogTrust::Foreign) => "foreign",
+            _ if member.log.is_some_and(|log| log.storage_failed) => "storage failed",
+            _ if master.is_none() => "waiting",
+            _ if in_sync => "in sync",
+            _ if too_far_behind => "too far behind",
+            _ => "catching up",
+        };
+        let leads = master.is_some_and(|master| master.broker_id == member.broker_id);
+        let ends = master.and_then(end).zip(log_end).filter(|_| !stays_out);
+        Self {
+            id: member.broker_id,
+            address: member.broker_address.clone(),
+            role: if leads { "master" } else { "replica" },
+            alive: member.alive,
+            in_sync,
+            lag_bytes: ends.map(|(master, own)| master.saturating_sub(own).max(0)),
+            too_far_behind,
+            state,
+            log_end,
+            trusted: trust.map(|trust| trust == LogTrust::Trusted),
+            trust,
+        }
     }
 }
 
@@ -178,24 +215,22 @@ pub(super) fn text(controllers: &[ControllerView], groups: &[BrokerGroupView]) -
     }
     let rows = ruled.iter().flat_map(|(broker, replication)| {
         replication.replicas.iter().map(|replica| {
-            let state = match (replica.alive, replica.in_sync) {
-                (false, _) => "not alive",
-                (true, true) => "in sync",
-                (true, false) if replica.too_far_behind => "too far behind",
-                (true, false) => "catching up",
-            };
             [
                 (*broker).to_owned(),
                 replica.id.to_string(),
                 replica.address.clone(),
                 replica.role.to_owned(),
-                state.to_owned(),
+                replica.state.to_owned(),
                 cell(replica.lag_bytes),
+                cell(replica.log_end),
+                cell(replica.trust.map(|trust| format!("{trust:?}"))),
             ]
         })
     });
     parts.push(table(
-        ["BROKER", "ID", "ADDRESS", "ROLE", "STATE", "LAG"],
+        [
+            "BROKER", "ID", "ADDRESS", "ROLE", "STATE", "LAG", "LOG END", "TRUST",
+        ],
         rows,
     ));
     let lines: Vec<String> = ruled

@@ -1,7 +1,7 @@
 //! `admin status`: the whole cluster on one screen.
 //!
-//! **Invariant:** what does not answer stays on the screen, and makes the exit code 1. Figures come
-//! from the servers alone.
+//! **Invariant:** what does not answer stays on the screen. A silent NameServer or broker, and a group
+//! that takes no sends, make the exit code 1. Figures come from the servers alone.
 
 use std::collections::BTreeMap;
 
@@ -10,25 +10,32 @@ use jiff::Timestamp;
 use rmq_admin::{
     AdminClient, Answers, GroupLag, GroupLags, GroupSight, Scope, Survey, TOOLS_GROUP,
 };
-use rmq_operator::local::{Columns, group_columns};
+use rmq_operator::local::{Columns, group_columns, group_status};
+use rmq_operator_api::{BrokerGroupStatus, LogStatus, WaitingStatus};
 use rmq_types::{ClusterName, system};
 use serde::Serialize;
 
 use super::{
     advice::{Advice, advise},
-    output::{Output, cell, table},
+    controller::split_addresses,
+    output::{Output, cell, table, visible},
     replication::{self, ControllerView, ReplicationView},
 };
-use crate::text_table;
+use crate::{kubectl::members, text_table};
 
 /// Consumer groups on the screen; the ones furthest behind come first.
 const GROUPS_SHOWN_MAX: usize = 15;
+const NO_BROKER: &str = "nothing takes sends: no broker is registered. Running brokers register once their \
+                         controllers give them a role; --controllers shows what they wait for";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct StatusArgs {
     /// Only this cluster
     #[arg(short = 'c', long, value_name = "NAME")]
     cluster: Option<ClusterName>,
+    /// Controllers as host:port, several separated by ';' [default: those that the brokers name]
+    #[arg(long, value_name = "ADDRESSES")]
+    controllers: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -42,9 +49,12 @@ struct StatusView {
     consumer_groups: Vec<ConsumerGroupView>,
     /// Messages not yet consumed, all groups; none if a broker does not say.
     lag: Option<i64>,
-    /// What did not answer, a line each.
+    /// What did not answer or takes no sends, a line each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     failures: Vec<String>,
+    /// What needs attention although it stops no sends, a line each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
     #[serde(skip)]
     columns: Columns,
 }
@@ -73,6 +83,15 @@ pub(super) struct BrokerGroupView {
     /// Of a group with controllers.
     #[serde(flatten)]
     pub(super) replication: Option<ReplicationView>,
+    /// Why the controllers elect no master.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting: Option<WaitingStatus>,
+    /// When the controllers rebuilt their record of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rebuilt_at: Option<String>,
+    /// The log of each running member, by address.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    logs: BTreeMap<String, LogStatus>,
     /// NameServers that do not know every member.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     missing_on: Vec<String>,
@@ -89,12 +108,14 @@ struct ConsumerGroupView {
 }
 
 pub(super) async fn run(admin: &AdminClient, args: &StatusArgs, out: Output) -> anyhow::Result<()> {
-    let survey = admin.survey(args.cluster.as_ref()).await.map_err(advise)?;
+    let controllers = split_addresses(args.controllers.as_deref().unwrap_or_default());
+    let survey = admin.survey_with(args.cluster.as_ref(), &controllers, &[]);
+    let survey = survey.await.map_err(advise)?;
     let scope = match &args.cluster {
         Some(cluster) => Scope::Cluster(cluster.clone()),
         None => Scope::AllClusters,
     };
-    let lags = if survey.groups.is_empty() {
+    let lags = if survey.groups.iter().all(|group| group.members.is_empty()) {
         None
     } else {
         Some(admin.group_lags(&scope).await.map_err(advise)?)
@@ -103,8 +124,8 @@ pub(super) async fn run(admin: &AdminClient, args: &StatusArgs, out: Output) -> 
     out.answer(&view, text)?;
     match view.failures.as_slice() {
         [] => Ok(()),
-        [only] => bail!("{only}"),
-        [first, rest @ ..] => bail!("{first}; and {} more", rest.len()),
+        [only] => bail!("{}", visible(only)),
+        [first, rest @ ..] => bail!("{} (and {} more)", visible(first), rest.len()),
     }
 }
 
@@ -134,6 +155,7 @@ fn view(survey: &Survey, lags: Option<&Answers<GroupLags>>) -> StatusView {
         lag: is_complete.then_some(lag),
         consumer_groups,
         failures,
+        warnings: warnings(survey),
         columns: group_columns(&survey.groups, Timestamp::UNIX_EPOCH, &|_| None),
     }
 }
@@ -144,11 +166,12 @@ fn failures(survey: &Survey) -> Vec<String> {
     let mut failures: Vec<_> = silent
         .map(|error| format!("a NameServer does not answer: {error}"))
         .collect();
+    if survey.groups.is_empty() {
+        failures.push(NO_BROKER.to_owned());
+    }
     for group in &survey.groups {
         let name = &group.broker;
-        if group.master().is_none() {
-            failures.push(format!("broker group {name} has no master"));
-        }
+        failures.extend(takes_no_sends(survey, group));
         for (id, error) in group
             .members
             .iter()
@@ -166,7 +189,63 @@ fn failures(survey: &Survey) -> Vec<String> {
     failures
 }
 
+fn status_of(group: &GroupSight) -> BrokerGroupStatus {
+    group_status(group, Timestamp::UNIX_EPOCH, &|_| None)
+}
+
+/// What is wrong with the controllers, if there are some and none leads.
+fn controller_outage(survey: &Survey) -> Option<&'static str> {
+    let beliefs = survey.controllers.iter();
+    let mut beliefs = beliefs
+        .filter_map(|one| one.belief.as_ref().ok())
+        .peekable();
+    if survey.controllers.is_empty() {
+        None
+    } else if beliefs.peek().is_none() {
+        Some("no controller answers")
+    } else {
+        (!beliefs.any(|belief| belief.leads)).then_some("no controller leads")
+    }
+}
+
+fn takes_no_sends(survey: &Survey, group: &GroupSight) -> Option<String> {
+    if group.is_writable() != Some(false) {
+        return None;
+    }
+    let (name, status) = (&group.broker, status_of(group));
+    let why = match (status.waiting, group.master()) {
+        (Some(waiting), _) => format!("has no master: {waiting}"),
+        (None, None) => "has no master".to_owned(),
+        (None, Some(_)) => format!(
+            "takes no sends: {}",
+            status.unwritable_reason.unwrap_or_default()
+        ),
+    };
+    Some(match controller_outage(survey) {
+        Some(outage) => format!("broker group {name} {why}; {outage}: start the controllers"),
+        None => format!("broker group {name} {why}"),
+    })
+}
+
+fn warnings(survey: &Survey) -> Vec<String> {
+    let serves = survey
+        .groups
+        .iter()
+        .any(|group| group.is_writable() == Some(true));
+    let outage = controller_outage(survey).filter(|_| serves).map(|outage| {
+        format!(
+            "{outage}: masters keep taking sends, but a lost master is not replaced, and a broker that \
+             restarts has no role until the controllers are back"
+        )
+    });
+    let groups = survey.groups.iter();
+    let notes = groups.flat_map(|group| members::notes(&group.broker, &status_of(group)));
+    outage.into_iter().chain(notes).collect()
+}
+
 fn broker_group(group: &GroupSight) -> BrokerGroupView {
+    let status = status_of(group);
+    let logs = status.members.into_iter();
     BrokerGroupView {
         cluster: group.cluster.clone(),
         broker: group.broker.clone(),
@@ -178,6 +257,11 @@ fn broker_group(group: &GroupSight) -> BrokerGroupView {
         writable: group.is_writable(),
         lag_bytes: group.lag_bytes(),
         replication: ReplicationView::of(group),
+        waiting: status.waiting,
+        rebuilt_at: status.rebuilt_at.map(|at| at.0.to_string()),
+        logs: logs
+            .filter_map(|member| Some((member.pod, member.log?)))
+            .collect(),
         missing_on: group.missing_on.clone(),
     }
 }
@@ -246,6 +330,18 @@ fn text(view: &StatusView) -> String {
             ));
         }
     }
+    let waits = view.broker_groups.iter().filter_map(|group| {
+        let waiting = group
+            .waiting
+            .as_ref()
+            .filter(|_| group.writable != Some(true))?;
+        Some(format!("{} has no master: {waiting}", group.broker))
+    });
+    let lines = waits.chain(view.warnings.iter().cloned());
+    let lines: Vec<String> = lines.map(|line| visible(&line)).collect();
+    if !lines.is_empty() {
+        parts.push(lines.join("\n"));
+    }
     parts.push(summary(view));
     parts.join("\n\n")
 }
@@ -273,7 +369,10 @@ fn summary(view: &StatusView) -> String {
 mod tests {
     use super::*;
     use crate::admin::output::json_line;
-    use rmq_admin::{BrokerRuntime, MemberSight, NameServerSight};
+    use rmq_admin::{AskError, BrokerRuntime, ControllerSight, MemberSight, NameServerSight};
+    use rmq_protocol::body::{
+        KvTable, LogTrust, MemberLog, ReplicaIdentity, ReplicasInfo, WaitCause, Waiting,
+    };
 
     fn survey() -> Survey {
         let group = |broker: &str, members| GroupSight {
@@ -346,10 +445,118 @@ mod tests {
             groups: Vec::new(),
             ..survey()
         };
+        assert_eq!(failures(&empty), [NO_BROKER]);
         let said = text(&view(&empty, None));
         assert!(
             said.contains("no broker is registered: start one"),
             "{said}"
         );
+    }
+
+    fn member(id: i64, end: i64, trust: LogTrust) -> ReplicaIdentity {
+        ReplicaIdentity {
+            alive: true,
+            broker_address: format!("127.0.0.1:109{id}1"),
+            broker_id: id,
+            log: Some(MemberLog {
+                end,
+                trust,
+                ..MemberLog::default()
+            }),
+            ..ReplicaIdentity::default()
+        }
+    }
+
+    #[test]
+    fn a_group_that_waits_has_no_member_in_sync_and_names_the_cause_and_the_command() {
+        let mut survey = survey();
+        survey.groups[1].decided = Some(ReplicasInfo {
+            in_sync_replicas: vec![
+                member(2, 700, LogTrust::LostBytes),
+                member(3, 900, LogTrust::Behind),
+            ],
+            waiting: Some(Waiting {
+                cause: WaitCause::UntrustedMembers,
+                best: Some(3),
+                ..Waiting::default()
+            }),
+            ..ReplicasInfo::default()
+        });
+        let view = view(&survey, None);
+        let command = "rocketmq admin elect --group broker-1 --to 3 --acknowledge-data-loss";
+        assert!(view.failures[0].ends_with(command), "{:?}", view.failures);
+        let screen = text(&view);
+        assert!(
+            screen.contains(command) && screen.contains("0/2"),
+            "{screen}"
+        );
+        assert!(!screen.contains("in sync"), "{screen}");
+        assert!(
+            screen.contains("waiting  -    700      LostBytes"),
+            "{screen}"
+        );
+    }
+
+    #[test]
+    fn a_diverged_member_is_shown_with_both_choices_and_a_replaced_id_is_not_missed() {
+        let mut survey = survey();
+        survey.groups.truncate(1);
+        let replaced = ReplicaIdentity {
+            alive: false,
+            replaced: true,
+            log: None,
+            broker_id: 7,
+            ..member(1, 0, LogTrust::Trusted)
+        };
+        survey.groups[0].decided = Some(ReplicasInfo {
+            in_sync_replicas: vec![member(1, 500, LogTrust::Trusted)],
+            not_in_sync_replicas: vec![member(2, 800, LogTrust::Diverged), replaced],
+            master_broker_id: Some(1),
+            ..ReplicasInfo::default()
+        });
+        let screen = text(&view(&survey, None));
+        for wanted in [
+            "1/2",
+            "diverged",
+            "replaced",
+            "--to 1 --ack",
+            "--to 2 --ack",
+        ] {
+            assert!(screen.contains(wanted), "{wanted} in {screen}");
+        }
+    }
+
+    #[test]
+    fn silent_controllers_are_a_warning_while_masters_take_sends_and_a_failure_otherwise() {
+        let without_controllers = |writable: &str| {
+            let mut survey = survey();
+            survey.groups.truncate(1);
+            survey.controllers = vec![ControllerSight {
+                addr: "127.0.0.1:9878".to_owned(),
+                belief: Err(AskError::NoMaster {
+                    broker: String::new(),
+                }),
+            }];
+            let table = [
+                ("replicationRole", "master"),
+                ("replicationWritable", writable),
+                ("brokerControllerId", "1"),
+                ("syncStateSet", "1,2"),
+            ];
+            let table = table.map(|(key, value)| (key.to_owned(), value.to_owned()));
+            survey.groups[0].members[0].runtime = Ok(BrokerRuntime(KvTable {
+                table: table.into(),
+            }));
+            view(&survey, None)
+        };
+        let serving = without_controllers("true");
+        assert!(serving.failures.is_empty(), "{:?}", serving.failures);
+        let screen = text(&serving);
+        assert!(screen.contains("no controller answers: masters keep taking sends"));
+        assert!(screen.contains("master  in sync"), "{screen}");
+        let stopped = without_controllers("false");
+        assert!(stopped.warnings.is_empty(), "{:?}", stopped.warnings);
+        assert!(stopped.failures[0].contains("takes no sends"));
+        assert!(stopped.failures[0].ends_with("no controller answers: start the controllers"));
     }
 }

@@ -1,8 +1,10 @@
 //! `admin switchover`: moves the master of a group to another member, without losing a message.
 
-use anyhow::{Context as _, bail};
-use rmq_admin::AdminClient;
+use anyhow::bail;
 use rmq_admin::switchover::{Member, Outcome, Report};
+use rmq_admin::{AdminClient, Controllers};
+use rmq_protocol::body::ReplicasInfo;
+use rmq_protocol::remoting::response_code::CONTROLLER_ELECT_MASTER_FAILED;
 use rmq_types::BrokerName;
 use serde::Serialize;
 
@@ -123,7 +125,8 @@ pub(super) struct ElectArgs {
     /// Id of the wanted master at the controllers [default: whoever has every message]
     #[arg(long, value_name = "ID")]
     to: Option<i64>,
-    /// Elect it even if it lacks messages that were acknowledged: they are lost then
+    /// Elect it even if it lacks acknowledged messages; members that have them save and truncate them. This
+    /// ends any wait. For a diverged member, name it or the present master
     #[arg(long, requires = "to")]
     acknowledge_data_loss: bool,
     #[command(flatten)]
@@ -150,20 +153,23 @@ pub(super) async fn elect(
         acknowledge_data_loss: args.acknowledge_data_loss,
     };
     let elected = controllers.elect(&args.group, &wanted).await;
-    let elected = elected.map_err(|error| {
-        let said = error.advised();
-        let may_lose = error.code()
-            == Some(rmq_protocol::remoting::response_code::CONTROLLER_ELECT_MASTER_FAILED);
-        if may_lose && !args.acknowledge_data_loss {
-            anyhow::anyhow!(
-                "{said}; start the members that are down, or, if their messages may be lost, name one \
-                 with --to and --acknowledge-data-loss"
-            )
-        } else {
-            anyhow::anyhow!(said)
+    let elected = match elected {
+        Ok(elected) => elected,
+        Err(error) => {
+            let mut said = error.advised();
+            if error.code() == Some(CONTROLLER_ELECT_MASTER_FAILED) && !args.acknowledge_data_loss {
+                let groups = controllers.groups(std::slice::from_ref(&args.group)).await;
+                let group = groups
+                    .ok()
+                    .and_then(|mut all| all.remove(args.group.as_str()));
+                said = format!(
+                    "{said}; {}",
+                    next_step(&args.group, &group.unwrap_or_default())
+                );
+            }
+            bail!("no master was elected for {}: {said}", args.group);
         }
-    });
-    let elected = elected.with_context(|| format!("no master was elected for {}", args.group))?;
+    };
     let view = ElectView {
         group: args.group.to_string(),
         master: MemberView {
@@ -178,6 +184,34 @@ pub(super) async fn elect(
             view.group, view.master.id, view.master.address, view.epoch
         )
     })
+}
+
+/// What to do after a refused election. Java controllers and earlier releases give no cause.
+fn next_step(name: &BrokerName, group: &ReplicasInfo) -> String {
+    let elect = |id: &dyn std::fmt::Display| {
+        format!("rocketmq admin elect --group {name} --to {id} --acknowledge-data-loss")
+    };
+    let force = |command| format!("if acknowledged messages may be lost, run: {command}");
+    if let Some(waiting) = &group.waiting {
+        let (cause, command) =
+            Controllers::explain_wait(waiting, &|id| format!("broker {id}"), &|id| elect(&id));
+        return match command {
+            Some(command) => format!("{cause}; {}", force(command)),
+            None => cause,
+        };
+    }
+    let down = group
+        .in_sync_replicas
+        .iter()
+        .filter(|one| !one.alive && !one.replaced);
+    let down: Vec<String> = down
+        .map(|one| format!("broker {}", one.broker_id))
+        .collect();
+    if down.is_empty() {
+        force(elect(&"ID"))
+    } else {
+        format!("start {}; {}", down.join(", "), force(elect(&"ID")))
+    }
 }
 
 #[cfg(test)]
@@ -233,5 +267,33 @@ mod tests {
             ["while catching up: broker 2 has 1 of 2 bytes"]
         );
         assert!(text(&back).contains("broker 1 (127.0.0.1:10911) goes on"));
+    }
+
+    #[test]
+    fn a_refused_election_asks_to_start_only_members_that_are_down() {
+        use rmq_protocol::body::{ReplicaIdentity, WaitCause, Waiting};
+        let name = BrokerName::parse("g").unwrap();
+        let member = |broker_id, alive| ReplicaIdentity {
+            alive,
+            broker_id,
+            ..ReplicaIdentity::default()
+        };
+        let mut group = ReplicasInfo {
+            in_sync_replicas: vec![member(1, true), member(2, false)],
+            ..ReplicasInfo::default()
+        };
+        assert!(next_step(&name, &group).starts_with("start broker 2; "));
+        group.in_sync_replicas[1].alive = true;
+        assert!(!next_step(&name, &group).contains("start"));
+        group.waiting = Some(Waiting {
+            cause: WaitCause::ConflictingLogs,
+            best: Some(2),
+            ..Waiting::default()
+        });
+        let said = next_step(&name, &group);
+        assert!(
+            said.ends_with("elect --group g --to 2 --acknowledge-data-loss"),
+            "{said}"
+        );
     }
 }

@@ -52,6 +52,39 @@ pub(super) struct SwitchoverArgs {
     follow: Follow,
 }
 
+/// `kubectl rmq elect`
+#[derive(Debug, clap::Args)]
+pub(super) struct ElectArgs {
+    /// The cluster
+    cluster: String,
+    /// The broker group, counted from 0
+    #[arg(long, value_name = "INDEX")]
+    group: i32,
+    /// The pod whose log is kept; name the present master to make a diverged member follow it
+    #[arg(long, value_name = "POD")]
+    to: String,
+    /// Accept that acknowledged messages which this pod lacks are removed from the other logs
+    #[arg(long, required = true)]
+    acknowledge_data_loss: bool,
+    #[command(flatten)]
+    follow: Follow,
+}
+
+/// `kubectl rmq replace`
+#[derive(Debug, clap::Args)]
+pub(super) struct ReplaceArgs {
+    /// The cluster
+    cluster: String,
+    /// The pod whose volume is deleted
+    #[arg(long, value_name = "NAME")]
+    pod: String,
+    /// Delete the volume even if it has the only copy of some messages
+    #[arg(long)]
+    acknowledge_data_loss: bool,
+    #[command(flatten)]
+    follow: Follow,
+}
+
 /// `kubectl rmq drain`
 #[derive(Debug, clap::Args)]
 pub(super) struct DrainArgs {
@@ -139,6 +172,25 @@ pub(super) async fn switchover(server: &Server, args: &SwitchoverArgs) -> anyhow
         group: Some(args.group),
         pod: args.to.clone(),
         ..OperationSpec::new(&args.cluster, OperationType::Switchover)
+    };
+    operate(server, what, &args.follow).await
+}
+
+pub(super) async fn elect(server: &Server, args: &ElectArgs) -> anyhow::Result<String> {
+    let what = OperationSpec {
+        group: Some(args.group),
+        pod: Some(args.to.clone()),
+        acknowledge_data_loss: args.acknowledge_data_loss,
+        ..OperationSpec::new(&args.cluster, OperationType::ForceElect)
+    };
+    operate(server, what, &args.follow).await
+}
+
+pub(super) async fn replace(server: &Server, args: &ReplaceArgs) -> anyhow::Result<String> {
+    let what = OperationSpec {
+        pod: Some(args.pod.clone()),
+        acknowledge_data_loss: args.acknowledge_data_loss,
+        ..OperationSpec::new(&args.cluster, OperationType::ReplaceReplica)
     };
     operate(server, what, &args.follow).await
 }
@@ -250,5 +302,15 @@ mod tests {
         let (to, time) = place("2026-01-31T12:00:00Z").unwrap();
         assert_eq!((to, time.is_some()), (ResetPlace::Time, true));
         assert!(place("yesterday").unwrap_err().contains("neither first"));
+    }
+
+    #[test]
+    fn the_commands_that_a_status_names_are_accepted_and_a_loss_needs_its_flag() {
+        use clap::Parser as _;
+        let parses = |line: &str| super::super::Cli::try_parse_from(line.split(' ')).is_ok();
+        let elect = "kubectl-rmq -n mq elect a --group 0 --to a-broker-0-1";
+        assert!(parses(&format!("{elect} --acknowledge-data-loss")));
+        assert!(!parses(elect));
+        assert!(parses("kubectl-rmq -n mq replace a --pod a-broker-0-1"));
     }
 }

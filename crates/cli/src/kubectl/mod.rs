@@ -6,6 +6,7 @@
 
 mod act;
 mod logs;
+pub(crate) mod members;
 mod plan;
 mod status;
 
@@ -56,6 +57,10 @@ enum Command {
     Restart(act::RestartArgs),
     /// Make another member of a group master, without a loss
     Switchover(act::SwitchoverArgs),
+    /// Force an election in a group that waits for a master or has a diverged member
+    Elect(act::ElectArgs),
+    /// Give a member an empty volume; it copies the log from its master
+    Replace(act::ReplaceArgs),
     /// A broker group takes no more sends, and this waits until everything in it is consumed
     Drain(act::DrainArgs),
     /// A drained group takes sends again
@@ -122,6 +127,8 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Command::Plan(args) => Box::pin(plan::show(&server, &args)).await?,
             Command::Restart(args) => act::restart(&server, &args).await?,
             Command::Switchover(args) => act::switchover(&server, &args).await?,
+            Command::Elect(args) => act::elect(&server, &args).await?,
+            Command::Replace(args) => act::replace(&server, &args).await?,
             Command::Drain(args) => act::drain(&server, &args).await?,
             Command::Uncordon(args) => act::uncordon(&server, &args).await?,
             Command::Rebalance(args) => act::rebalance(&server, &args).await?,

@@ -3,7 +3,7 @@
 //! **Invariant:** says what stands in the status that the operator wrote, and nothing that it does not;
 //! what is as it should be takes one line, what is not takes one each.
 
-use super::Server;
+use super::{Server, members};
 use crate::text_table;
 use kube::api::ListParams;
 use rmq_operator::run::Guarded;
@@ -81,6 +81,14 @@ fn screen(cluster: &RocketMQCluster, groups: &[&BrokerGroup]) -> String {
         ];
         let rows = groups.iter().map(|group| row(group));
         let _ = write!(text, "\n\n{}", text_table::render(&head, rows));
+    }
+    let statuses = groups.iter().filter_map(|group| group.status.as_ref());
+    if let Some(table) = members::table(statuses.clone()) {
+        let _ = write!(text, "\n\n{table}");
+        let read_at = statuses.filter_map(|status| Some(status.log_ends_at.as_ref()?.0));
+        if let Some(at) = read_at.min() {
+            let _ = write!(text, "\nlog ends as of {at} or later");
+        }
     }
     let told = told(status, &groups);
     if !told.is_empty() {
@@ -203,6 +211,10 @@ fn told(status: &RocketMQClusterStatus, groups: &[&BrokerGroup]) -> Vec<String> 
         Some(format!("{} takes no sends: {why}", group.spec.broker_name))
     });
     lines.extend(unwritable);
+    for group in groups {
+        let notes = |status| members::notes(&group.spec.broker_name, status);
+        lines.extend(group.status.iter().flat_map(notes));
+    }
     let members = groups.iter().filter_map(|group| group.status.as_ref());
     let members = members.flat_map(|status| &status.members);
     let fenced = members.filter(|member| member.role == MemberRole::Fenced);

@@ -7,6 +7,7 @@
 mod events;
 pub(crate) mod keys;
 
+use crate::kubectl::members;
 use crate::role::StopSignal;
 use crate::say::{self, say};
 use crate::text_table;
@@ -24,6 +25,10 @@ use std::io::{IsTerminal as _, Read as _};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// While a process is not ready, the groups are asked why after this much quiet, with a time limit.
+const ASK_AFTER: Duration = Duration::from_secs(5);
+const ASK_MAX: Duration = Duration::from_secs(2);
 
 /// `rocketmq up`
 #[derive(Debug, clap::Args)]
@@ -262,8 +267,27 @@ async fn tables(cluster: &LocalCluster) -> String {
             routing.candidates.len()
         ))
     }));
-    let cluster = text_table::of_columns(&views.cluster);
-    format!("{cluster}\n\n{}\n\n{processes}", groups.join("\n"))
+    let mut parts = vec![text_table::of_columns(&views.cluster), groups.join("\n")];
+    parts.extend(members::table(views.statuses.values()));
+    parts.push(processes);
+    parts.join("\n\n")
+}
+
+/// Prints what has happened to the logs and why a group waits, unless it is among the lines `said` before.
+async fn say_notes(cluster: &LocalCluster, said: &mut Vec<String>) {
+    let Ok(Ok(views)) = tokio::time::timeout(ASK_MAX, cluster.views()).await else {
+        return;
+    };
+    let mut lines = Vec::new();
+    for (name, status) in &views.statuses {
+        let waiting = status.waiting.as_ref().filter(|_| !status.writable);
+        lines.extend(waiting.map(|waiting| format!("{name} has no master: {waiting}")));
+        lines.extend(members::notes(name, status));
+    }
+    for line in lines.iter().filter(|line| !said.contains(line)) {
+        say!("{line}");
+    }
+    *said = lines;
 }
 
 /// None when a server went away just now: which one is told by the processes.
@@ -277,12 +301,22 @@ async fn views(cluster: &LocalCluster) -> Option<Views> {
 /// Says what changes, until asked to stop.
 async fn follow(cluster: &mut LocalCluster, stop: &mut StopSignal, output: Output) {
     let mut known = events::snapshot(cluster);
+    let (mut said, mut due) = (Vec::new(), Some(Duration::ZERO));
     loop {
-        tokio::select! {
+        let changed = tokio::select! {
             biased;
             _ = stop.wait() => return,
-            () = cluster.changed() => {}
+            () = cluster.changed() => true,
+            () = tokio::time::sleep(due.unwrap_or_default()), if due.is_some() => false,
+        };
+        if !changed {
+            tokio::select! {
+                biased;
+                _ = stop.wait() => return,
+                () = say_notes(cluster, &mut said) => {}
+            }
         }
+        due = (changed || !events::all_ready(&known)).then_some(ASK_AFTER);
         let now = events::snapshot(cluster);
         let news = events::news(&known, &now);
         for line in &news {

@@ -1,5 +1,7 @@
 //! A cluster on this computer, as a user sees it: up, a crash, a stop, and up again.
 
+mod recovery;
+
 use crate::program::{Running, eventually, get, is_alive, refusal, run, signal, write};
 use rmq_admin::{AdminClient, AdminOptions, MessagePlace, Outgoing, SendTo};
 use rmq_types::TopicName;
@@ -344,6 +346,7 @@ fn the_production_example_comes_up_and_says_what_one_computer_leaves_out() {
         .iter()
         .map(|broker| (text(broker, "/group"), text(broker, "/role")))
         .collect();
+    assert_eq!(seats.len(), 9);
     for group in ["mq-0", "mq-1", "mq-2"] {
         assert!(seats.contains(&(group, "master")) && seats.contains(&(group, "replica")));
     }

@@ -38,6 +38,11 @@ pub(super) fn accepted(group: &Group<'_>) -> Found {
     std::thread::park_timeout(PATIENCE);
     let sent = cluster.try_admin(&["send", topic, "too early"])?;
     anyhow::ensure!(!sent.ok, "{replica} is master without a word of the user");
+    let waits = group.until(CHANGE, "the status names the command", |status| {
+        status["waiting"]["command"].is_string()
+    })?;
+    let command = waits["waiting"]["command"].as_str().unwrap_or_default();
+    anyhow::ensure!(command.contains(&format!("--to {replica} ")), "{waits}");
     let operation = |name: &str, word: &str| {
         format!(
             "apiVersion: rocketmq.rs/v1alpha1\nkind: Operation\nmetadata: {{name: {name}, namespace: \

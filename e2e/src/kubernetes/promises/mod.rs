@@ -9,6 +9,7 @@ mod deletion;
 mod disks;
 mod drift;
 mod edits;
+mod emptied;
 mod faults;
 mod fence;
 mod first_cluster;
@@ -255,6 +256,16 @@ pub(super) const TOGETHER: &[Promise] = &[
         &[12],
         "a member that lacks messages becomes master when the user takes the loss, and not before",
         loss::accepted,
+    ),
+    promise(
+        &[],
+        "deleted volumes of all controllers are rebuilt from the brokers, and nothing is lost",
+        emptied::controllers,
+    ),
+    promise(
+        &[],
+        "a master whose volume is emptied returns as a new member, and nothing is lost",
+        emptied::master,
     ),
     promise(
         &[11],

@@ -56,7 +56,6 @@ pub(super) fn rolled(group: &Group<'_>) -> Found {
         order.last().is_some_and(|last| **last == leader),
         "{leader} led, and the order was {order:?}"
     );
-    // Until the next leader confirms it, a master takes no sends.
     let seconds = group.until_sent(topic)?;
     cluster.until_ready(CHANGE)?;
     anyhow::ensure!(group.master()? == master, "the master has changed");
@@ -115,6 +114,11 @@ pub(super) fn lost(group: &Group<'_>) -> Found {
     })?;
     let read = ["consume", topic, "--from", "first", "--max", "5"];
     cluster.admin(&read)?;
+    // Longer than a lease: by then only its replica keeps the master writable.
+    std::thread::park_timeout(Duration::from_secs(5));
+    cluster.send_and_count(topic, 3, 9)?;
+    let object = cluster.object()?;
+    anyhow::ensure!(is(&object, "Available"), "{}", object["status"]);
     drop(no_room);
     cluster.until_ready(CHANGE)?;
     let brokers = |pods: &[(String, u64, String)]| -> Vec<(String, u64, String)> {
@@ -124,7 +128,7 @@ pub(super) fn lost(group: &Group<'_>) -> Found {
     let after = cluster.pods()?;
     anyhow::ensure!(brokers(&after) == brokers(&before), "{after:?}");
     group.until_sent(topic)?;
-    cluster.send_and_count(topic, 4, 11)?;
+    cluster.send_and_count(topic, 4, 14)?;
     Ok(format!(
         "(a send was taken {seconds:.1} s after the leader was killed)"
     ))

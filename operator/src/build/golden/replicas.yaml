@@ -143,7 +143,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: b9bc86968808968e
+    rocketmq.rs/applied-hash: cd062effa2767379
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus
@@ -170,7 +170,7 @@ spec:
         severity: warning
     - alert: RocketMQNoControllerLeads
       annotations:
-        summary: "shop: no controller leads: a lost master is not replaced, and masters stop taking sends"
+        summary: "shop: no controller leads: masters keep taking sends, but a lost one is not replaced"
       expr: max(rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"}) == 0
       for: 1m
       labels:
@@ -184,6 +184,66 @@ spec:
       for: 1m
       labels:
         severity: critical
+    - alert: RocketMQGroupWaiting
+      annotations:
+        summary: "shop: a broker group waits for a master: kubectl rmq status names the cause and the command"
+      expr: >-
+        max(rocketmq_controller_groups_waiting{namespace="mq",rocketmq_rs_cluster="shop"}) > 0
+      for: 1m
+      labels:
+        severity: critical
+    - alert: RocketMQMemberDiverged
+      annotations:
+        summary: "shop: a member has a diverged or foreign log and stays out: kubectl rmq status names the command"
+      expr: rocketmq_replication_diverged{namespace="mq",rocketmq_rs_cluster="shop"} == 1
+      for: 1m
+      labels:
+        severity: critical
+    - alert: RocketMQMemberUntrusted
+      annotations:
+        summary: "shop: a member has not caught up since its start, so an election cannot rely on its log"
+      expr: rocketmq_replication_trusted{namespace="mq",rocketmq_rs_cluster="shop"} == 0
+      for: 15m
+      labels:
+        severity: warning
+    - alert: RocketMQControllersUnreachable
+      annotations:
+        summary: "shop: a broker reaches no controller"
+      expr: >-
+        rocketmq_replication_controllers_reachable{namespace="mq",rocketmq_rs_cluster="shop"} == 0
+      for: 2m
+      labels:
+        severity: warning
+    - alert: RocketMQStorageFault
+      annotations:
+        summary: "shop: a broker cannot read or write its volume"
+      expr: rocketmq_store_io_fault{namespace="mq",rocketmq_rs_cluster="shop"} == 1
+      for: 1m
+      labels:
+        severity: critical
+    - alert: RocketMQLogDamaged
+      annotations:
+        summary: "shop: a log has damaged records that no member has repaired"
+      expr: rocketmq_store_damaged_ranges{namespace="mq",rocketmq_rs_cluster="shop"} > 0
+      for: 5m
+      labels:
+        severity: critical
+    - alert: RocketMQDamageRepaired
+      annotations:
+        summary: "shop: a broker repaired damaged records from another member: check its volume"
+      expr: >-
+        increase(rocketmq_store_damage_repaired_total{namespace="mq",rocketmq_rs_cluster="shop"}[1h]) > 0
+      for: 0m
+      labels:
+        severity: warning
+    - alert: RocketMQTruncatedMessagesSaved
+      annotations:
+        summary: "shop: a member truncated its log and saved the messages: rocketmq admin truncated list shows them"
+      expr: >-
+        delta(rocketmq_store_saved_tails{namespace="mq",rocketmq_rs_cluster="shop"}[1h]) > 0
+      for: 0m
+      labels:
+        severity: info
     - alert: RocketMQReplicaBehind
       annotations:
         summary: "shop: a replica is more than 256 MiB behind its master"

@@ -4,13 +4,14 @@
 
 use super::{CATCH_UP, LocalCluster, ROUTES_POLL, StartError};
 use crate::local::columns::Columns;
+use crate::local::plan::ProcessPlan;
 use crate::local::routes::{self, Seats};
 use crate::local::state::Phase;
 use crate::local::status::{self, Facts};
 use k8s_openapi::jiff::Timestamp;
 use rmq_admin::{AdminClient, AdminOptions, ConfigMap, Survey, TargetError};
 use rmq_operator_api::BrokerGroupStatus;
-use rmq_types::{Clock as _, ClusterName, SystemClock};
+use rmq_types::{BrokerName, Clock as _, ClusterName, SystemClock};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -51,7 +52,7 @@ impl LocalCluster {
 
     /// Waits a while until every replica is in sync, so that what is shown first is the usual state.
     pub(super) async fn await_replicas(&self, waiting: &mut dyn FnMut(&str)) {
-        if self.plan.controllers.is_empty() {
+        if self.plan.controllers.is_empty() || self.unready_brokers().next().is_some() {
             return;
         }
         let deadline = Instant::now() + CATCH_UP;
@@ -72,6 +73,33 @@ impl LocalCluster {
             }
             sleep(ROUTES_POLL).await;
         }
+    }
+
+    /// Whether more waiting is useless: each broker that is not ready has a fault that a person must repair,
+    /// or belongs to a group that waits for a person.
+    pub(super) async fn needs_a_person(&self) -> bool {
+        let Ok(views) = self.views().await else {
+            return false;
+        };
+        let is_stuck = |plan: &ProcessPlan| {
+            let Some(group) = plan
+                .group
+                .as_ref()
+                .and_then(|name| views.statuses.get(name))
+            else {
+                return false;
+            };
+            let planned = usize::from(plan.expected_members.unwrap_or_default());
+            let waits = group
+                .waiting
+                .as_ref()
+                .is_some_and(|one| !one.ends_by_itself);
+            let own = group.members.iter().find(|member| member.pod == plan.name);
+            let fault = own.and_then(|member| member.log.as_ref()?.fault());
+            (waits && group.members.len() >= planned) || fault.is_some()
+        };
+        let mut unready = self.unready_brokers().peekable();
+        unready.peek().is_some() && unready.all(|member| is_stuck(&member.plan))
     }
 
     /// Asks again who is master of each group.
@@ -125,6 +153,18 @@ impl LocalCluster {
     async fn survey(&self) -> Result<Survey, TargetError> {
         // A name that is none is no name to look for: then every cluster is asked about.
         let cluster = ClusterName::parse(&self.plan.cluster).ok();
-        self.admin().survey(cluster.as_ref()).await
+        let controllers = self.controllers.members.iter();
+        let controllers: Vec<String> = controllers
+            .filter_map(|member| Some(member.state.borrow().address?.to_string()))
+            .collect();
+        let groups = self.plan.groups();
+        let groups = groups
+            .iter()
+            .filter_map(|name| BrokerName::parse(name).ok());
+        let groups: Vec<BrokerName> = groups.collect();
+        (self
+            .admin()
+            .survey_with(cluster.as_ref(), &controllers, &groups))
+        .await
     }
 }

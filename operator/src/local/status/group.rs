@@ -3,19 +3,48 @@
 //! **Invariant:** a function of what NameServers, controllers and brokers said. What the controllers
 //! decided wins over what a broker says of itself.
 
+use crate::logs::{self, Remedies};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use rmq_admin::{GroupSight, MemberSight};
 use rmq_operator_api::{
-    BrokerGroupStatus, FailoverRecord, GroupSummary, MasterStatus, MemberRole, MemberStatus,
-    ReadCandidate, ReadRouting, RoutesStatus, SafetyStatus,
+    BrokerGroupStatus, FailoverRecord, GroupSummary, LogStatus, MasterStatus, MemberRole,
+    MemberStatus, ReadCandidate, ReadRouting, RoutesStatus, SafetyStatus,
 };
-use rmq_protocol::body::{PastElection, ReplicaIdentity, ReplicasInfo};
+use rmq_protocol::body::{PastElection, ReplicaIdentity};
 
 /// Elections in `history`.
 const HISTORY_MAX: usize = 10;
 /// Id of a master as clients know it.
 const MASTER: i64 = 0;
+
+/// The `rocketmq admin` commands for one group.
+struct Admin<'a> {
+    group: &'a GroupSight,
+    called: &'a dyn Fn(&str) -> Option<String>,
+}
+
+impl Remedies for Admin<'_> {
+    fn name(&self, id: i64) -> String {
+        let mut members = self.group.replicas().into_iter();
+        match members.find(|(member, _)| member.broker_id == id) {
+            Some((ReplicaIdentity { broker_address, .. }, _)) => {
+                let place = (self.called)(&broker_address).unwrap_or(broker_address);
+                format!("broker {id} ({place})")
+            }
+            None => format!("broker {id}"),
+        }
+    }
+
+    fn elect(&self, id: i64) -> String {
+        let group = &self.group.broker;
+        format!("rocketmq admin elect --group {group} --to {id} --acknowledge-data-loss")
+    }
+
+    fn replace(&self, _: i64) -> String {
+        "stop the broker, move its data folder away and start it again".to_owned()
+    }
+}
 
 /// A group's status; `called` gives a broker's address its name, if it has one.
 #[must_use]
@@ -31,14 +60,24 @@ pub fn group_status(
     let writable = group.is_writable() == Some(true);
     let decided = group.decided.as_ref();
     let epoch = decided.map(|decided| decided.master_epoch).or(group.epoch);
-    let members = group.members.iter().zip(0..);
-    let members: Vec<_> = members
-        .map(|(member, ordinal)| member_status(group, member, ordinal, name(member)))
-        .collect();
+    let admin = Admin { group, called };
+    let members = members(&admin);
+    let waiting = decided.and_then(|decided| decided.waiting.as_ref());
+    let waiting = waiting.map(|waiting| logs::waiting(waiting, &admin));
+    let why = match &waiting {
+        Some(waiting) => format!("it has no master: {waiting}"),
+        None => unwritable(group),
+    };
+    let in_sync = group.replicas().into_iter().filter(|(_, in_sync)| *in_sync);
+    let rebuilt_at =
+        decided.and_then(|decided| Timestamp::from_millisecond(decided.rebuilt_at?).ok());
     BrokerGroupStatus {
         epoch: epoch.unwrap_or_default().into(),
         sync_state_set_epoch: decided.map_or(0, |decided| decided.sync_state_set_epoch.into()),
-        in_sync: decided.map(in_sync_ids).unwrap_or_default(),
+        in_sync: in_sync.map(|(member, _)| member.broker_id).collect(),
+        waiting,
+        rebuilt_at: rebuilt_at.map(Time),
+        lossy_epoch: decided.and_then(logs::lossy_epoch),
         history: history(group, called),
         current_master: group.master().map(|master| MasterStatus {
             pod: name(master),
@@ -47,7 +86,7 @@ pub fn group_status(
             since: Time(started(master).unwrap_or(now)),
         }),
         writable,
-        unwritable_reason: (!writable).then(|| unwritable(group).to_owned()),
+        unwritable_reason: (!writable).then_some(why),
         opened: writable,
         read_routing: read_routing(group, &members),
         members,
@@ -99,21 +138,6 @@ fn read_routing(group: &GroupSight, members: &[MemberStatus]) -> Option<ReadRout
             .unwrap_or_default()
             .to_owned(),
     })
-}
-
-fn in_sync_ids(decided: &ReplicasInfo) -> Vec<i64> {
-    let members = decided.in_sync_replicas.iter();
-    members.map(|member| member.broker_id).collect()
-}
-
-/// A member as the controllers know it, and whether it is in sync.
-fn decided_about<'a>(group: &'a GroupSight, addr: &str) -> Option<(&'a ReplicaIdentity, bool)> {
-    let decided = group.decided.as_ref()?;
-    let in_sync = decided.in_sync_replicas.iter().map(|member| (member, true));
-    let others = decided.not_in_sync_replicas.iter();
-    in_sync
-        .chain(others.map(|member| (member, false)))
-        .find(|(member, _)| member.broker_address == addr)
 }
 
 /// The last moves of mastership, newest first.
@@ -172,28 +196,71 @@ fn record(group: &GroupSight, election: &PastElection, pair: (String, String)) -
     }
 }
 
+/// The registered members, then those that only the controllers know: they have no role yet, or stay out.
+fn members(admin: &Admin<'_>) -> Vec<MemberStatus> {
+    let group = admin.group;
+    let mut known = group.replicas();
+    known.retain(|(member, _)| !member.replaced);
+    let registered = group
+        .members
+        .iter()
+        .map(|one| (one.addr.as_str(), Some(one)));
+    let others = known.iter().map(|(member, _)| member).filter(|member| {
+        member.alive
+            && group
+                .members
+                .iter()
+                .all(|one| one.addr != member.broker_address)
+    });
+    let all = registered.chain(others.map(|member| (member.broker_address.as_str(), None)));
+    all.zip(0..)
+        .map(|((addr, sight), ordinal)| {
+            let known = known
+                .iter()
+                .rfind(|(member, _)| member.broker_address == addr);
+            let pod = (admin.called)(addr).unwrap_or_else(|| addr.to_owned());
+            member_status(admin, (pod, ordinal), sight, known)
+        })
+        .collect()
+}
+
 fn member_status(
-    group: &GroupSight,
-    member: &MemberSight,
-    ordinal: i32,
-    pod: String,
+    admin: &Admin<'_>,
+    (pod, ordinal): (String, i32),
+    sight: Option<&MemberSight>,
+    known: Option<&(ReplicaIdentity, bool)>,
 ) -> MemberStatus {
-    let decided = decided_about(group, &member.addr);
-    let is_master = member.id == MASTER;
-    let end = |member: &MemberSight| member.runtime.as_ref().ok()?.log_end();
-    let ends = group.master().and_then(end).zip(end(member));
+    let group = admin.group;
+    let runtime = sight.and_then(|sight| sight.runtime.as_ref().ok());
+    let role = match (sight, runtime) {
+        (None, _) => MemberRole::Joining,
+        (Some(_), None) => MemberRole::Unknown,
+        (Some(sight), _) if sight.id == MASTER => MemberRole::Master,
+        _ => MemberRole::Replica,
+    };
+    let broker_id = known
+        .map(|(member, _)| member.broker_id)
+        .or(sight.map(|sight| sight.id));
+    let own = runtime.map(logs::of_runtime).unwrap_or_default();
+    let mut log = logs::merged(own, known.and_then(|(member, _)| member.log));
+    log.problem = logs::problem(
+        &log,
+        broker_id.unwrap_or_default(),
+        group.master_id(),
+        admin,
+    );
+    let master_end = group
+        .master()
+        .and_then(|one| one.runtime.as_ref().ok()?.log_end());
     MemberStatus {
         pod,
         ordinal,
-        broker_id: Some(decided.map_or(member.id, |(found, _)| found.broker_id)),
-        role: match (member.runtime.is_ok(), member.id) {
-            (false, _) => MemberRole::Unknown,
-            (true, MASTER) => MemberRole::Master,
-            (true, _) => MemberRole::Replica,
-        },
-        in_sync: decided.map_or(is_master && member.runtime.is_ok(), |(_, in_sync)| in_sync),
-        readable: member.is_active(),
-        lag_bytes: ends.map_or(0, |(master, own)| master.saturating_sub(own).max(0)),
+        broker_id,
+        role,
+        in_sync: known.map_or(role == MemberRole::Master, |(_, in_sync)| *in_sync),
+        readable: sight.is_some_and(MemberSight::is_active),
+        lag_bytes: (master_end.zip(log.end))
+            .map_or(0, |(master, own)| master.saturating_sub(own).max(0)),
         lag_millis: None,
         version: None,
         revision: None,
@@ -201,10 +268,17 @@ fn member_status(
         pvc: None,
         restarts: 0,
         safety: SafetyStatus::default(),
+        log: (log != LogStatus::default()).then_some(log),
     }
 }
 
-fn unwritable(group: &GroupSight) -> &'static str {
+fn unwritable(group: &GroupSight) -> String {
+    let runtime = group
+        .master()
+        .and_then(|master| master.runtime.as_ref().ok());
+    if let Some(fault) = runtime.and_then(|runtime| logs::of_runtime(runtime).storage_fault) {
+        return format!("its master cannot use its volume: {fault}");
+    }
     match (group.master(), group.perm) {
         (None, _) => "it has no master",
         (Some(master), _) if master.runtime.is_err() => "its master does not answer",
@@ -213,6 +287,7 @@ fn unwritable(group: &GroupSight) -> &'static str {
         (_, None) => "no NameServer says what clients may do there",
         (_, Some(_)) => "it has no permission to write",
     }
+    .to_owned()
 }
 
 /// When a broker was started, as it says.

@@ -1,6 +1,7 @@
 //! Plans of whole lives of clusters, and of single situations.
 
 mod day2;
+pub(crate) mod durability;
 mod ends;
 mod fence;
 mod held;

@@ -57,6 +57,7 @@ impl Replication {
                 let known = MemberKnown {
                     address: address(index, pod.ordinal),
                     alive: true,
+                    ..MemberKnown::default()
                 };
                 self.members.insert(self.next, known);
             }
@@ -120,6 +121,7 @@ impl Replication {
             set_epoch: self.epoch,
             members: self.members.clone(),
             elections: self.elections.clone(),
+            ..SyncStateSeen::default()
         }
     }
 }

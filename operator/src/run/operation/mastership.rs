@@ -39,7 +39,15 @@ pub(super) async fn work(
     let before = operation.status.clone().unwrap_or_default();
     let next = next(operation, before.pod.as_deref().zip(before.epoch), &status);
     let (pod, epoch) = match next {
-        Next::Is(standing) => return Ok(standing),
+        Next::Is(standing) => {
+            let ended = matches!(standing, Standing::Succeeded(_) | Standing::Failed(..));
+            if ended && before.pod.is_some() && operation.spec.kind == OperationType::ForceElect {
+                // Controllers that lose their state pass through earlier epochs again, and the consent to a
+                // loss must not apply a second time.
+                Box::pin(super::withdraw(operation, context)).await?;
+            }
+            return Ok(standing);
+        }
         Next::Ask { pod, epoch } => (pod, epoch),
     };
     let key = word(operation.spec.kind);
@@ -69,7 +77,10 @@ enum Next {
 }
 
 fn next(operation: &Operation, chosen: Option<(&str, i64)>, group: &BrokerGroupStatus) -> Next {
-    if group.epoch == 0 {
+    let forced = operation.spec.kind == OperationType::ForceElect;
+    // What only a forced election decides.
+    let undecided = forced && (group.waiting.is_some() || !group.diverged.is_empty());
+    if group.epoch == 0 && !undecided && chosen.is_none() {
         let text = "no controller has made anybody master of the group".to_owned();
         return Next::Is(Standing::Failed(ConditionReason::NeedsController, text));
     }
@@ -81,8 +92,15 @@ fn next(operation: &Operation, chosen: Option<(&str, i64)>, group: &BrokerGroupS
         };
         let wanted = operation.spec.pod.clone().or_else(|| fittest(group));
         return Next::Is(match wanted {
-            Some(pod) if Some(&pod) == master && group.writable => {
+            Some(pod) if Some(&pod) == master && group.writable && !undecided => {
                 Standing::Succeeded(format!("pod {pod} is master already"))
+            }
+            Some(pod) if forced && group.writable && is_bystander(group, &pod) => {
+                let text = format!(
+                    "the group takes sends, and pod {pod} is neither its master nor diverged: a Switchover \
+                     moves the master without a loss"
+                );
+                Standing::Failed(ConditionReason::InvalidSpec, text)
             }
             Some(pod) if operation.spec.kind == OperationType::Switchover && learns(&pod) => {
                 let text = format!("pod {pod} is a learner, which is never elected");
@@ -110,6 +128,15 @@ fn next(operation: &Operation, chosen: Option<(&str, i64)>, group: &BrokerGroupS
             format!("somebody else became master meanwhile, in epoch {now}"),
         ),
     })
+}
+
+/// Whether a forced election of a pod would settle nothing in a group that has a master.
+fn is_bystander(group: &BrokerGroupStatus, pod: &str) -> bool {
+    let member = group.members.iter().find(|member| member.pod == pod);
+    let party = member.is_some_and(|member| {
+        member.role == MemberRole::Master || group.diverged.contains(&member.ordinal)
+    });
+    !party && group.waiting.is_none()
 }
 
 /// The replica in sync that is the least behind.
@@ -159,6 +186,7 @@ mod tests {
             pvc: None,
             restarts: 0,
             safety: SafetyStatus::default(),
+            log: None,
         };
         BrokerGroupStatus {
             epoch,
@@ -219,5 +247,40 @@ mod tests {
             panic!("{standing:?}");
         };
         assert_eq!(reason, ConditionReason::NeedsController);
+    }
+
+    fn forced(pod: &str) -> Operation {
+        let mut forced = operation(Some(pod));
+        forced.spec.kind = OperationType::ForceElect;
+        forced
+    }
+
+    fn is_chosen(next: &Next) -> bool {
+        matches!(next, Next::Is(Standing::Chosen { .. }))
+    }
+
+    #[test]
+    fn a_forced_election_may_name_the_master_or_the_diverged_member_and_no_other() {
+        let mut split = group(4, 0);
+        let already = next(&forced("c-0"), None, &split);
+        assert!(matches!(already, Next::Is(Standing::Succeeded(_))));
+        split.diverged = vec![2];
+        assert!(is_chosen(&next(&forced("c-0"), None, &split)));
+        assert!(is_chosen(&next(&forced("c-2"), None, &split)));
+        let other = next(&forced("c-1"), None, &split);
+        assert!(matches!(other, Next::Is(Standing::Failed(_, why)) if why.contains("Switchover")));
+    }
+
+    #[test]
+    fn a_forced_election_ends_the_wait_of_a_group_that_never_had_a_master() {
+        let first = BrokerGroupStatus {
+            current_master: None,
+            writable: false,
+            waiting: Some(rmq_operator_api::WaitingStatus::default()),
+            ..group(0, 9)
+        };
+        assert!(is_chosen(&next(&forced("c-1"), None, &first)));
+        let asked = next(&forced("c-1"), Some(("c-1", 0)), &first);
+        assert!(matches!(asked, Next::Ask { epoch: 0, .. }));
     }
 }

@@ -158,6 +158,7 @@ mod tests {
             pvc: None,
             restarts: 0,
             safety: SafetyStatus::default(),
+            log: None,
         };
         BrokerGroupStatus {
             epoch: 1,

@@ -94,6 +94,14 @@ fn obstacle(operation: &Operation, pod: &str, group: Option<&BrokerGroup>) -> Op
     let Some(group) = group.filter(|group| group.spec.cluster == spec.cluster) else {
         return Some(format!("{pod} is no pod of a broker of {}", spec.cluster));
     };
+    let ordinal = crate::run::observe::ordinal_of(pod);
+    let mut diverged = group.status.iter().flat_map(|status| &status.diverged);
+    if diverged.any(|one| Some(*one) == ordinal) && !spec.acknowledge_data_loss {
+        return Some(format!(
+            "pod {pod} has diverged and holds the only copy of confirmed messages: a ForceElect operation \
+             saves them; acknowledgeDataLoss: true gives them up"
+        ));
+    }
     let mut members = group.status.iter().flat_map(|status| &status.members);
     let spared = members.any(|member| member.pod != pod && member.in_sync);
     (!spared && !spec.acknowledge_data_loss).then(|| {

@@ -1,0 +1,106 @@
+//! The members of broker groups and what is wrong with them, as `kubectl rmq status`, `rocketmq up` and
+//! `rocketmq admin status` print it.
+//!
+//! **Invariant:** a healthy group gives no notes.
+
+use crate::text_table;
+use rmq_operator_api::{BrokerGroupStatus, LogStatus};
+
+/// A row for each member of the groups that have controllers; none without such a group.
+pub(crate) fn table<'a>(groups: impl Iterator<Item = &'a BrokerGroupStatus>) -> Option<String> {
+    let replicated = groups.filter(|group| group.epoch > 0 || group.waiting.is_some());
+    let rows: Vec<[String; 5]> = replicated
+        .flat_map(|group| &group.members)
+        .map(|member| {
+            let unknown = LogStatus::default();
+            let log = member.log.as_ref().unwrap_or(&unknown);
+            [
+                member.pod.clone(),
+                member.role.to_string(),
+                if member.in_sync { "yes" } else { "no" }.to_owned(),
+                log.end.map(|end| end.to_string()).unwrap_or_default(),
+                log.trust.map(|trust| trust.to_string()).unwrap_or_default(),
+            ]
+        })
+        .collect();
+    let head = ["MEMBER", "ROLE", "INSYNC", "LOG END", "TRUST"];
+    (!rows.is_empty()).then(|| text_table::render(&head, rows))
+}
+
+/// What has happened to the logs of a group and what needs a person, a line each. Why it takes no sends
+/// is not among them.
+pub(crate) fn notes(name: &str, group: &BrokerGroupStatus) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let (true, Some(waiting)) = (group.writable, &group.waiting) {
+        lines.push(format!("its master takes sends while {waiting}"));
+    }
+    if let Some(at) = &group.rebuilt_at {
+        lines.push(format!(
+            "the controllers lost their state and rebuilt it from the members at {}",
+            at.0
+        ));
+    }
+    if let Some(epoch) = group.lossy_epoch {
+        lines.push(format!(
+            "the election of epoch {epoch} may have lost acknowledged messages"
+        ));
+    }
+    for member in &group.members {
+        let (Some(log), pod) = (&member.log, &member.pod) else {
+            continue;
+        };
+        lines.extend(log.problem.iter().map(|problem| format!("{pod} {problem}")));
+        if log.damage_found > 0 {
+            lines.push(format!(
+                "{pod} has found damage since it started (ranges found: {}, repaired: {})",
+                log.damage_found, log.damage_repaired
+            ));
+        }
+        if log.saved_tails > 0 {
+            lines.push(format!(
+                "{pod} has saved truncated messages (tails: {}); `rocketmq admin truncated list` shows them",
+                log.saved_tails
+            ));
+        }
+    }
+    lines.iter().map(|line| format!("{name}: {line}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn group(log: &Value) -> BrokerGroupStatus {
+        let member = json!({
+            "pod": "p-0", "ordinal": 0, "role": "Replica", "inSync": false, "readable": true,
+            "lagBytes": 0, "restarts": 0, "safety": {}, "log": log,
+        });
+        serde_json::from_value(json!({"epoch": 3, "members": [member]})).unwrap()
+    }
+
+    #[test]
+    fn each_member_has_a_row_with_its_log_end_and_trust() {
+        let healthy = group(&json!({"end": 4096, "trust": "Restarted"}));
+        assert_eq!(
+            table([&healthy].into_iter()).unwrap(),
+            "MEMBER  ROLE     INSYNC  LOG END  TRUST\np-0     Replica  no      4096     Restarted"
+        );
+        assert!(notes("g", &healthy).is_empty());
+    }
+
+    #[test]
+    fn problems_repairs_and_rebuilt_controllers_are_noted() {
+        let log = json!({"problem": "has diverged", "damageFound": 2, "damageRepaired": 1});
+        let mut group = group(&log);
+        group.rebuilt_at = serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
+        assert_eq!(
+            notes("g", &group),
+            [
+                "g: the controllers lost their state and rebuilt it from the members at 2026-01-01T00:00:00Z",
+                "g: p-0 has diverged",
+                "g: p-0 has found damage since it started (ranges found: 2, repaired: 1)",
+            ]
+        );
+    }
+}

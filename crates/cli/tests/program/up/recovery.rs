@@ -1,0 +1,103 @@
+//! `up` on data folders that were emptied or copied, and what `admin status` says about them.
+
+use super::*;
+use std::path::{Path, PathBuf};
+
+fn folder(dir: &TempDir, process: &str) -> PathBuf {
+    dir.path().join("data").join(process).join("data")
+}
+
+fn copy(from: &Path, to: &Path) {
+    std::fs::remove_dir_all(to).unwrap();
+    let mut copy = std::process::Command::new("cp");
+    assert!(copy.arg("-a").args([from, to]).status().unwrap().success());
+}
+
+/// Runs a group of two once, and gives the place of its one message.
+fn used(dir: &TempDir, body: &'static str) -> MessagePlace {
+    let mut cluster = ruled(dir, 1);
+    let place = send(&cluster.json(), body);
+    assert_eq!(cluster.terminate().code(), Some(0));
+    place
+}
+
+/// Whether `rocketmq admin` with these words succeeds, and its JSON.
+fn ask(report: &Value, words: &[&str]) -> (bool, Value) {
+    let name_server = text(report, "/nameServers/0/address");
+    let controller = text(report, "/controllers/0/address");
+    let common = ["-n", name_server, "--controllers", controller, "-o", "json"];
+    let output = run(&[&["admin"], words, &common].concat());
+    let answer = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    (output.status.success(), answer)
+}
+
+/// Waits until `admin status` succeeds with both members in sync, and gives the group.
+fn whole(report: &Value) -> Value {
+    let mut group = Value::Null;
+    eventually("both members are in sync", || {
+        let (ok, mut status) = ask(report, &["status"]);
+        group = status["brokerGroups"][0].take();
+        ok && group["inSync"] == 2
+    });
+    group
+}
+
+#[test]
+fn a_cluster_whose_controllers_were_emptied_starts_again_with_its_messages_and_says_so() {
+    let dir = tempfile::tempdir().unwrap();
+    let place = used(&dir, "kept");
+    std::fs::remove_dir_all(folder(&dir, "controller-0")).unwrap();
+    let mut cluster = ruled(&dir, 1);
+    let report = cluster.json();
+    cluster.said("broker-0: the controllers lost their state and rebuilt it");
+    assert!(whole(&report)["rebuiltAt"].is_string());
+    assert_eq!(body_at(&report, &place), b"kept");
+    assert_eq!(cluster.terminate().code(), Some(0));
+}
+
+#[test]
+fn a_member_whose_folder_was_emptied_or_copied_comes_back_in_sync() {
+    let dir = tempfile::tempdir().unwrap();
+    let place = used(&dir, "kept");
+    let (first, second) = (folder(&dir, "broker-0-0"), folder(&dir, "broker-0-1"));
+    let emptied = || std::fs::remove_dir_all(&first).unwrap();
+    let copied = || copy(&second, &first);
+    for fault in [&emptied as &dyn Fn(), &copied] {
+        fault();
+        let mut cluster = ruled(&dir, 1);
+        let report = cluster.json();
+        whole(&report);
+        assert_eq!(body_at(&report, &place), b"kept");
+        assert_eq!(cluster.terminate().code(), Some(0));
+    }
+}
+
+#[test]
+fn a_group_that_waits_keeps_running_and_the_command_in_its_status_ends_the_wait() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let place = used(&dir, "this history has the longer log of the two");
+    used(&other, "another one");
+    copy(&folder(&other, "broker-0-1"), &folder(&dir, "broker-0-1"));
+    std::fs::remove_dir_all(folder(&dir, "controller-0")).unwrap();
+
+    let mut cluster = ruled(&dir, 1);
+    let report = cluster.json();
+    let said = cluster.said("broker-0 has no master: ");
+    let (ok, status) = ask(&report, &["status"]);
+    assert!(!ok, "{status}");
+    assert_eq!(status["brokerGroups"][0]["inSync"], 0, "{status}");
+    let command = text(&status, "/brokerGroups/0/waiting/command");
+    assert!(said.trim_end().ends_with(command), "{said}");
+
+    let words: Vec<&str> = command.split(' ').skip(2).collect();
+    assert!(ask(&report, &words).0, "{command}");
+    eventually(
+        "the group takes sends, and names the foreign member",
+        || {
+            let (ok, status) = ask(&report, &["status"]);
+            ok && status["warnings"].to_string().contains("another history")
+        },
+    );
+    assert!(!body_at(&report, &place).is_empty());
+    assert_eq!(cluster.terminate().code(), Some(0));
+}

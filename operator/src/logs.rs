@@ -1,0 +1,156 @@
+//! The status of a member's log and of a group that waits, for pods and for local processes alike.
+//!
+//! **Invariant:** both get the same texts; only names and commands differ, and come from [`Remedies`].
+
+use rmq_admin::{BrokerRuntime, Controllers};
+use rmq_operator_api::{ConditionReason, LogStatus, Trust, WaitingStatus};
+use rmq_protocol::body::{LogTrust, MemberLog, ReplicasInfo, WaitCause, Waiting};
+
+/// Most characters of a broker's description of a storage fault.
+const FAULT_MAX: usize = 256;
+
+/// How the members of one group are named and repaired. Members are given by broker id.
+pub(crate) trait Remedies {
+    fn name(&self, id: i64) -> String;
+    /// The command that forces its election.
+    fn elect(&self, id: i64) -> String;
+    /// How to give it an empty volume.
+    fn replace(&self, id: i64) -> String;
+}
+
+/// What a broker reports of damage and of its volume. Java brokers report none of it.
+pub(crate) fn of_runtime(runtime: &BrokerRuntime) -> LogStatus {
+    let count = |name| runtime.number(name).unwrap_or_default();
+    let printable = |text: &str| {
+        let plain = text.chars().map(|c| if c.is_control() { ' ' } else { c });
+        plain.take(FAULT_MAX).collect()
+    };
+    LogStatus {
+        end: runtime.log_end(),
+        damaged_ranges: count("damagedRanges"),
+        damage_found: count("damageFound"),
+        damage_repaired: count("damageRepaired"),
+        saved_tails: count("savedTails"),
+        storage_fault: runtime.get("storageFault").map(printable),
+        ..LogStatus::default()
+    }
+}
+
+/// Adds what the controllers know to a broker's own report.
+pub(crate) fn merged(mut own: LogStatus, reported: Option<MemberLog>) -> LogStatus {
+    let Some(log) = reported else {
+        return own;
+    };
+    own.trust = Some(match log.trust {
+        LogTrust::Trusted => Trust::Trusted,
+        LogTrust::Restarted => Trust::Restarted,
+        LogTrust::LostBytes => Trust::LostBytes,
+        LogTrust::Behind => Trust::Behind,
+        LogTrust::Diverged => Trust::Diverged,
+        LogTrust::Foreign => Trust::Foreign,
+    });
+    // A broker that answers knows better than its last heartbeat.
+    if own.end.is_none() {
+        own.end = Some(log.end);
+        own.damaged_ranges = own.damaged_ranges.max(log.damaged.into());
+        let fault = log.storage_failed.then(|| "see its log".to_owned());
+        own.storage_fault = own.storage_fault.or(fault);
+    }
+    own
+}
+
+/// What is wrong with the log of member `id`, and what to do. The text follows the member's name.
+pub(crate) fn problem(
+    log: &LogStatus,
+    id: i64,
+    master: Option<i64>,
+    remedies: &dyn Remedies,
+) -> Option<String> {
+    Some(match log.fault()? {
+        ConditionReason::MemberDiverged => {
+            let keep = master.map(|master| {
+                let (name, command) = (remedies.name(master), remedies.elect(master));
+                format!(" To keep {name} as master: {command}.")
+            });
+            format!(
+                "has diverged: it holds confirmed messages that the master lacks. Choose a log; what the \
+                 other one loses is saved and can be resent.{} To prefer this member: {}",
+                keep.unwrap_or_default(),
+                remedies.elect(id)
+            )
+        }
+        ConditionReason::ForeignLog => format!(
+            "holds the log of another history and stays out, untouched. Give it its own volume back, or \
+             discard this one: {}",
+            remedies.replace(id)
+        ),
+        ConditionReason::StorageFault => format!(
+            "cannot use its volume ({}). Repair the volume, or discard it: {}",
+            log.storage_fault.as_deref().unwrap_or_default(),
+            remedies.replace(id)
+        ),
+        _ => format!(
+            "has damaged records that no member has repaired yet (ranges: {}); `rocketmq admin verify` \
+             lists them",
+            log.damaged_ranges
+        ),
+    })
+}
+
+/// Why the controllers elect no master.
+pub(crate) fn waiting(waiting: &Waiting, remedies: &dyn Remedies) -> WaitingStatus {
+    let (message, command) =
+        Controllers::explain_wait(waiting, &|id| remedies.name(id), &|id| remedies.elect(id));
+    WaitingStatus {
+        cause: format!("{:?}", waiting.cause),
+        message,
+        ends_by_itself: waiting.cause == WaitCause::Electing || waiting.remaining_millis.is_some(),
+        command,
+    }
+}
+
+/// The latest epoch whose election may have lost acknowledged messages.
+pub(crate) fn lossy_epoch(group: &ReplicasInfo) -> Option<i64> {
+    let mut elections = group.elections.iter();
+    let lossy =
+        elections.rfind(|one| one.master_broker_id.is_some() && (one.unclean || one.incomplete));
+    lossy.map(|election| election.epoch.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rmq_protocol::body::KvTable;
+
+    #[test]
+    fn damage_and_a_storage_fault_are_read_from_a_broker_without_control_characters() {
+        let table = [
+            ("commitLogMaxOffset", "900"),
+            ("damagedRanges", "1"),
+            ("damageFound", "3"),
+            ("damageRepaired", "2"),
+            ("storageFault", "read-only\n\u{1b}"),
+        ];
+        let table = table.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let log = of_runtime(&BrokerRuntime(KvTable {
+            table: table.into(),
+        }));
+        let counts = (log.damaged_ranges, log.damage_found, log.damage_repaired);
+        assert_eq!((log.end, counts), (Some(900), (1, 3, 2)));
+        assert_eq!(log.storage_fault.as_deref(), Some("read-only  "));
+        assert_eq!(log.fault(), Some(ConditionReason::StorageFault));
+    }
+
+    #[test]
+    fn the_controllers_speak_for_a_broker_that_was_not_asked() {
+        let reported = MemberLog {
+            end: 70,
+            trust: LogTrust::LostBytes,
+            damaged: true,
+            ..MemberLog::default()
+        };
+        let log = merged(LogStatus::default(), Some(reported));
+        assert_eq!((log.end, log.trust), (Some(70), Some(Trust::LostBytes)));
+        assert_eq!(log.fault(), Some(ConditionReason::LogDamaged));
+    }
+}

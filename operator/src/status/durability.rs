@@ -1,0 +1,151 @@
+//! What the status says about logs: their ends, trust and damage, and groups that wait for a master.
+//!
+//! **Invariant:** every command in it runs as written, without a shell in a pod. Log ends move with
+//! traffic, so they alone cause a status write only after an interval.
+
+use super::{Facts, time, timestamp};
+use crate::logs::{self, Remedies};
+use crate::observe::{GroupSeen, PodSeen, StuckReason};
+use rmq_operator_api::{BrokerGroupStatus, ConditionReason, LogStatus, Trust, WaitingStatus};
+use rmq_types::Timestamp;
+
+/// Least time between two writes for new log ends: in a group that takes sends, and in one that does not.
+const LOG_ENDS_MILLIS: i64 = 300_000;
+const LOG_ENDS_UNWRITABLE_MILLIS: i64 = 10_000;
+
+/// The `kubectl rmq` commands for one group.
+struct Plugin<'a> {
+    facts: &'a Facts<'a>,
+    index: i32,
+    seen: &'a GroupSeen,
+    /// A pod with the id that stands for it, for one whose broker does not answer.
+    subject: Option<(i64, &'a PodSeen)>,
+}
+
+impl Plugin<'_> {
+    fn command(&self, verb: &str) -> String {
+        let desired = self.facts.desired;
+        format!(
+            "kubectl rmq -n {} {verb} {}",
+            desired.namespace, desired.name
+        )
+    }
+}
+
+impl Remedies for Plugin<'_> {
+    fn name(&self, id: i64) -> String {
+        match self.subject {
+            Some((subject, pod)) if subject == id => pod.name.clone(),
+            _ => super::history::pod_of(self.seen, id),
+        }
+    }
+
+    fn elect(&self, id: i64) -> String {
+        let (command, group, pod) = (self.command("elect"), self.index, self.name(id));
+        format!("{command} --group {group} --to {pod} --acknowledge-data-loss")
+    }
+
+    fn replace(&self, id: i64) -> String {
+        format!("{} --pod {}", self.command("replace"), self.name(id))
+    }
+}
+
+/// The log of one member.
+pub(super) fn log(
+    facts: &Facts<'_>,
+    index: i32,
+    seen: &GroupSeen,
+    pod: &PodSeen,
+) -> Option<LogStatus> {
+    let (broker, diverged) = (
+        seen.broker(pod.ordinal),
+        seen.diverged.contains(&pod.ordinal),
+    );
+    if broker.is_none() && !diverged {
+        return None;
+    }
+    let own = broker.map(|broker| broker.store.clone());
+    let mut log = logs::merged(own.unwrap_or_default(), seen.log(pod.ordinal));
+    if diverged && log.trust.is_none() {
+        log.trust = Some(Trust::Diverged);
+    }
+    let id = broker.map_or(crate::observe::NO_ID, |broker| broker.broker_id);
+    let plugin = Plugin {
+        facts,
+        index,
+        seen,
+        subject: Some((id, pod)),
+    };
+    let master = seen.sync.as_ref().and_then(|sync| sync.master);
+    log.problem = logs::problem(&log, id, master, &plugin);
+    Some(log)
+}
+
+/// Why the controllers elect no master.
+pub(super) fn waiting(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> Option<WaitingStatus> {
+    let plugin = Plugin {
+        facts,
+        index,
+        seen,
+        subject: None,
+    };
+    let mut status = logs::waiting(seen.sync.as_ref()?.waiting.as_ref()?, &plugin);
+    // The controllers know the absent members by id only.
+    if let Some(pod) = seen.pods.iter().find(|p| seen.broker(p.ordinal).is_none()) {
+        let why = pod.stuck.as_ref();
+        let why = why.map_or("it does not answer", |stuck| &stuck.message);
+        status.message = format!("{} (pod {}: {why})", status.message, pod.name);
+    }
+    Some(status)
+}
+
+/// What needs a person, as a reason and message of `Degraded`. A pod that cannot run comes first, since
+/// it is the likely cause; one that is merely not ready is a symptom.
+pub(super) fn fault(
+    facts: &Facts<'_>,
+    index: i32,
+    seen: &GroupSeen,
+) -> Option<(ConditionReason, String)> {
+    let mut stuck = seen.pods.iter().filter_map(|pod| pod.stuck.as_ref());
+    if stuck.any(|stuck| stuck.reason != StuckReason::NotReady) {
+        return None;
+    }
+    let blocked = waiting(facts, index, seen).filter(|waiting| !waiting.ends_by_itself);
+    if let Some(waiting) = blocked.filter(|_| seen.has_served() && seen.master().is_none()) {
+        let message = format!("{} has no master: {waiting}", seen.broker_name);
+        return Some((ConditionReason::GroupWaiting, message));
+    }
+    let faults = seen.pods.iter().filter_map(|pod| {
+        let log = log(facts, index, seen, pod)?;
+        Some((log.fault()?, format!("pod {} {}", pod.name, log.problem?)))
+    });
+    faults.min_by_key(|(reason, _)| *reason)
+}
+
+/// Keeps the log ends of `previous` when nothing else has changed and they are recent enough.
+pub(super) fn pace_log_ends(
+    mut fresh: BrokerGroupStatus,
+    previous: &BrokerGroupStatus,
+    now: Timestamp,
+) -> BrokerGroupStatus {
+    fresh.log_ends_at.clone_from(&previous.log_ends_at);
+    let mut held = fresh.clone();
+    for member in &mut held.members {
+        let before = previous.members.iter().find(|one| one.pod == member.pod);
+        if let Some(log) = &mut member.log {
+            log.end = before.and_then(|before| before.log.as_ref()?.end);
+        }
+    }
+    let interval = if fresh.writable {
+        LOG_ENDS_MILLIS
+    } else {
+        LOG_ENDS_UNWRITABLE_MILLIS
+    };
+    let read_at = previous.log_ends_at.as_ref();
+    let recent = read_at.is_some_and(|at| now.since(timestamp(at)) < interval);
+    if held == fresh || (recent && held == *previous) {
+        return held;
+    }
+    fresh.log_ends_at = Some(time(now));
+    fresh
+}

@@ -216,6 +216,11 @@ impl Cluster {
         self.data.disable_cleanup(true);
     }
 
+    /// Undoes [`Self::keep_data`].
+    pub(crate) fn discard_data(&mut self) {
+        self.data.disable_cleanup(false);
+    }
+
     /// `up` writes "NAME is ready (pid N, …)" for a process that came back.
     fn latest_broker_pid(&self) -> anyhow::Result<Option<u32>> {
         let name = self

@@ -83,7 +83,7 @@ impl CostOptions {
             .context("cannot run rocketmq bench")?;
         let said = String::from_utf8_lossy(&output.stderr);
         anyhow::ensure!(output.status.success(), "rocketmq bench: {said}");
-        let report: Value = serde_json::from_slice(&output.stdout)?;
+        let [report]: [Value; 1] = serde_json::from_slice(&output.stdout)?;
         let error = &report["first_error"];
         anyhow::ensure!(error.is_null(), "a request failed: {error}");
         let value = report.pointer(figure).and_then(Value::as_f64);

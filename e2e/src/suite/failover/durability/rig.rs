@@ -100,13 +100,16 @@ impl Rig {
         Self::on(group, launcher, Arc::new(Shared::at(Pace::LIGHT)))
     }
 
-    fn on(group: Group, launcher: Launcher, shared: Arc<Shared>) -> anyhow::Result<Self> {
+    fn on(mut group: Group, launcher: Launcher, shared: Arc<Shared>) -> anyhow::Result<Self> {
+        // Until the verdict says that nobody needs it.
+        group.cluster.keep_data();
+        let kept = format!("logs and data: {}", group.cluster.root().display());
         let controllers = group.cluster.report().controllers.iter();
         Ok(Self {
             relays: Vec::new(),
             controllers: controllers.map(|one| one.name.clone()).collect(),
             brokers: group.members().map(|one| one.name.clone()).collect(),
-            run: Run::on(group, shared)?,
+            run: Run::on(group, shared).context(kept)?,
             launcher,
         })
     }
@@ -147,8 +150,8 @@ impl Rig {
             .filter(|name| !self.launcher.is_held(name))
             .collect();
         let _ = self.stop(&running, Signal::KILL);
-        if judged.is_err() {
-            self.run.group.cluster.keep_data();
+        if judged.is_ok() {
+            self.run.group.cluster.discard_data();
         }
         let root = self.group().cluster.root().display();
         judged.with_context(|| format!("logs and data: {root}"))
@@ -186,7 +189,7 @@ impl Rig {
     /// Signals all of these processes, waits until they have ended, and keeps them down.
     pub(super) fn stop(&self, names: &[impl AsRef<str>], signal: Signal) -> anyhow::Result<()> {
         let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
-        self.note(&format!("{signal:?} to {names:?}"));
+        self.note(&format!("signal {} to {names:?}", signal.as_raw()));
         names.iter().try_for_each(|name| self.launcher.hold(name))?;
         let signal = |name: &&str| self.group().signal(name, signal);
         let signalled: Vec<_> = names.iter().map(signal).collect();

@@ -18,9 +18,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-/// The keys that switch the scrub off, and those that keep it running at its default rate.
+/// A rate of 0 switches the scrub off. Without a pause between passes it runs all the time.
 const SCRUB_RATE: &str = "scrubBytesPerSecond";
-const SCRUB_PAUSE: (&str, &str) = ("scrubInterval", "1000");
+const SCRUB_PAUSE: (&str, &str) = ("scrubIntervalSeconds", "0");
 const SCRUBBED: &str = "rocketmq_store_scrubbed_bytes_total";
 
 /// `rmq-e2e compare-cost`

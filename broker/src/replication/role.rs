@@ -64,6 +64,9 @@ pub(super) fn follow_view(core: &Arc<Core>, replication: &Replication) {
             leave(core, replication);
             if let Err(error) = lead(core, replication, &view, me) {
                 tracing::error!(epoch = %view.epoch, %error, "cannot become master");
+                if let RoleError::Persist(error) = &error {
+                    core.write_health.note(error);
+                }
                 replication.state().declined = Some(view.epoch);
                 follow(core, replication, None, &view);
             }

@@ -129,8 +129,8 @@ impl Running {
             tracing::error!(%error, "the group was not handed over in order");
         }
         replication.stop();
-        if replication.is_master() {
-            // Controllers that miss the goodbye notice the end of this master a little later.
+        if replication.hears_controllers() {
+            // Controllers that miss the goodbye notice the end of this broker a little later.
             let _ = tokio::time::timeout(GOODBYE_MAX, replication.say_goodbye()).await;
         }
         self.tasks.shutdown().await;

@@ -67,6 +67,7 @@ pub(crate) fn standing(core: &Core) -> Option<Standing> {
     let routing = replication.options.routing(&settings, core.memory_window);
     let end = core.store.log_bounds().end;
     let writable = replication.admits();
+    let controllers_reachable = replication.hears_controllers();
     let now = replication.now();
     let state = replication.state();
     let view = state.view.as_ref();
@@ -88,9 +89,7 @@ pub(crate) fn standing(core: &Core) -> Option<Standing> {
     Some(Standing {
         trusted: state.membership.is_unbroken() && !state.may_lack && !replication.is_excluded(),
         excluded: replication.is_excluded(),
-        controllers_reachable: state
-            .heard_at
-            .is_some_and(|at| now.since(at) < state.lease_millis),
+        controllers_reachable,
         role,
         id: state.id,
         master: master.map(|(id, _)| *id),

@@ -114,6 +114,9 @@ pub(super) async fn follow(core: Arc<Core>, replication: Arc<Replication>, id: L
         End::Append(_) | End::Cut(_) | End::Persist(_) => {
             // What the machine knows of the disk may be wrong now.
             tracing::error!(reason = %end, "link to the master ended, begins anew");
+            if let End::Persist(error) = &end {
+                core.write_health.note(error);
+            }
             replication.begin_anew();
         }
         End::Protocol(_) | End::Follow(_) | End::Order(_) => {
@@ -412,6 +415,16 @@ impl Link<'_> {
                 } => {
                     let end = store.log_bounds().end;
                     tracing::info!(%to, %end, loses_confirmed, "cuts what the master does not have");
+                    let confirmed = self.machine(|replica, _| Ok(replica.confirmed()))?;
+                    match store.save_tail(to, confirmed) {
+                        Ok(_) if loses_confirmed => tracing::error!(%to, %end,
+                            "truncating acknowledged messages; `rocketmq admin truncated list` shows them"),
+                        Ok(_) => {}
+                        Err(error) if loses_confirmed => return Err(CutError::Io(error).into()),
+                        Err(error) => {
+                            tracing::warn!(%error, "the unconfirmed end of the log was not saved")
+                        }
+                    }
                     if in_doubt {
                         store.set_lacking().map_err(CutError::Io)?;
                         self.replication.state().may_lack = true;

@@ -322,25 +322,36 @@ impl Link {
         }
         let (mut from, mut left) = (transfer.offset, transfer.bytes as usize);
         while left > 0 {
-            let part = self.core.store.log_part(from, left)?;
-            let length = part.len();
-            if length == 0 {
-                // The log was cut meanwhile: this broker is not master any more.
-                return Err(End::NotMaster);
-            }
-            let head = head_of(&transfer, from, length);
-            if end.saturating_sub(from.get()) > COLD_BYTES {
-                // To look at these bytes may mean to wait for the disk.
-                let copy = tokio::task::spawn_blocking(move || part.to_vec()).await;
-                let copy = copy.map_err(io::Error::other)?;
-                write_both(&mut self.stream, &head, &copy).await?;
+            let length = if end.saturating_sub(from.get()) > COLD_BYTES {
+                // To verify and copy these bytes may mean to wait for the disk.
+                let core = Arc::clone(&self.core);
+                let read = move || core.store.log_part(from, left).map(|part| part.to_vec());
+                let copy = tokio::task::spawn_blocking(read).await;
+                self.write_part(&transfer, from, &copy.map_err(io::Error::other)??)
+                    .await?
             } else {
-                write_both(&mut self.stream, &head, &part).await?;
-            }
+                let part = self.core.store.log_part(from, left)?;
+                self.write_part(&transfer, from, &part).await?
+            };
             from = from.advance(length as u64);
             left -= length;
         }
         Ok(())
+    }
+
+    /// Writes one frame of a transfer; returns the length of its body.
+    async fn write_part(
+        &mut self,
+        transfer: &Transfer,
+        from: CommitLogOffset,
+        part: &[u8],
+    ) -> Result<usize, End> {
+        if part.is_empty() {
+            // The log was cut meanwhile: this broker is not master any more.
+            return Err(End::NotMaster);
+        }
+        write_both(&mut self.stream, &head_of(transfer, from, part.len()), part).await?;
+        Ok(part.len())
     }
 }
 

@@ -129,7 +129,8 @@ impl<'a> Ballot<'a> {
         let holding = longest.filter(|id| self.holds_confirmed(*id));
         let trusted = self.is_enough(&self.heard, |facts| self.is_trusted(facts));
         if let Some(winner) = holding.filter(|_| trusted) {
-            let complete = self.waited || self.is_back(self.electorate());
+            let complete =
+                self.waited || self.is_back(self.electorate()) || self.check_all_are_back().is_ok();
             return complete
                 .then_some((winner, Grounds::Longest))
                 .ok_or(WaitCause::RestartedMembers);

@@ -72,6 +72,8 @@ pub(crate) struct Proposal {
 impl Replication {
     /// Stamps a heartbeat, which is to be written to the sockets after this.
     pub(crate) fn stamp(&self, core: &Core) -> Option<Report> {
+        let storage_failed = core.storage_fault().is_some();
+        let damaged = core.store.has_damage();
         // Bounded by 64.
         let expected = core.settings.get().expected_members.get() as u32;
         let mut state = self.state();
@@ -90,7 +92,8 @@ impl Replication {
         };
         let end = core.store.log_bounds().end;
         let member = MemberReport {
-            storage_failed: state.membership_failed,
+            storage_failed: storage_failed || state.membership_failed,
+            damaged,
             expected,
             ..state.membership.report(now, end)
         };
@@ -168,7 +171,14 @@ impl Replication {
         (leads && me == state.id && heard.lease_millis.is_none()).then_some(heard.view.epoch)
     }
 
-    /// Tells the controllers that this master has stopped, and waits until one has heard it.
+    /// Whether a controller that leads has answered within the length of a lease.
+    pub(crate) fn hears_controllers(&self) -> bool {
+        let state = self.state();
+        let silence = state.heard_at.map(|at| self.now().since(at));
+        silence.is_some_and(|millis| millis < state.lease_millis)
+    }
+
+    /// Tells the controllers that this broker has stopped, and waits until one has heard it.
     pub(crate) async fn say_goodbye(&self) {
         {
             let mut state = self.state();

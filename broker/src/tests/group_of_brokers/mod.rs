@@ -1,5 +1,6 @@
 //! Whole brokers with replicas and a real controller, in one process on free ports.
 
+mod durability;
 mod failover;
 mod late_replica;
 mod load;

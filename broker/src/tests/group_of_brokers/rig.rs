@@ -13,6 +13,7 @@ use rmq_protocol::{
     body::HaRuntimeInfo,
     remoting::{Command, request_code as code},
 };
+use rmq_store::FaultHook;
 use rmq_types::SystemClock;
 use tempfile::TempDir;
 
@@ -74,16 +75,27 @@ impl Group {
 
     /// Starts another broker with such lines.
     pub(super) async fn join(&mut self, lines: &str) {
+        self.join_on(None, lines).await;
+    }
+
+    /// The same, on a disk that may fail.
+    pub(super) async fn join_on(&mut self, faults: Option<Arc<dyn FaultHook>>, lines: &str) {
         let address = &self.controller_address;
         let lines = format!(
             "enableControllerMode=true\ncontrollerAddr={address}\nslaveTimeout=20000\n{lines}"
         );
-        self.brokers.push(TestBroker::start_with(&lines).await);
+        self.brokers
+            .push(TestBroker::start_on(faults, &lines).await);
     }
 
     /// Ends the controller in order.
     pub(super) async fn stop_controller(&mut self) {
         self.controller.take().unwrap().shutdown().await;
+    }
+
+    /// Gives the stopped controller an empty volume.
+    pub(super) fn wipe_controller(&mut self) {
+        self.options.store_path.push("next");
     }
 
     /// Starts it again.

@@ -76,16 +76,18 @@ async fn a_fenced_master_refuses_sends_serves_readers_and_goes_on_when_the_fence
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn without_controllers_a_master_takes_nothing_after_its_lease_and_readers_go_on() {
+async fn a_master_that_neither_controllers_nor_replicas_confirm_takes_nothing_and_readers_go_on() {
     let mut group = Group::start(2, "", &[("masterLeaseMillis", "500")]).await;
     let master = group.in_sync(1).await;
     group.send_all("T", 0..5).await;
     // A new group of consumers would be a change.
     group.has_all(master, "T", 0..5).await;
     group.stop_controller().await;
+    group.brokers[1 - master].kill();
     group
         .until(async || (group.try_send(master, "T", "late").await == Some(14)).then_some(()))
         .await;
+    group.brokers[1 - master].start_again().await;
     group.has_all(master, "T", 0..5).await;
     group.start_controller().await;
     group.send_all("T", 5..10).await;

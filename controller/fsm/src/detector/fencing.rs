@@ -40,7 +40,9 @@ pub(super) fn holder_silence(
     };
     let silence = now.since(holder.heard_at);
     let left = holder.report().is_some_and(|report| report.leaving);
-    (silence < HOLDER_SILENCE_MILLIS && !left).then_some(silence)
+    // After a proxy closed its connection, a living holder is back with its next heartbeat.
+    let patience = HOLDER_SILENCE_MILLIS / if holder.connected { 1 } else { 2 };
+    (silence < patience && !left).then_some(silence)
 }
 
 impl Watch {

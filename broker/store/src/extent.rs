@@ -54,6 +54,8 @@ pub(crate) struct Evidence {
     /// The log had files, and has none now.
     emptied: bool,
     rebooted: bool,
+    /// Java may have written the log last. It leaves old records behind the end of a log that it truncated.
+    maybe_java: bool,
 }
 
 impl Evidence {
@@ -94,6 +96,7 @@ impl Evidence {
             began: checkpoint.inventory.map(|inventory| inventory.log_min),
             emptied: segments.is_empty() && checkpoint.queues_below.is_some(),
             rebooted: last_run.rebooted,
+            maybe_java: checkpoint.queues_below.is_none(),
         })
     }
 
@@ -109,12 +112,14 @@ impl Evidence {
     }
 
     /// Where the log goes on after the bad record at `at`, whose own end is `framed` if its lengths agree.
+    /// `previous` is the store time of the record before it.
     pub(crate) fn resume(
         &self,
         checker: &mut Checker<'_>,
         segments: &[Arc<Segment>],
         segment: &Segment,
         (at, framed): (u64, Option<u64>),
+        previous: i64,
     ) -> Result<u64, LogEnd> {
         let view = View::of(segment);
         let stored = at < self.stored;
@@ -124,17 +129,23 @@ impl Evidence {
             _ => {}
         }
         let limit = self.stored.max(framed.unwrap_or(at)) + SEARCH_BYTES;
-        let mut later = segments.iter().filter(|later| later.base > segment.base);
+        let later = || segments.iter().filter(|later| later.base > segment.base);
         let next = checker.next_sound(view, framed.unwrap_or(at + 1)..limit);
         let next = next.or_else(|| {
-            let goes_on = later.any(|later| {
-                let upto = limit.min(later.end());
-                let found = checker.next_sound(View::of(later), later.base..upto);
-                found.is_some()
-            });
+            let begun = later().any(|later| later.base < limit && first_record(later).is_some());
+            let goes_on = begun
+                || later().any(|later| {
+                    let range = later.base..limit.min(later.end());
+                    checker.next_sound(View::of(later), range).is_some()
+                });
             goes_on.then_some(segment.end())
         });
+        let is_stale = |next: u64| match walk::entry_at(view.at(next), next, 0, false) {
+            walk::Entry::Record(record, _) => record.stored_at < previous,
+            _ => true,
+        };
         match next {
+            Some(next) if !stored && self.maybe_java && is_stale(next) => Err(LogEnd::Last),
             Some(resumes) if !stored && self.rebooted && has_zero_sector(view, at..resumes) => {
                 Err(LogEnd::Hole { resumes })
             }

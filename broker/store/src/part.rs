@@ -64,7 +64,10 @@ pub(crate) fn read(core: &Core, from: u64, max: usize) -> Result<LogPart, ReadAt
     let left = end.checked_sub(from).ok_or(outside)?;
     let segment = core.chain.find(from).ok_or(outside)?;
     let mut len = left.min(segment.end() - from).min(max as u64);
-    if len > 0 && (from < core.integrity.fresh_from() || left > crate::read::NEAR) {
+    // A replica that keeps up asks for bytes that were written a moment ago, and costs no verification.
+    let checkpointed = core.queues_durable.load(Ordering::Acquire);
+    let old = from < checkpointed.max(core.integrity.fresh_from()) || left > crate::read::NEAR;
+    if len > 0 && old {
         len = scan::sound_until(core, &segment, from..from + len)? - from;
     }
     let start = (from - segment.base) as usize;

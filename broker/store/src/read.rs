@@ -1,8 +1,8 @@
 //! Reading a queue (`DefaultMessageStore.getMessage`): the nine statuses and where to go on.
 //!
 //! **Invariant:** reads never create a queue, never wait for a writer's disk, and hand out nothing
-//! above the confirm offset. Records are verified unless this process appended them recently and they are
-//! still in memory. The store does not filter by text; the caller's filter sees tags codes.
+//! above the confirm offset. Records are verified, unless the store is busy and this process appended them
+//! recently and they are still in memory. The store does not filter by text; the caller's filter sees tags codes.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -226,6 +226,8 @@ struct Scan<'a> {
     verifier: scan::Scan<'a>,
     /// Records below this offset are verified.
     verify_below: u64,
+    /// All others are too.
+    verify_all: bool,
     /// Entries were passed whose records are deleted or damaged.
     removed: bool,
     /// It ended at an entry that must be rebuilt.
@@ -263,6 +265,7 @@ impl<'a> Scan<'a> {
             outcome: ReadOutcome::empty(ReadStatus::NoMatchedMessage, request.offset, 0, 0),
             verifier,
             verify_below: core.integrity.fresh_from().max(cold_below),
+            verify_all: core.integrity.has_allowance(),
             removed: false,
             broken: false,
         }
@@ -301,6 +304,9 @@ impl<'a> Scan<'a> {
             }
         }
         self.outcome.next = at as i64;
+        if self.verify_all {
+            self.core.integrity.charge(self.outcome.bytes);
+        }
         if !self.outcome.messages.is_empty() {
             self.outcome.status = ReadStatus::Found;
         } else if self.removed && self.outcome.status == ReadStatus::NoMatchedMessage {
@@ -416,7 +422,8 @@ impl<'a> Scan<'a> {
             return Err(Missing::Elsewhere);
         }
         let stated = slice.get(record::QUEUE_OFFSET_AT..record::QUEUE_OFFSET_AT + 8);
-        if unit.offset >= self.verify_below && stated == Some(&index.to_be_bytes()) {
+        let recent = unit.offset >= self.verify_below && !self.verify_all;
+        if recent && stated == Some(&index.to_be_bytes()) {
             return Ok(slice);
         }
         match self.verifier.checker.check(View::of(segment), unit.offset) {

@@ -442,9 +442,10 @@ impl Recovery<'_> {
         bad: &Checked<'_>,
     ) -> io::Result<Option<u64>> {
         let (checker, found) = (&mut self.checker, (at, bad.end()));
+        let (segments, time) = (&self.segments, self.last_stored_at);
         let next = match self
             .evidence
-            .resume(checker, &self.segments, segment, found)
+            .resume(checker, segments, segment, found, time)
         {
             Ok(next) => next,
             Err(end) => {

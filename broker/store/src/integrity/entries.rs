@@ -72,6 +72,11 @@ pub(crate) fn check(core: &Core, scan: &Scan<'_>, framed: &Framed<'_>) -> io::Re
             let special = core.options.tags_code_of.as_ref();
             if stored != unit && special.and_then(|code| code(record)).is_none() {
                 store(core, scan, &queue, &[(index, unit)])?;
+            } else if index < queue.min(&core.table.files, core.chain.min())?
+                && unit.offset >= core.chain.min()
+            {
+                // A wrong entry further on misled the search for the queue's first message.
+                store(core, scan, &queue, &[(index, stored)])?;
             }
         }
         Some(stored) if resolves(core, &queue, index, stored) => return Ok(false),

@@ -19,7 +19,7 @@ use std::{
     ops::Range,
     sync::{
         Mutex,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
     },
 };
 
@@ -30,6 +30,10 @@ use crate::{core::Core, health::Source, lock::lock, options::FlushMode, storage:
 
 /// Checksums that may wait in memory. The scrub supplies those that are dropped.
 pub(crate) const PENDING_MAX: usize = 2_000_000;
+/// Bytes of recent records that are verified between two writes of checksums: 5 MiB a second by default.
+const ALLOWANCE: i64 = 256 * 1024;
+/// What a read costs on top of its bytes, for the system call that fetches checksums.
+const READ_COST: i64 = 4096;
 
 #[derive(Debug)]
 pub(crate) struct Integrity {
@@ -39,6 +43,9 @@ pub(crate) struct Integrity {
     pub(crate) hold: AtomicBool,
     /// Records from here on were appended recently by this process and are served from memory unverified.
     fresh_from: AtomicU64,
+    /// Bytes of such records that reads verify all the same, until the next refill. A store under light
+    /// load thus verifies everything, and one under heavy load pays a fixed, small price.
+    allowance: AtomicI64,
     /// Counts truncations and repairs.
     generation: AtomicU64,
     /// Checksums taken from the appender and not yet written. Held while checksum files change.
@@ -55,6 +62,7 @@ impl Integrity {
             damage,
             hold: AtomicBool::new(false),
             fresh_from: AtomicU64::new(log_end),
+            allowance: AtomicI64::new(ALLOWANCE),
             generation: AtomicU64::new(0),
             backlog: Mutex::default(),
             copied: Mutex::default(),
@@ -68,6 +76,16 @@ impl Integrity {
     /// From now on every read of a record below `offset` verifies it.
     pub(crate) fn verify_below(&self, offset: u64) {
         self.fresh_from.fetch_max(offset, Ordering::AcqRel);
+    }
+
+    /// Whether a read may verify recent records too. It must then be [charged](Self::charge).
+    pub(crate) fn has_allowance(&self) -> bool {
+        self.allowance.load(Ordering::Relaxed) > 0
+    }
+
+    pub(crate) fn charge(&self, bytes: usize) {
+        self.allowance
+            .fetch_sub(bytes as i64 + READ_COST, Ordering::Relaxed);
     }
 
     fn generation(&self) -> u64 {
@@ -84,6 +102,9 @@ impl Integrity {
 /// does not stop the caller: a record without a checksum is still valid.
 pub(crate) fn persist(core: &Core, sync: bool) {
     let integrity = &core.integrity;
+    // A large read overdraws the allowance, and later refills pay that back.
+    let refilled = (integrity.allowance.load(Ordering::Relaxed) + ALLOWANCE).min(ALLOWANCE);
+    integrity.allowance.store(refilled, Ordering::Relaxed);
     let written = write_pending(core)
         .and_then(|()| if sync { integrity.sums.sync() } else { Ok(()) })
         .and_then(|()| integrity.damage.save());

@@ -82,7 +82,7 @@ pub fn verify_folder(
     let total = evidence.claimed.saturating_sub(min);
     let mut report = VerifyReport::default();
     let (mut damaged, mut lost) = (Ranges::default(), Vec::new());
-    let mut at = min;
+    let (mut at, mut stored_at) = (min, 0);
     'log: for segment in &segments {
         if at < segment.base {
             lost.push(at..segment.base);
@@ -100,6 +100,7 @@ pub fn verify_folder(
             }
             at = match checker.check(View::of(segment), at) {
                 Checked::Sound(framed) => {
+                    stored_at = framed.record.stored_at;
                     report.records += 1;
                     report.body_only += u64::from(!framed.summed);
                     framed.range().end
@@ -107,7 +108,8 @@ pub fn verify_folder(
                 Checked::Filler => segment.end(),
                 bad => {
                     let found = (at, bad.end());
-                    let Ok(next) = evidence.resume(&mut checker, &segments, segment, found) else {
+                    let next = evidence.resume(&mut checker, &segments, segment, found, stored_at);
+                    let Ok(next) = next else {
                         break 'log;
                     };
                     damaged.add(at..next, segment.base..segment.end());

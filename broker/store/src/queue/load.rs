@@ -42,7 +42,7 @@ pub(crate) fn load(
     let min = first / UNIT as u64;
     let trusted = |index: u64| -> io::Result<bool> {
         let unit = files.unit(name, index)?;
-        Ok(unit.is_some_and(|unit| unit.is_blank() || unit.offset < below))
+        Ok(unit.is_some_and(|unit| unit.is_blank() || unit.end() <= below))
     };
     for (age, base) in bases.iter().rev().enumerate() {
         let start = base / UNIT as u64;

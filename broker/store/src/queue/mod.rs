@@ -400,6 +400,11 @@ impl Queue {
     pub(crate) fn replace(&self, files: &Files, units: &[(u64, Unit)]) -> io::Result<Vec<File>> {
         let in_files = {
             let mut state = lock(&self.state);
+            if let Some((index, last)) = units.last().filter(|(_, unit)| !unit.is_blank())
+                && index + 1 == state.next
+            {
+                state.last_offset = Some(last.offset);
+            }
             if state.gone {
                 return Ok(Vec::new());
             }

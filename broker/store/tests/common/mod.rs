@@ -1,6 +1,8 @@
 //! What the store's tests share: a clock that is set by hand, small options, a listener that counts.
 #![allow(dead_code, reason = "each test file uses its own part")]
 
+pub(crate) mod harm;
+
 use std::{
     net::SocketAddr,
     path::Path,

@@ -5,3 +5,4 @@ mod master;
 mod pair;
 mod replica;
 mod routing;
+mod vouching;

@@ -1,0 +1,328 @@
+//! Format 2: who is asked to fence, whose log an election relies on, and what a group waits for.
+
+#![expect(clippy::unwrap_used, reason = "helpers of tests fail the test")]
+
+mod rig;
+
+use std::collections::BTreeMap;
+
+use rig::{cluster, group, id, three};
+use rmq_controller_fsm::{
+    AckPolicy, BrokerGroup, Command, Detector, Enroll, Outcome, RegisterBroker, Snapshot, State,
+    StoredSnapshot, apply,
+    detector::{Action, ConnectionId, Heartbeat, LastHeard, OurHeartbeat},
+    settings_of,
+};
+use rmq_types::{
+    BrokerId, MasterEpoch, Moment, Timestamp,
+    member::{Claim, Contact, Continuity, Led, LogMark, MemberReport, VolumeId, WaitCause},
+};
+
+/// A running member: it fences what it is told to.
+#[derive(Clone, Copy)]
+struct Member {
+    end: i64,
+    may_lack: bool,
+    report: MemberReport,
+}
+
+/// A group of three in format 2, led by broker 1 in epoch 1, with its controllers' leader.
+struct World {
+    state: State,
+    detector: Detector,
+    members: BTreeMap<u64, Member>,
+    incarnations: BTreeMap<u64, u64>,
+    now: u64,
+}
+
+fn enroll(broker: u64, claim: Claim) -> Command {
+    Command::Enroll(Enroll {
+        registration: RegisterBroker {
+            cluster: cluster(),
+            group: group(),
+            broker: id(broker),
+            address: format!("10.0.0.{broker}:10911"),
+            master_alive: true,
+        },
+        claim,
+        at: Timestamp::from_millis(1),
+    })
+}
+
+impl World {
+    fn new(ack: AckPolicy) -> Self {
+        let mut state = three(ack);
+        apply(&mut state, &Command::Upgrade);
+        let (settings, heard) = (settings_of(&state), LastHeard::default());
+        let mut world = Self {
+            detector: Detector::lead(settings, Moment::default(), 1, &state, &heard),
+            state,
+            members: BTreeMap::new(),
+            incarnations: BTreeMap::new(),
+            now: 0,
+        };
+        for broker in 1..=3 {
+            let report = &mut world.start(broker, 1000).report;
+            report.continuity = Continuity::Unbroken;
+            report.contact = if broker == 1 {
+                Contact::Unknown
+            } else {
+                Contact::Linked
+            };
+        }
+        world.member(1).report.led = Some(Led {
+            epoch: MasterEpoch::new(1),
+            confirmed: LogMark {
+                offset: 1000,
+                epoch: MasterEpoch::new(1),
+            },
+            idle: false,
+        });
+        world.run(2000);
+        world
+    }
+
+    fn start(&mut self, broker: u64, end: i64) -> &mut Member {
+        let incarnation = self.incarnations.entry(broker).or_default();
+        *incarnation += 1;
+        let claim = Claim {
+            volume: VolumeId(broker),
+            incarnation: *incarnation,
+            epoch: MasterEpoch::new(1),
+            ..Claim::default()
+        };
+        assert_eq!(apply(&mut self.state, &enroll(broker, claim)).code(), 0);
+        let report = MemberReport {
+            volume: VolumeId(broker),
+            ..MemberReport::default()
+        };
+        self.members.insert(
+            broker,
+            Member {
+                end,
+                may_lack: false,
+                report,
+            },
+        );
+        self.member(broker)
+    }
+
+    fn member(&mut self, broker: u64) -> &mut Member {
+        self.members.get_mut(&broker).unwrap()
+    }
+
+    fn close(&mut self, broker: u64) {
+        let now = Moment::from_millis(self.now);
+        self.detector.closed(now, &self.state, ConnectionId(broker));
+    }
+
+    fn kill(&mut self, broker: u64) {
+        self.members.remove(&broker);
+        self.close(broker);
+        for member in self.members.values_mut().filter(|_| broker == 1) {
+            member.report.contact = Contact::Lost;
+        }
+    }
+
+    fn kill_all(&mut self) {
+        for broker in [3, 2, 1] {
+            self.kill(broker);
+        }
+        self.run(60_000);
+    }
+
+    /// Lets time pass, in which running members send heartbeats and the leader's proposals are applied.
+    fn run(&mut self, millis: u64) {
+        for _ in 0..millis / 50 {
+            self.now += 50;
+            let now = Moment::from_millis(self.now);
+            for (broker, member) in &mut self.members {
+                let heartbeat = Heartbeat {
+                    group: group(),
+                    broker: id(*broker),
+                    connection: ConnectionId(*broker),
+                    epoch: 1,
+                    max_offset: member.end,
+                    priority: 0,
+                    timeout_millis: None,
+                    ours: Some(OurHeartbeat {
+                        incarnation: self.incarnations[broker],
+                        sequence: self.now,
+                        may_lack: member.may_lack,
+                        member: Some(member.report),
+                        ..OurHeartbeat::default()
+                    }),
+                };
+                self.detector.heartbeat(now, &self.state, &heartbeat);
+                let answer = self.detector.confirm(now, &self.state, &heartbeat);
+                let fence = answer.directive.unwrap().fence;
+                member.report.fenced = fence.unwrap_or(member.report.fenced);
+            }
+            for action in self
+                .detector
+                .tick(now, Timestamp::from_millis(0), &self.state)
+            {
+                match action {
+                    Action::Elect(election) => {
+                        apply(&mut self.state, &Command::ElectMaster(election));
+                        self.detector.decided(&group());
+                    }
+                    Action::Record(progress) => {
+                        apply(&mut self.state, &Command::Record(progress));
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    fn group(&self) -> &BrokerGroup {
+        self.state.group(&group()).unwrap()
+    }
+
+    fn master(&self) -> Option<u64> {
+        self.group().master().map(BrokerId::get)
+    }
+
+    fn cause(&self) -> Option<WaitCause> {
+        let now = Moment::from_millis(self.now);
+        Some(self.detector.waiting(now, &self.state, &group())?.cause)
+    }
+}
+
+const QUORUM: AckPolicy = AckPolicy::Quorum(2);
+
+#[test]
+fn a_master_that_its_replicas_still_hear_outlives_a_closed_connection_and_its_lease() {
+    let mut world = World::new(QUORUM);
+    let master = world.members.remove(&1).unwrap();
+    world.close(1);
+    world.run(4500);
+    world.members.insert(1, master);
+    world.run(10_000);
+    assert_eq!((world.master(), world.group().epoch().get()), (Some(1), 1));
+}
+
+#[test]
+fn a_master_that_its_replicas_cannot_reach_is_succeeded_without_waiting_for_its_lease() {
+    let mut world = World::new(QUORUM);
+    world.member(3).end = 1010;
+    world.kill(1);
+    world.run(150);
+    assert_eq!(world.master(), Some(3));
+}
+
+#[test]
+fn a_master_that_acknowledges_alone_is_succeeded_only_after_its_lease() {
+    let mut world = World::new(AckPolicy::Async);
+    world.kill(1);
+    world.run(2950);
+    assert_eq!(world.master(), Some(1));
+    world.run(200);
+    assert_eq!(world.master(), Some(2));
+}
+
+#[test]
+fn restarted_members_wait_for_the_rest_of_the_set_counting_from_their_return() {
+    let mut world = World::new(QUORUM);
+    world.kill_all();
+    world.start(2, 1000);
+    world.run(60_000);
+    assert_eq!(world.cause(), Some(WaitCause::MembersDown));
+    world.start(3, 1000);
+    world.run(29_000);
+    assert_eq!(world.cause(), Some(WaitCause::RestartedMembers));
+    world.run(2000);
+    assert_eq!(world.master(), Some(2));
+}
+
+#[test]
+fn a_member_below_the_remembered_confirm_offset_is_never_relied_on() {
+    let mut world = World::new(QUORUM);
+    world.kill_all();
+    world.start(2, 600);
+    world.start(3, 1000);
+    world.run(120_000);
+    assert_eq!(world.cause(), Some(WaitCause::UntrustedMembers));
+    world.start(1, 1020);
+    world.run(200);
+    assert_eq!(world.master(), Some(1));
+    assert!(!world.group().history().last().unwrap().incomplete);
+}
+
+#[test]
+fn after_a_power_cut_of_all_members_the_longest_log_is_elected_once_all_are_back() {
+    let mut world = World::new(QUORUM);
+    world.kill_all();
+    world.start(1, 900).may_lack = true;
+    world.start(2, 800).may_lack = true;
+    world.run(120_000);
+    assert_eq!(world.cause(), Some(WaitCause::UntrustedMembers));
+    world.start(3, 950).may_lack = true;
+    world.run(200);
+    assert_eq!(world.master(), Some(3));
+    assert!(world.group().history().last().unwrap().incomplete);
+}
+
+#[test]
+fn a_master_with_failed_storage_stays_until_a_healthy_member_can_succeed_it() {
+    let mut world = World::new(AckPolicy::AllInSync);
+    for broker in 1..=3 {
+        world.member(broker).report.storage_failed = true;
+    }
+    world.run(10_000);
+    assert_eq!(world.master(), Some(1));
+    world.member(3).report.storage_failed = false;
+    world.run(200);
+    assert_eq!(world.master(), Some(3));
+}
+
+#[test]
+fn an_id_is_refused_to_another_volume_and_the_state_stays_as_it_was() {
+    let mut world = World::new(QUORUM);
+    let before = world.state.clone();
+    let claim = Claim {
+        volume: VolumeId(99),
+        epoch: MasterEpoch::new(1),
+        ..Claim::default()
+    };
+    let outcome = apply(&mut world.state, &enroll(2, claim));
+    assert!(matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+    assert_eq!(world.state, before);
+}
+
+#[test]
+fn controllers_without_state_continue_above_the_highest_epoch_and_id_that_a_member_knows() {
+    let mut state = State::default();
+    apply(&mut state, &Command::Upgrade);
+    for (broker, epoch) in [(4, 7), (5, 9)] {
+        let claim = Claim {
+            volume: VolumeId(broker),
+            epoch: MasterEpoch::new(epoch),
+            members: [4, 5, 6]
+                .map(|raw| (id(raw), format!("10.0.0.{raw}:10911")))
+                .into(),
+            ..Claim::default()
+        };
+        assert_eq!(apply(&mut state, &enroll(broker, claim)).code(), 0);
+    }
+    let rebuilt = state.group(&group()).unwrap();
+    assert_eq!((rebuilt.epoch().get(), rebuilt.master()), (9, None));
+    assert_eq!(state.next_broker_id(&group()), id(7));
+    assert_eq!(state.check(), Ok(()));
+}
+
+#[test]
+fn a_state_is_written_in_format_1_until_it_is_upgraded_and_both_formats_read_back() {
+    let old = three(QUORUM);
+    let text = serde_json::to_string(&Snapshot::of(&old)).unwrap();
+    assert!(text.contains("\"version\":1"), "{text}");
+    for added in ["fencing", "holder", "replaced", "\"log\"", "incomplete"] {
+        assert!(!text.contains(added), "{added} in {text}");
+    }
+    let new = World::new(QUORUM).state;
+    let text = serde_json::to_string(&Snapshot::of(&new)).unwrap();
+    assert!(text.contains("\"version\":2"), "{text}");
+    let stored: StoredSnapshot = serde_json::from_str(&text).unwrap();
+    assert_eq!(stored.into_state(), Ok(new));
+}

@@ -7,7 +7,7 @@ use rmq_protocol::{
     json::JsonError,
     remoting::{Command, response_code},
 };
-use rmq_store::AppendError;
+use rmq_store::{AppendError, ReadAtError};
 use rmq_types::NameError;
 
 use crate::{
@@ -92,6 +92,11 @@ impl Failure {
             self.remark
         );
         Self { remark, ..self }
+    }
+
+    /// Code 1 for a record that is there but damaged; `None` for other errors.
+    pub(crate) fn damaged(error: ReadAtError) -> Option<Self> {
+        matches!(error, ReadAtError::Damaged(_)).then(|| Self::system(error.to_string()))
     }
 
     /// Code 16.

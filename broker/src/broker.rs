@@ -23,6 +23,7 @@ use crate::{
     handler::send::OwnFields,
     hold::Holds,
     identity::{Identity, is_host_name, local_ip},
+    integrity::{self, Integrity},
     local_time,
     metadata::{
         ConfigTable, LoadError, OffsetTable, PersistError, RequestModes, WriteHealth,
@@ -156,6 +157,8 @@ impl Broker {
         let mut tasks = JoinSet::new();
         tasks.spawn(register::run(Arc::clone(&core), client.clone(), asks));
         tasks.spawn(upkeep::run(Arc::clone(&core)));
+        tasks.spawn(integrity::scrub(Arc::clone(&core)));
+        tasks.spawn(integrity::repair(Arc::clone(&core)));
         let group = replication::start(&core, for_replicas)?;
         let scheduler = start_thread(&core, "schedule", schedule::run)?;
         let popper = start_thread(&core, "pop", |core| pop::run(core))?;
@@ -498,6 +501,7 @@ fn store_options(settings: &Settings, identity: &Identity) -> Result<StoreOption
     options.message_bytes_max = rmq_types::limits::FRAME_BYTES_MAX;
     options.utc_offset = local_time::utc_offset;
     options.check_crc_on_recover = settings.check_crc_on_recover;
+    options.saved_bytes_max = settings.saved_tails_max_bytes.get().unsigned_abs();
     options.index_enabled = settings.message_index_enable;
     options.index_slots = settings.max_hash_slot_num.get() as u32;
     options.index_entries = settings.max_index_num.get() as u32;
@@ -586,6 +590,7 @@ fn open(
         identity,
         clock,
         store,
+        integrity: Integrity::open(&folder),
         topics,
         groups: ConfigTable::open(&folder)?,
         offsets: OffsetTable::open(&folder)?,
@@ -619,6 +624,7 @@ fn open(
     core.arrivals.attach(&core);
     core.topics.report_to(&core.write_health);
     core.groups.report_to(&core.write_health);
+    core.apply_damage_policy();
     core.check_tables(no_topics);
     if core.replication.is_none() {
         lead_alone(&core, report.clean)?;

@@ -27,6 +27,7 @@ use crate::{
     handler::send::OwnFields,
     hold::Holds,
     identity::Identity,
+    integrity::Integrity,
     metadata::{Changed, ConfigTable, OffsetTable, PersistError, RequestModes, WriteHealth},
     metrics::{CreateTimes, RpcLatency},
     parked::Parked,
@@ -55,6 +56,8 @@ pub(crate) struct Core {
     pub clock: Arc<dyn Clock>,
     /// Messages.
     pub store: MessageStore,
+    /// Scrubbing and repair of the log.
+    pub integrity: Integrity,
     /// Topics.
     pub topics: ConfigTable<TopicConfig>,
     /// Subscription groups.
@@ -172,7 +175,7 @@ impl Core {
 
     /// Why the volume cannot be written or read now, if it cannot. Waits for no disk.
     pub(crate) fn storage_fault(&self) -> Option<String> {
-        self.store.poison().or_else(|| self.write_health.fault())
+        self.store.io_fault().or_else(|| self.write_health.fault())
     }
 
     /// Whether an answer waits after its message was appended: for the disk, or for replicas.

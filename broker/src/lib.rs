@@ -15,6 +15,7 @@ mod core;
 mod handler;
 mod hold;
 mod identity;
+mod integrity;
 mod local_time;
 mod metadata;
 mod metrics;
@@ -39,5 +40,5 @@ mod work;
 mod tests;
 
 pub use broker::{Broker, Endpoints, Probe, StartError, in_force};
-pub use rmq_store::container_memory;
+pub use rmq_store::{container_memory, verify_folder};
 pub use starting::Starting;

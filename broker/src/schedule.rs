@@ -311,7 +311,7 @@ fn deliver_level(core: &Core, level: i32) -> Next {
             }
             due_in.get().is_none()
         };
-        let outcome = core.store.read(&ReadRequest {
+        let outcome = core.read_queue(&ReadRequest {
             topic: system::SCHEDULE_TOPIC,
             queue_id: queue,
             offset,

@@ -34,6 +34,7 @@ pub(crate) fn of_store(settings: &Settings) -> Result<Tuning, String> {
 pub(crate) fn apply(core: &Core) -> Result<(), String> {
     let settings = core.settings.get();
     core.store.retune(of_store(&settings)?);
+    core.apply_damage_policy();
     lock(&core.holds).set_max(settings.held_pulls_max.get() as usize);
     Ok(())
 }

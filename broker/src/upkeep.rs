@@ -34,6 +34,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         interval.tick().await;
         ticks += 1;
         answer_overdue(&core);
+        core.integrity.check(&core.store);
         core.pulse.beat(Instant::now());
         let now = core.now();
         if let Some(done) = writing.take_if(|writing| writing.is_finished())
@@ -92,6 +93,7 @@ fn expire(core: &Arc<Core>) {
 pub(crate) fn write_all(core: &Core) {
     // The last write of a stop waits for one that still runs.
     let _one_at_a_time = lock(&core.writing);
+    core.integrity.count_tails(&core.store);
     let mark = replication::mark(core);
     let mut written = true;
     for outcome in [

@@ -133,6 +133,10 @@ settings! {
     Restart max_hash_slot_num: Int<1, 100_000_000> = int(5_000_000), "maxHashSlotNum", "Slots of a key index file.";
     Restart max_index_num: Int<2, 400_000_000> = int(20_000_000), "maxIndexNum", "Entries of a key index file.";
     Restart check_crc_on_recover: bool = true, "checkCRCOnRecover", "Whether recovery checks bodies.";
+    Live scrub_bytes_per_second: Int<0, { 1 << 40 }> = int(4_194_304), "scrubBytesPerSecond", "Bytes of the log that the background scrub verifies per second; 0 turns it off.";
+    Live scrub_interval_seconds: Int<0, 31_536_000> = int(86_400), "scrubIntervalSeconds", "Seconds between the end of one pass of the scrub and the beginning of the next.";
+    Live skip_damaged_records: bool = false, "skipDamagedRecords", "Whether readers skip a damaged message although a member that does not answer may have a good copy.";
+    Restart saved_tails_max_bytes: Int<1_048_576, { i64::MAX }> = int(1 << 30), "savedTailsMaxBytes", "Most bytes of truncated log that are kept for resending.";
     Restart access_message_in_memory_max_ratio: Int<0, 100> = int(40), "accessMessageInMemoryMaxRatio", "Share of memory within which a reader does not lag.";
     Live max_transfer_bytes_in_memory: Bytes32 = int(262_144), "maxTransferBytesOnMessageInMemory", "Most bytes of a pull near the end of the log.";
     Live max_transfer_count_in_memory: Int<1, 4096> = int(32), "maxTransferCountOnMessageInMemory", "Most messages of a pull near the end of the log.";

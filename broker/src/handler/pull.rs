@@ -90,6 +90,10 @@ fn answer(
         fetch(core, settings, call, admitted, &outcome, out);
         return;
     }
+    if let Some(failure) = core.awaited_repair(&header.topic, header.queue_id as u32, &outcome) {
+        refuse(core, call, &failure.into(), out);
+        return;
+    }
     // Without a master the client would be back here at once.
     let masterless = is_left_to_master(&outcome, header.queue_offset)
         && core
@@ -399,9 +403,7 @@ fn read(
         };
     }
     let wanted = |code| filter.admits_code(code);
-    let mut outcome = core
-        .store
-        .read_in_memory(&request(settings, header, &wanted));
+    let mut outcome = core.read_queue_in_memory(&request(settings, header, &wanted));
     stay_in_place(core, header, &mut outcome);
     if let TagFilter::Tags(_) = filter {
         recheck(&mut outcome, filter);

@@ -8,7 +8,7 @@ use rmq_protocol::{
 };
 
 use super::{Call, admin, client, offset, pop, queue_lock, send_back};
-use crate::{answer::Answer, core::Core, replication};
+use crate::{answer::Answer, core::Core, integrity, replication};
 
 /// A handler.
 pub(crate) type Handler = fn(&Arc<Core>, &Call<'_>) -> Answer;
@@ -53,6 +53,6 @@ pub(crate) fn handler_of(request_code: i32) -> Option<Kind> {
         replication::QUEUE_ENDS => Slow(replication::queue_ends),
         code::GET_BROKER_HA_STATUS => Quick(replication::ha_status),
         code::GET_BROKER_EPOCH_CACHE => Quick(replication::epoch_cache),
-        other => return admin::handler_of(other),
+        other => return admin::handler_of(other).or_else(|| integrity::handler_of(other)),
     })
 }

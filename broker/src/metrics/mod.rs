@@ -6,6 +6,7 @@
 mod created;
 mod group;
 mod histogram;
+mod integrity;
 mod labels;
 mod lag;
 mod page;
@@ -64,6 +65,7 @@ pub(crate) fn render(core: &Core) -> String {
     outgoing(&mut page, &core.stats);
     connections(&mut page, core);
     storage(&mut page, core);
+    integrity::figures(&mut page, core);
     lags(&mut page, core);
     pop::figures(&mut page, core);
     group::figures(&mut page, core);

@@ -148,7 +148,7 @@ fn prepare(core: &Core, cell: &Cell, copy: Copy) -> Result<Ready, Copied> {
 
 /// The message at exactly this offset.
 fn read(core: &Core, cell: &Cell, offset: QueueOffset) -> Result<RecordSlice, Copied> {
-    let outcome = core.store.read(&ReadRequest {
+    let outcome = core.read_queue(&ReadRequest {
         topic: cell.place.stored.as_str(),
         queue_id: cell.place.queue,
         offset: offset.get() as i64,
@@ -165,8 +165,8 @@ fn read(core: &Core, cell: &Cell, offset: QueueOffset) -> Result<RecordSlice, Co
     };
     match (outcome.status, outcome.messages.into_iter().next()) {
         (ReadStatus::Found, Some(slice)) if exact => Ok(slice),
-        // The queue's file could not be read: perhaps later.
-        (ReadStatus::OffsetFoundNull, _) => Err(Copied::Failed),
+        // The queue's file could not be read, or the message waits for a repair: perhaps later.
+        (ReadStatus::OffsetFoundNull | ReadStatus::Damaged, _) => Err(Copied::Failed),
         // After a start it may be read again only when enough replicas say that they have it.
         _ if is_hidden() => Err(Copied::Failed),
         _ => Err(Copied::Gone),

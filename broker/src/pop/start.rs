@@ -119,7 +119,7 @@ fn recover_queue(
     let topic = core.pops.revive.topic();
     let mut at = from.get() as i64;
     loop {
-        let outcome = core.store.read(&ReadRequest {
+        let outcome = core.read_queue(&ReadRequest {
             topic,
             queue_id: number.into(),
             offset: at,

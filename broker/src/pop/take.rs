@@ -347,11 +347,11 @@ fn read(
 
 fn read_store(core: &Core, request: &ReadRequest<'_>, waits: bool) -> ReadOutcome {
     if !waits {
-        return core.store.read_in_memory(request);
+        return core.read_queue_in_memory(request);
     }
     // The disk is waited for before messages become invisible, not while they are written.
     core.store.fetch(request);
-    core.store.read(request)
+    core.read_queue(request)
 }
 
 /// `None`: the pop took too long, its messages are another one's; or a fence came since it was let in.
@@ -420,7 +420,10 @@ pub(crate) fn is_ready(core: &Core, wish: &Wish) -> bool {
             cell.note_missed();
             return false;
         }
-        state.queue.is_ready(now, &bounds, wish.order_ask())
+        let ready = state.queue.is_ready(now, &bounds, wish.order_ask());
+        let next = ready.then(|| state.queue.peek_from(&bounds).get() as i64);
+        drop(state);
+        next.is_some_and(|next| !core.waits_for_repair(topic, place.queue, next))
     })
 }
 

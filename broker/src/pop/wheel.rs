@@ -34,7 +34,7 @@ pub(super) fn deliver(core: &Core) {
     let delivered_before = timer_time(Path::new(&folder));
     let mut copied = 0_u64;
     while at < end {
-        let outcome = core.store.read(&ReadRequest {
+        let outcome = core.read_queue(&ReadRequest {
             topic: TIMER_TOPIC,
             queue_id: 0,
             offset: at,
@@ -50,6 +50,10 @@ pub(super) fn deliver(core: &Core) {
                     return;
                 }
             }
+        }
+        if outcome.status == ReadStatus::Damaged {
+            tracing::error!("checkpoints of the Java broker's timer wait for a repair of the log");
+            return;
         }
         if outcome.next <= at || outcome.status == ReadStatus::NoMatchedLogicQueue {
             break;

@@ -363,7 +363,9 @@ async fn take_whole(
             return Ok(());
         }
         // No deletion of a topic may be passed over.
-        take_changes(&core, &replication.metadata, &mut taking)?;
+        if !take_changes(&core, &replication.metadata, &mut taking, OnDamage::Wait)? {
+            return Err(AskError::Behind);
+        }
         core.topics.take_over(&topics)?;
         core.groups.take_over(&groups)?;
         core.offsets.take_over(offsets);
@@ -436,24 +438,50 @@ fn follow_changes(core: &Core, replication: &Replication) {
     let mut taking = lock(&replication.metadata.taking);
     // The role may have changed while this waited.
     if !replication.is_master()
-        && let Err(error) = take_changes(core, &replication.metadata, &mut taking)
+        && let Err(error) = take_changes(core, &replication.metadata, &mut taking, OnDamage::Wait)
     {
         tracing::error!(%error, "a change of the master was not taken over, trying again");
     }
 }
 
-fn take_changes(core: &Core, shared: &Shared, taking: &mut Taking) -> Result<(), PersistError> {
+/// What to do at a damaged change that may still be repaired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OnDamage {
+    Wait,
+    /// Repairs need a master, so a member that is elected cannot wait. It merges its peers' tables later.
+    Skip,
+}
+
+/// Says whether it came to the end of the changes.
+fn take_changes(
+    core: &Core,
+    shared: &Shared,
+    taking: &mut Taking,
+    on_damage: OnDamage,
+) -> Result<bool, PersistError> {
     let topic = shared.topic.as_str();
     loop {
-        let outcome = core.store.read(&ReadRequest {
+        let request = ReadRequest {
             topic,
             queue_id: 0,
             offset: taking.next,
             max_messages: 64,
             max_bytes: 4 << 20,
             filter: &|_| true,
-        });
+        };
+        let outcome = core.read_queue(&request);
+        if outcome.status == ReadStatus::Damaged {
+            if on_damage == OnDamage::Wait {
+                return Ok(false);
+            }
+            core.note_skip(&request, outcome.next);
+            taking.skipped_to(core, shared, outcome.next + 1);
+            continue;
+        }
         for (record, index) in outcome.messages.iter().zip(&outcome.queue_offsets) {
+            if *index > taking.next {
+                taking.skipped_to(core, shared, *index);
+            }
             match take_record(core, shared, record, taking) {
                 Ok(()) => {}
                 Err(TakeOverError::Persist(error)) => return Err(error),
@@ -483,13 +511,13 @@ fn take_changes(core: &Core, shared: &Shared, taking: &mut Taking) -> Result<(),
             }
             _ => {
                 outcome.next > taking.next && {
-                    taking.next = outcome.next;
+                    taking.skipped_to(core, shared, outcome.next);
                     true
                 }
             }
         };
         if !goes_on {
-            return Ok(());
+            return Ok(true);
         }
     }
 }
@@ -596,7 +624,7 @@ pub(super) fn lead(
 ) -> Result<(), PersistError> {
     let mut taking = lock(&replication.metadata.taking);
     let shared = &replication.metadata;
-    take_changes(core, shared, &mut taking)?;
+    take_changes(core, shared, &mut taking, OnDamage::Skip)?;
     // The first master of a group has nothing to lack.
     if core.store.max_offset().get() == 0 {
         shared.set_incomplete(false);
@@ -695,7 +723,12 @@ pub(crate) fn store_mark(core: &Core, mark: i64) -> Result<(), PersistError> {
 
 /// Keeps log files from expiring that hold changes from `mark` on: the tables on the disk lack those.
 fn keep_log(core: &Core, shared: &Shared, mark: i64) {
-    let _ = (core, shared, mark);
+    // Taken first: a change that is appended meanwhile lies behind it.
+    let end = core.store.max_offset();
+    let first = core.store.min_queue_offset(&shared.topic, 0).unwrap_or(0);
+    if let Ok(at) = core.store.log_offset_of(&shared.topic, 0, mark.max(first)) {
+        core.store.keep_log_from(Some(at.unwrap_or(end)));
+    }
 }
 
 #[cfg(test)]

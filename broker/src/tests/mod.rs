@@ -13,6 +13,7 @@ mod bad_send;
 mod busy;
 mod client;
 mod config;
+mod damage;
 mod delay;
 mod figures;
 mod filter;

@@ -33,6 +33,8 @@ pub mod switchover;
 mod target;
 mod topic;
 mod topic_delete;
+mod truncated;
+mod verify;
 
 pub use address::{AddressError, parse_addresses};
 pub use answers::{Answer, Answers};
@@ -60,3 +62,5 @@ pub use survey::{GroupSight, MemberSight, NameServerSight, Survey};
 pub use target::{BrokerRef, Scope, Target};
 pub use topic::{QueueStatus, TopicChange, TopicOutcome, TopicSettings};
 pub use topic_delete::{NameServerAnswer, TopicDeletion};
+pub use truncated::{ResendError, ResendOutcome, ResendTail, Resent};
+pub use verify::{Verified, VerifyError, VerifyOptions};

@@ -81,7 +81,7 @@ pub(super) fn by_offset(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     let record = core
         .store
         .read_at(CommitLogOffset::new(offset))
-        .map_err(|_| none())?;
+        .map_err(|error| Failure::damaged(error).unwrap_or_else(none))?;
     Ok(success().with_body(record.to_vec()))
 }
 

@@ -79,7 +79,7 @@ fn record_of(core: &Core, id: &str) -> Result<Vec<u8>, Failure> {
     let record = core
         .store
         .read_at(CommitLogOffset::new(offset))
-        .map_err(|_| none())?;
+        .map_err(|error| Failure::damaged(error).unwrap_or_else(none))?;
     Ok(record.to_vec())
 }
 

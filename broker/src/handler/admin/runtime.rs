@@ -175,6 +175,12 @@ fn store(core: &Core, table: &mut Table) {
     if let Some(fault) = fault {
         table.put("storageFault", fault);
     }
+    let damage = core.store.damage();
+    table.put("damagedRanges", damage.ranges.len());
+    table.put("damageFound", damage.found_total);
+    table.put("damageRepaired", damage.repaired_total);
+    table.put("damagedRecordsSkipped", core.integrity.skipped());
+    table.put("savedTails", core.store.saved_tails().len());
     table.put("commitLogMinOffset", state.log_min);
     table.put("commitLogMaxOffset", state.log_end);
     table.put("dispatchBehindBytes", state.index_behind);

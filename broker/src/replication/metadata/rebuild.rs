@@ -89,6 +89,13 @@ impl Core {
 }
 
 impl Taking {
+    /// Goes on at `next` without the records before it, which are damaged or discarded.
+    pub(super) fn skipped_to(&mut self, core: &Core, shared: &Shared, next: i64) {
+        self.missed(shared);
+        core.pops.group_marks.forget();
+        self.next = next;
+    }
+
     /// Records were skipped: the tables lack them, and a snapshot that had begun is broken.
     pub(super) fn missed(&mut self, shared: &Shared) {
         self.whole_of = None;

@@ -1,6 +1,6 @@
 //! Members whose `config/` folder has lost files or was rolled back.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, time::Duration};
 
 use rmq_protocol::remoting::{request_code as code, response_code};
 
@@ -110,15 +110,6 @@ async fn grow(group: &Group) {
     }
 }
 
-fn remove_log_files(store: &Path, count: usize) {
-    let files = fs::read_dir(store.join("commitlog")).unwrap();
-    let mut files: Vec<_> = files.map(|entry| entry.unwrap().path()).collect();
-    files.sort();
-    for file in &files[..count] {
-        fs::remove_file(file).unwrap();
-    }
-}
-
 fn log_holds(store: &Path, text: &[u8]) -> bool {
     let mut files = fs::read_dir(store.join("commitlog")).unwrap();
     files.any(|entry| {
@@ -132,14 +123,13 @@ async fn tables_are_rebuilt_from_a_snapshot_when_their_changes_have_expired() {
     let group = pair("").await;
     fill(&group).await;
     grow(&group).await;
-    let store = group.brokers[0].folder();
-    group
-        .until(async || log_holds(store, b"snapshotEnd").then_some(()))
-        .await;
-    let lose = |store: &Path| {
-        remove_log_files(store, 1);
-        fs::remove_dir_all(store.join("config")).unwrap();
-    };
+    let master = &group.brokers[0];
+    master.let_pass(Duration::from_hours(100));
+    ok(master.ask(code::DELETE_EXPIRED_COMMITLOG).await);
+    assert_ne!(master.runtime("commitLogMinOffset").await, "0");
+    let has_snapshot = async || log_holds(master.folder(), b"snapshotEnd").then_some(());
+    group.until(has_snapshot).await;
+    let lose = |store: &Path| fs::remove_dir_all(store.join("config")).unwrap();
     rebuilds_from_its_log(group, lose).await;
 }
 

@@ -7,6 +7,7 @@ mod load;
 mod lost_tables;
 mod pop_handover;
 mod popping;
+mod repair;
 mod rig;
 mod roles;
 mod routes;

@@ -23,6 +23,8 @@ mod status;
 mod switchover;
 mod time;
 mod topic;
+mod truncated;
+mod verify;
 mod view;
 
 use anyhow::Context as _;
@@ -78,6 +80,11 @@ enum Verb {
     /// Offsets of a group: reset
     #[command(subcommand)]
     Offset(offset::OffsetVerb),
+    /// Check every record of the brokers' logs now and repair damage, or check a store folder
+    Verify(verify::VerifyArgs),
+    /// Log tails that brokers saved before truncating them: list, resend, delete
+    #[command(subcommand)]
+    Truncated(truncated::TruncatedVerb),
 }
 
 pub(crate) fn run(args: AdminArgs) -> anyhow::Result<()> {
@@ -102,5 +109,7 @@ async fn perform(args: AdminArgs) -> anyhow::Result<()> {
         Verb::Elect(args) => switchover::elect(&admin, &args, out).await,
         Verb::Controller(args) => controller::run(&admin, &args, out).await,
         Verb::Offset(verb) => offset::run(&admin, &verb, out).await,
+        Verb::Verify(args) => verify::run(&admin, &args, out).await,
+        Verb::Truncated(verb) => truncated::run(&admin, &verb, out).await,
     }
 }

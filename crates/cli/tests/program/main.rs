@@ -7,6 +7,8 @@ mod bench;
 #[cfg(test)]
 mod gateway;
 #[cfg(test)]
+mod integrity;
+#[cfg(test)]
 mod memory;
 #[cfg(test)]
 mod program;

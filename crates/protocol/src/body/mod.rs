@@ -11,6 +11,7 @@ mod connection;
 mod group;
 mod heartbeat;
 mod inspect;
+mod integrity;
 mod lists;
 mod object_key;
 mod offsets;
@@ -74,6 +75,7 @@ pub use inspect::{
     ConsumerRunningInfo, PopProcessQueueInfo, ProcessQueueInfo, QueryConsumeQueueResponse,
     QuerySubscriptionResponse,
 };
+pub use integrity::{LogDamage, SavedTailInfo, SavedTails, Verification};
 pub use lists::{ConsumerIdList, GroupList, KvConfigFile, KvTable, TopicList};
 pub use offsets::{
     ConsumerOffsets, ConsumerStatusBody, CorrectionOffsets, DelayOffsets, QueueOffsetForC,

@@ -1,0 +1,87 @@
+//! Damage in the log: finding it, repairing it from other members, and what readers do meanwhile.
+//!
+//! | file | what it owns |
+//! |---|---|
+//! | `scrub` | passes over the log, in the background and on request |
+//! | `repair` | fetching damaged ranges from members that have them |
+//! | `read` | whether a reader waits in front of a damaged record or skips it |
+//! | `requests` | what members and administrators ask, also about saved tails |
+//!
+//! **Invariant:** a damaged record is never served. It is skipped only when no repair can come or an
+//! administrator says so, and every skip is logged and counted.
+
+mod read;
+mod repair;
+mod requests;
+mod scrub;
+
+use std::{
+    path::Path,
+    sync::{
+        Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use tokio::sync::Notify;
+
+pub(crate) use repair::run as repair;
+pub(crate) use requests::handler_of;
+pub(crate) use scrub::run as scrub;
+
+/// The state of scrubbing and repair.
+#[derive(Debug)]
+pub(crate) struct Integrity {
+    scrub: scrub::Scrub,
+    /// Damaged ranges of which no member has a good copy.
+    lost: Mutex<Vec<rmq_store::DamagedRange>>,
+    /// Held during a round of repairs.
+    repairing: tokio::sync::Mutex<()>,
+    /// The store knows of damage.
+    damaged: Notify,
+    skipped: AtomicU64,
+    /// Kept here because metrics must not wait for the disk.
+    saved_tails: AtomicU64,
+}
+
+impl Integrity {
+    /// With the progress of the scrub in `folder`.
+    pub(crate) fn open(folder: &Path) -> Self {
+        Self {
+            scrub: scrub::Scrub::open(folder),
+            lost: Mutex::default(),
+            repairing: tokio::sync::Mutex::default(),
+            damaged: Notify::new(),
+            skipped: AtomicU64::new(0),
+            saved_tails: AtomicU64::new(0),
+        }
+    }
+
+    /// Has repairs begin if the store has found damage. Cheap enough for every tick.
+    pub(crate) fn check(&self, store: &rmq_store::MessageStore) {
+        if store.has_damage() {
+            self.damaged.notify_one();
+        }
+    }
+
+    /// Counts the saved tails; waits for the disk.
+    pub(crate) fn count_tails(&self, store: &rmq_store::MessageStore) {
+        let count = store.saved_tails().len() as u64;
+        self.saved_tails.store(count, Ordering::Relaxed);
+    }
+
+    /// How many there were at the last count.
+    pub(crate) fn saved_tails(&self) -> u64 {
+        self.saved_tails.load(Ordering::Relaxed)
+    }
+
+    /// Bytes that passes have verified since the start.
+    pub(crate) fn scrubbed_bytes(&self) -> u64 {
+        self.scrub.bytes.load(Ordering::Relaxed)
+    }
+
+    /// How often a reader has skipped a damaged record since the start.
+    pub(crate) fn skipped(&self) -> u64 {
+        self.skipped.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,233 @@
+//! Repairing damaged ranges of the log with the bytes of another member.
+//!
+//! **Invariant:** only ranges below both members' confirm offsets are copied, since only there the logs are
+//! sure to be identical. A range counts as lost only when every other member has said that it cannot supply
+//! it; one that does not answer may still have it. Lost ranges are asked for again, less often.
+
+use std::{sync::Arc, time::Duration};
+
+use rmq_protocol::{
+    header::{FETCH_LOG_RANGE, FetchLogRange},
+    remoting::{Command, response_code},
+};
+use rmq_store::{DamagedRange, RepairError};
+use rmq_types::CommitLogOffset;
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep},
+};
+
+use crate::{
+    core::{Core, lock},
+    handler,
+    replication::{self, Replication},
+};
+
+const ASK_MAX: Duration = Duration::from_secs(5);
+/// Between two rounds while readers may be waiting.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
+/// Between two requests for a range that is lost, and two reminders of one that is waited for.
+const REVISIT_AFTER: Duration = Duration::from_mins(1);
+
+/// What came of asking one member, or all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Attempt {
+    /// The range, or its beginning, is repaired.
+    Repaired,
+    NoCopy,
+    Later,
+}
+
+/// Repairs whenever the store knows of damage; ends when its task is cancelled.
+pub(crate) async fn run(core: Arc<Core>) {
+    if core.replication.is_none() {
+        return;
+    }
+    let mut revisited = Instant::now();
+    let mut reminded: Option<Instant> = None;
+    loop {
+        core.integrity.damaged.notified().await;
+        let revisit = revisited.elapsed() >= REVISIT_AFTER;
+        if revisit {
+            revisited = Instant::now();
+        }
+        let waiting = round(&core, revisit).await;
+        if waiting == 0 {
+            reminded = None;
+            continue;
+        }
+        if reminded.is_none_or(|at| at.elapsed() >= REVISIT_AFTER) {
+            reminded = Some(Instant::now());
+            tracing::error!(
+                ranges = waiting,
+                "damaged parts of the log wait for a repair, and readers wait in front of them: start \
+                 all members of the group, or set skipDamagedRecords=true to let readers go on"
+            );
+        }
+        sleep(RETRY_AFTER).await;
+    }
+}
+
+/// Tries every damaged range once, the lost ones only if `revisit`; gives how many still wait.
+pub(super) async fn round(core: &Arc<Core>, revisit: bool) -> usize {
+    let Some(replication) = &core.replication else {
+        return 0;
+    };
+    let _one_round = core.integrity.repairing.lock().await;
+    let ranges = core.store.damage().ranges;
+    let lost = &core.integrity.lost;
+    lock(lost).retain(|range| ranges.contains(range));
+    let (mut waiting, mut changed) = (0, false);
+    // A member that does not answer costs its timeout once in a round.
+    let mut silent = Vec::new();
+    for range in ranges {
+        let was_lost = lock(lost).contains(&range);
+        if was_lost && !revisit {
+            continue;
+        }
+        match repair_range(core, replication, range, &mut silent).await {
+            Attempt::Repaired => changed = true,
+            Attempt::NoCopy if !was_lost => {
+                tracing::error!(start = %range.start, end = %range.end,
+                    "no member can supply a damaged part of the log; readers skip its messages");
+                core.store.skip_damage(range.start);
+                lock(lost).push(range);
+                changed = true;
+            }
+            Attempt::Later if !was_lost => waiting += 1,
+            Attempt::NoCopy | Attempt::Later => {}
+        }
+    }
+    if changed {
+        wake_readers(core).await;
+    }
+    waiting
+}
+
+async fn repair_range(
+    core: &Arc<Core>,
+    replication: &Replication,
+    range: DamagedRange,
+    silent: &mut Vec<String>,
+) -> Attempt {
+    let peers = replication.peer_addresses();
+    if peers.is_empty() {
+        // The list is also empty until this member knows its group.
+        let alone = replication::standing(core).is_some_and(|standing| standing.members == 1);
+        return if alone {
+            Attempt::NoCopy
+        } else {
+            Attempt::Later
+        };
+    }
+    if range.end > replication.confirmed_offset() {
+        return Attempt::Later;
+    }
+    let mut from = range.start;
+    let mut outcome = Attempt::NoCopy;
+    for peer in peers {
+        loop {
+            let rest = DamagedRange {
+                start: from,
+                ..range
+            };
+            match fetch(core, &peer, rest, silent).await {
+                Ok(next) if next >= range.end => {
+                    tracing::warn!(start = %range.start, end = %range.end, peer,
+                        "repaired a damaged part of the log; check this broker's volume");
+                    return Attempt::Repaired;
+                }
+                Ok(next) => from = next,
+                Err(Attempt::NoCopy) => break,
+                Err(_) => {
+                    outcome = Attempt::Later;
+                    break;
+                }
+            }
+        }
+    }
+    // What remains is a range of its own in the next round.
+    if from > range.start {
+        Attempt::Repaired
+    } else {
+        outcome
+    }
+}
+
+/// Repairs as much of `range` as `peer` sends; gives the end of that.
+async fn fetch(
+    core: &Arc<Core>,
+    peer: &str,
+    range: DamagedRange,
+    silent: &mut Vec<String>,
+) -> Result<CommitLogOffset, Attempt> {
+    if silent.iter().any(|address| address == peer) {
+        return Err(Attempt::Later);
+    }
+    let header = FetchLogRange {
+        cluster_name: core.identity.cluster.as_str().into(),
+        broker_name: core.identity.name.as_str().into(),
+        start: range.start.get() as i64,
+        end: range.end.get() as i64,
+    };
+    let request = Command::request(FETCH_LOG_RANGE).with_header(&header);
+    let answer = core
+        .peers
+        .call(peer, request, ASK_MAX)
+        .await
+        .map_err(|error| {
+            tracing::debug!(peer, %error, "a member was not reached for a repair");
+            silent.push(peer.to_owned());
+            Attempt::Later
+        })?;
+    let length = answer.body.len() as u64;
+    match answer.code {
+        response_code::SUCCESS if length > 0 => {}
+        response_code::QUERY_NOT_FOUND | response_code::REQUEST_CODE_NOT_SUPPORTED => {
+            return Err(Attempt::NoCopy);
+        }
+        _ => return Err(Attempt::Later),
+    }
+    let store = core.store.clone();
+    match spawn_blocking(move || store.repair(range.start, &answer.body)).await {
+        Ok(Ok(())) => Ok(CommitLogOffset::new(range.start.get() + length)),
+        Ok(Err(error)) => {
+            tracing::warn!(peer, start = %range.start, %error, "a repair failed");
+            let mismatch = matches!(error, RepairError::BadCopy(_));
+            Err(if mismatch {
+                Attempt::NoCopy
+            } else {
+                Attempt::Later
+            })
+        }
+        Err(_) => Err(Attempt::Later),
+    }
+}
+
+/// Overwrites the ranges of which no member has a good copy, so that replicas can copy the log past them.
+/// Gives how many; waits for the disk.
+pub(super) fn discard_lost(core: &Core) -> Result<u64, RepairError> {
+    let mut ranges = core.store.damage().ranges;
+    if core.replication.is_some() {
+        let lost = lock(&core.integrity.lost);
+        ranges.retain(|range| lost.contains(range));
+    }
+    for range in &ranges {
+        core.store.discard_damage(range.start)?;
+    }
+    Ok(ranges.len() as u64)
+}
+
+/// Pops and delayed messages that stood in front of damage try again. Pulls are not held there.
+async fn wake_readers(core: &Arc<Core>) {
+    core.delays.arrived();
+    let core = Arc::clone(core);
+    let woken = spawn_blocking(move || {
+        for held in core.pops.waits.drain() {
+            handler::pop::answer_last(&core, &held);
+        }
+    });
+    if let Err(error) = woken.await {
+        tracing::error!(%error, "waking readers after a repair panicked");
+    }
+}

@@ -1,0 +1,280 @@
+//! `admin truncated`: the log tails that brokers saved before they truncated them.
+//!
+//! **Invariant:** a tail is resent or deleted only if exactly one broker has its id. Resending prints each
+//! outcome as it happens, so an interrupted run shows where to go on.
+
+use std::ops::ControlFlow;
+
+use anyhow::{anyhow, bail, ensure};
+use rmq_admin::{AdminClient, ResendOutcome, ResendTail, Resent};
+use rmq_protocol::body::{SavedTailInfo, SavedTails};
+use rmq_types::Timestamp;
+use serde::Serialize;
+
+use super::{
+    advice::advise,
+    outcome::{ChangeView, Row, require_all},
+    output::{Output, json_line, table, visible, write_line},
+    time,
+    verify::MemberArgs,
+};
+use crate::say::say;
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum TruncatedVerb {
+    /// List the saved tails
+    List(MemberArgs),
+    /// Send the messages of a saved tail again, to the present master of its group
+    Resend(ResendArgs),
+    /// Delete a saved tail for good
+    Delete(TailArgs),
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct TailArgs {
+    /// The tail, as `truncated list` shows it
+    #[arg(value_name = "ID")]
+    id: u64,
+    #[command(flatten)]
+    members: MemberArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct ResendArgs {
+    #[command(flatten)]
+    tail: TailArgs,
+    /// List the messages and send nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Begin with the record at this log offset
+    #[arg(long, value_name = "OFFSET")]
+    from: Option<u64>,
+    /// Stop after this many messages
+    #[arg(short = 'm', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    max: Option<u64>,
+}
+
+#[derive(Debug, Serialize)]
+struct ListView {
+    tails: Vec<TailView>,
+}
+
+#[derive(Debug, Serialize)]
+struct TailView {
+    group: String,
+    address: String,
+    #[serde(flatten)]
+    tail: SavedTailInfo,
+}
+
+impl ListView {
+    fn of(answers: &rmq_admin::Answers<SavedTails>) -> Self {
+        let tails = answers.successes().flat_map(|(target, saved)| {
+            saved.tails.iter().map(|tail| TailView {
+                group: saved.broker_name.clone(),
+                address: target.addr.clone().unwrap_or_default(),
+                tail: tail.clone(),
+            })
+        });
+        Self {
+            tails: tails.collect(),
+        }
+    }
+
+    fn text(&self) -> String {
+        let head = [
+            "GROUP",
+            "ADDRESS",
+            "ID",
+            "SAVED",
+            "START",
+            "END",
+            "RECORDS",
+            "CONFIRMED-BYTES",
+        ];
+        let row = |view: &TailView| {
+            let tail = &view.tail;
+            [
+                view.group.clone(),
+                view.address.clone(),
+                tail.id.to_string(),
+                time::show(Timestamp::from_millis(tail.saved_at)),
+                tail.start.to_string(),
+                tail.end.to_string(),
+                tail.records.to_string(),
+                tail.confirmed
+                    .min(tail.end)
+                    .saturating_sub(tail.start)
+                    .to_string(),
+            ]
+        };
+        table(head, self.tails.iter().map(row))
+    }
+}
+
+pub(super) async fn run(
+    admin: &AdminClient,
+    verb: &TruncatedVerb,
+    out: Output,
+) -> anyhow::Result<()> {
+    match verb {
+        TruncatedVerb::List(members) => {
+            let answers = admin.saved_tails(members.find(admin).await?).await;
+            out.answer(&ListView::of(&answers), ListView::text)?;
+            require_all(&answers)
+        }
+        TruncatedVerb::Resend(args) => resend(admin, args, out).await,
+        TruncatedVerb::Delete(args) => {
+            let found = find(admin, args).await?;
+            let deleted = admin.delete_saved_tail(&found.address, args.id).await;
+            deleted.map_err(advise)?;
+            let view = ChangeView {
+                subject: format!("saved tail {}", args.id),
+                servers: vec![Row {
+                    server: found.group,
+                    address: Some(found.address),
+                    outcome: "deleted".to_owned(),
+                    detail: None,
+                }],
+            };
+            view.print(out)
+        }
+    }
+}
+
+async fn find(admin: &AdminClient, args: &TailArgs) -> anyhow::Result<TailView> {
+    let answers = admin.saved_tails(args.members.find(admin).await?).await;
+    let mut tails = ListView::of(&answers).tails;
+    tails.retain(|view| view.tail.id == args.id);
+    let id = args.id;
+    if tails.len() > 1 {
+        let addresses: Vec<_> = tails.iter().map(|view| visible(&view.address)).collect();
+        bail!(
+            "{} each have a tail {id}; choose one with --broker",
+            addresses.join(" and ")
+        );
+    }
+    if tails.is_empty() {
+        require_all(&answers)?;
+    }
+    let none = || anyhow!("no broker has a saved tail {id}; see `rocketmq admin truncated list`");
+    tails.pop().ok_or_else(none)
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ResentView {
+    offset: u64,
+    confirmed: bool,
+    topic: String,
+    queue: i32,
+    unique_id: Option<String>,
+    keys: Option<String>,
+    /// `sent`, `planned`, `skipped` or `failed`.
+    outcome: &'static str,
+    /// The new offset id, or the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    detail: Option<String>,
+}
+
+impl ResentView {
+    fn of(resent: Resent) -> Self {
+        let (outcome, detail) = match resent.outcome {
+            ResendOutcome::Sent(id) => ("sent", Some(id)),
+            ResendOutcome::Planned => ("planned", None),
+            ResendOutcome::Skipped(why) => ("skipped", Some(why.to_owned())),
+            ResendOutcome::Failed(why) => ("failed", Some(why)),
+        };
+        Self {
+            offset: resent.offset,
+            confirmed: resent.confirmed,
+            topic: resent.topic,
+            queue: resent.queue,
+            unique_id: resent.unique_id,
+            keys: resent.keys,
+            outcome,
+            detail,
+        }
+    }
+
+    fn text(&self) -> String {
+        line([
+            &self.offset.to_string(),
+            &format!("{}/{}", self.topic, self.queue),
+            self.unique_id.as_deref().unwrap_or("-"),
+            self.outcome,
+            self.detail.as_deref().unwrap_or("-"),
+        ])
+    }
+}
+
+/// Rows are printed as they come, so their columns have fixed widths.
+fn line([offset, queue, id, outcome, detail]: [&str; 5]) -> String {
+    visible(&format!(
+        "{offset:<14}  {queue:<32}  {id:<34}  {outcome:<7}  {detail}"
+    ))
+}
+
+async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::Result<()> {
+    let found = find(admin, &args.tail).await?;
+    let (start, end) = (found.tail.start, found.tail.end);
+    ensure!(
+        args.from.is_none_or(|from| (start..end).contains(&from)),
+        "--from is outside the tail, which reaches from {start} to {end}"
+    );
+    let job = ResendTail {
+        addr: found.address,
+        group: found.group,
+        tail: found.tail,
+        from: args.from,
+        dry_run: args.dry_run,
+    };
+    if out == Output::Table {
+        write_line(&line([
+            "OFFSET",
+            "TOPIC/QUEUE",
+            "UNIQUE-ID",
+            "OUTCOME",
+            "DETAIL",
+        ]))?;
+    }
+    let (mut sent, mut skipped, mut failed) = (0_u64, 0_u64, 0_u64);
+    let (mut written, mut last) = (Ok(true), start);
+    let run = admin.resend_tail(&job, |resent| {
+        match resent.outcome {
+            ResendOutcome::Sent(_) | ResendOutcome::Planned => sent += 1,
+            ResendOutcome::Skipped(_) => skipped += 1,
+            ResendOutcome::Failed(_) => failed += 1,
+        }
+        last = resent.offset;
+        let view = ResentView::of(resent);
+        written = match out {
+            Output::Table => write_line(&view.text()),
+            Output::Json => json_line(&view).and_then(|text| write_line(&text)),
+        };
+        if matches!(written, Ok(true)) && args.max.is_none_or(|max| sent + failed < max) {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
+    });
+    let outcome = run.await;
+    let verb = if args.dry_run { "to send" } else { "sent" };
+    say!("{sent} {verb}, {skipped} skipped, {failed} failed");
+    if let Err(error) = outcome {
+        bail!(
+            "{}; continue with --from {}",
+            visible(&error.to_string()),
+            error.offset
+        );
+    }
+    ensure!(
+        written? || args.dry_run,
+        "standard output was closed, so resending stopped after the record at offset {last}"
+    );
+    ensure!(
+        failed == 0,
+        "{failed} messages were not resent; remove the cause and send each with --from OFFSET --max 1"
+    );
+    Ok(())
+}

@@ -1,0 +1,255 @@
+//! `admin verify`: brokers check every record of their logs now, or a store folder is checked offline.
+//!
+//! **Invariant:** the exit code is 0 only if every log was read to its end and no damage remains.
+
+use std::{
+    fmt::Write as _,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context as _, bail};
+use rmq_admin::{AdminClient, BrokerRef, Verified, VerifyError, VerifyOptions};
+use rmq_protocol::{body::LogDamage, remoting::response_code};
+use serde::Serialize;
+
+use super::{
+    advice::advise,
+    output::{Output, table, visible},
+};
+use crate::say::say;
+
+const MIB: u64 = 1024 * 1024;
+const PROGRESS_EVERY: Duration = Duration::from_secs(2);
+
+/// `--group` and `--broker`: which members a command is for.
+#[derive(Debug, clap::Args)]
+pub(super) struct MemberArgs {
+    /// Only the members of this broker group
+    #[arg(short = 'g', long, value_name = "NAME", conflicts_with = "broker")]
+    group: Option<String>,
+    /// Only the broker at this address, whether or not it is registered
+    #[arg(short = 'b', long, value_name = "HOST:PORT", value_parser = address)]
+    broker: Option<String>,
+}
+
+fn address(text: &str) -> Result<String, &'static str> {
+    let text = text.contains(':').then(|| text.to_owned());
+    text.ok_or("expected HOST:PORT; name a broker group with --group")
+}
+
+impl MemberArgs {
+    pub(super) async fn find(&self, admin: &AdminClient) -> anyhow::Result<Vec<rmq_admin::Target>> {
+        let group = self.group.clone().map(BrokerRef::Name);
+        let only = group.or_else(|| self.broker.clone().map(BrokerRef::Addr));
+        admin.group_members(only.as_ref()).await.map_err(advise)
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct VerifyArgs {
+    #[command(flatten)]
+    members: MemberArgs,
+    /// Check this store folder instead, without a broker; nothing in it is changed
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["group", "broker", "rate", "discard_damaged"])]
+    store: Option<PathBuf>,
+    /// MiB per second that each broker reads
+    #[arg(
+        long,
+        value_name = "MIB",
+        default_value_t = 128,
+        value_parser = clap::value_parser!(u64).range(1..=65_536)
+    )]
+    rate: u64,
+    /// Give up damaged ranges of which no member has a good copy, so that replicas can copy past them
+    #[arg(long, requires = "acknowledge_data_loss")]
+    discard_damaged: bool,
+    /// Confirm that the messages in discarded ranges are lost for good
+    #[arg(long, requires = "discard_damaged")]
+    acknowledge_data_loss: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct View {
+    logs: Vec<LogView>,
+}
+
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct LogView {
+    group: Option<String>,
+    /// The broker's address, or the folder.
+    location: String,
+    /// `intact`, `repaired`, `discarded`, `damaged` or `failed`.
+    result: &'static str,
+    checked_bytes: u64,
+    records: u64,
+    repaired_ranges: u64,
+    discarded_ranges: u64,
+    damaged_ranges: u64,
+    damaged: Vec<LogDamage>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+}
+
+impl LogView {
+    fn of(verified: Verified) -> Self {
+        let named = Self {
+            group: verified.target.broker,
+            location: verified.target.addr.unwrap_or_default(),
+            ..Self::default()
+        };
+        match verified.outcome {
+            Ok(report) => Self {
+                checked_bytes: report.checked_bytes,
+                records: report.records,
+                repaired_ranges: report.repaired,
+                discarded_ranges: report.discarded,
+                damaged_ranges: report.damaged_ranges,
+                damaged: report.damaged,
+                ..named
+            },
+            Err(error) => Self {
+                error: Some(explain(&error)),
+                ..named
+            },
+        }
+        .judged()
+    }
+
+    fn judged(self) -> Self {
+        let result = match (&self.error, self.damaged_ranges, self.repaired_ranges) {
+            (Some(_), ..) => "failed",
+            (None, 0, _) if self.discarded_ranges > 0 => "discarded",
+            (None, 0, 0) => "intact",
+            (None, 0, _) => "repaired",
+            (None, ..) => "damaged",
+        };
+        Self { result, ..self }
+    }
+}
+
+fn explain(error: &VerifyError) -> String {
+    match error {
+        VerifyError::Ask(cause)
+            if cause.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED) =>
+        {
+            "this broker cannot verify its log; upgrade it, or check its folder with --store".into()
+        }
+        other => other.to_string(),
+    }
+}
+
+impl View {
+    fn text(&self) -> String {
+        let head = [
+            "GROUP", "LOCATION", "BYTES", "RECORDS", "REPAIRED", "DAMAGED", "RESULT",
+        ];
+        let row = |log: &LogView| {
+            [
+                log.group.clone().unwrap_or_default(),
+                log.location.clone(),
+                log.checked_bytes.to_string(),
+                log.records.to_string(),
+                log.repaired_ranges.to_string(),
+                log.damaged_ranges.to_string(),
+                log.result.to_owned(),
+            ]
+        };
+        let mut text = table(head, self.logs.iter().map(row));
+        for log in &self.logs {
+            let place = visible(&log.location);
+            if let Some(error) = &log.error {
+                let _ = write!(text, "\n{place}: {}", visible(error));
+            }
+            for range in &log.damaged {
+                let _ = write!(
+                    text,
+                    "\n{place}: offsets {} to {} are damaged or missing",
+                    range.start, range.end
+                );
+                if range.repairable {
+                    text.push_str("; a member that does not answer may have a good copy");
+                }
+            }
+        }
+        text
+    }
+
+    fn require_intact(&self) -> anyhow::Result<()> {
+        let count = |result| self.logs.iter().filter(|log| log.result == result).count();
+        match (count("damaged"), count("failed"), self.logs.len()) {
+            (0, 0, _) => Ok(()),
+            (0, failed, all) => bail!("{failed} of {all} logs could not be verified"),
+            (damaged, _, all) => bail!(
+                "damage remains in {damaged} of {all} logs; a running broker repairs it from another \
+                 member of its group. If none has a good copy, see --discard-damaged"
+            ),
+        }
+    }
+}
+
+/// Says how far the work is, at most every few seconds.
+struct Progress(Instant);
+
+impl Progress {
+    fn show(&mut self, done: u64, total: u64) {
+        if self.0.elapsed() >= PROGRESS_EVERY {
+            self.0 = Instant::now();
+            let percent = done.saturating_mul(100) / total.max(1);
+            say!(
+                "verified {} of {} MiB ({percent} %)",
+                done / MIB,
+                total / MIB
+            );
+        }
+    }
+}
+
+pub(super) async fn run(admin: &AdminClient, args: &VerifyArgs, out: Output) -> anyhow::Result<()> {
+    let mut progress = Progress(Instant::now());
+    let logs = if let Some(folder) = &args.store {
+        vec![offline(folder, &mut progress)?]
+    } else {
+        let members = args.members.find(admin).await?;
+        let options = VerifyOptions {
+            bytes_per_second: args.rate * MIB,
+            discard_lost: args.discard_damaged,
+        };
+        let verified = admin.verify_logs(members, options, |all| {
+            let reports = all.iter().filter_map(|one| one.outcome.as_ref().ok());
+            let (done, total) = reports.fold((0_u64, 0_u64), |(done, total), report| {
+                let done = done.saturating_add(report.checked_bytes);
+                (done, total.saturating_add(report.total_bytes))
+            });
+            progress.show(done, total);
+        });
+        verified.await.into_iter().map(LogView::of).collect()
+    };
+    let view = View { logs };
+    out.answer(&view, View::text)?;
+    view.require_intact()
+}
+
+fn offline(folder: &Path, progress: &mut Progress) -> anyhow::Result<LogView> {
+    let report = rmq_broker::verify_folder(folder, |done, total| progress.show(done, total))
+        .with_context(|| format!("cannot verify the store in {}", folder.display()))?;
+    let damaged = report
+        .damaged
+        .iter()
+        .chain(&report.lost)
+        .map(|range| LogDamage {
+            start: range.start.get(),
+            end: range.end.get(),
+            repairable: false,
+        });
+    let view = LogView {
+        location: folder.display().to_string(),
+        checked_bytes: report.bytes,
+        records: report.records,
+        damaged_ranges: (report.damaged.len() + report.lost.len()) as u64,
+        damaged: damaged.collect(),
+        ..LogView::default()
+    };
+    Ok(view.judged())
+}

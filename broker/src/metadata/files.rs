@@ -40,7 +40,7 @@ pub enum LoadError {
     },
 }
 
-pub(super) fn backup_of(path: &Path) -> PathBuf {
+pub(crate) fn backup_of(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".bak");
     PathBuf::from(name)

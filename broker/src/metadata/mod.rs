@@ -17,7 +17,7 @@ mod table;
 mod topics;
 
 pub(crate) use changes::{Change, Changes};
-pub(crate) use files::{LoadError, PersistError};
+pub(crate) use files::{LoadError, PersistError, backup_of};
 pub(crate) use files::{read as read_json, replace as write_json};
 pub(crate) use health::WriteHealth;
 pub(crate) use offsets::{OffsetTable, Pending, QueueProgress};

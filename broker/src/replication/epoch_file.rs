@@ -9,7 +9,7 @@ use rmq_protocol::ha::{self, EpochFileError};
 use rmq_replica::{EpochOrderError, EpochStart, Epochs};
 use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch};
 
-use crate::metadata::{LoadError, PersistError, read_json, write_json};
+use crate::metadata::{LoadError, PersistError, backup_of, read_json, write_json};
 
 /// How the name of the file beside it ends.
 const COMPARED: &str = "compared";
@@ -32,7 +32,15 @@ pub(super) fn load(path: &Path) -> Result<Epochs, LoadError> {
 
 /// Writes the file.
 pub(super) fn store(path: &Path, epochs: &Epochs) -> Result<(), PersistError> {
-    write_json(path, ha::write_epoch_file(&to_wire(epochs)).as_bytes())
+    let text = ha::write_epoch_file(&to_wire(epochs));
+    write_json(path, text.as_bytes())?;
+    // The backup stands in for a lost file. With the previous list it would give the newest bytes the wrong
+    // epoch, and this log would look as if it had diverged.
+    let backup = backup_of(path);
+    fs::write(&backup, text).map_err(|source| PersistError {
+        path: backup,
+        source,
+    })
 }
 
 /// The Java master with whose log this one was compared last, none after a comparison with a master of
@@ -97,7 +105,22 @@ mod tests {
         store(&path, &epochs).unwrap();
         assert_eq!(load(&path).unwrap(), epochs);
         fs::write(&path, "2\n1\n1-0\n").unwrap();
+        fs::remove_file(backup_of(&path)).unwrap();
         load(&path).unwrap_err();
+    }
+
+    #[test]
+    fn the_backup_of_a_lost_file_has_the_newest_epoch() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("epochFileCheckpoint");
+        let mut epochs = Epochs::default();
+        for epoch in [1, 2].map(MasterEpoch::new) {
+            let start = CommitLogOffset::default();
+            epochs.push(EpochStart { epoch, start }).unwrap();
+            store(&path, &epochs).unwrap();
+        }
+        fs::remove_file(&path).unwrap();
+        assert_eq!(load(&path).unwrap(), epochs);
     }
 
     #[test]

@@ -80,8 +80,12 @@ impl ReplicaFacts {
         }
     }
 
+    /// An empty log ranks lowest even if its list of epochs has survived.
     fn position(&self) -> (i32, i64) {
-        (self.epoch.max(0), self.max_offset.max(0))
+        if self.max_offset <= 0 {
+            return (0, 0);
+        }
+        (self.epoch.max(0), self.max_offset)
     }
 }
 
@@ -90,6 +94,8 @@ pub(crate) struct Ballot<'a> {
     group: &'a BrokerGroup,
     /// The running members of the group's history that have fenced the ending epoch.
     heard: Members,
+    /// The longest log among the running members of that history, also those that have not fenced yet.
+    furthest: (i32, i64),
     confirmed: LogMark,
     waited: bool,
     designated: Option<BrokerId>,
@@ -99,12 +105,13 @@ impl<'a> Ballot<'a> {
     pub(crate) fn new(group: &'a BrokerGroup, election: &Election, guard: Guard) -> Self {
         let first = group.epoch == MasterEpoch::default();
         let mut heard = election.alive.clone();
-        heard.retain(|id, facts| {
-            group.replicas.contains_key(id) && !facts.is_foreign(group) && (facts.fresh || first)
-        });
+        heard.retain(|id, facts| group.replicas.contains_key(id) && !facts.is_foreign(group));
+        let furthest = heard.values().map(ReplicaFacts::position).max();
+        heard.retain(|_, facts| facts.fresh || first);
         Self {
             group,
             heard,
+            furthest: furthest.unwrap_or_default(),
             confirmed: guard.confirmed.max(group.log.confirmed),
             waited: guard.waited,
             designated: match election.trigger {
@@ -124,6 +131,11 @@ impl<'a> Ballot<'a> {
             .or_else(|| self.by_unbroken(&self.heard))
         {
             return Ok((winner, Grounds::Unbroken));
+        }
+        // Restarted members may have gone back in time, so they do not outvote a longer log that is in sight.
+        let reached = self.heard.values().map(ReplicaFacts::position).max();
+        if reached.unwrap_or_default() < self.furthest {
+            return Err(WaitCause::Electing);
         }
         let longest = self.best(&self.heard);
         let holding = longest.filter(|id| self.holds_confirmed(*id));

@@ -67,6 +67,7 @@ impl Master {
             epoch: self.epoch(),
             set: self.set().clone(),
             set_epoch: self.set_epoch(),
+            settled: self.settled().is_some(),
             acks: match self.elected_rule {
                 AckRule::Async => 1,
                 AckRule::Quorum(acks) => i32::try_from(acks).unwrap_or(i32::MAX),

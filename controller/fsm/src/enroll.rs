@@ -21,6 +21,9 @@ use crate::{
     },
 };
 
+/// More than a time in milliseconds since 1970.
+const GENERATIONS_PER_ERA: u64 = 1 << 42;
+
 pub(crate) fn enroll(state: &mut State, command: &Enroll) -> Result<Outcome, Refusal> {
     let (registration, claim) = (&command.registration, &command.claim);
     let name = &registration.group;
@@ -120,6 +123,8 @@ fn adopt_members(
 fn take_id(group: &mut BrokerGroup, command: &Enroll) -> Result<(), Refusal> {
     let (id, address) = (command.registration.broker, &command.registration.address);
     let claim = &command.claim;
+    let holders = group.replicas.values().filter_map(|replica| replica.holder);
+    let earlier = holders.map(|holder| holder.generation).max().unwrap_or(0);
     let replica = group.replicas.get_mut(&id).ok_or(Refusal::NotRegistered)?;
     let entitled = match replica.holder {
         Some(holder) => holder.volume == claim.volume,
@@ -128,8 +133,7 @@ fn take_id(group: &mut BrokerGroup, command: &Enroll) -> Result<(), Refusal> {
     if !entitled {
         return Err(Refusal::NotRegistered);
     }
-    // The time keeps generations rising when the controllers lose their state.
-    let earlier = replica.holder.map_or(0, |holder| holder.generation);
+    // The time keeps generations rising while controllers that lost their state have adopted no master.
     let now = u64::try_from(command.at.millis()).unwrap_or(0);
     replica.holder = Some(Holder {
         volume: claim.volume,
@@ -157,11 +161,20 @@ fn adopt_master(group: &mut BrokerGroup, master: BrokerId, claim: &Claim, servin
     let Some(set_epoch) = serving.set_epoch.next().filter(|_| known && current) else {
         return;
     };
+    // The master remembers generations from the former controllers, whose clock may have been ahead of ours.
+    let era = u64::from(set_epoch.get().unsigned_abs()).saturating_mul(GENERATIONS_PER_ERA);
+    for holder in group
+        .replicas
+        .values_mut()
+        .filter_map(|one| one.holder.as_mut())
+    {
+        holder.generation = holder.generation.saturating_add(era);
+    }
     group.master = Some(master);
     group.set.clone_from(&serving.set);
     group.set_epoch = set_epoch;
     group.ack = AckPolicy::from_acks(serving.acks);
-    group.unsettled = Some(Electorate {
+    group.unsettled = (!serving.settled).then(|| Electorate {
         members: BTreeSet::from([master]),
         needed: 1,
     });

@@ -194,6 +194,8 @@ pub struct Serving {
     pub set_epoch: SyncStateSetEpoch,
     /// Members that acknowledge a message, the master included; −1 for the whole set.
     pub acks: i32,
+    /// Every member of the set holds what earlier epochs acknowledged.
+    pub settled: bool,
 }
 
 /// What the controllers add to the response to a heartbeat once all of them understand fencing.

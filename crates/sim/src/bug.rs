@@ -1,29 +1,36 @@
-//! Faults that are planted on purpose, to show that the checker finds them.
+//! Bugs that are planted on purpose, to show that the checker finds them.
 //!
 //! **Invariant:** without a bug, no code of this crate changes what a machine says.
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
+    /// A broker does not read the history id of its volume.
+    IgnoreHistory,
+    /// The first election does not wait for the expected members.
+    FirstElectionDoesNotWait,
+    /// A broker vouches for its log whatever happened to its volume.
+    TrustShortLog,
+    /// A replica truncates confirmed records whenever its master lacks them.
+    TruncateConfirmed,
+    /// Tables are not checked against the log at a start.
+    TrustStaleTables,
+    /// Records are not verified when they are read.
+    SkipVerification,
+    /// A member reports a fence and goes on following the fenced epoch.
+    ReportFenceOnly,
+    /// A controller takes a closed connection for a goodbye.
+    CloseMeansDeath,
+    /// A master does not ask its replicas for a lease.
+    NoVouchers,
     /// A master counts by the set it asked for before the controllers have it.
     AckBeforeSetChange,
     /// A master never loses its lease.
     NoLeaseCheck,
-    /// A cut log is only cut in memory: what lay behind comes back with the next start.
+    /// A log is truncated in memory only: its tail comes back with the next start.
     CutInMemoryOnly,
     /// Any living replica may be elected.
     ElectOutsideSet,
     /// The set shrinks to the new master with each election, and nothing is remembered.
     ResetSetOnElection,
-}
-
-impl Bug {
-    /// The ones that every run of the tests must find.
-    pub const PLANTED: [Self; 5] = [
-        Self::AckBeforeSetChange,
-        Self::NoLeaseCheck,
-        Self::CutInMemoryOnly,
-        Self::ElectOutsideSet,
-        Self::ResetSetOnElection,
-    ];
 }

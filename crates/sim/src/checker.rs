@@ -1,108 +1,447 @@
 //! What clients saw, and whether the cluster kept its word.
 //!
-//! **Invariant:** a message that was acknowledged at a place of the log is there on every later
-//! master; no write is taken by a master of an older epoch after one of a newer epoch took one.
+//! **Invariant:** the promised records form one log, and every new master holds it. The exceptions are the
+//! variants of [`Excuse`], the one of [`Checker::was_last_copy`], and records of which no intact copy is left.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeSet, ops::AddAssign};
 
-use crate::{disk::Record, net::Node};
+use rmq_controller_fsm::{AckPolicy, BrokerGroup, Election, GroupView};
+use rmq_types::{BrokerId, MasterEpoch, member::Continuity};
 
-/// A promise that was broken.
+use crate::{
+    broker::Broker,
+    env::Env,
+    net::{CONTROLLERS, NODES, Node, node_at},
+    volume::Entry,
+};
+
+/// A promise that was broken. A host is a broker's node: 3, 4 or 5.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Violation {
-    /// An acknowledged message is not where it was acknowledged.
+    /// A master lacks an acknowledged record of which an intact copy exists.
     Lost {
-        /// Milliseconds from the start.
-        at: u64,
-        /// The index of its record.
-        place: usize,
-        /// Who should have it.
-        master: Node,
+        /// The master.
+        host: usize,
+        /// The index of the record in the log.
+        index: usize,
     },
-    /// Two masters took writes.
+    /// A replaced master acknowledged a record that its successor lacks.
+    AcknowledgedTooLate {
+        /// The replaced master.
+        host: usize,
+    },
+    /// A member truncated records that it had to keep.
+    Erased {
+        /// The member.
+        host: usize,
+        /// The index of the first of them.
+        index: usize,
+    },
+    /// A log holds records that no master wrote one after the other.
+    Forked {
+        /// The member.
+        host: usize,
+    },
+    /// A master took a write after its successor had, where leases must not overlap.
     TwoMasters {
-        /// Milliseconds from the start.
-        at: u64,
-        /// The older epoch, which took a write after the newer one.
-        old: i32,
-        /// The newer epoch.
-        new: i32,
+        /// The replaced master.
+        host: usize,
     },
-    /// Nobody took writes although everything worked again.
-    NotWritable {
-        /// Milliseconds from the start.
-        at: u64,
+    /// A damaged record was handed out as a good one.
+    DamageServed {
+        /// The member.
+        host: usize,
+        /// The index of the record.
+        index: usize,
+    },
+    /// A damaged record was replaced by another record.
+    WrongRepair {
+        /// The member.
+        host: usize,
+        /// The index of the record.
+        index: usize,
+    },
+    /// Topics, groups or offsets differ from what the log says.
+    WrongTables {
+        /// The member.
+        host: usize,
+    },
+    /// A healthy group had an election although only connections were closed or controllers were away.
+    NeedlessElection,
+    /// A healthy group stopped acknowledging although only connections were closed or controllers were away.
+    Stalled,
+    /// Nobody acknowledged writes although all members were back.
+    NotWritable,
+    /// A member did not return to the set with a good log although everything worked.
+    NotRecovered {
+        /// The member.
+        host: usize,
     },
 }
 
-#[derive(Clone, Debug, Default)]
+/// What happened in one run or in many.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Simulated milliseconds.
+    pub millis: u64,
+    /// Faults that were injected.
+    pub faults: u64,
+    /// Records that were acknowledged.
+    pub acknowledged: u64,
+    /// Those among them that a healthy group acknowledged while no controller ran.
+    pub acknowledged_without_controllers: u64,
+    /// Masters that took office.
+    pub promotions: u64,
+    /// Damaged records that were repaired from a peer.
+    pub repairs: u64,
+    /// Times that faults destroyed the last copy of an acknowledged record.
+    pub last_copies_destroyed: u64,
+    /// Times that acknowledged records were given up by a forced election.
+    pub forced_losses: u64,
+    /// Times that a restored volume hid acknowledged records while their holder was away.
+    pub restore_losses: u64,
+    /// Times that the group needed a person after everything was mended.
+    pub interventions: u64,
+}
+
+impl AddAssign for Counts {
+    fn add_assign(&mut self, other: Self) {
+        self.millis += other.millis;
+        self.faults += other.faults;
+        self.acknowledged += other.acknowledged;
+        self.acknowledged_without_controllers += other.acknowledged_without_controllers;
+        self.promotions += other.promotions;
+        self.repairs += other.repairs;
+        self.last_copies_destroyed += other.last_copies_destroyed;
+        self.forced_losses += other.forced_losses;
+        self.restore_losses += other.restore_losses;
+        self.interventions += other.interventions;
+    }
+}
+
+/// What a process did that the checker must know of.
+#[derive(Debug)]
+pub(crate) enum Seen {
+    /// With its incarnation.
+    Started(Node, u64),
+    Elected(Verdict),
+    Promoted(Node),
+    Took(Node),
+    Acknowledged {
+        master: Node,
+        newly: usize,
+        /// So many records of its log must outlive it.
+        promised: usize,
+    },
+    Truncated {
+        host: Node,
+        kept: usize,
+        /// The member lost its list of epochs, so it copies its unconfirmed tail again.
+        in_doubt: bool,
+        confirmed: usize,
+        removed: Vec<Entry>,
+    },
+    Repaired,
+    Broken(Violation),
+}
+
+/// An election that made a master.
+#[derive(Debug)]
+pub(crate) struct Verdict {
+    epoch: MasterEpoch,
+    winner: Option<BrokerId>,
+    forced: bool,
+    /// Restarted members had waited the whole time for the others.
+    waited: bool,
+    /// The hosts that reported, and those of the set that ended.
+    heard: Vec<Node>,
+    electorate: Vec<Node>,
+    /// The processes that had restarted and whose logs reached the confirm offset that the controllers had.
+    believed: Vec<u64>,
+}
+
+impl Verdict {
+    pub(crate) fn new(
+        before: &BrokerGroup,
+        election: &Election,
+        view: &GroupView,
+        forced: bool,
+    ) -> Self {
+        let host = |id: &BrokerId| node_at(&before.replicas().get(id)?.address);
+        let earlier = before.unsettled().into_iter().flat_map(|one| &one.members);
+        let guard = election.guard.unwrap_or_default();
+        let remembered = guard.confirmed.max(before.log().confirmed).offset;
+        let believed = election.alive.values().filter(|facts| {
+            let restarted = facts
+                .member
+                .is_some_and(|one| one.continuity != Continuity::Unbroken);
+            restarted && !facts.may_lack && facts.max_offset as u64 >= remembered
+        });
+        Self {
+            epoch: view.epoch,
+            winner: view.master.as_ref().map(|master| master.broker),
+            forced,
+            waited: guard.waited,
+            heard: election.alive.keys().filter_map(host).collect(),
+            electorate: before
+                .set()
+                .iter()
+                .chain(earlier)
+                .filter_map(host)
+                .collect(),
+            believed: believed.filter_map(|facts| facts.incarnation).collect(),
+        }
+    }
+}
+
+/// Why a master may lack an acknowledged record that another member holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Excuse {
+    /// A person acknowledged the loss.
+    Forced,
+    /// An elector's volume went back to a point above the confirm offset that the controllers remember, and
+    /// every holder was absent: outside the set, or for the whole wait for restarted members.
+    Restored,
+}
+
+#[derive(Debug, Default)]
 pub(crate) struct Checker {
-    /// Asynchronous acknowledgement promises nothing about the log.
-    pub(crate) nothing_promised: bool,
-    acknowledged: BTreeMap<usize, u64>,
-    newest_epoch: i32,
-    pub(crate) last_acknowledged_at: u64,
-    pub(crate) acknowledged_count: u64,
-    pub(crate) promotions: u64,
     pub(crate) violation: Option<Violation>,
+    pub(crate) counts: Counts,
+    pub(crate) last_acknowledged_at: u64,
+    /// The host of the newest master.
+    pub(crate) master: Node,
+    /// The group is healthy, and has met no fault that may disturb it.
+    pub(crate) steady: bool,
+    pub(crate) controllers_away: bool,
+    /// Acknowledged records were given up, so a log that holds them may conflict with the master's.
+    pub(crate) may_diverge: bool,
+    /// The ids of the records that every later master must hold.
+    promised: Vec<u64>,
+    /// Records that [`Excuse::Restored`] hid. Whoever has them confirmed keeps them until a person decides.
+    hidden: BTreeSet<u64>,
+    /// Processes that started on a volume that went back in time.
+    restored: BTreeSet<u64>,
+    /// A reign is the number of elections up to the one that began it.
+    verdicts: Vec<Verdict>,
+    reigns: [usize; NODES],
+    newest_reign: usize,
+    /// The log with which the newest master began.
+    inherited: Vec<u64>,
+    newest_writer: usize,
+    /// The log of another cluster has become the group's.
+    adopted_foreign: bool,
+}
+
+/// How many records at the start of `log` are those of `ids`.
+fn common(ids: &[u64], log: &[Entry]) -> usize {
+    ids.iter()
+        .zip(log)
+        .take_while(|(id, entry)| **id == entry.id)
+        .count()
 }
 
 impl Checker {
-    pub(crate) fn new(nothing_promised: bool) -> Self {
-        Self {
-            nothing_promised,
-            ..Self::default()
-        }
-    }
-
-    fn fail(&mut self, violation: Violation) {
+    pub(crate) fn fail(&mut self, violation: Violation) {
         self.violation.get_or_insert(violation);
     }
 
-    /// A master took a write.
-    pub(crate) fn taken(&mut self, at: u64, epoch: i32) {
-        if epoch < self.newest_epoch {
-            self.fail(Violation::TwoMasters {
-                at,
-                old: epoch,
-                new: self.newest_epoch,
-            });
-        }
-        self.newest_epoch = self.newest_epoch.max(epoch);
+    /// How many of the promised records a broker holds.
+    pub(crate) fn held_by(&self, broker: &Broker) -> usize {
+        common(&self.promised, &broker.volume.log)
     }
 
-    /// A master acknowledged the message of the record at `place`.
-    pub(crate) fn acknowledged(&mut self, at: u64, master: Node, place: usize, message: u64) {
-        self.last_acknowledged_at = at;
-        self.acknowledged_count += 1;
-        let known = *self.acknowledged.entry(place).or_insert(message);
-        if known != message && !self.nothing_promised {
-            self.fail(Violation::Lost { at, place, master });
+    /// A fault has changed volumes: nothing is promised of records that none of them holds.
+    pub(crate) fn volumes_changed(&mut self, brokers: &[Broker]) {
+        let left = brokers.iter().map(|broker| self.held_by(broker)).max();
+        let left = left.unwrap_or(0);
+        if left < self.promised.len() {
+            self.promised.truncate(left);
+            self.counts.last_copies_destroyed += 1;
+            self.may_diverge = true;
         }
     }
 
-    /// A broker became master of an epoch with this log. One that learns of its election when there
-    /// is a newer epoch already can do no harm: it gets no lease.
-    pub(crate) fn promoted(&mut self, at: u64, master: Node, epoch: i32, log: &[Record]) {
-        if epoch < self.newest_epoch {
+    pub(crate) fn see(&mut self, env: &Env, brokers: &[Broker], seen: Seen) {
+        let at = |host: Node| &brokers[host - CONTROLLERS];
+        match seen {
+            Seen::Started(host, incarnation) => {
+                if at(host).volume.restored {
+                    self.restored.insert(incarnation);
+                }
+            }
+            Seen::Elected(verdict) => {
+                if self.steady {
+                    self.fail(Violation::NeedlessElection);
+                }
+                if verdict.forced {
+                    self.hidden.clear();
+                }
+                self.verdicts.push(verdict);
+            }
+            Seen::Promoted(host) => self.promoted(brokers, at(host)),
+            Seen::Took(host) => self.took(env, host),
+            Seen::Acknowledged {
+                master,
+                newly,
+                promised,
+            } => {
+                if newly > 0 {
+                    self.last_acknowledged_at = env.now;
+                    self.counts.acknowledged += newly as u64;
+                }
+                if self.steady && self.controllers_away {
+                    self.counts.acknowledged_without_controllers += newly as u64;
+                }
+                self.promise(master, &at(master).volume.log[..promised]);
+            }
+            Seen::Truncated {
+                host,
+                kept,
+                in_doubt,
+                confirmed,
+                removed,
+            } => {
+                let guarded = if env.setup.ack == AckPolicy::Async {
+                    0
+                } else {
+                    confirmed
+                };
+                let erased = (kept..).zip(&removed).find(|(index, entry)| {
+                    (entry.is_foreign() && !self.adopted_foreign)
+                        || (*index < guarded && self.hidden.contains(&entry.id))
+                        || self.was_last_copy(brokers, *index, entry, in_doubt)
+                });
+                if let Some((index, _)) = erased {
+                    self.fail(Violation::Erased { host, index });
+                }
+            }
+            Seen::Repaired => self.counts.repairs += 1,
+            Seen::Broken(violation) => self.fail(violation),
+        }
+    }
+
+    /// A member that cannot compare its log relies on the master's copy of its tail, and cannot know that
+    /// this copy is damaged. The good one is then left only among its saved tails.
+    fn was_last_copy(
+        &self,
+        brokers: &[Broker],
+        index: usize,
+        entry: &Entry,
+        in_doubt: bool,
+    ) -> bool {
+        let mut copies = brokers.iter().filter_map(|one| one.volume.log.get(index));
+        let is_left = copies.any(|copy| copy.id == entry.id && (in_doubt || !copy.damaged));
+        !entry.damaged && self.promised.get(index) == Some(&entry.id) && !is_left
+    }
+
+    /// Why the elections after reign `from`, up to the newest master's, could pass over these holders.
+    fn excuse(&self, from: usize, holders: &[Node]) -> Option<Excuse> {
+        let verdicts = &self.verdicts[from..self.newest_reign];
+        if verdicts.iter().any(|verdict| verdict.forced) {
+            return Some(Excuse::Forced);
+        }
+        let misled = verdicts.iter().any(|verdict| {
+            let absent = |holder| {
+                !verdict.heard.contains(holder)
+                    && (verdict.waited || !verdict.electorate.contains(holder))
+            };
+            let mut believed = verdict.believed.iter();
+            believed.any(|process| self.restored.contains(process)) && holders.iter().all(absent)
+        });
+        misled.then_some(Excuse::Restored)
+    }
+
+    fn give_up(&mut self, excuse: Excuse, ids: impl IntoIterator<Item = u64>) {
+        self.may_diverge = true;
+        match excuse {
+            Excuse::Forced => self.counts.forced_losses += 1,
+            Excuse::Restored => {
+                self.counts.restore_losses += 1;
+                if !self.verdicts[self.newest_reign..]
+                    .iter()
+                    .any(|one| one.forced)
+                {
+                    self.hidden.extend(ids);
+                }
+            }
+        }
+    }
+
+    fn promoted(&mut self, brokers: &[Broker], master: &Broker) {
+        let (host, log) = (master.node, &master.volume.log);
+        let made_it = |one: &Verdict| one.epoch == master.known_epoch() && one.winner == master.id;
+        let reign = self
+            .verdicts
+            .iter()
+            .rposition(made_it)
+            .map_or(0, |index| index + 1);
+        self.reigns[host] = reign;
+        self.check_volume(master);
+        // One that learns of its election after its successor took office must acknowledge nothing new.
+        if reign < self.newest_reign {
             return;
         }
-        self.promotions += 1;
-        let has = |place: usize, message: u64| log.get(place).is_some_and(|r| r.message == message);
-        let lost = self
-            .acknowledged
+        let before = std::mem::replace(&mut self.newest_reign, reign);
+        self.counts.promotions += 1;
+        self.master = host;
+        self.inherited = log.iter().map(|entry| entry.id).collect();
+        self.adopted_foreign |= master.volume.is_foreign();
+        self.may_diverge |= self.adopted_foreign;
+        let index = self.held_by(master);
+        let has_intact = |broker: &&Broker| {
+            let lacking = broker.volume.log.get(index..self.held_by(broker));
+            lacking.is_some_and(|entries| entries.iter().any(|entry| !entry.damaged))
+        };
+        let holders: Vec<Node> = brokers
             .iter()
-            .find(|(place, message)| !has(**place, **message));
-        if let Some((place, _)) = lost.filter(|_| !self.nothing_promised) {
-            let place = *place;
-            self.fail(Violation::Lost { at, place, master });
+            .filter(has_intact)
+            .map(|one| one.node)
+            .collect();
+        let lacking = self.promised.split_off(index);
+        if holders.is_empty() {
+            self.may_diverge |= !lacking.is_empty();
+        } else if let Some(excuse) = self.excuse(before, &holders) {
+            self.give_up(excuse, lacking);
+        } else {
+            self.fail(Violation::Lost { host, index });
         }
     }
 
-    /// Everything has worked for a while.
-    pub(crate) fn calm(&mut self, at: u64, calm_since: u64) {
-        if self.last_acknowledged_at < calm_since {
-            self.fail(Violation::NotWritable { at });
+    /// The log is of one piece, and the tables derive from it.
+    pub(crate) fn check_volume(&mut self, broker: &Broker) {
+        let (host, log) = (broker.node, &broker.volume.log);
+        if log.windows(2).any(|pair| pair[1].previous != pair[0].id) {
+            self.fail(Violation::Forked { host });
         }
+        if !broker.tables.derive_from(log) {
+            self.fail(Violation::WrongTables { host });
+        }
+    }
+
+    fn took(&mut self, env: &Env, host: Node) {
+        let reign = self.reigns[host];
+        // Where replicas acknowledge and fence, a replaced master may take writes that it cannot acknowledge.
+        let exclusive = env.setup.ack == AckPolicy::Async || !env.upgraded;
+        if reign < self.newest_writer && exclusive && self.excuse(reign, &[host]).is_none() {
+            self.fail(Violation::TwoMasters { host });
+        }
+        self.newest_writer = self.newest_writer.max(reign);
+    }
+
+    fn promise(&mut self, host: Node, log: &[Entry]) {
+        let reign = self.reigns[host];
+        if reign < self.newest_reign {
+            let inherited = common(&self.inherited, log);
+            if inherited < log.len() {
+                match self.excuse(reign, &[host]) {
+                    Some(excuse) => self.give_up(excuse, log[inherited..].iter().map(|one| one.id)),
+                    None => self.fail(Violation::AcknowledgedTooLate { host }),
+                }
+                return;
+            }
+        }
+        let new = log.iter().skip(self.promised.len());
+        self.promised.extend(new.map(|entry| entry.id));
     }
 }

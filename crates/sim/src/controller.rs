@@ -4,276 +4,502 @@
 //! **Invariant:** a heartbeat is confirmed only by a round that began after its receipt; a detector
 //! lives from the first applied entry of a term until leadership ends.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, rc::Rc};
 
 use rmq_controller_fsm::{
-    AckPolicy, AlterSyncStateSet, Asked, Asking, Command, Detector, ElectionPolicy, GroupView,
-    Outcome, State, Trigger, Unclean, apply,
-    detector::{Action, ConnectionId, Heartbeat, LastHeard},
+    AckPolicy, ApplyBrokerId, Asked, Asking, BrokerGroup, Command, Detector, ElectionPolicy,
+    Enroll, Outcome, RESTART_WAIT_KEY, Refusal, RegisterBroker, State, Trigger, Unclean, apply,
+    detector::{Action, ConnectionId, Heartbeat, LastHeard, is_disowned},
     settings_of,
 };
-use rmq_types::{BrokerId, BrokerName, Moment, SyncStateSetEpoch, Timestamp};
+use rmq_types::{BrokerId, Moment, member::Claim};
 
 use crate::{
-    bug::Bug,
-    net::Node,
-    quorum::{Entry, Quorum},
-    rng::Rng,
+    Bug,
+    checker::{Seen, Verdict},
+    env::Env,
+    message::{Event, Heard, Request, Response},
+    net::{CONTROLLERS, Node, address_of, node_at},
+    quorum::{Log, Quorum},
 };
 
-/// The answer to a heartbeat.
-#[derive(Clone, Debug)]
-pub(crate) struct HeartbeatAnswer {
-    pub(crate) sequence: u64,
-    pub(crate) lease_millis: Option<u64>,
-    pub(crate) round: u64,
-    pub(crate) view: GroupView,
-}
+/// Shorter than the default, so that runs often see this wait end.
+const RESTART_WAIT_MILLIS: u64 = 10_000;
+/// How long a request for an election is tried.
+const ASK_MILLIS: u64 = 8000;
+/// No broker waits longer for the response to a heartbeat.
+const CONFIRM_MILLIS: u64 = 2000;
 
-/// The answer to a proposed set.
+/// Who waits for a response.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum SetAnswer {
-    Altered,
-    /// With the epoch of the set that was to be replaced.
-    Refused(SyncStateSetEpoch),
+struct Caller {
+    node: Node,
+    call: u64,
 }
 
-/// What a controller sends to brokers.
-#[derive(Clone, Debug)]
-pub(crate) enum FromController {
-    Heartbeat(HeartbeatAnswer),
-    Set(SetAnswer),
-    ReportNow(u64),
-}
-
-#[derive(Clone, Debug)]
-struct Waiting {
-    heartbeat: Heartbeat,
+/// A heartbeat that waits for a round of the consensus.
+#[derive(Debug)]
+struct Unconfirmed {
+    heartbeat: Rc<Heartbeat>,
     received: Moment,
     round: u64,
-    from: Node,
+    caller: Caller,
 }
 
-#[derive(Clone, Debug)]
+/// An election that somebody asked for.
+#[derive(Clone, Copy, Debug)]
+struct Wanted {
+    trigger: Trigger,
+    unclean: Unclean,
+    until: u64,
+}
+
+/// What ends with a leadership.
+#[derive(Debug)]
+struct Leader {
+    term: u64,
+    detector: Detector,
+    unconfirmed: Vec<Unconfirmed>,
+    /// By the index of the proposal.
+    callers: BTreeMap<usize, Caller>,
+    wanted: Option<Wanted>,
+    upgrading: bool,
+    /// For a planted bug: the last heartbeat of each connection.
+    last_heartbeats: BTreeMap<ConnectionId, Rc<Heartbeat>>,
+}
+
+#[derive(Debug)]
 pub(crate) struct Controller {
+    node: Node,
+    pub(crate) up: bool,
     pub(crate) quorum: Quorum,
     pub(crate) state: State,
     applied: usize,
-    detector: Option<(u64, Detector)>,
     heard: LastHeard,
-    waiting: Vec<Waiting>,
-    /// Proposals of this leader by index, and whom to answer.
-    asked: BTreeMap<usize, Option<Node>>,
+    leader: Option<Leader>,
+}
+
+fn restart_wait() -> Command {
+    let millis = RESTART_WAIT_MILLIS.to_string();
+    Command::SetConfig([(RESTART_WAIT_KEY.to_owned(), millis)].into())
 }
 
 impl Controller {
-    pub(crate) fn new(me: usize, log: Vec<Entry>, rng: &mut Rng) -> Self {
-        let mut controller = Self {
-            quorum: Quorum::new(me, log, rng),
+    /// On an empty volume, with the configuration of its file already agreed on.
+    pub(crate) fn new(node: Node, env: &Env) -> Self {
+        let ack = match env.setup.ack {
+            AckPolicy::Async => "Async".to_owned(),
+            AckPolicy::AllInSync => "AllInSync".to_owned(),
+            AckPolicy::Quorum(acks) => format!("Quorum:{acks}"),
+        };
+        let mut log = Log::default();
+        let config = [("replicationAck".to_owned(), ack)];
+        log.push(0, Some(Command::SetConfig(config.into())));
+        if env.upgraded {
+            log.push(0, Some(Command::Upgrade));
+            log.push(0, Some(restart_wait()));
+        }
+        Self {
+            node,
+            up: false,
+            quorum: Quorum::new(node, log),
             state: State::default(),
             applied: 0,
-            detector: None,
             heard: LastHeard::default(),
-            waiting: Vec::new(),
-            asked: BTreeMap::new(),
-        };
-        controller.apply(Moment::default());
-        controller
+            leader: None,
+        }
     }
 
-    pub(crate) fn restarted(&mut self, now: u64, rng: &mut Rng) {
-        self.quorum.restarted(now, rng);
-        self.detector = None;
-        self.heard = LastHeard::default();
-        self.waiting.clear();
-        self.asked.clear();
+    pub(crate) fn start(&mut self, env: &mut Env) {
+        if !self.up {
+            self.up = true;
+            self.quorum.restarted(env.now, &mut env.rng);
+            self.heard = LastHeard::default();
+        }
     }
 
-    /// Applies what is committed; answers to those who asked.
-    pub(crate) fn apply(&mut self, now: Moment) -> Vec<(Node, FromController)> {
-        let mut answers = Vec::new();
-        while self.applied < self.quorum.committed {
-            let entry = self.quorum.log[self.applied].clone();
-            let outcome = entry.command.as_ref().map(|c| apply(&mut self.state, c));
-            self.state
-                .check()
-                .expect("the state's rules hold after every command");
-            if let (Some(command), Some((_, detector))) = (&entry.command, &mut self.detector)
-                && let Command::ElectMaster(election) = command
-            {
-                detector.decided(&election.group);
+    pub(crate) fn kill(&mut self) {
+        self.up = false;
+        self.leader = None;
+    }
+
+    pub(crate) fn detector(&self) -> Option<&Detector> {
+        self.leader.as_ref().map(|leader| &leader.detector)
+    }
+
+    /// Somebody asks for an election. Only a leader listens.
+    pub(crate) fn want(&mut self, env: &Env, trigger: Trigger, unclean: Unclean) {
+        if let Some(leader) = &mut self.leader {
+            leader.wanted.get_or_insert(Wanted {
+                trigger,
+                unclean,
+                until: env.now + ASK_MILLIS,
+            });
+        }
+    }
+
+    pub(crate) fn handle(&mut self, env: &mut Env, from: Node, event: Event) {
+        match event {
+            Event::Tick => self.look(env),
+            Event::Quorum(message) => {
+                let response = self.quorum.receive(env.now, from, message, &mut env.rng);
+                if let Some(response) = response {
+                    env.send(self.node, from, Event::Quorum(response));
+                }
+                self.apply_committed(env);
+                self.confirm(env);
             }
-            if let (Some(Command::Settle(settle)), Some((_, detector))) =
-                (&entry.command, &mut self.detector)
-            {
-                detector.settle_decided(&settle.group);
+            Event::Request(call, request) => {
+                let caller = Caller { node: from, call };
+                if let Some(response) = self.request(env, caller, request) {
+                    env.send(self.node, from, Event::Response(call, response));
+                }
             }
-            let asked = self.asked.remove(&self.applied).flatten();
-            if let (Some(to), Some(outcome), Some(Command::AlterSyncStateSet(alter))) =
-                (asked, outcome, &entry.command)
-            {
-                let answer = match outcome {
-                    Outcome::SetAltered { .. } => SetAnswer::Altered,
-                    _ => SetAnswer::Refused(alter.set_epoch),
-                };
-                answers.push((to, FromController::Set(answer)));
-            }
-            self.applied += 1;
-            if self.quorum.leads() && entry.term == self.quorum.term && self.detector.is_none() {
-                let settings = settings_of(&self.state);
-                let detector = Detector::lead(settings, now, entry.term, &self.state, &self.heard);
-                self.detector = Some((entry.term, detector));
+            Event::Closed(connection) => self.closed(env, connection),
+            _ => {}
+        }
+        if let Some(message) = self.quorum.tick(env.now, &mut env.rng) {
+            for to in (0..CONTROLLERS).filter(|to| *to != self.node) {
+                env.send(self.node, to, Event::Quorum(message.clone()));
             }
         }
-        let term = self.quorum.term;
-        let leads = self.quorum.leads();
-        if self
-            .detector
-            .as_ref()
-            .is_some_and(|(led, _)| !leads || *led != term)
-        {
-            self.detector = None;
-            self.waiting.clear();
-            self.asked.clear();
-        }
-        answers
     }
 
-    pub(crate) fn heartbeat(&mut self, now: Moment, from: Node, heartbeat: Heartbeat) {
-        self.heard.note(now, &self.state, &heartbeat);
-        let Some((_, detector)) = &mut self.detector else {
+    fn closed(&mut self, env: &Env, connection: ConnectionId) {
+        let now = env.moment(self.node);
+        let Some(leader) = &mut self.leader else {
             return;
         };
-        detector.heartbeat(now, &self.state, &heartbeat);
-        self.waiting.push(Waiting {
-            heartbeat,
-            received: now,
-            round: self.quorum.next_round(),
-            from,
-        });
-    }
-
-    /// Answers to heartbeats that a round confirmed.
-    pub(crate) fn confirm(&mut self, group: &BrokerName) -> Vec<(Node, FromController)> {
-        let confirmed = self.quorum.confirmed_round();
-        let Some((_, detector)) = &mut self.detector else {
-            return Vec::new();
-        };
-        let Some(view) = self.state.view(group) else {
-            return Vec::new();
-        };
-        let lease_millis = settings_of(&self.state).lease_millis;
-        let mut answers = Vec::new();
-        for waiting in std::mem::take(&mut self.waiting) {
-            if waiting.round > confirmed {
-                self.waiting.push(waiting);
-                continue;
+        if let Some(last) = leader.last_heartbeats.remove(&connection) {
+            let mut goodbye = Heartbeat::clone(&last);
+            if let Some(ours) = &mut goodbye.ours {
+                ours.sequence += 1;
+                ours.member.get_or_insert_default().leaving = true;
             }
-            let answer = detector.confirm(waiting.received, &self.state, &waiting.heartbeat);
-            let sequence = waiting.heartbeat.ours.map_or(0, |ours| ours.sequence);
-            answers.push((
-                waiting.from,
-                FromController::Heartbeat(HeartbeatAnswer {
-                    sequence,
-                    lease_millis: answer.lease.then_some(lease_millis),
-                    round: answer.round,
-                    view: view.clone(),
-                }),
-            ));
+            leader.detector.heartbeat(now, &self.state, &goodbye);
         }
-        answers
+        leader.detector.closed(now, &self.state, connection);
     }
 
-    pub(crate) fn closed(&mut self, now: Moment, connection: ConnectionId) {
-        if let Some((_, detector)) = &mut self.detector {
-            detector.closed(now, &self.state, connection);
+    /// The response, unless it comes later or never.
+    fn request(&mut self, env: &mut Env, caller: Caller, request: Request) -> Option<Response> {
+        let now = env.moment(self.node);
+        if let Request::Heartbeat(heartbeat) = &request {
+            self.heard.note(now, &self.state, heartbeat);
         }
-    }
-
-    /// A master asks for a set. Who does not lead refuses at once.
-    pub(crate) fn alter(
-        &mut self,
-        now: Moment,
-        from: Node,
-        mut command: AlterSyncStateSet,
-    ) -> Option<FromController> {
-        let Some((_, detector)) = &self.detector else {
-            return Some(FromController::Set(SetAnswer::Refused(command.set_epoch)));
+        let Some(leader) = &mut self.leader else {
+            let awaited = !matches!(request, Request::Heartbeat(_) | Request::WhoLeads);
+            return awaited.then_some(Response::NotLeading);
         };
-        command.alive = detector.alive(now, &self.state, &command.group);
-        let index = self
-            .quorum
-            .propose(Some(Command::AlterSyncStateSet(command)));
-        self.asked.insert(index, Some(from));
+        let command = match request {
+            Request::Heartbeat(heartbeat) => {
+                self.heartbeat(env, caller, heartbeat);
+                return None;
+            }
+            Request::WhoLeads => return Some(Response::Leading),
+            Request::NextId => {
+                return Some(Response::NextId(self.state.next_broker_id(&env.group)));
+            }
+            Request::Members => {
+                return Some(Response::Members(self.state.view(&env.group)?.members));
+            }
+            Request::Elect(broker) => {
+                self.want(env, Trigger::Broker(broker), Unclean::Forbidden);
+                return None;
+            }
+            Request::ApplyId(broker, check_code) => Command::ApplyBrokerId(ApplyBrokerId {
+                cluster: env.cluster.clone(),
+                group: env.group.clone(),
+                broker,
+                check_code,
+            }),
+            Request::Alter(mut alter) => {
+                alter.alive = leader.detector.alive(now, &self.state, &env.group);
+                Command::AlterSyncStateSet(*alter)
+            }
+            Request::Register(broker, claim) => {
+                match self.registration(env, caller.node, broker, *claim)? {
+                    Ok(command) => command,
+                    Err(silence) => return Some(Response::Contested(silence)),
+                }
+            }
+        };
+        let index = self.quorum.propose(Some(command));
+        self.leader.as_mut()?.callers.insert(index, caller);
         None
     }
 
-    /// Elects `target` once the present master may be replaced. `true` if it was proposed or given
-    /// up.
-    pub(crate) fn switch_over(
-        &mut self,
-        now: Moment,
-        group: &BrokerName,
-        target: BrokerId,
-        give_up: bool,
-    ) -> bool {
-        let Some((_, detector)) = &mut self.detector else {
-            return false;
+    /// The command, or for how long the present holder of the id has been silent.
+    fn registration(
+        &self,
+        env: &Env,
+        from: Node,
+        broker: BrokerId,
+        claim: Claim,
+    ) -> Option<Result<Command, u64>> {
+        let (detector, now) = (self.detector()?, env.moment(self.node));
+        let master = self.state.group(&env.group).and_then(BrokerGroup::master);
+        let alive = detector.alive(now, &self.state, &env.group);
+        let registration = RegisterBroker {
+            cluster: env.cluster.clone(),
+            group: env.group.clone(),
+            broker,
+            address: address_of(from),
+            master_alive: master.is_some_and(|master| alive.contains(&master)),
         };
-        if give_up {
-            detector.keep(group);
-            return true;
+        if !self.state.is_fencing() {
+            return Some(Ok(Command::RegisterBroker(registration)));
         }
-        let asking = Asking {
-            now,
-            wall: Timestamp::from_millis(0),
-            group,
-            policy: ElectionPolicy {
-                ack: settings_of(&self.state).ack,
-                ..ElectionPolicy::default()
-            },
+        let silence = detector.holder_silence(now, &self.state, &registration, &claim);
+        let enroll = Command::Enroll(Enroll {
+            registration,
+            claim,
+            at: env.wall(self.node),
+        });
+        Some(silence.map_or(Ok(enroll), Err))
+    }
+
+    fn heartbeat(&mut self, env: &mut Env, caller: Caller, heartbeat: Rc<Heartbeat>) {
+        let received = env.moment(self.node);
+        let Some(leader) = &mut self.leader else {
+            return;
         };
-        match detector.ask(asking, &self.state, Trigger::Designated(target)) {
-            Asked::Wait(_) => false,
-            Asked::Refuse(_) => true,
-            Asked::Propose(election) => {
-                let index = self.quorum.propose(Some(Command::ElectMaster(election)));
-                self.asked.insert(index, None);
-                true
+        leader.detector.heartbeat(received, &self.state, &heartbeat);
+        if env.has(Bug::CloseMeansDeath) {
+            let last = Rc::clone(&heartbeat);
+            leader.last_heartbeats.insert(heartbeat.connection, last);
+        }
+        let awaited = |one: &Unconfirmed| received.since(one.received) < CONFIRM_MILLIS;
+        leader.unconfirmed.retain(awaited);
+        leader.unconfirmed.push(Unconfirmed {
+            heartbeat,
+            received,
+            round: self.quorum.next_round(),
+            caller,
+        });
+        self.look(env);
+    }
+
+    /// Responds to the heartbeats that a round has confirmed.
+    fn confirm(&mut self, env: &mut Env) {
+        let Some(leader) = &mut self.leader else {
+            return;
+        };
+        let confirmed = self.quorum.confirmed_round();
+        let due = leader
+            .unconfirmed
+            .partition_point(|one| one.round <= confirmed);
+        for one in leader.unconfirmed.drain(..due) {
+            let heartbeat = &one.heartbeat;
+            let answer = leader
+                .detector
+                .confirm(one.received, &self.state, heartbeat);
+            let view = self.state.view(&env.group);
+            let response = match view.filter(|_| !is_disowned(&self.state, heartbeat)) {
+                Some(view) => Response::Heartbeat(Box::new(Heard {
+                    sequence: heartbeat.ours.map_or(0, |ours| ours.sequence),
+                    answer,
+                    view,
+                })),
+                None => Response::Unknown,
+            };
+            let Caller { node, call } = one.caller;
+            env.send(self.node, node, Event::Response(call, response));
+        }
+    }
+
+    fn apply_committed(&mut self, env: &mut Env) {
+        let (term, leads) = (self.quorum.term, self.quorum.leads());
+        self.leader.take_if(|leader| !leads || leader.term != term);
+        while self.applied < self.quorum.committed {
+            let entry = self.quorum.log.get(self.applied).cloned();
+            let entry = entry.expect("a committed entry is in the log");
+            if let Some(command) = &entry.command {
+                self.apply(env, command);
+            }
+            self.applied += 1;
+            env.decided = env.decided.max(self.applied);
+            if leads && entry.term == term && self.leader.is_none() {
+                let (settings, now) = (settings_of(&self.state), env.moment(self.node));
+                self.leader = Some(Leader {
+                    term,
+                    detector: Detector::lead(settings, now, term, &self.state, &self.heard),
+                    unconfirmed: Vec::new(),
+                    callers: BTreeMap::new(),
+                    wanted: None,
+                    upgrading: false,
+                    last_heartbeats: BTreeMap::new(),
+                });
+                env.narrate(format_args!("controller {} leads", self.node));
             }
         }
     }
 
-    /// What the detector wants; messages to brokers.
-    pub(crate) fn tick(&mut self, now: Moment, bug: Option<Bug>) -> Vec<(Node, FromController)> {
-        let Some((_, detector)) = &mut self.detector else {
-            return Vec::new();
+    fn apply(&mut self, env: &mut Env, command: &Command) {
+        let is_first = self.applied >= env.decided;
+        let election = match command {
+            Command::ElectMaster(election) if is_first => Some(election),
+            _ => None,
         };
-        let mut messages = Vec::new();
-        for action in detector.tick(now, Timestamp::from_millis(0), &self.state) {
-            match action {
+        let before = election.and_then(|_| self.state.group(&env.group).cloned());
+        let outcome = apply(&mut self.state, command);
+        if is_first {
+            self.state.check().expect("the state's rules hold");
+            narrate(env, command, &outcome);
+        }
+        if let (Some(election), Some(before), Outcome::Elected { view, unclean }) =
+            (election, &before, &outcome)
+        {
+            let forced = *unclean && !env.has(Bug::ElectOutsideSet);
+            let verdict = Verdict::new(before, election, view, forced);
+            env.seen.push(Seen::Elected(verdict));
+        }
+        let Some(leader) = &mut self.leader else {
+            return;
+        };
+        match command {
+            Command::ElectMaster(_) => leader.detector.decided(&env.group),
+            Command::Settle(_) => leader.detector.settle_decided(&env.group),
+            Command::SetConfig(_) => leader.detector.set_settings(settings_of(&self.state)),
+            _ => {}
+        }
+        let response = match outcome {
+            Outcome::Elected { view, .. } => {
+                for node in view.members.values().filter_map(|address| node_at(address)) {
+                    env.send(self.node, node, Event::ReportNow(0));
+                }
+                return;
+            }
+            Outcome::IdApplied { .. } => Response::IdApplied,
+            Outcome::Registered(_) => Response::Registered,
+            Outcome::SetAltered { view, .. } => Response::Altered(Box::new(view)),
+            Outcome::Refused(Refusal::BrokerIdInvalid { .. }) => Response::IdTaken,
+            Outcome::Refused(Refusal::NotRegistered) => Response::Disowned,
+            _ => Response::Refused,
+        };
+        if let Some(Caller { node, call }) = leader.callers.remove(&self.applied) {
+            env.send(self.node, node, Event::Response(call, response));
+        }
+    }
+
+    /// Does what the detector finds due.
+    fn look(&mut self, env: &mut Env) {
+        self.ask(env);
+        let Some(leader) = &mut self.leader else {
+            return;
+        };
+        if env.upgraded && !self.state.is_fencing() && !leader.upgrading {
+            leader.upgrading = true;
+            self.quorum.propose(Some(Command::Upgrade));
+            self.quorum.propose(Some(restart_wait()));
+        }
+        let (now, wall) = (env.moment(self.node), env.wall(self.node));
+        for action in leader.detector.tick(now, wall, &self.state) {
+            let command = match action {
                 Action::AskReports { brokers, round, .. } => {
-                    let to = brokers.iter().map(|id| crate::node_of(*id));
-                    messages.extend(to.map(|to| (to, FromController::ReportNow(round))));
+                    let group = self.state.group(&env.group);
+                    let at = |id| node_at(&group?.replicas().get(id)?.address);
+                    for node in brokers.iter().filter_map(at) {
+                        env.send(self.node, node, Event::ReportNow(round));
+                    }
+                    continue;
+                }
+                Action::MasterLost { epoch, reason, .. } => {
+                    env.narrate(format_args!("master of epoch {epoch} lost: {reason:?}"));
+                    continue;
                 }
                 Action::Elect(mut election) => {
-                    match bug {
-                        Some(Bug::ElectOutsideSet) => {
-                            election.policy.unclean = Unclean::Acknowledged;
-                        }
-                        Some(Bug::ResetSetOnElection) => election.policy.ack = AckPolicy::Async,
-                        _ => {}
+                    if env.has(Bug::ElectOutsideSet) {
+                        election.policy.unclean = Unclean::Acknowledged;
+                    } else if env.has(Bug::ResetSetOnElection) {
+                        election.policy.ack = AckPolicy::Async;
                     }
-                    let index = self.quorum.propose(Some(Command::ElectMaster(election)));
-                    self.asked.insert(index, None);
+                    Command::ElectMaster(election)
                 }
-                Action::Settle(settle) => {
-                    let index = self.quorum.propose(Some(Command::Settle(settle)));
-                    self.asked.insert(index, None);
-                }
-                Action::Record(_) | Action::MasterLost { .. } => {}
+                Action::Settle(settle) => Command::Settle(settle),
+                Action::Record(progress) => Command::Record(progress),
+            };
+            self.quorum.propose(Some(command));
+        }
+    }
+
+    /// Asks the detector about the election that somebody wants, until it may be proposed.
+    fn ask(&mut self, env: &Env) {
+        let Some(leader) = &mut self.leader else {
+            return;
+        };
+        let Some(wanted) = leader.wanted.take() else {
+            return;
+        };
+        let asking = Asking {
+            now: env.moment(self.node),
+            wall: env.wall(self.node),
+            group: &env.group,
+            policy: ElectionPolicy {
+                ack: env.setup.ack,
+                unclean: wanted.unclean,
+            },
+        };
+        match leader.detector.ask(asking, &self.state, wanted.trigger) {
+            Asked::Wait(_) if env.now < wanted.until => leader.wanted = Some(wanted),
+            Asked::Wait(_) => leader.detector.keep(&env.group),
+            Asked::Refuse(_) => {}
+            Asked::Propose(election) => {
+                self.quorum.propose(Some(Command::ElectMaster(election)));
             }
         }
-        messages
+    }
+}
+
+fn narrate(env: &mut Env, command: &Command, outcome: &Outcome) {
+    if env.story.is_none() {
+        return;
+    }
+    match (command, outcome) {
+        (
+            Command::ElectMaster(election),
+            Outcome::Elected { view, .. } | Outcome::MasterCleared(view),
+        ) => {
+            let master = view.master.as_ref().map(|master| master.broker.get());
+            env.narrate(format_args!(
+                "epoch {}: master {master:?}, set {:?}, unclean {}; {:?}, {:?}, {:?}",
+                view.epoch,
+                view.set,
+                view.unclean,
+                election.trigger,
+                election.standing,
+                election.guard
+            ));
+            for (id, facts) in &election.alive {
+                let report = facts.member.unwrap_or_default();
+                env.narrate(format_args!(
+                    "    id {id}: epoch {}, end {}, fresh {}, may lack {}, {:?}, fenced {}",
+                    facts.epoch,
+                    facts.max_offset,
+                    facts.fresh,
+                    facts.may_lack,
+                    report.continuity,
+                    report.fenced
+                ));
+            }
+        }
+        (
+            Command::Enroll(Enroll {
+                registration,
+                claim,
+                ..
+            }),
+            _,
+        ) => env.narrate(format_args!(
+            "{} enrolls as id {} with epoch {}, serving {}: code {}",
+            registration.address,
+            registration.broker,
+            claim.epoch,
+            claim.serving.is_some(),
+            outcome.code()
+        )),
+        (_, Outcome::SetAltered { view, .. }) => env.narrate(format_args!("set {:?}", view.set)),
+        (_, Outcome::Settled) => env.narrate(format_args!("settled")),
+        _ => {}
     }
 }

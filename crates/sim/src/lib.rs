@@ -1,11 +1,12 @@
-//! A whole cluster in one thread: three controllers, one group of three brokers, a network and disks
-//! that fail, driven by the pure cores of the product and by one seed.
+//! A whole cluster in one thread: three controllers, one group of brokers, and a network and volumes that
+//! fail, driven by the pure cores of the product and by one seed.
 //!
-//! [`run`] gives the same [`Report`] for the same [`Plan`]; a plan that fails is printed by whoever
-//! runs it and can be run again. Development only.
+//! [`run`] gives the same [`Report`] for the same [`Plan`], so a plan that fails can be run again with
+//! [`Plan::narrate`]. Development only.
 //!
 //! **Invariant:** nothing here decides what a machine must decide; the code between machines is what
-//! a real shell does, and faults come from the seed alone.
+//! a real shell does, and faults come from the seed alone. The store is a model (`volume`, `tables`): its
+//! own code is tested in its crate.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -13,24 +14,50 @@ mod broker;
 mod bug;
 mod checker;
 mod controller;
-mod disk;
+mod env;
 mod faults;
-mod link;
+mod inject;
+mod message;
 mod net;
 mod quorum;
 mod rng;
-mod shell;
+mod runbook;
+mod tables;
+mod volume;
 mod world;
 
 pub use bug::Bug;
-pub use checker::Violation;
-pub use faults::Fault;
+pub use checker::{Counts, Violation};
+pub use faults::{Fault, Part, Target};
 use rmq_controller_fsm::AckPolicy;
-use rmq_types::BrokerId;
 
-/// Nodes: controllers 0 to 2, then brokers 1 to 3.
-pub(crate) fn node_of(broker: BrokerId) -> usize {
-    quorum::CONTROLLERS - 1 + broker.get() as usize
+/// How the group is configured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Setup {
+    /// Brokers of the group: 2 or 3.
+    pub members: usize,
+    /// How the group acknowledges.
+    pub ack: AckPolicy,
+    /// A smaller SyncStateSet refuses writes.
+    pub min_in_sync: usize,
+    /// A record counts only once it is on the disk.
+    pub sync_flush: bool,
+    /// The controllers stay in format 1 until [`Fault::Upgrade`].
+    pub upgrades: bool,
+}
+
+impl Setup {
+    /// A group with asynchronous flush that takes writes with one member, under controllers in format 2.
+    #[must_use]
+    pub fn new(members: usize, ack: AckPolicy) -> Self {
+        Self {
+            members,
+            ack,
+            min_in_sync: 1,
+            sync_flush: false,
+            upgrades: false,
+        }
+    }
 }
 
 /// What a run is made of.
@@ -38,26 +65,41 @@ pub(crate) fn node_of(broker: BrokerId) -> usize {
 pub struct Plan {
     /// Decides everything that is not said here.
     pub seed: u64,
-    /// How the group acknowledges.
-    pub ack: AckPolicy,
-    /// Simulated milliseconds.
-    pub millis: u64,
-    /// Faults at set times; `None` draws them from the seed.
-    pub faults: Option<Vec<(u64, Fault)>>,
+    /// The group.
+    pub setup: Setup,
+    /// Faults, each with its time in milliseconds. Some time after the last one everything is mended, and
+    /// the group must recover.
+    pub faults: Vec<(u64, Fault)>,
     /// A bug to plant.
     pub bug: Option<Bug>,
+    /// Fill [`Report::story`].
+    pub narrate: bool,
 }
 
 impl Plan {
-    /// A minute with faults from the seed.
+    /// Setup and faults from the seed.
     #[must_use]
     pub fn seeded(seed: u64, ack: AckPolicy) -> Self {
+        let mut rng = rng::Rng::new(!seed);
+        let setup = Setup {
+            members: rng.between(2, 3) as usize,
+            ack,
+            min_in_sync: rng.between(1, 2) as usize,
+            sync_flush: rng.one_in(3),
+            upgrades: rng.one_in(8),
+        };
+        Self::scripted(seed, setup, faults::seeded(&mut rng, setup))
+    }
+
+    /// These faults; the seed decides the timing of messages.
+    #[must_use]
+    pub fn scripted(seed: u64, setup: Setup, faults: Vec<(u64, Fault)>) -> Self {
         Self {
             seed,
-            ack,
-            millis: 60_000,
-            faults: None,
+            setup,
+            faults,
             bug: None,
+            narrate: false,
         }
     }
 }
@@ -65,16 +107,12 @@ impl Plan {
 /// What came of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// The first broken promise.
+    /// The first broken promise; the run ends with it.
     pub violation: Option<Violation>,
-    /// Messages that were acknowledged.
-    pub acknowledged: u64,
-    /// Masters that there were.
-    pub promotions: u64,
-    /// When the last message was acknowledged.
-    pub last_acknowledged_at: u64,
-    /// How things stand at the end.
-    pub standing: String,
+    /// What happened, and how often.
+    pub counts: Counts,
+    /// Faults, elections and changes of role in order, and how things stand at the end.
+    pub story: String,
     /// A digest of everything that happened, in order.
     pub trace: u64,
 }
@@ -82,5 +120,5 @@ pub struct Report {
 /// Runs a plan.
 #[must_use]
 pub fn run(plan: &Plan) -> Report {
-    world::World::new(plan.clone()).run()
+    world::World::new(plan).run(plan.faults.clone())
 }

@@ -9,17 +9,43 @@ use std::rc::Rc;
 
 use rmq_controller_fsm::Command;
 
-use crate::rng::Rng;
+use crate::{net::CONTROLLERS, rng::Rng};
 
-pub(crate) const CONTROLLERS: usize = 3;
 const MAJORITY: usize = CONTROLLERS / 2 + 1;
-const SEND_EVERY: u64 = 50;
+const SEND_EVERY: u64 = 300;
 
 /// An entry; `None` begins a term.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) term: u64,
     pub(crate) command: Option<Command>,
+    /// Counted from 1.
+    number: usize,
+    before: Log,
+}
+
+/// A list that shares its entries with its copies, so that sending it whole costs nothing.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Log(Option<Rc<Entry>>);
+
+impl Log {
+    pub(crate) fn push(&mut self, term: u64, command: Option<Command>) {
+        self.0 = Some(Rc::new(Entry {
+            term,
+            command,
+            number: self.len() + 1,
+            before: self.clone(),
+        }));
+    }
+
+    fn len(&self) -> usize {
+        self.0.as_ref().map_or(0, |last| last.number)
+    }
+
+    pub(crate) fn get(&self, index: usize) -> Option<&Rc<Entry>> {
+        let mut entries = std::iter::successors(self.0.as_ref(), |entry| entry.before.0.as_ref());
+        entries.find(|entry| entry.number == index + 1)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -33,7 +59,7 @@ pub(crate) enum QuorumMessage {
     },
     Entries {
         term: u64,
-        log: Rc<Vec<Entry>>,
+        log: Log,
         committed: usize,
         round: u64,
     },
@@ -61,7 +87,7 @@ pub(crate) struct Quorum {
     me: usize,
     pub(crate) term: u64,
     voted: bool,
-    pub(crate) log: Rc<Vec<Entry>>,
+    pub(crate) log: Log,
     pub(crate) committed: usize,
     role: Role,
     deadline: u64,
@@ -70,15 +96,15 @@ pub(crate) struct Quorum {
 }
 
 impl Quorum {
-    pub(crate) fn new(me: usize, log: Vec<Entry>, rng: &mut Rng) -> Self {
+    pub(crate) fn new(me: usize, log: Log) -> Self {
         Self {
             me,
             term: 0,
             voted: false,
             committed: log.len(),
-            log: Rc::new(log),
+            log,
             role: Role::Follower,
-            deadline: rng.between(100, 600),
+            deadline: 0,
             send_at: 0,
             round: 0,
         }
@@ -86,7 +112,7 @@ impl Quorum {
 
     pub(crate) fn restarted(&mut self, now: u64, rng: &mut Rng) {
         self.role = Role::Follower;
-        self.deadline = now + rng.between(500, 1000);
+        self.deadline = now + rng.between(700, 1400);
     }
 
     pub(crate) fn leads(&self) -> bool {
@@ -95,15 +121,14 @@ impl Quorum {
 
     /// A leader appends; the index of the entry.
     pub(crate) fn propose(&mut self, command: Option<Command>) -> usize {
-        let term = self.term;
-        let log = Rc::make_mut(&mut self.log);
-        log.push(Entry { term, command });
+        self.log.push(self.term, command);
         self.send_at = 0;
         self.log.len() - 1
     }
 
-    /// The round that begins after now; confirmed once [`Quorum::confirmed_round`] reaches it.
-    pub(crate) fn next_round(&self) -> u64 {
+    /// Asks for a round that begins after now; confirmed once [`Quorum::confirmed_round`] reaches it.
+    pub(crate) fn next_round(&mut self) -> u64 {
+        self.send_at = 0;
         self.round + 1
     }
 
@@ -119,7 +144,7 @@ impl Quorum {
 
     fn last(&self) -> (u64, usize) {
         (
-            self.log.last().map_or(0, |entry| entry.term),
+            self.log.0.as_ref().map_or(0, |entry| entry.term),
             self.log.len(),
         )
     }
@@ -142,7 +167,7 @@ impl Quorum {
             self.round += 1;
             return Some(QuorumMessage::Entries {
                 term: self.term,
-                log: Rc::clone(&self.log),
+                log: self.log.clone(),
                 committed: self.committed,
                 round: self.round,
             });
@@ -150,7 +175,7 @@ impl Quorum {
         if now < self.deadline {
             return None;
         }
-        self.deadline = now + rng.between(500, 1000);
+        self.deadline = now + rng.between(700, 1400);
         self.term += 1;
         self.voted = true;
         self.role = Role::Candidate { votes: 1 };
@@ -175,7 +200,7 @@ impl Quorum {
                     return None;
                 }
                 self.voted = true;
-                self.deadline = now + rng.between(500, 1000);
+                self.deadline = now + rng.between(700, 1400);
                 Some(QuorumMessage::Vote { term })
             }
             QuorumMessage::Vote { term } => {
@@ -206,7 +231,7 @@ impl Quorum {
                     return None;
                 }
                 self.role = Role::Follower;
-                self.deadline = now + rng.between(500, 1000);
+                self.deadline = now + rng.between(700, 1400);
                 // A late message of the same leader must not take entries back.
                 if log.len() >= self.log.len() || self.last().0 < term {
                     self.log = log;
@@ -244,9 +269,12 @@ impl Quorum {
         let mut sorted = *have;
         sorted.sort_unstable();
         let majority_has = sorted[CONTROLLERS - MAJORITY];
+        if majority_has <= self.committed {
+            return;
+        }
         let of_term = majority_has.checked_sub(1).and_then(|at| self.log.get(at));
         if of_term.is_some_and(|entry| entry.term == self.term) {
-            self.committed = self.committed.max(majority_has);
+            self.committed = majority_has;
         }
     }
 }

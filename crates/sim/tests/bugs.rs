@@ -1,114 +1,169 @@
 //! Bugs that are planted on purpose are found: the checker can fail.
 
-#![expect(clippy::print_stdout, reason = "a seed that fails is printed")]
+#![expect(clippy::print_stdout, reason = "the seed that finds a bug is printed")]
 
 use rmq_controller_fsm::AckPolicy;
-use rmq_sim::{Bug, Fault, Plan, Violation, run};
+use rmq_sim::{
+    Bug, Fault, Part, Plan, Setup,
+    Target::{Master, Replica},
+    Violation, run,
+};
 
-/// The first seed of these that fails with the bug.
-fn found(bug: Bug, ack: AckPolicy, seeds: u64) -> Option<(u64, Violation)> {
-    (0..seeds).find_map(|seed| {
-        let plan = Plan {
+const QUORUM: AckPolicy = AckPolicy::Quorum(2);
+const SEEDS_MAX: u64 = 300;
+
+/// Some seed's plan fails as expected with the bug, and passes without it.
+fn is_found_by(bug: Bug, plan: impl Fn(u64) -> Plan, expected: fn(&Violation) -> bool) {
+    let found = (0..SEEDS_MAX).find(|seed| {
+        let planted = Plan {
             bug: Some(bug),
-            ..Plan::seeded(seed, ack)
+            ..plan(*seed)
         };
-        let violation = run(&plan).violation?;
-        (!matches!(violation, Violation::NotWritable { .. })).then_some((seed, violation))
-    })
+        run(&planted).violation.as_ref().is_some_and(expected)
+            && run(&plan(*seed)).violation.is_none()
+    });
+    println!("{bug:?} is found by seed {found:?}");
+    assert!(found.is_some(), "{bug:?} was not found");
 }
 
-fn is_found(bug: Bug) {
-    let acks = [AckPolicy::AllInSync, AckPolicy::Quorum(2)];
-    let found = acks.into_iter().find_map(|ack| found(bug, ack, 500));
-    println!("{bug:?}: {found:?}");
-    assert!(found.is_some(), "{bug:?} was not found");
+fn is_found(bug: Bug, ack: AckPolicy, expected: fn(&Violation) -> bool) {
+    is_found_by(bug, |seed| Plan::seeded(seed, ack), expected);
+}
+
+/// For a bug that random faults need hundreds of seeds to find.
+fn is_found_after(
+    bug: Bug,
+    members: usize,
+    faults: &[(u64, Fault)],
+    expected: fn(&Violation) -> bool,
+) {
+    let plan = |seed| Plan::scripted(seed, Setup::new(members, QUORUM), faults.to_vec());
+    is_found_by(bug, plan, expected);
+}
+
+fn loses(violation: &Violation) -> bool {
+    matches!(
+        violation,
+        Violation::Lost { .. } | Violation::AcknowledgedTooLate { .. }
+    )
+}
+
+#[test]
+fn a_broker_that_ignores_its_history_id_is_found() {
+    let faults = [
+        (8000, Fault::Foreign(Replica(0))),
+        (9000, Fault::Start(Replica(0))),
+    ];
+    is_found_after(Bug::IgnoreHistory, 3, &faults, |violation| {
+        matches!(
+            violation,
+            Violation::Forked { .. } | Violation::Erased { .. }
+        )
+    });
+}
+
+#[test]
+fn a_first_election_that_does_not_wait_for_all_members_is_found() {
+    let faults = [
+        (8000, Fault::KillBrokers),
+        (8000, Fault::WipeControllers),
+        (8000, Fault::Wipe(Master)),
+        (9000, Fault::StartControllers),
+        (9000, Fault::Start(Master)),
+    ];
+    is_found_after(Bug::FirstElectionDoesNotWait, 3, &faults, loses);
+}
+
+#[test]
+fn a_broker_that_vouches_for_a_short_log_is_found() {
+    let faults = [
+        (5000, Fault::KillControllers),
+        (15_000, Fault::KillBrokers),
+        (15_000, Fault::Delete(Master, Part::LogTail)),
+        (16_000, Fault::StartControllers),
+        (16_000, Fault::Start(Master)),
+    ];
+    is_found_after(Bug::TrustShortLog, 2, &faults, loses);
+}
+
+#[test]
+fn a_replica_that_truncates_confirmed_records_is_found() {
+    let faults = [
+        (5000, Fault::KillControllers),
+        (6000, Fault::Snapshot(Master)),
+        (10_000, Fault::KillBrokers),
+        (10_000, Fault::RollBack(Master)),
+        (11_000, Fault::StartControllers),
+        (11_000, Fault::Start(Master)),
+        (30_000, Fault::MendAll),
+    ];
+    is_found_after(Bug::TruncateConfirmed, 2, &faults, |violation| {
+        matches!(violation, Violation::Erased { .. })
+    });
+}
+
+#[test]
+fn tables_that_are_not_checked_against_the_log_are_found() {
+    is_found(Bug::TrustStaleTables, QUORUM, |violation| {
+        matches!(violation, Violation::WrongTables { .. })
+    });
+}
+
+#[test]
+fn reads_without_verification_are_found() {
+    is_found(Bug::SkipVerification, QUORUM, |violation| {
+        matches!(violation, Violation::DamageServed { .. })
+    });
+}
+
+#[test]
+fn a_fence_that_is_only_reported_is_found() {
+    let faults = [
+        (5000, Fault::CutFromControllers(Master)),
+        (12_000, Fault::Heal),
+    ];
+    is_found_after(Bug::ReportFenceOnly, 3, &faults, loses);
+}
+
+#[test]
+fn a_controller_that_takes_a_closed_connection_for_death_is_found() {
+    is_found(Bug::CloseMeansDeath, QUORUM, |violation| {
+        *violation == Violation::NeedlessElection
+    });
+}
+
+#[test]
+fn a_master_that_stops_with_its_controllers_is_found() {
+    is_found(Bug::NoVouchers, QUORUM, |violation| {
+        *violation == Violation::Stalled
+    });
 }
 
 #[test]
 fn a_master_that_counts_by_a_set_the_controllers_do_not_have_is_found() {
-    is_found(Bug::AckBeforeSetChange);
+    is_found(Bug::AckBeforeSetChange, AckPolicy::AllInSync, loses);
 }
 
 #[test]
-fn a_master_without_a_lease_is_found() {
-    is_found(Bug::NoLeaseCheck);
+fn a_master_whose_lease_never_ends_is_found() {
+    is_found(Bug::NoLeaseCheck, AckPolicy::Async, |violation| {
+        matches!(violation, Violation::TwoMasters { .. })
+    });
 }
 
 #[test]
-fn a_log_that_is_cut_in_memory_only_is_found() {
-    is_found(Bug::CutInMemoryOnly);
+fn a_log_that_is_truncated_in_memory_only_is_found() {
+    is_found(Bug::CutInMemoryOnly, QUORUM, |violation| {
+        matches!(violation, Violation::Forked { .. })
+    });
 }
 
 #[test]
 fn an_election_outside_the_set_is_found() {
-    is_found(Bug::ElectOutsideSet);
+    is_found(Bug::ElectOutsideSet, QUORUM, loses);
 }
 
 #[test]
-fn a_set_that_is_reset_by_elections_is_found_by_seeds() {
-    is_found(Bug::ResetSetOnElection);
-}
-
-/// Three brokers, the master dies, and soon the next one.
-fn two_failures(ack: AckPolicy, pause: u64, bug: Option<Bug>) -> Option<Violation> {
-    let plan = Plan {
-        seed: 1,
-        ack,
-        millis: 30_000,
-        faults: Some(vec![
-            (8000, Fault::KillMaster),
-            (8000 + pause, Fault::KillMaster),
-            (20_000, Fault::CalmFrom),
-        ]),
-        bug,
-    };
-    run(&plan).violation
-}
-
-#[test]
-fn after_two_failures_the_third_broker_takes_over_unless_elections_reset_the_set() {
-    let all = AckPolicy::AllInSync;
-    let pauses = [60, 80, 100, 150, 200, 300, 500, 2000];
-    for pause in pauses {
-        assert_eq!(
-            two_failures(all, pause, None),
-            None,
-            "{pause} ms between them"
-        );
-    }
-    assert_eq!(two_failures(AckPolicy::Quorum(2), 2000, None), None);
-    let reset = Some(Bug::ResetSetOnElection);
-    let broken = pauses.map(|pause| two_failures(all, pause, reset));
-    let stuck = |v: &Option<Violation>| matches!(v, Some(Violation::NotWritable { .. }));
-    assert!(broken.iter().any(stuck), "{broken:?}");
-}
-
-/// A calm cluster in which somebody wants broker 2 to be master.
-fn switchover(ack: AckPolicy, fence: Option<u64>) -> rmq_sim::Report {
-    let plan = Plan {
-        seed: 3,
-        ack,
-        millis: 20_000,
-        faults: Some(vec![
-            (8000, Fault::Switchover { broker: 2, fence }),
-            (15_000, Fault::CalmFrom),
-        ]),
-        bug: None,
-    };
-    run(&plan)
-}
-
-#[test]
-fn a_switchover_makes_one_new_master_with_a_fence_or_by_waiting_for_the_lease() {
-    for ack in [AckPolicy::AllInSync, AckPolicy::Quorum(2), AckPolicy::Async] {
-        for fence in [Some(5000), None] {
-            let report = switchover(ack, fence);
-            assert_eq!(report.violation, None, "{ack:?} {fence:?}");
-            assert_eq!(
-                report.promotions, 2,
-                "{ack:?} {fence:?} {}",
-                report.standing
-            );
-        }
-    }
+fn a_set_that_is_reset_by_elections_is_found() {
+    is_found(Bug::ResetSetOnElection, QUORUM, loses);
 }

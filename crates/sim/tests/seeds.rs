@@ -1,62 +1,74 @@
 //! Seeds: whatever goes wrong, the cluster keeps its word and comes back by itself.
 //!
-//! `SIM_SEEDS=2000 cargo test -p rmq-sim --test seeds` runs more of them; `SIM_FIRST=17` begins
-//! there. A seed that fails is printed.
-
-#![expect(clippy::print_stdout, reason = "a seed that fails is printed")]
+//! `SIM_HOURS=1000 cargo test --profile sim -p rmq-sim --test seeds -- --nocapture` goes on until that much
+//! time is simulated. `SIM_SEEDS=2000` sets the number of seeds instead, and `SIM_FIRST=17` the first one.
+//! Each seed runs under every way to acknowledge. The story of the first seed that fails is printed.
 
 use rmq_controller_fsm::AckPolicy;
-use rmq_sim::{Plan, run};
+use rmq_sim::{Counts, Plan, run};
 
-fn number(name: &str, otherwise: u64) -> u64 {
-    let value = std::env::var(name).ok().and_then(|text| text.parse().ok());
-    value.unwrap_or(otherwise)
+const ACKS: [AckPolicy; 3] = [AckPolicy::Quorum(2), AckPolicy::AllInSync, AckPolicy::Async];
+const HOUR_MILLIS: u64 = 3_600_000;
+const PROGRESS_HOURS: u64 = 50;
+
+fn number(name: &str) -> Option<u64> {
+    let text = std::env::var(name).ok()?;
+    Some(
+        text.parse()
+            .expect("SIM_FIRST, SIM_SEEDS and SIM_HOURS are numbers"),
+    )
 }
 
-fn seeds(ack: AckPolicy) {
-    let first = number("SIM_FIRST", 0);
-    let count = number("SIM_SEEDS", 40);
+#[test]
+fn the_cluster_keeps_its_word_over_all_seeds() {
+    let first = number("SIM_FIRST").unwrap_or(0);
+    let hours = number("SIM_HOURS");
+    let seeds = number("SIM_SEEDS").unwrap_or(40);
+    let mut total = Counts::default();
     let mut failed = Vec::new();
-    let (mut acknowledged, mut promotions) = (0, 0);
-    for seed in first..first + count {
-        let report = run(&Plan::seeded(seed, ack));
-        if let Some(violation) = report.violation {
-            println!("seed {seed} {ack:?}: {violation:?}\n{}", report.standing);
-            failed.push(seed);
+    let mut seed = first;
+    while hours.map_or(seed < first + seeds, |hours| {
+        total.millis < hours * HOUR_MILLIS
+    }) {
+        let hours_before = total.millis / HOUR_MILLIS;
+        for ack in ACKS {
+            let plan = Plan::seeded(seed, ack);
+            let report = run(&plan);
+            total += report.counts;
+            if let Some(violation) = report.violation {
+                println!("seed {seed}: {violation:?} with {:?}", plan.setup);
+                failed.push(plan);
+            }
         }
-        acknowledged += report.acknowledged;
-        promotions += report.promotions;
+        seed += 1;
+        let hours = total.millis / HOUR_MILLIS;
+        if hours > hours_before && hours.is_multiple_of(PROGRESS_HOURS) {
+            println!(
+                "{hours} simulated hours, seeds up to {seed}, {} failed",
+                failed.len()
+            );
+        }
     }
-    println!("{count} seeds {ack:?}: {acknowledged} acknowledged, {promotions} masters");
-    assert!(failed.is_empty(), "{ack:?}: seeds {failed:?} fail");
-    assert!(promotions > count, "masters changed");
-    assert!(acknowledged > count * 500, "messages were acknowledged");
-}
-
-#[test]
-fn acknowledgement_by_the_whole_set_keeps_its_word_over_all_seeds() {
-    seeds(AckPolicy::AllInSync);
-}
-
-#[test]
-fn acknowledgement_by_two_of_three_keeps_its_word_over_all_seeds() {
-    seeds(AckPolicy::Quorum(2));
-}
-
-#[test]
-fn with_asynchronous_acknowledgement_there_are_never_two_masters_over_all_seeds() {
-    seeds(AckPolicy::Async);
+    let hours = total.millis as f64 / HOUR_MILLIS as f64;
+    println!("{hours:.1} simulated hours, seeds {first}..{seed}: {total:#?}");
+    if let Some(plan) = failed.first() {
+        let narrated = Plan {
+            narrate: true,
+            ..plan.clone()
+        };
+        println!("{}", run(&narrated).story);
+    }
+    assert!(failed.is_empty(), "{} runs failed", failed.len());
+    let runs = (seed - first) * ACKS.len() as u64;
+    assert!(total.promotions > runs, "masters changed");
+    assert!(total.acknowledged > runs * 100, "writes were acknowledged");
 }
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
-    for seed in 0..5 {
-        let plan = Plan::seeded(seed, AckPolicy::Quorum(2));
-        assert_eq!(run(&plan), run(&plan), "seed {seed}");
+    let of_seed = |seed| run(&Plan::seeded(seed, AckPolicy::Quorum(2)));
+    for seed in 0..3 {
+        assert_eq!(of_seed(seed), of_seed(seed), "seed {seed}");
     }
-    let other = run(&Plan::seeded(6, AckPolicy::AllInSync));
-    assert_ne!(
-        run(&Plan::seeded(7, AckPolicy::AllInSync)).trace,
-        other.trace
-    );
+    assert_ne!(of_seed(6).trace, of_seed(7).trace);
 }

@@ -1,0 +1,197 @@
+//! A master's work: taking writes, acknowledging them, and getting a lease from its replicas.
+//!
+//! **Invariant:** a write is acknowledged only once the master's machine acknowledges its offset.
+
+use rmq_replica::MasterAction;
+use rmq_types::{CommitLogOffset, MasterEpoch, Moment, member::histories_differ};
+
+use super::{Broker, LEASE_MILLIS, Role};
+use crate::{
+    Bug,
+    checker::Seen,
+    env::Env,
+    message::{Event, Peer},
+    net::{Node, node_at},
+    tables::Kind,
+    volume::index_of,
+};
+
+/// Clients stop sending when so many of their writes are not acknowledged.
+const UNACKNOWLEDGED_MAX: usize = 100;
+
+/// A round of requests for a lease.
+#[derive(Debug)]
+pub(super) struct Vouching {
+    call: u64,
+    epoch: MasterEpoch,
+    sent: Moment,
+    awaited: usize,
+}
+
+impl Broker {
+    /// What is due as master.
+    pub(super) fn lead(&mut self, env: &mut Env) {
+        let now = env.moment(self.node);
+        self.expire_proposal(env);
+        let Some(master) = self.master() else {
+            return;
+        };
+        for action in master.tick(now) {
+            match action {
+                MasterAction::Close(link) => self.close_link(env, link),
+                MasterAction::LearnSet => self.members_at = 0,
+                MasterAction::ProposeSet {
+                    set,
+                    set_epoch,
+                    renew,
+                } => {
+                    self.propose(env, set, set_epoch, renew);
+                }
+            }
+        }
+        self.ask_vouchers(env);
+        self.take_writes(env);
+        self.acknowledge(env);
+        self.send_log(env);
+    }
+
+    /// Clients write to whoever lets them.
+    fn take_writes(&mut self, env: &mut Env) {
+        let Role::Master(master) = &mut self.role else {
+            return;
+        };
+        let busy = self.volume.log.len() > self.answered + UNACKNOWLEDGED_MAX;
+        let closed = self.volume.read_only || self.stopping.is_some();
+        if busy || closed || master.admit(env.moment(self.node)).is_err() || env.rng.one_in(3) {
+            return;
+        }
+        let kind = Kind::random(&mut env.rng);
+        self.volume.write(env.number(), kind);
+        let zero = CommitLogOffset::default();
+        master.log(zero, zero, self.volume.end());
+        env.seen.push(Seen::Took(self.node));
+        self.flush_soon(env);
+    }
+
+    pub(super) fn acknowledge(&mut self, env: &mut Env) {
+        let Role::Master(master) = &mut self.role else {
+            return;
+        };
+        let now = env.moment(self.node);
+        let answered = index_of(master.acknowledge(now));
+        let newly = answered - self.answered;
+        self.answered = answered;
+        // Without replicas in the acknowledgement, only what the whole set holds is promised.
+        let promised = if env.setup.ack == rmq_controller_fsm::AckPolicy::Async {
+            let leased = master.lease_until().is_some_and(|until| now < until);
+            let mark = leased.then(|| master.confirmed_mark().offset);
+            mark.map_or(0, |mark| index_of(CommitLogOffset::new(mark)))
+        } else if newly > 0 {
+            answered
+        } else {
+            0
+        };
+        if newly > 0 || promised > self.promised {
+            self.promised = self.promised.max(promised);
+            env.seen.push(Seen::Acknowledged {
+                master: self.node,
+                newly,
+                promised: self.promised,
+            });
+        }
+    }
+
+    fn ask_vouchers(&mut self, env: &mut Env) {
+        let now = env.moment(self.node);
+        self.end_vouching(env);
+        if self.vouching.is_some() || env.now < self.vouch_at || env.has(Bug::NoVouchers) {
+            return;
+        }
+        self.vouch_at = env.now + LEASE_MILLIS / 10;
+        let (Role::Master(machine), Some(master)) = (&self.role, self.id) else {
+            return;
+        };
+        if self.membership.directive().is_none() || !machine.needs_vouchers(now, LEASE_MILLIS) {
+            return;
+        }
+        let (call, epoch, history) = (env.number(), machine.epoch(), self.membership.history());
+        let request = Peer::Vouch {
+            call,
+            master,
+            epoch,
+            history,
+        };
+        let others = self.members.iter().filter(|(id, _)| **id != master);
+        let mut awaited = 0;
+        for node in others.filter_map(|(_, address)| node_at(address)) {
+            env.send(self.node, node, Event::Peer(request.clone()));
+            awaited += 1;
+        }
+        self.vouching = Some(Vouching {
+            call,
+            epoch,
+            sent: now,
+            awaited,
+        });
+    }
+
+    /// The master vouches for itself once the others have responded or had the time to.
+    fn end_vouching(&mut self, env: &Env) {
+        let now = env.moment(self.node);
+        let over =
+            |round: &mut Vouching| round.awaited == 0 || now.since(round.sent) > LEASE_MILLIS / 4;
+        if let (Some(round), Some(me)) = (self.vouching.take_if(over), self.id)
+            && let Some(master) = self.master().filter(|one| one.epoch() == round.epoch)
+        {
+            master.vouched(me, round.sent.plus_millis(LEASE_MILLIS));
+        }
+    }
+
+    /// A request for a lease, or the response to one.
+    pub(super) fn vouch(&mut self, env: &mut Env, from: Node, message: &Peer) -> Option<Peer> {
+        match *message {
+            Peer::Vouch {
+                call,
+                master,
+                epoch,
+                history,
+            } => {
+                let related = !histories_differ(history, self.membership.history());
+                let following = self.replica().and_then(|replica| replica.following());
+                let now = env.moment(self.node);
+                let vouched = related
+                    && following == Some((master, epoch))
+                    && self.membership.vouch(now, epoch, LEASE_MILLIS);
+                let ended = self.membership.has_fenced(epoch) || self.known_epoch() > epoch;
+                Some(Peer::Vouched {
+                    call,
+                    by: self.id,
+                    vouched,
+                    ended: related && ended,
+                })
+            }
+            Peer::Vouched {
+                call,
+                by,
+                vouched,
+                ended,
+            } => {
+                let round = self.vouching.as_mut().filter(|round| round.call == call)?;
+                round.awaited -= 1;
+                let (epoch, until) = (round.epoch, round.sent.plus_millis(LEASE_MILLIS));
+                let asked = |id: &_| self.members.get(id).and_then(|at| node_at(at)) == Some(from);
+                let voucher = by.filter(|id| vouched && asked(id));
+                let master = self.master().filter(|one| one.epoch() == epoch)?;
+                if ended {
+                    master.resign();
+                } else if let Some(id) = voucher {
+                    master.vouched(id, until);
+                }
+                self.end_vouching(env);
+                self.acknowledge(env);
+                None
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,363 @@
+//! A broker: its machines, its volume, and the shell between them as the real one must be.
+//!
+//! **Invariant:** a process that has just started knows what is on its volume and nothing else.
+
+mod control;
+mod join;
+mod lead;
+mod link;
+mod role;
+mod storage;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rmq_controller_fsm::{GroupView, detector::ConnectionId};
+use rmq_replica::{Epochs, Master, Membership, Replica};
+use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, SyncStateSetEpoch, member::VolumeId};
+
+use crate::{
+    Bug,
+    checker::Seen,
+    env::Env,
+    message::{Event, Peer, Response},
+    net::{CONTROLLERS, Node, address_of},
+    tables::Tables,
+    volume::Volume,
+};
+
+const LEASE_MILLIS: u64 = 3000;
+/// How long a broker waits for the response to a request.
+const CALL_MILLIS: u64 = 3000;
+const HAND_OVER_MILLIS: u64 = 3000;
+const GOODBYE_MILLIS: u64 = 500;
+
+#[derive(Debug)]
+pub(crate) enum Role {
+    Nobody,
+    Master(Box<Master>),
+    Replica(Box<Replica>),
+}
+
+/// The steps of an orderly shutdown, each with its deadline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stopping {
+    HandOver(u64),
+    Goodbye(u64),
+}
+
+#[derive(Debug)]
+pub(crate) struct Broker {
+    pub(crate) node: Node,
+    pub(crate) up: bool,
+    pub(crate) volume: Volume,
+    pub(crate) id: Option<BrokerId>,
+    pub(crate) role: Role,
+    pub(crate) membership: Membership,
+    pub(crate) tables: Tables,
+    incarnation: u64,
+    started_at: u64,
+    /// The epochs and the confirm offset while no machine has them.
+    epochs: Epochs,
+    confirmed: CommitLogOffset,
+    highest_stored: MasterEpoch,
+    may_lack: bool,
+    membership_failed: bool,
+    declined: Option<MasterEpoch>,
+    disowned: bool,
+    /// The log was compared with a master's since this process started or led.
+    followed: bool,
+    members: BTreeMap<BrokerId, String>,
+    /// With the process whose report elected the master.
+    view: Option<(GroupView, Option<u64>)>,
+    stopping: Option<Stopping>,
+
+    joining: Option<join::Joining>,
+    /// Responses that came while it was joining.
+    unread: Vec<(Node, u64, Response)>,
+    joined_at: u64,
+    leader: Option<Node>,
+    connections: [u64; CONTROLLERS],
+    sequence: u64,
+    round: u64,
+    beat_at: u64,
+    members_at: u64,
+    elect_at: u64,
+    /// For a planted bug: the fence that is reported and not carried out.
+    pretended_fence: MasterEpoch,
+    proposal: Option<control::Proposal>,
+
+    links: Vec<link::End>,
+    /// The attempt to reach the master, and when it is given up.
+    dialling: Option<(rmq_replica::LinkId, u64)>,
+    dial_at: u64,
+    vouching: Option<lead::Vouching>,
+    vouch_at: u64,
+    /// As master: the records that it has acknowledged, and those that must outlive it.
+    answered: usize,
+    promised: usize,
+
+    flushing: bool,
+    scrub_at: u64,
+    /// Records that are known to be damaged.
+    damage: BTreeSet<usize>,
+}
+
+impl Broker {
+    /// A process on this volume, not running yet.
+    pub(crate) fn new(node: Node, env: &mut Env, volume: Volume) -> Self {
+        let mut stored = volume.membership.clone();
+        if let Some(record) = stored.as_mut().filter(|_| env.has(Bug::IgnoreHistory)) {
+            record.history = None;
+        }
+        let membership = Membership::new(stored, VolumeId(env.number()), &address_of(node));
+        let mut epochs = volume.epochs.clone();
+        let highest_stored = epochs.last().map(|last| last.epoch).unwrap_or_default();
+        epochs.normalise(volume.end());
+        let unmarked =
+            membership.history().is_some() && epochs.last().is_none() && !volume.log.is_empty();
+        let mut tables = volume.tables;
+        if env.has(Bug::TrustStaleTables) {
+            tables.applied = volume.tables_mark;
+        }
+        Self {
+            node,
+            up: false,
+            id: None,
+            role: Role::Nobody,
+            membership,
+            tables,
+            incarnation: env.number(),
+            started_at: env.now,
+            epochs,
+            confirmed: volume.confirmed,
+            highest_stored,
+            may_lack: volume.lacking || unmarked,
+            volume,
+            membership_failed: false,
+            declined: None,
+            disowned: false,
+            followed: false,
+            members: BTreeMap::new(),
+            view: None,
+            stopping: None,
+            joining: Some(join::Joining::default()),
+            unread: Vec::new(),
+            joined_at: 0,
+            leader: None,
+            connections: [(); CONTROLLERS].map(|()| env.number()),
+            sequence: 0,
+            round: 0,
+            beat_at: 0,
+            members_at: 0,
+            elect_at: 0,
+            pretended_fence: MasterEpoch::default(),
+            proposal: None,
+            links: Vec::new(),
+            dialling: None,
+            dial_at: 0,
+            vouching: None,
+            vouch_at: 0,
+            answered: 0,
+            promised: 0,
+            flushing: false,
+            scrub_at: 0,
+            damage: BTreeSet::new(),
+        }
+    }
+
+    /// The process starts, unless the store cannot be opened for writing.
+    pub(crate) fn start(&mut self, env: &mut Env) {
+        if self.up || self.volume.read_only {
+            return;
+        }
+        let mut volume = std::mem::take(&mut self.volume);
+        volume.recover();
+        *self = Self::new(self.node, env, volume);
+        self.up = true;
+        env.seen.push(Seen::Started(self.node, self.incarnation));
+        env.narrate(format_args!("starts: {}", self.standing()));
+    }
+
+    /// The process ends, and the kernel closes its sockets.
+    pub(crate) fn kill(&mut self, env: &mut Env) {
+        if self.up {
+            self.close_connections(env);
+            self.close_links(env);
+            self.up = false;
+        }
+    }
+
+    /// The connections to the controllers end cleanly; the next heartbeat makes new ones.
+    pub(crate) fn close_connections(&mut self, env: &mut Env) {
+        for controller in 0..CONTROLLERS {
+            let old = std::mem::replace(&mut self.connections[controller], env.number());
+            env.send(self.node, controller, Event::Closed(ConnectionId(old)));
+        }
+    }
+
+    /// Begins an orderly shutdown.
+    pub(crate) fn stop(&mut self, env: &Env) {
+        let until = env.now + HAND_OVER_MILLIS;
+        self.stopping.get_or_insert(Stopping::HandOver(until));
+    }
+
+    fn go_on_stopping(&mut self, env: &mut Env) {
+        let (now, end) = (env.moment(self.node), self.volume.end());
+        match self.stopping {
+            Some(Stopping::HandOver(until)) => {
+                if let Some(master) = self.master() {
+                    if master.acknowledged() < end && master.admit(now).is_ok() && env.now < until {
+                        return;
+                    }
+                    master.resign();
+                }
+                self.close_links(env);
+                self.membership.leave();
+                self.beat_at = 0;
+                self.stopping = Some(Stopping::Goodbye(env.now + GOODBYE_MILLIS));
+            }
+            Some(Stopping::Goodbye(until)) if env.now >= until => {
+                self.volume.flush(self.confirmed(), self.tables);
+                self.volume.in_use = self.volume.read_only;
+                self.kill(env);
+            }
+            Some(Stopping::Goodbye(_)) | None => {}
+        }
+    }
+
+    pub(crate) fn handle(&mut self, env: &mut Env, from: Node, event: Event) {
+        match event {
+            Event::Tick => self.tick(env),
+            Event::Flush => self.flush(env),
+            Event::Kill => self.kill(env),
+            Event::Response(call, response) => self.response(env, from, call, response),
+            Event::ReportNow(round) => {
+                self.round = self.round.max(round);
+                self.beat_at = 0;
+            }
+            Event::Link(link, frame) => self.frame(env, from, link, frame),
+            Event::Peer(message) => self.peer(env, from, &message),
+            Event::Dropped | Event::Quorum(_) | Event::Request(..) | Event::Closed(_) => {}
+        }
+        if self.up && self.joining.is_none() && env.now >= self.beat_at {
+            self.beat(env);
+        }
+    }
+
+    fn peer(&mut self, env: &mut Env, from: Node, message: &Peer) {
+        let response = match *message {
+            Peer::AskPort(link) => Some(Peer::Port(link, self.port())),
+            Peer::Port(link, port) => {
+                self.dialled(env, from, link, port);
+                None
+            }
+            Peer::Vouch { .. } | Peer::Vouched { .. } => self.vouch(env, from, message),
+            Peer::Fetch(index, epoch) => self.good_copy(env, index, epoch),
+            Peer::Fetched(index, entry) => {
+                self.repair(env, index, entry);
+                None
+            }
+        };
+        if let Some(response) = response {
+            env.send(self.node, from, Event::Peer(response));
+        }
+    }
+
+    fn tick(&mut self, env: &mut Env) {
+        self.go_on_joining(env);
+        self.look(env);
+        self.lead(env);
+        self.follow_master(env);
+        self.ask_members(env);
+        self.keep_store(env);
+        self.go_on_stopping(env);
+    }
+
+    pub(crate) fn master(&mut self) -> Option<&mut Master> {
+        match &mut self.role {
+            Role::Master(master) => Some(master),
+            _ => None,
+        }
+    }
+
+    fn replica(&mut self) -> Option<&mut Replica> {
+        match &mut self.role {
+            Role::Replica(replica) => Some(replica),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_master(&self) -> bool {
+        matches!(self.role, Role::Master(_))
+    }
+
+    /// The epoch that this broker leads or follows.
+    pub(crate) fn known_epoch(&self) -> MasterEpoch {
+        match &self.role {
+            Role::Master(master) => master.epoch(),
+            Role::Replica(replica) => replica.following().map(|one| one.1).unwrap_or_default(),
+            Role::Nobody => MasterEpoch::default(),
+        }
+    }
+
+    fn stored_epochs(&self) -> &Epochs {
+        match &self.role {
+            Role::Master(master) => master.epochs(),
+            Role::Replica(replica) => replica.epochs(),
+            Role::Nobody => &self.epochs,
+        }
+    }
+
+    fn stored_epoch(&self) -> Option<MasterEpoch> {
+        self.stored_epochs().last().map(|last| last.epoch)
+    }
+
+    fn confirmed(&self) -> CommitLogOffset {
+        match &self.role {
+            Role::Master(master) => master.acknowledged(),
+            Role::Replica(replica) => replica.confirmed(),
+            Role::Nobody => self.confirmed,
+        }
+    }
+
+    /// For a person who looks at a run.
+    pub(crate) fn standing(&self) -> Standing<'_> {
+        Standing(self)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Standing<'a>(&'a Broker);
+
+impl std::fmt::Display for Standing<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let broker = self.0;
+        let role = match &broker.role {
+            _ if !broker.up => "down",
+            Role::Nobody => "no role",
+            Role::Master(_) => "master",
+            Role::Replica(replica) if replica.is_streaming() => "linked replica",
+            Role::Replica(_) => "unlinked replica",
+        };
+        let epochs = broker.stored_epochs().entries().iter().rev().take(4).rev();
+        let epochs: Vec<_> = epochs
+            .map(|one| (one.epoch.get(), one.start.get()))
+            .collect();
+        let set: Option<(&BTreeSet<BrokerId>, SyncStateSetEpoch)> = match &broker.role {
+            Role::Master(master) => Some((master.set(), master.set_epoch())),
+            _ => None,
+        };
+        write!(
+            f,
+            "host{} id {:?}, {role} in epoch {}, end {}, confirmed {}, epochs {epochs:?}, may lack {}, history {:?}",
+            broker.node,
+            broker.volume.id.map(BrokerId::get),
+            broker.known_epoch(),
+            broker.volume.end(),
+            broker.confirmed(),
+            broker.may_lack,
+            broker.membership.history().map(|history| history.0),
+        )?;
+        set.map_or(Ok(()), |(set, epoch)| write!(f, ", set {set:?}/{epoch}"))
+    }
+}

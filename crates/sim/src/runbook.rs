@@ -1,0 +1,87 @@
+//! What a person does for a group that cannot recover by itself.
+//!
+//! **Invariant:** the person acts only where the checker knows why the group cannot, so that any other
+//! wait ends the run as a violation.
+
+use rmq_controller_fsm::Unclean;
+use rmq_types::member::{LogTrust, WaitCause};
+
+use crate::{broker::Broker, volume::Volume, world::World};
+
+impl World {
+    /// Takes at most one step; returns whether it took one.
+    pub(crate) fn intervene(&mut self) -> bool {
+        let acted = self.discard_damage() || self.resolve_conflict().is_some();
+        self.checker.counts.interventions += u64::from(acted);
+        acted
+    }
+
+    /// Gives up the damaged records of which no member has a good copy.
+    fn discard_damage(&mut self) -> bool {
+        let Some(master) = self.brokers.iter().position(Broker::is_master) else {
+            return false;
+        };
+        let mut acted = false;
+        for index in 0..self.brokers[master].volume.log.len() {
+            let id = self.brokers[master].volume.log[index].id;
+            let copies = self
+                .brokers
+                .iter()
+                .filter_map(|one| one.volume.log.get(index));
+            if copies.filter(|copy| copy.id == id).all(|copy| copy.damaged) {
+                self.brokers[master].volume.log[index].damaged = false;
+                self.env
+                    .narrate(format_args!("PERSON discards damaged record {index}"));
+                acted = true;
+            }
+        }
+        acted
+    }
+
+    fn resolve_conflict(&mut self) -> Option<()> {
+        let (node, leader) = self
+            .controllers
+            .iter()
+            .enumerate()
+            .find(|(_, one)| one.detector().is_some())?;
+        let (detector, now) = (leader.detector()?, self.env.moment(node));
+        let waiting = detector.waiting(now, &leader.state, &self.env.group);
+        let logs = detector.logs(now, &leader.state, &self.env.group);
+        let with_trust = |wanted: LogTrust| {
+            let trust = |broker: &Broker| Some(logs.get(&broker.id?)?.1);
+            self.brokers
+                .iter()
+                .position(|broker| trust(broker) == Some(wanted))
+        };
+        let (diverged, foreign) = (
+            with_trust(LogTrust::Diverged),
+            with_trust(LogTrust::Foreign),
+        );
+        let unmarked = |broker: &Broker| broker.volume.lost_epochs;
+        let explained = self.checker.may_diverge || self.brokers.iter().any(unmarked);
+        explained.then_some(())?;
+        let members = 0..self.brokers.len();
+        let best = members.max_by_key(|member| self.checker.held_by(&self.brokers[*member]))?;
+        if let Some(waiting) = waiting {
+            (waiting.cause == WaitCause::ConflictingLogs || foreign.is_some()).then_some(())?;
+            self.env
+                .narrate(format_args!("PERSON forces an election: {waiting:?}"));
+            self.elect(best, Unclean::Acknowledged);
+            return Some(());
+        }
+        let master = self.brokers.iter().position(Broker::is_master)?;
+        if diverged.is_some() {
+            self.env
+                .narrate(format_args!("PERSON keeps the master's log"));
+            self.elect(master, Unclean::Acknowledged);
+        } else {
+            let member = foreign?;
+            self.env.narrate(format_args!(
+                "PERSON empties a volume that has no part in the master's log"
+            ));
+            self.replace_volume(member, Volume::default());
+            self.brokers[member].start(&mut self.env);
+        }
+        Some(())
+    }
+}

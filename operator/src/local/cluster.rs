@@ -178,8 +178,14 @@ impl LocalCluster {
         for plan in self.plan.proxies.clone() {
             self.proxies.start(&self.hiring, plan, others.clone());
         }
+        // A proxy is not ready while no group has a master.
+        let whole = self.unready_brokers().next().is_none();
         let is_up = |plan: &ProcessPlan, state: &ProcessState| {
-            plan.role == Role::Broker || state.phase == Phase::Ready
+            if whole && plan.role != Role::Broker {
+                state.phase == Phase::Ready
+            } else {
+                state.address.is_some()
+            }
         };
         self.until_each(waiting, is_up).await?;
         self.await_replicas(waiting).await;
@@ -214,14 +220,27 @@ impl LocalCluster {
             };
             if said.elapsed() >= Duration::from_secs(1) {
                 let waited = began.elapsed();
-                if !self.plan.controllers.is_empty()
-                    && waited >= REPORT_PATIENCE
-                    && (waited >= ELECTION_PATIENCE || self.needs_a_person().await)
-                {
+                let is_late = !self.plan.controllers.is_empty() && waited >= REPORT_PATIENCE;
+                let views = if is_late {
+                    self.views().await.ok()
+                } else {
+                    None
+                };
+                let stuck = views
+                    .as_ref()
+                    .is_some_and(|views| self.needs_a_person(views));
+                if stuck || (is_late && waited >= ELECTION_PATIENCE) {
                     self.refresh().await;
                     return Ok(());
                 }
-                waiting(&missing);
+                let mut groups = views.iter().flat_map(|views| &views.statuses);
+                let cause = groups.find_map(|(name, group)| {
+                    Some(format!(
+                        "a master of {name}: {}",
+                        group.waiting.as_ref()?.message
+                    ))
+                });
+                waiting(&cause.unwrap_or(missing));
                 said = Instant::now();
             }
             sleep(ROUTES_POLL).await;

@@ -605,8 +605,17 @@ impl GroupSeen {
     /// Whether clients can read.
     #[must_use]
     pub fn is_readable(&self) -> bool {
-        self.known_brokers()
-            .any(|(ordinal, broker)| broker.recovered && !self.is_fenced(ordinal))
+        self.brokers
+            .keys()
+            .any(|ordinal| self.serves_reads(*ordinal))
+    }
+
+    /// Whether member `ordinal` answers pulls.
+    #[must_use]
+    pub fn serves_reads(&self, ordinal: i32) -> bool {
+        self.broker(ordinal).is_some_and(|broker| broker.recovered)
+            && !self.is_fenced(ordinal)
+            && !self.stays_out(ordinal)
     }
 
     /// Whether somebody took member `ordinal` out of service; a master is in service until it is shut or

@@ -55,10 +55,7 @@ fn label(index: i32, seen: &GroupSeen, pod: &PodSeen) -> Option<Step> {
     {
         return None;
     }
-    let readable = role != MemberRole::Fenced
-        && seen
-            .broker(pod.ordinal)
-            .is_some_and(|broker| broker.recovered);
+    let readable = seen.serves_reads(pod.ordinal);
     let epoch = seen.sync.as_ref().map_or(0, |sync| sync.epoch);
     let in_sync = seen.in_sync(pod.ordinal);
     let same = pod.labels.role.as_deref() == Some(role_label(role))

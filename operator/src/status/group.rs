@@ -252,7 +252,7 @@ fn member(seen: &GroupSeen, wanted: Option<&GroupWanted>, pod: &PodSeen) -> Memb
             .filter(|id| *id != NO_ID),
         role: member_role(seen, pod.ordinal),
         in_sync: has_master(seen) && seen.in_sync(pod.ordinal),
-        readable: !seen.is_fenced(pod.ordinal) && broker.is_some_and(|broker| broker.recovered),
+        readable: seen.serves_reads(pod.ordinal),
         lag_bytes: broker.map_or(0, |broker| {
             let behind = end.saturating_sub(broker.max_offset);
             rounded_bytes(said(seen, broker.broker_id).map_or(behind, |said| said.lag_bytes))

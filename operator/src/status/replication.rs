@@ -201,7 +201,7 @@ fn replicas(group: &GroupSeen) -> impl Iterator<Item = (&PodSeen, i64, i64)> {
     group.pods.iter().filter_map(move |pod| {
         let broker = group
             .broker(pod.ordinal)
-            .filter(|broker| broker.recovered && !group.is_fenced(pod.ordinal))?;
+            .filter(|_| group.serves_reads(pod.ordinal))?;
         let lag = said(group, broker.broker_id).map_or_else(
             || end.unwrap_or_default().saturating_sub(broker.max_offset),
             |said| said.lag_bytes,

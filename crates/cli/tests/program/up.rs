@@ -549,9 +549,17 @@ fn brokers_and_controllers_say_whether_they_may_be_stopped_and_whether_they_are_
     });
     signal(pid(&controllers[0], "/pid"), Signal::KILL);
     assert_eq!(page(&controllers[2], "/restart-safety", 503)["safe"], false);
-    // Without a majority of the controllers the master has no lease.
+    // The master needs no majority of the controllers to go on.
     signal(pid(&controllers[1], "/pid"), Signal::KILL);
-    assert_eq!(page(master, "/recovery", 503)["percent"], 99);
+    eventually("the master reports that it reaches no controller", || {
+        let metrics = get(text(master, "/metrics"), "/metrics").unwrap().1;
+        let mut lines = metrics.lines();
+        lines.any(|line| {
+            line.starts_with("rocketmq_replication_controllers_reachable") && line.ends_with(" 0")
+        })
+    });
+    let place = send(&report, "without controllers");
+    assert_eq!(body_at(&report, &place), b"without controllers");
     signal(cluster.child.id(), Signal::CONT);
     for process in [master, &controllers[2]] {
         assert_eq!(page(process, "/recovery", 200)["percent"], 100);

@@ -77,10 +77,7 @@ impl LocalCluster {
 
     /// Whether more waiting is useless: each broker that is not ready has a fault that a person must repair,
     /// or belongs to a group that waits for a person.
-    pub(super) async fn needs_a_person(&self) -> bool {
-        let Ok(views) = self.views().await else {
-            return false;
-        };
+    pub(super) fn needs_a_person(&self, views: &Views) -> bool {
         let is_stuck = |plan: &ProcessPlan| {
             let Some(group) = plan
                 .group

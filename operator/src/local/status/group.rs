@@ -9,7 +9,7 @@ use k8s_openapi::jiff::Timestamp;
 use rmq_admin::{GroupSight, MemberSight};
 use rmq_operator_api::{
     BrokerGroupStatus, FailoverRecord, GroupSummary, LogStatus, MasterStatus, MemberRole,
-    MemberStatus, ReadCandidate, ReadRouting, RoutesStatus, SafetyStatus,
+    MemberStatus, ReadCandidate, ReadRouting, RoutesStatus, SafetyStatus, Trust,
 };
 use rmq_protocol::body::{PastElection, ReplicaIdentity};
 
@@ -55,13 +55,13 @@ pub fn group_status(
 ) -> BrokerGroupStatus {
     let name = |member: &MemberSight| called(&member.addr).unwrap_or_else(|| member.addr.clone());
     let all = group.members.len();
-    let readable = group.members.iter().filter(|m| m.is_active()).count();
     let is_readable = group.is_readable() == Some(true);
     let writable = group.is_writable() == Some(true);
     let decided = group.decided.as_ref();
     let epoch = decided.map(|decided| decided.master_epoch).or(group.epoch);
     let admin = Admin { group, called };
     let members = members(&admin);
+    let readable = members.iter().filter(|member| member.readable).count();
     let waiting = decided.and_then(|decided| decided.waiting.as_ref());
     let waiting = waiting.map(|waiting| logs::waiting(waiting, &admin));
     let why = match &waiting {
@@ -258,7 +258,8 @@ fn member_status(
         broker_id,
         role,
         in_sync: known.map_or(role == MemberRole::Master, |(_, in_sync)| *in_sync),
-        readable: sight.is_some_and(MemberSight::is_active),
+        readable: sight.is_some_and(MemberSight::is_active)
+            && !matches!(log.trust, Some(Trust::Diverged | Trust::Foreign)),
         lag_bytes: (master_end.zip(log.end))
             .map_or(0, |(master, own)| master.saturating_sub(own).max(0)),
         lag_millis: None,

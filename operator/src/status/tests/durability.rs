@@ -91,6 +91,7 @@ fn diverged_and_foreign_members_degrade_a_cluster_that_stays_available() {
         assert!(says(&status, T::Available, "True", R::WritesServed));
         let message = &condition(&status, T::Degraded).message;
         assert!(message.contains(command), "{message}");
+        assert_eq!(group.summary.readable, "2/3");
         let shown = group.members[2].log.as_ref().and_then(|log| log.trust);
         assert_eq!(shown, Trust::from_word(&format!("{trust:?}")));
         assert_eq!(events, [EventReason::from_word(reason.as_str()).unwrap()]);

@@ -8,9 +8,12 @@ fn folder(dir: &TempDir, process: &str) -> PathBuf {
 }
 
 fn copy(from: &Path, to: &Path) {
-    std::fs::remove_dir_all(to).unwrap();
-    let mut copy = std::process::Command::new("cp");
-    assert!(copy.arg("-a").args([from, to]).status().unwrap().success());
+    // A running broker may rename a file while it is being copied.
+    eventually("the folder is copied", || {
+        std::fs::remove_dir_all(to).unwrap();
+        let mut copy = std::process::Command::new("cp");
+        copy.arg("-a").args([from, to]).status().unwrap().success()
+    });
 }
 
 /// Runs a group of two once, and gives the place of its one message.
@@ -56,20 +59,37 @@ fn a_cluster_whose_controllers_were_emptied_starts_again_with_its_messages_and_s
 }
 
 #[test]
-fn a_member_whose_folder_was_emptied_or_copied_comes_back_in_sync() {
+fn a_replica_whose_folder_is_emptied_or_copied_comes_back_in_sync_under_a_new_id() {
     let dir = tempfile::tempdir().unwrap();
-    let place = used(&dir, "kept");
-    let (first, second) = (folder(&dir, "broker-0-0"), folder(&dir, "broker-0-1"));
-    let emptied = || std::fs::remove_dir_all(&first).unwrap();
-    let copied = || copy(&second, &first);
-    for fault in [&emptied as &dyn Fn(), &copied] {
+    let mut cluster = ruled(&dir, 1);
+    let report = cluster.json();
+    let place = send(&report, "kept");
+    let with_role = |role: &str| {
+        let mut brokers = report["brokers"].as_array().unwrap().iter();
+        brokers.find(|broker| broker["role"] == role).unwrap()
+    };
+    let (master, replica) = (with_role("master"), with_role("replica"));
+    let name = text(replica, "/name");
+    let (from, to) = (folder(&dir, text(master, "/name")), folder(&dir, name));
+    let emptied = || std::fs::remove_dir_all(&to).unwrap();
+    let copied = || copy(&from, &to);
+    let mut process = pid(replica, "/pid");
+    for (fault, id) in [(&emptied as &dyn Fn(), 3), (&copied, 4)] {
+        // While `up` is stopped it starts nothing.
+        signal(cluster.child.id(), Signal::STOP);
+        signal(process, Signal::KILL);
+        eventually("the replica has ended", || !is_alive(process));
         fault();
-        let mut cluster = ruled(&dir, 1);
-        let report = cluster.json();
-        whole(&report);
+        signal(cluster.child.id(), Signal::CONT);
+        process = pid_in(&cluster.said(&format!("{name} is ready")));
+        eventually("the new id is in sync", || {
+            let group = whole(&report);
+            let mut members = group["replicas"].as_array().unwrap().iter();
+            members.any(|member| member["id"] == id && member["state"] == "in sync")
+        });
         assert_eq!(body_at(&report, &place), b"kept");
-        assert_eq!(cluster.terminate().code(), Some(0));
     }
+    assert_eq!(cluster.terminate().code(), Some(0));
 }
 
 #[test]

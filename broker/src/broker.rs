@@ -12,7 +12,7 @@ use std::{
 
 use rmq_net::{BindError, Client, ClientOptions, IoThreads, ListenOptions, Listener, ReservedPort};
 use rmq_protocol::{body::TopicConfig, message::UniqueIds};
-use rmq_store::{FaultHook, FlushMode, MessageStore, OpenError, StoreOptions};
+use rmq_store::{FaultHook, FlushMode, MessageStore, NotWritable, OpenError, StoreOptions};
 use rmq_types::{BrokerName, Clock, ClusterName, Timestamp, limits::ZONE_BYTES_MAX, system};
 use tokio::{sync::mpsc, task::JoinSet};
 
@@ -308,7 +308,9 @@ fn ready(core: &Core) -> Result<(), String> {
     }
     live(core)?;
     // Readers are still served: the Services of brokers also publish pods that are not ready.
-    if let Some(fault) = core.storage_fault() {
+    if let Some(fault) = core.storage_fault()
+        && !is_alone_above_disk_limit(core)
+    {
         return Err(format!("the storage has failed: {fault}"));
     }
     check_appends(core, STALL_UNREADY_SECONDS)?;
@@ -322,6 +324,17 @@ fn ready(core: &Core) -> Result<(), String> {
         ));
     }
     Ok(())
+}
+
+/// Such a broker has met no error and has nobody to hand over to. Were it not ready, `rocketmq up` and
+/// rolling restarts would wait for it while its consumers could be draining it.
+fn is_alone_above_disk_limit(core: &Core) -> bool {
+    core.replication.is_none()
+        && core.write_health.fault().is_none()
+        && matches!(
+            core.store.state().not_writable,
+            Some(NotWritable::DiskOverLimit { .. })
+        )
 }
 
 fn live(core: &Core) -> Result<(), String> {

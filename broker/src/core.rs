@@ -178,6 +178,13 @@ impl Core {
         self.store.io_fault().or_else(|| self.write_health.fault())
     }
 
+    /// Whether the list of members is known and as long as `expectedMembers` says. While it is not, a member
+    /// that is missing from it may hold what this one has lost.
+    pub(crate) fn knows_all_members(&self) -> bool {
+        let expected = self.settings.get().expected_members.get().max(1) as usize;
+        (self.replication.as_ref()).is_some_and(|one| one.registered_members() >= expected)
+    }
+
     /// Whether an answer waits after its message was appended: for the disk, or for replicas.
     pub(crate) fn answers_late(&self, settings: &Settings) -> bool {
         settings.flush_disk_type == FlushDiskType::Sync

@@ -33,8 +33,7 @@ pub(crate) use scrub::run as scrub;
 #[derive(Debug)]
 pub(crate) struct Integrity {
     scrub: scrub::Scrub,
-    /// Damaged ranges of which no member has a good copy.
-    lost: Mutex<Vec<rmq_store::DamagedRange>>,
+    lost: Mutex<repair::Lost>,
     /// Held during a round of repairs.
     repairing: tokio::sync::Mutex<()>,
     /// The store knows of damage.

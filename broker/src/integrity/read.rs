@@ -98,9 +98,7 @@ impl Core {
         self.store
             .entry_of(topic, queue, index)
             .is_some_and(|(at, ..)| {
-                let is_lost = |lost: &DamagedRange| (lost.start..lost.end).contains(&at);
-                covers(&self.store.damage().ranges, at)
-                    && !lock(&self.integrity.lost).iter().any(is_lost)
+                covers(&self.store.damage().ranges, at) && !lock(&self.integrity.lost).covers(at)
             })
     }
 

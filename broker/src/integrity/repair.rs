@@ -4,7 +4,7 @@
 //! sure to be identical. A range counts as lost only when every other member has said that it cannot supply
 //! it; one that does not answer may still have it. Lost ranges are asked for again, less often.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use rmq_protocol::{
     header::{FETCH_LOG_RANGE, FetchLogRange},
@@ -20,7 +20,7 @@ use tokio::{
 use crate::{
     core::{Core, lock},
     handler,
-    replication::{self, Replication},
+    replication::Replication,
 };
 
 const ASK_MAX: Duration = Duration::from_secs(5);
@@ -36,6 +36,33 @@ enum Attempt {
     Repaired,
     NoCopy,
     Later,
+}
+
+/// Damaged ranges of which no member has a good copy: their ends by their starts.
+#[derive(Debug, Default)]
+pub(super) struct Lost(BTreeMap<CommitLogOffset, CommitLogOffset>);
+
+impl Lost {
+    /// A range that has grown or shrunk is another one, and is asked for again.
+    pub(super) fn contains(&self, range: &DamagedRange) -> bool {
+        self.0.get(&range.start) == Some(&range.end)
+    }
+
+    pub(super) fn covers(&self, at: CommitLogOffset) -> bool {
+        self.0
+            .range(..=at)
+            .next_back()
+            .is_some_and(|(_, end)| at < *end)
+    }
+
+    fn insert(&mut self, range: DamagedRange) {
+        self.0.insert(range.start, range.end);
+    }
+
+    fn keep_only(&mut self, damaged: &[DamagedRange]) {
+        let kept = damaged.iter().filter(|range| self.contains(range));
+        self.0 = kept.map(|range| (range.start, range.end)).collect();
+    }
 }
 
 /// Repairs whenever the store knows of damage; ends when its task is cancelled.
@@ -76,7 +103,7 @@ pub(super) async fn round(core: &Arc<Core>, revisit: bool) -> usize {
     let _one_round = core.integrity.repairing.lock().await;
     let ranges = core.store.damage().ranges;
     let lost = &core.integrity.lost;
-    lock(lost).retain(|range| ranges.contains(range));
+    lock(lost).keep_only(&ranges);
     let (mut waiting, mut changed) = (0, false);
     // A member that does not answer costs its timeout once in a round.
     let mut silent = Vec::new();
@@ -91,7 +118,7 @@ pub(super) async fn round(core: &Arc<Core>, revisit: bool) -> usize {
                 tracing::error!(start = %range.start, end = %range.end,
                     "no member can supply a damaged part of the log; readers skip its messages");
                 core.store.skip_damage(range.start);
-                lock(lost).push(range);
+                lock(lost).insert(range);
                 changed = true;
             }
             Attempt::Later if !was_lost => waiting += 1,
@@ -111,20 +138,18 @@ async fn repair_range(
     silent: &mut Vec<String>,
 ) -> Attempt {
     let peers = replication.peer_addresses();
-    if peers.is_empty() {
-        // The list is also empty until this member knows its group.
-        let alone = replication::standing(core).is_some_and(|standing| standing.members == 1);
-        return if alone {
-            Attempt::NoCopy
-        } else {
-            Attempt::Later
-        };
-    }
-    if range.end > replication.confirmed_offset() {
+    // The list is also empty until this log has been compared with the group's.
+    let asks_all =
+        core.knows_all_members() && (!peers.is_empty() || replication.registered_members() == 1);
+    if !peers.is_empty() && range.end > replication.confirmed_offset() {
         return Attempt::Later;
     }
     let mut from = range.start;
-    let mut outcome = Attempt::NoCopy;
+    let mut outcome = if asks_all {
+        Attempt::NoCopy
+    } else {
+        Attempt::Later
+    };
     for peer in peers {
         loop {
             let rest = DamagedRange {

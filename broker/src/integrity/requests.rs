@@ -61,7 +61,7 @@ fn verify(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     // In this order: the damage is at least as new as a report that says the pass is over.
     let report = scrub.report(core);
     let ranges = core.store.damage().ranges;
-    let lost = lock(&core.integrity.lost).clone();
+    let lost = lock(&core.integrity.lost);
     let damaged = ranges.iter().take(RANGES_MAX).map(|range| LogDamage {
         start: range.start.get(),
         end: range.end.get(),

@@ -1,11 +1,19 @@
-//! A single broker whose `config/` folder fails or has lost files.
+//! A single broker whose volume fails, or whose `config/` folder has lost files.
 
-use std::{fs, path::Path};
+use std::{
+    fs, io,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU8, Ordering},
+    },
+};
 
 use rmq_protocol::{
     body::{TopicConfig, TopicConfigWrapper},
     remoting::request_code as code,
 };
+use rmq_store::{DiskAction, FaultHook};
 
 use super::{TestBroker, ok, soon};
 
@@ -104,4 +112,50 @@ async fn a_topic_whose_deletion_was_interrupted_stays_deleted() {
     assert!(topics.remove("T", later).unwrap());
     broker.start_again().await;
     assert_eq!(queues_of(&broker, "T").await, None);
+}
+
+/// A volume that fills up or turns read-only.
+#[derive(Default)]
+struct Volume {
+    read_only: AtomicBool,
+    used_percent: AtomicU8,
+}
+
+impl FaultHook for Volume {
+    fn before(&self, action: DiskAction) -> io::Result<()> {
+        // A failed flush of the log would poison the store.
+        let writes = matches!(action, DiskAction::WriteChecksums | DiskAction::Probe);
+        if writes && self.read_only.load(Ordering::SeqCst) {
+            return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+        }
+        Ok(())
+    }
+
+    fn used_percent(&self, _folder: &Path) -> Option<u8> {
+        Some(self.used_percent.load(Ordering::SeqCst))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_error_of_the_store_makes_a_single_broker_not_ready_but_its_disk_limit_does_not() {
+    let volume = Arc::new(Volume::default());
+    let broker = TestBroker::start_on(Some(Arc::<Volume>::clone(&volume)), "").await;
+    let storage_failed = || {
+        broker
+            .probe()
+            .ready()
+            .is_err_and(|why| why.contains("storage"))
+    };
+    broker.topic("T", 1).await;
+    volume.read_only.store(true, Ordering::SeqCst);
+    broker.send("T", "one").await;
+    soon(async { while broker.runtime("storeWritable").await != "false" {} }).await;
+    assert!(storage_failed());
+    assert_eq!(super::damage::metric(&broker, "rocketmq_store_io_fault"), 1);
+    volume.read_only.store(false, Ordering::SeqCst);
+    soon(async { while broker.runtime("storeWritable").await != "true" {} }).await;
+    volume.used_percent.store(100, Ordering::SeqCst);
+    soon(async { while broker.runtime("storeWritable").await != "false" {} }).await;
+    assert!(!storage_failed());
+    assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["one"]);
 }

@@ -25,6 +25,13 @@ use crate::{
     metadata::{INCOMPLETE_FIELD, restore_topics},
 };
 
+impl Replication {
+    /// How many members the controllers have named, this one included; 0 until they have.
+    pub(crate) fn registered_members(&self) -> usize {
+        self.state().members.len()
+    }
+}
+
 impl Shared {
     /// Whether the tables are known to lack changes.
     pub(crate) fn is_incomplete(&self) -> bool {
@@ -142,10 +149,7 @@ pub(super) fn snapshot_if_due(core: &Core, shared: &Shared) {
 /// Asks the other members for their tables while those of this master are incomplete.
 pub(super) async fn complete_from_peers(core: &Arc<Core>, replication: &Arc<Replication>) {
     let (term, epoch) = (core.term(), replication.epoch());
-    if replication.state().members.is_empty() {
-        return;
-    }
-    let mut all_answered = true;
+    let mut all_answered = core.knows_all_members();
     for peer in replication.peer_addresses() {
         match merge_from(core, &peer, epoch).await {
             Ok(true) => return finish(core, replication, term, false).await,

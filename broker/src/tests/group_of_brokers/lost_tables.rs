@@ -171,3 +171,35 @@ async fn a_master_whose_log_cannot_supply_its_tables_takes_them_from_a_replica_a
         .await;
     assert!(has_tables(&group.brokers[1]).await);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn log_files_do_not_expire_while_the_tables_on_the_disk_lack_their_changes() {
+    let group = Group::start(1, "flushConsumerOffsetInterval=86400000\n", &[]).await;
+    group.in_sync(0).await;
+    let master = &group.brokers[0];
+    // A folder in the place of its temporary file keeps the table of offsets from being written.
+    let obstacle = master.folder().join("config/consumerOffset.json.tmp");
+    fs::create_dir(&obstacle).unwrap();
+    fill(&group).await;
+    grow(&group).await;
+    master.let_pass(Duration::from_hours(100));
+    ok(master.ask(code::DELETE_EXPIRED_COMMITLOG).await);
+    assert_eq!(master.runtime("commitLogMinOffset").await, "0");
+    fs::remove_dir(&obstacle).unwrap();
+    ok(master.ask(code::DELETE_EXPIRED_COMMITLOG).await);
+    assert_ne!(master.runtime("commitLogMinOffset").await, "0");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_change_that_is_damaged_in_the_log_comes_from_the_other_member() {
+    let mut group = pair("").await;
+    fill(&group).await;
+    stop_both(&mut group).await;
+    remove_table(group.brokers[0].folder(), "topics.json");
+    super::super::damage::flip(group.brokers[0].folder(), "Empty");
+    group.brokers[0].start_again().await;
+    group.in_sync(0).await;
+    group.brokers[1].start_again().await;
+    until_it_has_tables(&group, 0).await;
+    assert!(has_tables(&group.brokers[1]).await);
+}

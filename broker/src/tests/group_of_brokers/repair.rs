@@ -129,3 +129,22 @@ async fn readers_move_on_when_no_member_has_a_good_copy_and_a_new_replica_once_i
     group.in_sync(2).await;
     until_it_serves(&group, 2, &good).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn damage_is_not_given_up_while_an_expected_member_is_not_registered() {
+    let group = Group::start(1, "", &[]).await;
+    for body in bodies(0..3) {
+        group.send("T", &body).await;
+    }
+    let master = &group.brokers[0];
+    ok(master
+        .ask_body(code::UPDATE_BROKER_CONFIG, "expectedMembers=2")
+        .await);
+    flip(master.folder(), "message-1");
+    assert!(verify(master, false).await.damaged[0].repairable);
+    assert_eq!(pull_all(master).await.0, bodies([0]));
+    ok(master
+        .ask_body(code::UPDATE_BROKER_CONFIG, "expectedMembers=1")
+        .await);
+    until_it_serves(&group, 0, &bodies([0, 2])).await;
+}

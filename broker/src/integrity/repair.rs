@@ -1,8 +1,8 @@
 //! Repairing damaged ranges of the log with the bytes of another member.
 //!
-//! **Invariant:** only ranges below both members' confirm offsets are copied, since only there the logs are
-//! sure to be identical. A range counts as lost only when every other member has said that it cannot supply
-//! it; one that does not answer may still have it. Lost ranges are asked for again, less often.
+//! **Invariant:** only ranges below both members' confirm offsets and in the same epoch are copied, since
+//! only there the logs are sure to be identical. A range counts as lost only when every other member has said
+//! that it cannot supply it; one that does not answer may still have it. Lost ranges are asked for again.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -156,7 +156,7 @@ async fn repair_range(
                 start: from,
                 ..range
             };
-            match fetch(core, &peer, rest, silent).await {
+            match fetch(core, replication, &peer, rest, silent).await {
                 Ok(next) if next >= range.end => {
                     tracing::warn!(start = %range.start, end = %range.end, peer,
                         "repaired a damaged part of the log; check this broker's volume");
@@ -182,6 +182,7 @@ async fn repair_range(
 /// Repairs as much of `range` as `peer` sends; gives the end of that.
 async fn fetch(
     core: &Arc<Core>,
+    replication: &Replication,
     peer: &str,
     range: DamagedRange,
     silent: &mut Vec<String>,
@@ -189,11 +190,16 @@ async fn fetch(
     if silent.iter().any(|address| address == peer) {
         return Err(Attempt::Later);
     }
+    let Some((epoch, epoch_end)) = replication.epoch_at(range.start, core.store.max_offset())
+    else {
+        return Err(Attempt::NoCopy);
+    };
     let header = FetchLogRange {
+        epoch: epoch.get(),
         cluster_name: core.identity.cluster.as_str().into(),
         broker_name: core.identity.name.as_str().into(),
         start: range.start.get() as i64,
-        end: range.end.get() as i64,
+        end: range.end.min(epoch_end).get() as i64,
     };
     let request = Command::request(FETCH_LOG_RANGE).with_header(&header);
     let answer = core

@@ -90,6 +90,14 @@ fn fetch_range(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     if !(log.min..log.end).contains(&start) {
         return Err(no_copy(format!("offset {start} is outside this log")));
     }
+    // A deposed master may have confirmed other records at the same offsets, which would pass every checksum.
+    let own = replication.epoch_at(start, log.end);
+    let Some((_, epoch_end)) = own.filter(|(epoch, _)| epoch.get() == header.epoch) else {
+        return Err(no_copy(format!(
+            "this log has offset {start} in another epoch"
+        )));
+    };
+    let end = end.min(epoch_end);
     let confirmed = replication.confirmed_offset();
     let unconfirmed = || {
         let why = format!("this member has confirmed its log only up to {confirmed}");

@@ -13,6 +13,7 @@
 //! so whoever holds a message, or is elected, has its topic. Taking a change over twice, or again from
 //! some seconds before, ends at the same tables.
 
+mod peers;
 mod rebuild;
 mod stamps;
 

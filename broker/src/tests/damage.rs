@@ -193,6 +193,7 @@ async fn requests_with_impossible_fields_are_refused_by_name() {
         [
             ("clusterName", "c"),
             ("brokerName", "b"),
+            ("epoch", "1"),
             ("start", start),
             ("end", "9"),
         ]

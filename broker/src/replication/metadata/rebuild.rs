@@ -25,13 +25,6 @@ use crate::{
     metadata::{INCOMPLETE_FIELD, restore_topics},
 };
 
-impl Replication {
-    /// How many members the controllers have named, this one included; 0 until they have.
-    pub(crate) fn registered_members(&self) -> usize {
-        self.state().members.len()
-    }
-}
-
 impl Shared {
     /// Whether the tables are known to lack changes.
     pub(crate) fn is_incomplete(&self) -> bool {

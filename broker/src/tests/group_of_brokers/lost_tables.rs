@@ -10,6 +10,7 @@ use super::{
         storage::{copy_files, queues_of, remove_table},
     },
     Group,
+    repair::SHORT_WAIT,
 };
 
 const TABLES: [&str; 3] = [
@@ -20,7 +21,7 @@ const TABLES: [&str; 3] = [
 const OFFSET_OF_G: [(&str, &str); 3] = [("consumerGroup", "G"), ("topic", "T"), ("queueId", "0")];
 
 async fn pair(lines: &str) -> Group {
-    let mut group = Group::start(1, lines, &[]).await;
+    let mut group = Group::start(1, lines, &SHORT_WAIT).await;
     group.in_sync(0).await;
     group.join(lines).await;
     group.in_sync(1).await;
@@ -85,7 +86,7 @@ async fn a_member_that_lost_one_table_rebuilds_it_from_its_log() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_member_whose_table_was_rolled_back_rebuilds_it_from_its_log() {
-    let mut group = Group::start(1, "", &[]).await;
+    let mut group = Group::start(1, "", &SHORT_WAIT).await;
     group.in_sync(0).await;
     group.brokers[0].stop().await;
     let earlier = tempfile::tempdir().unwrap();
@@ -137,7 +138,7 @@ async fn tables_are_rebuilt_from_a_snapshot_when_their_changes_have_expired() {
 async fn a_master_whose_log_cannot_supply_its_tables_takes_them_from_a_replica_and_erases_nothing()
 {
     // Tables of a broker that ran alone before are in no record of the log.
-    let mut group = Group::start(0, "", &[]).await;
+    let mut group = Group::start(0, "", &SHORT_WAIT).await;
     group.brokers.push(TestBroker::start().await);
     fill(&group).await;
     let address = &group.controller_address;
@@ -174,7 +175,7 @@ async fn a_master_whose_log_cannot_supply_its_tables_takes_them_from_a_replica_a
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn log_files_do_not_expire_while_the_tables_on_the_disk_lack_their_changes() {
-    let group = Group::start(1, "flushConsumerOffsetInterval=86400000\n", &[]).await;
+    let group = Group::start(1, "flushConsumerOffsetInterval=86400000\n", &SHORT_WAIT).await;
     group.in_sync(0).await;
     let master = &group.brokers[0];
     // A folder in the place of its temporary file keeps the table of offsets from being written.

@@ -1,6 +1,9 @@
 //! Damaged records in a group: repaired from another member, waited for, or given up.
 
-use rmq_protocol::remoting::{request_code as code, response_code};
+use rmq_protocol::{
+    header::FETCH_LOG_RANGE,
+    remoting::{request_code as code, response_code},
+};
 
 use super::{
     super::{
@@ -12,11 +15,13 @@ use super::{
     Group,
 };
 
+/// A master that restarts alone is not kept waiting for the replica that the test has stopped.
+pub(super) const SHORT_WAIT: [(&str, &str); 1] = [("restartWaitMillis", "1000")];
 const LINES: &str = "slaveReadEnable=true\n";
 
 /// Broker 0 is master; both have five messages and know that they are confirmed.
 async fn pair() -> Group {
-    let mut group = Group::start(1, LINES, &[]).await;
+    let mut group = Group::start(1, LINES, &SHORT_WAIT).await;
     group.in_sync(0).await;
     group.join(LINES).await;
     group.in_sync(1).await;
@@ -132,7 +137,7 @@ async fn readers_move_on_when_no_member_has_a_good_copy_and_a_new_replica_once_i
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn damage_is_not_given_up_while_an_expected_member_is_not_registered() {
-    let group = Group::start(1, "", &[]).await;
+    let group = Group::start(1, "", &SHORT_WAIT).await;
     for body in bodies(0..3) {
         group.send("T", &body).await;
     }
@@ -147,4 +152,33 @@ async fn damage_is_not_given_up_while_an_expected_member_is_not_registered() {
         .ask_body(code::UPDATE_BROKER_CONFIG, "expectedMembers=1")
         .await);
     until_it_serves(&group, 0, &bodies([0, 2])).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_member_supplies_a_range_only_to_one_that_has_it_in_the_same_epoch() {
+    let group = pair().await;
+    let master = &group.brokers[0];
+    let offsets = master.pull("G", ("T", 0), 0).await.offsets;
+    let (start, end) = (offsets[0].to_string(), offsets[1].to_string());
+    let epoch: i32 = master.runtime("masterEpoch").await.parse().unwrap();
+    let fetch = async |epoch: i32| {
+        let epoch = epoch.to_string();
+        let fields = [
+            ("clusterName", "c"),
+            ("brokerName", "b"),
+            ("epoch", &epoch),
+            ("start", &start),
+            ("end", &end),
+        ];
+        master.ask_with(FETCH_LOG_RANGE, &fields).await
+    };
+    assert_eq!(
+        ok(fetch(epoch).await).body.len() as i64,
+        offsets[1] - offsets[0]
+    );
+    refused(
+        &fetch(epoch + 1).await,
+        response_code::QUERY_NOT_FOUND,
+        "another epoch",
+    );
 }

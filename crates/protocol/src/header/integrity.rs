@@ -32,6 +32,8 @@ headers! {
     pub struct FetchLogRange<'a> {
         cluster_name: Cow<'a, str> = "clusterName",
         broker_name: Cow<'a, str> = "brokerName",
+        /// The epoch in which the requester's log has the byte at `start`.
+        epoch: i32 = "epoch",
         start: i64 = "start",
         end: i64 = "end",
     }

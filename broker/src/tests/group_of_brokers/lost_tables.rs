@@ -10,7 +10,7 @@ use super::{
         storage::{copy_files, queues_of, remove_table},
     },
     Group,
-    repair::SHORT_WAIT,
+    repair::{SHORT_WAIT, return_alone},
 };
 
 const TABLES: [&str; 3] = [
@@ -67,8 +67,7 @@ async fn stop_both(group: &mut Group) {
 async fn rebuilds_from_its_log(mut group: Group, lose: impl Fn(&Path)) {
     stop_both(&mut group).await;
     lose(group.brokers[0].folder());
-    group.brokers[0].start_again().await;
-    group.in_sync(0).await;
+    return_alone(&mut group).await;
     assert!(has_tables(&group.brokers[0]).await);
     group.brokers[1].start_again().await;
     group.in_sync(1).await;
@@ -91,8 +90,7 @@ async fn a_member_whose_table_was_rolled_back_rebuilds_it_from_its_log() {
     group.brokers[0].stop().await;
     let earlier = tempfile::tempdir().unwrap();
     copy_files(&group.brokers[0].folder().join("config"), earlier.path());
-    group.brokers[0].start_again().await;
-    group.in_sync(0).await;
+    return_alone(&mut group).await;
     group.join("").await;
     group.in_sync(1).await;
     fill(&group).await;
@@ -149,8 +147,7 @@ async fn a_master_whose_log_cannot_supply_its_tables_takes_them_from_a_replica_a
     group.in_sync(1).await;
     stop_both(&mut group).await;
     fs::remove_dir_all(group.brokers[0].folder().join("config")).unwrap();
-    group.brokers[0].start_again().await;
-    group.in_sync(0).await;
+    return_alone(&mut group).await;
     let master = &group.brokers[0];
     let unavailable = response_code::SERVICE_NOT_AVAILABLE;
     let offset = master
@@ -198,8 +195,7 @@ async fn a_change_that_is_damaged_in_the_log_comes_from_the_other_member() {
     stop_both(&mut group).await;
     remove_table(group.brokers[0].folder(), "topics.json");
     super::super::damage::flip(group.brokers[0].folder(), "Empty");
-    group.brokers[0].start_again().await;
-    group.in_sync(0).await;
+    return_alone(&mut group).await;
     group.brokers[1].start_again().await;
     until_it_has_tables(&group, 0).await;
     assert!(has_tables(&group.brokers[1]).await);

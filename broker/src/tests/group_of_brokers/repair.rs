@@ -39,14 +39,21 @@ async fn until_it_serves(group: &Group, broker: usize, wanted: &[String]) {
     group.until(serves).await;
 }
 
+/// Starts broker 0 again, and waits until it is master and has its lease.
+pub(super) async fn return_alone(group: &mut Group) {
+    group.brokers[0].start_again().await;
+    let master = &group.brokers[0];
+    let writable = async || (master.runtime("replicationWritable").await == "true").then_some(());
+    group.until(writable).await;
+}
+
 /// Restarts the master alone with a damaged third message, which it has not noticed yet.
 async fn damage_lone_master(group: &mut Group) {
     group.brokers[1].stop().await;
     group.in_sync(0).await;
     group.brokers[0].stop().await;
     flip(group.brokers[0].folder(), "message-2");
-    group.brokers[0].start_again().await;
-    group.in_sync(0).await;
+    return_alone(group).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

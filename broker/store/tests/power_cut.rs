@@ -276,6 +276,13 @@ fn cuts(flush: FlushMode) {
             let back = chance.below(kept.len().min(60) as u64) as usize;
             let end = kept[kept.len() - 1 - back].end;
             store.cut(CommitLogOffset::new(end)).unwrap();
+            // The files after that one are deleted, and new ones with their names begin as zeros.
+            let newest = Path::new("commitlog").join(format!("{end:020}"));
+            platter
+                .log
+                .lock()
+                .unwrap()
+                .retain(|path, _| *path <= newest);
             kept.retain(|one| one.end <= end);
             heard.told.lock().unwrap().durable = end;
             if chance.below(3) != 0 {
@@ -296,7 +303,7 @@ fn cuts(flush: FlushMode) {
         dir = after;
         platter = Platter::new(dir.path());
         let (store, report) = open_with(small(dir.path()));
-        assert!(!report.clean);
+        assert!(!report.clean && report.damaged.is_empty(), "{report:?}");
         check(&store, &kept, &format!("cut {round}"));
         drop(store);
         platter.all_synced();

@@ -166,6 +166,10 @@ fn cut(platter: &Platter, chance: &mut Chance) -> tempfile::TempDir {
         let mut now = Files::new();
         read_all(&platter.root, below, &mut now);
         let synced = synced.lock().unwrap();
+        if below == "index" {
+            // A file that is just being begun would be seen before the sync of the one before it.
+            now.retain(|path, _| synced.contains_key(path));
+        }
         for (path, new) in now {
             files.insert(path.clone(), mix(synced.get(&path), &new, chance));
         }

@@ -102,14 +102,13 @@ fn mqadmin(
     arguments: &[&str],
     wanted: &[String],
 ) -> anyhow::Result<()> {
-    let reads = arguments
-        .first()
-        .is_some_and(|verb| verb.starts_with("get"));
+    let is_get = |verb: &&str| verb.starts_with("get");
+    let changes_nothing = wanted == [REFUSED] || arguments.first().is_some_and(is_get);
     // Its few seconds for an answer cannot be set, and a new JVM may spend them loading classes.
     let output = until_done(ANSWERED, "an answer within mqadmin's time", || {
         let output = tools.program(home, "mqadmin", MAIN, arguments).output()?;
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-        let again = reads && errors.contains("RemotingTimeoutException");
+        let again = changes_nothing && errors.contains("RemotingTimeoutException");
         anyhow::ensure!(!again, "{errors}");
         Ok(output)
     })?;

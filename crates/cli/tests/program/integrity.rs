@@ -34,7 +34,6 @@ fn start(role: &str, data: &Path, listen: &str, more: &[&str]) -> (Running, Stri
     args.extend(more);
     let mut running = Running::start(&args);
     let address = running.json()["address"].as_str().unwrap().to_owned();
-    running.stop_listening();
     (running, address)
 }
 

@@ -140,7 +140,7 @@ impl<'a> Ballot<'a> {
         let longest = self.best(&self.heard);
         let holding = longest.filter(|id| self.holds_confirmed(*id));
         let trusted = self.is_enough(&self.heard, |facts| self.is_trusted(facts));
-        if let Some(winner) = holding.filter(|_| trusted) {
+        if let Some(winner) = holding.filter(|_| trusted && !self.has_conflict()) {
             let complete =
                 self.waited || self.is_back(self.electorate()) || self.check_all_are_back().is_ok();
             return complete

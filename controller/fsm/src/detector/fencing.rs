@@ -174,8 +174,9 @@ impl Watch {
             Err(WaitCause::RestartedMembers) => {
                 self.waiting_since.get_or_insert(step.now);
             }
+            // A conflict may show only once the wait is over, which must then not begin again.
+            Ok(_) | Err(WaitCause::ConflictingLogs) => {}
             Err(_) => self.waiting_since = None,
-            Ok(_) => {}
         }
         let closes = step.group.log().rebuilding && choice.is_ok() && !self.closes_rebuild;
         self.closes_rebuild |= closes;

@@ -4,7 +4,7 @@
 //! the state as it was, and none panics.
 
 use crate::{
-    command::Command,
+    command::{AckPolicy, Command},
     config, elect, enroll, members,
     outcome::{Outcome, Refusal},
     set,
@@ -14,6 +14,22 @@ use crate::{
 /// Applies `command` to `state`.
 pub fn apply(state: &mut State, command: &Command) -> Outcome {
     outcome(state, command).unwrap_or_else(Outcome::Refused)
+}
+
+/// Format 1 did not record which elections may have lost confirmed bytes. Without that, a member that is
+/// away during the upgrade would refuse to truncate them.
+fn upgrade(state: &mut State) {
+    if std::mem::replace(&mut state.fencing, true) {
+        return;
+    }
+    for group in state.groups.values_mut() {
+        let forced = group.history.iter().rfind(|election| election.unclean);
+        if group.ack == AckPolicy::Async {
+            group.log.discard.before = group.epoch;
+        } else if let Some(election) = forced {
+            group.log.discard.before = election.epoch;
+        }
+    }
 }
 
 fn outcome(state: &mut State, command: &Command) -> Result<Outcome, Refusal> {
@@ -26,7 +42,7 @@ fn outcome(state: &mut State, command: &Command) -> Result<Outcome, Refusal> {
         Command::CleanBrokerData(command) => members::clean(state, command),
         Command::SetConfig(values) => config::set(state, values),
         Command::Upgrade => {
-            state.fencing = true;
+            upgrade(state);
             Ok(Outcome::Recorded)
         }
         Command::Enroll(command) => enroll::enroll(state, command),

@@ -387,7 +387,10 @@ impl Checker {
         self.master = host;
         self.inherited = log.iter().map(|entry| entry.id).collect();
         self.adopted_foreign |= master.volume.is_foreign();
-        self.may_diverge |= self.adopted_foreign;
+        // A forced master without a history id begins a new history, to which the others are foreign.
+        let forced = self.verdicts[before..reign].iter().any(|one| one.forced);
+        let nameless = master.membership.history().is_none();
+        self.may_diverge |= self.adopted_foreign || (forced && nameless);
         let index = self.held_by(master);
         let has_intact = |broker: &&Broker| {
             let lacking = broker.volume.log.get(index..self.held_by(broker));

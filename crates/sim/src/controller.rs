@@ -27,6 +27,7 @@ use crate::{
 const RESTART_WAIT_MILLIS: u64 = 10_000;
 /// How long a request for an election is tried.
 const ASK_MILLIS: u64 = 8000;
+const ASK_AGAIN_MILLIS: u64 = 20;
 /// No broker waits longer for the response to a heartbeat.
 const CONFIRM_MILLIS: u64 = 2000;
 
@@ -52,6 +53,7 @@ struct Wanted {
     trigger: Trigger,
     unclean: Unclean,
     until: u64,
+    ask_at: u64,
 }
 
 /// What ends with a leadership.
@@ -134,6 +136,7 @@ impl Controller {
                 trigger,
                 unclean,
                 until: env.now + ASK_MILLIS,
+                ask_at: env.now,
             });
         }
     }
@@ -428,9 +431,10 @@ impl Controller {
         let Some(leader) = &mut self.leader else {
             return;
         };
-        let Some(wanted) = leader.wanted.take() else {
+        let Some(mut wanted) = leader.wanted.take_if(|one| env.now >= one.ask_at) else {
             return;
         };
+        wanted.ask_at = env.now + ASK_AGAIN_MILLIS;
         let asking = Asking {
             now: env.moment(self.node),
             wall: env.wall(self.node),

@@ -57,6 +57,14 @@ impl World {
             self.hit_volumes(fault);
         }
         self.checker.volumes_changed(&self.brokers);
+        let own = self.brokers.iter().filter(|one| !one.volume.is_foreign());
+        let mut records = own.filter_map(|one| one.volume.membership.as_ref());
+        self.lost_history |= self.has_ids
+            && self.checker.counts.promotions > 0
+            && self
+                .group()
+                .is_none_or(|group| group.log().history.is_none())
+            && records.all(|record| record.history.is_none());
         self.checker.controllers_away = self.controllers.iter().all(|one| !one.up);
         self.check_seen();
     }

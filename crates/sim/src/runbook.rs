@@ -58,7 +58,9 @@ impl World {
             with_trust(LogTrust::Foreign),
         );
         let unmarked = |broker: &Broker| broker.volume.lost_epochs;
-        let explained = self.checker.may_diverge || self.brokers.iter().any(unmarked);
+        let explained = self.checker.may_diverge
+            || (self.lost_history && foreign.is_some())
+            || self.brokers.iter().any(unmarked);
         explained.then_some(())?;
         let members = 0..self.brokers.len();
         let best = members.max_by_key(|member| self.checker.held_by(&self.brokers[*member]))?;

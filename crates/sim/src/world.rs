@@ -48,6 +48,8 @@ pub(crate) struct World {
     pub(crate) disturbed_at: u64,
     /// The group began in format 2, or every member has learnt its history id since the upgrade.
     pub(crate) has_ids: bool,
+    /// Every record of the group's history id was destroyed, so a snapshot may carry a former one.
+    pub(crate) lost_history: bool,
     check_at: u64,
     trace: u64,
 }
@@ -74,6 +76,7 @@ impl World {
             mended: true,
             disturbed_at: 0,
             has_ids: !plan.setup.upgrades,
+            lost_history: false,
             check_at: 0,
             trace: 0,
         };
@@ -144,7 +147,7 @@ impl World {
     }
 
     /// The group as the controllers have decided it.
-    fn group(&self) -> Option<&BrokerGroup> {
+    pub(crate) fn group(&self) -> Option<&BrokerGroup> {
         let newest = self
             .controllers
             .iter()

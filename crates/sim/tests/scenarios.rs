@@ -106,6 +106,17 @@ fn replicas_link_again_under_rebuilt_controllers_whose_clocks_are_behind() {
     recovers(3, &faults);
 }
 
+#[test]
+fn a_master_that_was_replaced_in_format_1_follows_after_the_upgrade() {
+    let setup = Setup {
+        upgrades: true,
+        ..Setup::new(2, AckPolicy::Async)
+    };
+    let faults = vec![(8000, Fault::Isolate(Master)), (20_000, Fault::Upgrade)];
+    let report = run(&Plan::scripted(1, setup, faults));
+    assert_eq!((report.violation, report.counts.promotions), (None, 2));
+}
+
 /// The master's volume goes back in time while the controllers are away, and its replica returns at `back`.
 fn restored_until(back: u64) -> [(u64, Fault); 7] {
     [
@@ -123,6 +134,16 @@ fn restored_until(back: u64) -> [(u64, Fault); 7] {
 fn a_restored_volume_loses_nothing_if_the_other_member_returns_within_the_wait() {
     for back in [13_000, 20_500] {
         recovers(2, &restored_until(back));
+    }
+}
+
+#[test]
+fn a_restored_volume_is_not_elected_past_a_longer_log_that_lost_its_epochs() {
+    let mut faults = restored_until(11_000).to_vec();
+    faults.push((10_000, Fault::Delete(Replica(0), Part::Epochs)));
+    for counts in outcomes(2, &faults) {
+        assert_eq!((counts.restore_losses, counts.forced_losses), (0, 0));
+        assert!(counts.interventions > 0, "a person chooses the log");
     }
 }
 

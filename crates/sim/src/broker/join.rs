@@ -99,6 +99,8 @@ impl Broker {
         self.id = self.volume.id;
         self.leader = Some(leader);
         self.joined_at = env.now;
+        // Controllers that lost their state number their rounds from the start again.
+        self.round = 0;
         self.beat_at = 0;
         self.members_at = 0;
         self.ask_members(env);

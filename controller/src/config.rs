@@ -1,7 +1,7 @@
 //! Options of a controller and the Java keys they are known by.
 //!
-//! **Invariant:** text becomes options whole or not at all; an unknown key is refused by name. Keys of
-//! the replicated configuration are read too: a leader sets those that nobody has set yet.
+//! **Invariant:** a file that describes a quorum never starts a controller that is alone. Keys of the
+//! replicated configuration are read too: a leader sets those that nobody has set yet.
 
 use std::{
     collections::BTreeMap,
@@ -9,62 +9,151 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use rmq_config::{
+    Change, Form, Key, Outcome, Problems, Reader, Sources, Table, java, key, syntax::Syntax,
+};
 use rmq_controller_fsm::{State, config_in_force};
-use rmq_protocol::java_properties::{self, PropertiesError, Property};
+use rmq_protocol::java_properties;
 
 /// Controllers of a group.
 const PEERS_MAX: usize = 16;
-/// Keys that mean something to the Java server only.
-const INERT: &[&str] = &[
-    "controllerType",
-    "controllerThreadPoolNums",
-    "controllerRequestThreadPoolQueueCapacity",
-    "electMasterMaxRetryCount",
-    "isProcessReadEvent",
-    "listenPort",
-    "mappedFileSize",
-    "rocketmqHome",
-    "configStorePath",
-    "configBlackList",
-    "metricsExporterType",
-    "metricsGrpcExporterTarget",
-    "metricsGrpcExporterHeader",
-    "metricGrpcExporterTimeOutInMills",
-    "metricGrpcExporterIntervalInMills",
-    "metricLoggingExporterIntervalInMills",
-    "metricsPromExporterPort",
-    "metricsPromExporterHost",
-    "metricsLabel",
-    "metricsInDelta",
+
+/// Why a configuration was refused.
+pub type ConfigError = Problems;
+/// Options that were read, with their warnings.
+pub type Parsed = Outcome<ControllerOptions>;
+
+/// The options while they are read.
+#[derive(Debug)]
+struct Draft {
+    options: ControllerOptions,
+    store_path: Option<PathBuf>,
+    bind_address: Option<IpAddr>,
+}
+
+static TABLE: Table<Draft> = Table {
+    java_form: Form::Properties,
+    keys: KEYS,
+    pinned: &[java::TLS],
+    ignored: &[IGNORED, java::NETTY],
+    guarded: &[
+        "bindAddress",
+        "controllerDLegerGroup",
+        "controllerDLegerPeers",
+        "controllerDLegerSelfId",
+        "controllerStorePath",
+        "controllerType",
+        "jRaftInitConf",
+        "replicationAck",
+    ],
+};
+
+/// A key of the replicated configuration, whose state machine knows the accepted values.
+macro_rules! seed {
+    ($name:literal, $doc:literal) => {
+        Key::<Draft> {
+            name: $name,
+            change: Change::Live,
+            doc: $doc,
+            expected: || expected_seed($name),
+            get: |draft| draft.options.seeds.get($name).cloned(),
+            set: |draft, text| set_seed(&mut draft.options, $name, text),
+        }
+    };
+}
+
+#[rustfmt::skip]
+const KEYS: &[Key<Draft>] = &[
+    key!(Draft, Restart "controllerDLegerGroup": Group => options.group,
+        "Name of the quorum."),
+    key!(Draft, Restart "controllerDLegerPeers": Peers => options.peers,
+        "All controllers of the quorum."),
+    key!(Draft, Restart "controllerDLegerSelfId": Id => options.id,
+        "This controller's id among the peers."),
+    key!(Draft, Restart "controllerStorePath": Option<PathBuf> => store_path,
+        "Data folder; ~/DledgerController when empty."),
+    key!(Draft, Restart "bindAddress": Option<IpAddr> => bind_address,
+        "Address to listen on; all when empty. The port is that of this controller's own peer entry."),
+    seed!("scanNotActiveBrokerInterval",
+        "Accepted and reported as in Java; masterDetectMillis and replicaTimeoutMillis control detection."),
+    seed!("scanInactiveMasterInterval",
+        "Accepted and reported as in Java; masterDetectMillis controls detection."),
+    seed!("enableElectUncleanMaster",
+        "Whether an administrator may force an election that can lose messages. It never starts one."),
+    seed!("notifyBrokerRoleChanged",
+        "Whether brokers are notified of a new master at once."),
+    seed!("masterLeaseMillis",
+        "How long a confirmed heartbeat lets a master accept writes."),
+    seed!("masterDetectMillis",
+        "Silence after which a master is considered lost; at least masterLeaseMillis + 1000."),
+    seed!("closedConnectionGraceMillis",
+        "Least time between a master's closed connection and the end of its epoch, if it acknowledges without replicas."),
+    seed!("replicaTimeoutMillis",
+        "Silence after which a replica is considered down, unless its heartbeat sets another timeout."),
+    seed!("replicationAck",
+        "Which members hold a message before it is acknowledged."),
+    seed!("restartWaitMillis",
+        "How long an election that must rely on restarted members waits for the others."),
 ];
 
-/// Why a configuration text was refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ConfigError {
-    /// The text is no properties text.
-    #[error(transparent)]
-    Syntax(#[from] PropertiesError),
-    /// Nobody knows the key.
-    #[error("line {line}: unknown key {key}")]
-    UnknownKey {
-        /// The key.
-        key: String,
-        /// Its line, from 1.
-        line: usize,
-    },
-    /// The value is no value of the key.
-    #[error("line {line}: {key} is refused: {problem}")]
-    Value {
-        /// The key.
-        key: String,
-        /// Its line, from 1.
-        line: usize,
-        /// What is wrong.
-        problem: String,
-    },
-    /// The controller's own id is not in the list of peers.
-    #[error("controllerDLegerSelfId={0} is not in controllerDLegerPeers")]
-    NotAPeer(String),
+/// Keys of Java 5.0 to 5.5 that have no effect here.
+#[rustfmt::skip]
+const IGNORED: &[&str] = &[
+    "configBlackList", "configStorePath", "controllerRequestThreadPoolQueueCapacity",
+    "controllerThreadPoolNums", "controllerType", "electMasterMaxRetryCount", "isProcessReadEvent",
+    "jRaftControllerRPCAddr", "jRaftElectionTimeoutMs", "jRaftGroupId", "jRaftInitConf",
+    "jRaftScanWaitTimeoutMs", "jRaftServerId", "jRaftSnapshotIntervalSecs", "jraftConfig",
+    "listenPort", "mappedFileSize", "metricGrpcExporterIntervalInMills",
+    "metricGrpcExporterTimeOutInMills", "metricLoggingExporterIntervalInMills",
+    "metricsExporterType", "metricsGrpcExporterHeader", "metricsGrpcExporterTarget",
+    "metricsInDelta", "metricsLabel", "metricsPromExporterHost", "metricsPromExporterPort",
+    "processReadEvent", "rocketmqHome", "serverChannelMaxIdleTimeSeconds", "serverSelectorThreads",
+];
+
+struct Group;
+
+impl Syntax for Group {
+    type Value = String;
+    fn parse(text: &str) -> Result<String, String> {
+        let name = Some(text.to_owned()).filter(|name| !name.is_empty());
+        name.ok_or_else(Self::mismatch)
+    }
+    fn render(value: &String) -> Option<String> {
+        Some(value.clone())
+    }
+    fn expected() -> String {
+        "a name".to_owned()
+    }
+}
+
+struct Peers;
+
+impl Syntax for Peers {
+    type Value = BTreeMap<u64, Peer>;
+    fn parse(text: &str) -> Result<Self::Value, String> {
+        parse_peers(text)
+    }
+    fn render(value: &Self::Value) -> Option<String> {
+        Some(peers_text(value))
+    }
+    fn expected() -> String {
+        format!("1 to {PEERS_MAX} of id-host:port, separated by semicolons")
+    }
+}
+
+struct Id;
+
+impl Syntax for Id {
+    type Value = u64;
+    fn parse(text: &str) -> Result<u64, String> {
+        parse_name(text)
+    }
+    fn render(value: &u64) -> Option<String> {
+        Some(format!("n{value}"))
+    }
+    fn expected() -> String {
+        "n0 to n255".to_owned()
+    }
 }
 
 /// One controller of the list.
@@ -93,15 +182,6 @@ pub struct ControllerOptions {
     pub seeds: BTreeMap<String, String>,
 }
 
-/// Options read from a file, and what its reader should know.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Parsed {
-    /// The options.
-    pub options: ControllerOptions,
-    /// Java keys in the text that have no effect here, one line each.
-    pub notes: Vec<String>,
-}
-
 impl ControllerOptions {
     /// One controller alone on this computer.
     #[must_use]
@@ -120,44 +200,37 @@ impl ControllerOptions {
         }
     }
 
-    /// Reads a Java `controller.conf` on top of these options.
-    pub fn parse(mut self, text: &str) -> Result<Parsed, ConfigError> {
-        let mut notes = Vec::new();
-        let mut id = None;
-        let replicated = config_in_force(&State::default());
-        for Property { line, key, value } in java_properties::parse(text.as_bytes())? {
-            let value = value.trim();
-            let refused = |problem: String| ConfigError::Value {
-                key: key.clone(),
-                line,
-                problem,
-            };
-            match key.as_str() {
-                "controllerDLegerGroup" if value.is_empty() => {
-                    return Err(refused("it is empty".to_owned()));
-                }
-                "controllerDLegerGroup" => value.clone_into(&mut self.group),
-                "controllerDLegerPeers" => self.peers = parse_peers(value).map_err(refused)?,
-                "controllerDLegerSelfId" => id = Some(parse_name(value).map_err(refused)?),
-                "controllerStorePath" => self.store_path = PathBuf::from(value),
-                name if replicated.contains_key(name) => {
-                    self.seeds.insert(key.clone(), value.to_owned());
-                }
-                name if INERT.contains(&name) || name.starts_with("jRaft") => {
-                    notes.push(format!("line {line}: {key} has no effect here"));
-                }
-                _ => return Err(ConfigError::UnknownKey { key, line }),
+    /// Reads a file and arguments on top of these options.
+    pub fn read(self, sources: &Sources) -> Result<Parsed, ConfigError> {
+        let mut reader = Reader::new(&TABLE, self.draft(), sources);
+        check_quorum(&mut reader);
+        if let Err(problem) = check_seeds(&reader.config.options.seeds) {
+            reader.refuse(&problem);
+        }
+        Ok(reader.finish()?.map(|draft| {
+            let mut options = draft.options;
+            options.store_path = draft.store_path.unwrap_or(options.store_path);
+            if let (Some(ip), Ok(own)) = (draft.bind_address, options.listen_addr()) {
+                options.listen = Some(SocketAddr::new(ip, own.port()));
             }
-        }
-        self.id = id.unwrap_or(self.id);
-        if !self.peers.contains_key(&self.id) {
-            return Err(ConfigError::NotAPeer(format!("n{}", self.id)));
-        }
-        check_seeds(&self.seeds)?;
-        Ok(Parsed {
+            options
+        }))
+    }
+
+    fn draft(self) -> Draft {
+        Draft {
             options: self,
-            notes,
-        })
+            store_path: None,
+            bind_address: None,
+        }
+    }
+
+    /// The Markdown reference of the controller's keys.
+    #[must_use]
+    pub fn reference() -> String {
+        let mut defaults = Self::new(Path::new(""));
+        defaults.seeds = config_in_force(&State::default());
+        TABLE.reference(&defaults.draft())
     }
 
     /// Where to listen.
@@ -177,20 +250,43 @@ impl ControllerOptions {
     /// What is in force, as properties text: a file that would start the same controller.
     #[must_use]
     pub fn to_properties(&self) -> String {
-        let mut entries = vec![
-            ("controllerDLegerGroup".to_owned(), self.group.clone()),
-            ("controllerDLegerPeers".to_owned(), peers_text(&self.peers)),
-            ("controllerDLegerSelfId".to_owned(), format!("n{}", self.id)),
-            (
-                "controllerStorePath".to_owned(),
-                self.store_path.display().to_string(),
-            ),
-        ];
-        entries.extend(self.seeds.clone());
-        let entries = entries
-            .iter()
-            .map(|(key, value)| (key.as_str(), value.clone()));
-        java_properties::write(entries)
+        java_properties::write(TABLE.entries(&Draft {
+            options: self.clone(),
+            store_path: Some(self.store_path.clone()),
+            bind_address: self.listen.map(|listen| listen.ip()),
+        }))
+    }
+}
+
+/// The defaults describe one controller alone, so every member of a quorum that is described in
+/// other keys would lead a quorum of its own.
+fn check_quorum(reader: &mut Reader<Draft>) {
+    let has = |key| reader.given(key).is_some();
+    let (has_peers, has_id) = (has("controllerDLegerPeers"), has("controllerDLegerSelfId"));
+    let kind = reader.given("controllerType").unwrap_or_default();
+    let jraft_key = if kind.to_ascii_lowercase().starts_with("jraft") {
+        Some("controllerType")
+    } else {
+        let keys = ["jRaftInitConf", "jRaftServerId", "jRaftControllerRPCAddr"];
+        keys.into_iter().find(|key| has(key))
+    };
+    let options = &reader.config.options;
+    let (id, is_peer) = (options.id, options.peers.contains_key(&options.id));
+    let lacks_id = !has_id && options.peers.len() > 1;
+    if let Some(key) = jraft_key.filter(|_| !has_peers || lacks_id) {
+        reader.refuse(&format!(
+            "{key}: the jRaft keys do not form a quorum here; list the addresses of \
+             jRaftControllerRPCAddr as controllerDLegerPeers=n0-host:port;n1-host:port;... and \
+             give each controller its own controllerDLegerSelfId"
+        ));
+    } else if !is_peer && reader.is_valid() {
+        reader.refuse(&format!(
+            "controllerDLegerSelfId=n{id} is not in controllerDLegerPeers"
+        ));
+    } else if is_peer && lacks_id {
+        reader.warn(&format!(
+            "controllerDLegerPeers: controllerDLegerSelfId is not set, so this controller is n{id}"
+        ));
     }
 }
 
@@ -201,19 +297,40 @@ pub(crate) fn peers_text(peers: &BTreeMap<u64, Peer>) -> String {
     texts.join(";")
 }
 
+/// Checks one seed by itself, next to timing values that conflict with no valid one.
+fn check_seed(name: &str, value: &str) -> Result<(), String> {
+    let seeds = [
+        ("masterLeaseMillis", "200"),
+        ("masterDetectMillis", "120000"),
+        (name, value),
+    ];
+    let mut all = BTreeMap::new();
+    all.extend(seeds.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    check_seeds(&all)
+}
+
+fn set_seed(options: &mut ControllerOptions, name: &str, text: &str) -> Result<(), String> {
+    let value = bool::parse(text).map_or_else(|_| text.to_owned(), |flag| flag.to_string());
+    check_seed(name, &value)?;
+    options.seeds.insert(name.to_owned(), value);
+    Ok(())
+}
+
+fn expected_seed(name: &str) -> String {
+    let refusal = check_seed(name, "").err().unwrap_or_default();
+    let expected = refusal.split_once("must be ").unwrap_or_default().1;
+    expected.to_owned()
+}
+
 /// The seeds are values that the replicated state would take.
-fn check_seeds(seeds: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+fn check_seeds(seeds: &BTreeMap<String, String>) -> Result<(), String> {
     let command = rmq_controller_fsm::Command::SetConfig(seeds.clone());
     let mut state = State::default();
     rmq_controller_fsm::apply(&mut state, &rmq_controller_fsm::Command::Upgrade);
     let outcome = rmq_controller_fsm::apply(&mut state, &command);
     match outcome.refusal() {
         None => Ok(()),
-        Some(refusal) => Err(ConfigError::Value {
-            key: "the controllers' configuration".to_owned(),
-            line: 0,
-            problem: refusal.to_string(),
-        }),
+        Some(refusal) => Err(refusal.to_string()),
     }
 }
 
@@ -269,7 +386,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Parsed, ConfigError> {
-        ControllerOptions::new(Path::new("data")).parse(text)
+        ControllerOptions::new(Path::new("data")).read(&Sources::file("a.conf", text))
     }
 
     const THREE: &str = "controllerDLegerGroup = g\n\
@@ -279,18 +396,39 @@ mod tests {
     #[test]
     fn javas_file_is_read_and_printed_back_as_the_same() {
         let parsed = parse(THREE).unwrap();
-        let options = parsed.options;
+        let options = parsed.config;
         assert_eq!((options.id, options.peers.len()), (1, 3));
         assert_eq!(options.peers[&0].address, "a-host:9877");
         assert_eq!(options.listen_addr().unwrap().port(), 9878);
-        assert_eq!(parsed.notes, ["line 5: mappedFileSize has no effect here"]);
-        assert_eq!(parse(&options.to_properties()).unwrap().options, options);
+        assert_eq!(parsed.ignored, ["mappedFileSize"]);
+        assert_eq!(parse(&options.to_properties()).unwrap().config, options);
+    }
+
+    #[test]
+    fn jraft_keys_are_harmless_once_the_quorum_is_described() {
+        let text = format!("{THREE}controllerType=jRaft\njRaftInitConf=a:1\nbindAddress=127.0.0.1");
+        let options = parse(&text).unwrap().config;
+        assert_eq!(options.peers.len(), 3);
+        assert_eq!(options.listen_addr().unwrap().to_string(), "127.0.0.1:9878");
+    }
+
+    #[test]
+    fn every_key_of_the_replicated_configuration_can_be_seeded() {
+        let defaults = config_in_force(&State::default());
+        let parsed = parse(&java_properties::write(&defaults)).unwrap();
+        assert_eq!(parsed.config.seeds, defaults);
     }
 
     #[test]
     fn what_nobody_knows_or_makes_no_sense_is_refused_by_name() {
         for (text, part) in [
-            ("listenPrt = 1", "listenPrt"),
+            ("controllerDLedgerPeers = n0-a:1", "controllerDLegerPeers"),
+            ("controllerType = JRAFT", "controllerDLegerPeers"),
+            ("jRaftInitConf = a:1,b:1,c:1", "controllerDLegerPeers"),
+            (
+                "controllerType = jRaft\ncontrollerDLegerPeers = n0-a:1;n1-b:1",
+                "controllerDLegerSelfId",
+            ),
             ("controllerDLegerPeers = n0", "id-host:port"),
             ("controllerDLegerPeers = n0-a:0", "host:port"),
             ("controllerDLegerPeers = x-a:1", "is no id"),

@@ -11,8 +11,9 @@ use super::{BrokerRole, Settings};
 pub(crate) enum GroupConflict {
     /// A key of groups with replicas, without controllers.
     #[error(
-        "{key}={found}: there are no replicas without controllers, so no message would be on a \
-         second one; set enableControllerMode=true and controllerAddr, or remove the key"
+        "{key}={found}: static master/slave replication is not supported; for a group, set \
+         enableControllerMode=true and controllerAddr on every member (see \
+         docs/migrating-from-java.md); for a single broker, remove the key"
     )]
     Alone {
         /// The key.

@@ -1,132 +1,66 @@
-//! Keys of the Java broker that have no counterpart here (thread pools, warm-up, RocksDB, …), and
-//! the search for the nearest known key.
+//! Keys of the Java broker, 4.0 to 5.5, that have no counterpart here (thread pools, warm-up, RocksDB, …).
 //!
-//! **Invariant:** to pass over one of these loses no data, opens no access and breaks no promise
-//! about what survives a failure; keys that could are in `refused`. `storePathConsumeQueue` and its
-//! like are here because Java passes over them too: the folders have fixed names below the root.
+//! **Invariant:** ignoring one of these loses no data, opens no access and breaks no durability
+//! promise; keys that could are in `refused`. `storePathConsumeQueue` and the early `mapedFileSize…`
+//! keys are here because Java 5 ignores them too.
 
-use super::{Settings, refused};
-
-/// A key that neither we nor Java know.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown key {key:?}{}", .nearest.as_ref().map_or_else(String::new, |near| format!(": did you mean {near:?}?")))]
-pub struct UnknownKey {
-    /// The key.
-    pub key: String,
-    /// The known key that looks most like it.
-    pub nearest: Option<String>,
-}
-
-/// Whether Java 5.5 knows `key` although nothing here depends on it.
-pub(super) fn check(key: &str) -> Result<(), UnknownKey> {
-    if KEYS.contains(&key) || refused::keys().any(|known| known == key) {
-        return Ok(());
-    }
-    Err(UnknownKey {
-        key: key.to_owned(),
-        nearest: nearest(key),
-    })
-}
-
-/// The known key that needs the fewest edits, if they are few enough to look like a slip.
-fn nearest(key: &str) -> Option<String> {
-    Settings::KEYS
-        .iter()
-        .map(|info| info.name)
-        .chain(refused::keys())
-        .chain(KEYS.iter().copied())
-        .map(|known| (distance(&key.to_lowercase(), &known.to_lowercase()), known))
-        .min()
-        .filter(|(edits, known)| *edits <= known.len() / 3 + 1)
-        .map(|(_, known)| known.to_owned())
-}
-
-/// Edit distance of two short texts; long ones are cut, they are no slip of a key.
-fn distance(a: &str, b: &str) -> usize {
-    let a: Vec<char> = a.chars().take(64).collect();
-    let b: Vec<char> = b.chars().take(64).collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, left) in a.iter().enumerate() {
-        let mut diagonal = i;
-        row[0] = i + 1;
-        for (j, right) in b.iter().enumerate() {
-            let change = diagonal + usize::from(left != right);
-            diagonal = row[j + 1];
-            row[j + 1] = change.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
-}
-
+/// Those that other Java servers have too are in [`rmq_config::java`].
 #[rustfmt::skip]
 pub(super) const KEYS: &[&str] = &[
     "abortFile", "accessMessageInMemoryHotRatio", "accountStatsEnable",
     "accountStatsPrintZeroValues", "ackMessageThreadPoolNums", "ackThreadPoolQueueCapacity",
-    "aclCacheExpiredSecond", "aclCacheMaxNum", "aclCacheRefreshSecond", "adminBrokerThreadPoolNums",
-    "allowRecallWhenBrokerNotWriteable", "appendAckAsync", "appendCkAsync",
-    "appendTopicForTimerDeleteKey", "asyncSendEnable", "authConfigPath",
-    "authenticationMetadataProvider", "authenticationProvider", "authenticationStrategy",
-    "authenticationWhitelist", "authorizationMetadataProvider", "authorizationProvider",
-    "authorizationStrategy", "authorizationWhitelist", "autoDeleteUnusedStats",
+    "adminBrokerThreadPoolNums", "allowRecallWhenBrokerNotWriteable", "appendAckAsync",
+    "appendCkAsync", "appendTopicForTimerDeleteKey", "asyncSendEnable", "autoDeleteUnusedStats",
     "autoMessageVersionOnTopicLen", "batchDispatchRequestThreadPoolNums",
     "bitMapLengthConsumeQueueExt", "bottomMostCompressionTypeForConsumeQueueStore",
     "broadcastOffsetExpireMaxSecond", "broadcastOffsetExpireSecond", "brokerConfigPath",
-    "brokerFastFailureEnable",
-    "brokerNotActiveTimeoutMillis", "cgColdReadThreshold", "channelNotActiveInterval",
-    "checkCommitLogOffsetOnRecover", "checkSyncStateSetPeriod", "cleanOfflineBrokerInterval",
-    "cleanResourceInterval", "cleanRocksDBDirtyCQIntervalMin", "cleanSwapedMapInterval",
-    "clientAsyncSemaphoreValue", "clientCallbackExecutorThreads", "clientChannelMaxIdleTimeSeconds",
-    "clientCloseSocketIfTimeout", "clientManageThreadPoolNums",
-    "clientManagerThreadPoolQueueCapacity", "clientOnewaySemaphoreValue",
-    "clientPooledByteBufAllocatorEnable", "clientSocketRcvBufSize", "clientSocketSndBufSize",
-    "clientWorkerThreads", "coldCtrStrategyEnable", "coldDataFlowControlEnable",
-    "coldDataScanEnable", "combineAssignOffsetCQType", "combineCQEnableCheckSelf",
-    "combineCQLoadingCQTypes", "combineCQMaxExtraSearchCommitLogFiles", "combineCQPreferCQType",
-    "combineCQUseRocksdbForLmq", "commercialBaseCount", "commercialSizePerMsg",
-    "commitCommitLogLeastPages", "commitCommitLogThoroughInterval", "commitIntervalCommitLog",
-    "commitLogForceSwapMapInterval", "commitLogRecoverMaxNum", "commitLogSwapMapInterval",
-    "commitLogSwapMapReserveFileNum", "compactionCqMappedFileSize", "compactionMappedFileSize",
-    "compactionScheduleInternal", "compactionThreadNum", "compatibleWithOldNameSrv",
-    "compressedRegister", "connectTimeoutMillis", "consumerFallbehindThreshold",
-    "consumerManageThreadPoolNums", "consumerManagerThreadPoolQueueCapacity",
-    "consumerOffsetUpdateVersionStep",
+    "brokerContainerIP", "brokerFastFailureEnable", "brokerNotActiveTimeoutMillis",
+    "cgColdReadThreshold", "checkCommitLogOffsetOnRecover", "checkSyncStateSetPeriod",
+    "cleanOfflineBrokerInterval", "cleanResourceInterval", "cleanRocksDBDirtyCQIntervalMin",
+    "cleanSwapedMapInterval", "clientManageThreadPoolNums", "clientManagerThreadPoolQueueCapacity",
+    "coldCtrStrategyEnable", "coldDataFlowControlEnable", "coldDataScanEnable",
+    "combineAssignOffsetCQType", "combineCQEnableCheckSelf", "combineCQLoadingCQTypes",
+    "combineCQMaxExtraSearchCommitLogFiles", "combineCQPreferCQType", "combineCQUseRocksdbForLmq",
+    "commercialBaseCount", "commercialBigCount", "commercialEnable", "commercialSizePerMsg",
+    "commercialTimerCount", "commercialTransCount", "commitCommitLogLeastPages",
+    "commitCommitLogThoroughInterval", "commitIntervalCommitLog", "commitLogForceSwapMapInterval",
+    "commitLogRecoverMaxNum", "commitLogSwapMapInterval", "commitLogSwapMapReserveFileNum",
+    "compactionCqMappedFileSize", "compactionMappedFileSize", "compactionScheduleInternal",
+    "compactionThreadNum", "compatibleWithOldNameSrv", "compressedRegister",
+    "consumerFallbehindThreshold", "consumerManageThreadPoolNums",
+    "consumerManagerThreadPoolQueueCapacity", "consumerOffsetUpdateVersionStep",
     "correctLogicMinOffsetForceInterval", "correctLogicMinOffsetSleepInterval", "dLegerGroup",
     "dLegerPeers", "dLegerSelfId", "dataReadAheadEnable", "debugLockEnable",
     "delayOffsetUpdateVersionStep", "deleteCommitLogFilesInterval",
     "deleteConsumeQueueFilesInterval", "deleteFileBatchMax", "destroyMapedFileIntervalForcibly",
-    "disableCallbackExecutor", "disableConsumeIfConsumerReadSlowly", "disableNettyWorkerGroup",
-    "disappearTimeAfterStart", "diskFallRecorded", "dispatchCqCacheNum", "dispatchCqThreads",
-    "dispatchFromSenderThread", "enableAcceleratedRecovery", "enableAsyncReput",
-    "enableAutoInSyncReplicas", "enableBatchPush", "enableBroadcastOffsetStore",
-    "enableBuildConsumeQueueConcurrently", "enableCalcFilterBitMap", "enableCleanExpiredOffset",
-    "enableCompaction", "enableConnectionMetrics", "enableCreateSysGroup", "enableDetailStat",
-    "enableFastChannelEventProcess", "enableLagAndDlqMetrics", "enableLiteEventMode",
-    "enableLitePopLog", "enableLmqQuota", "enableLmqStats",
-    "enableLogConsumeQueueRepeatedlyBuildWhenRecover", "enableMessageStoreMetrics",
-    "enableNetWorkFlowControl", "enableNotifyAfterPopOrderLockRelease",
+    "disableConsumeIfConsumerReadSlowly", "disappearTimeAfterStart", "diskFallRecorded",
+    "dispatchCqCacheNum", "dispatchCqThreads", "dispatchFromSenderThread",
+    "enableAcceleratedRecovery", "enableAsyncReput", "enableAutoInSyncReplicas", "enableBatchPush",
+    "enableBroadcastOffsetStore", "enableBuildConsumeQueueConcurrently", "enableCalcFilterBitMap",
+    "enableCleanExpiredOffset", "enableCompaction", "enableConnectionMetrics",
+    "enableCreateSysGroup", "enableDetailStat", "enableFastChannelEventProcess",
+    "enableLagAndDlqMetrics", "enableLiteEventMode", "enableLitePopLog", "enableLmqQuota",
+    "enableLmqStats", "enableLogConsumeQueueRepeatedlyBuildWhenRecover",
+    "enableMessageStoreMetrics", "enableNetWorkFlowControl", "enableNotifyAfterPopOrderLockRelease",
     "enableNotifyBeforePopCalculateLag", "enablePopBatchAck", "enablePopBufferMerge",
     "enablePopLog", "enablePopMessageThreshold", "enablePopMetrics", "enablePropertyFilter",
-    "enableReconnectForGoAway",
     "enableRegisterProducer", "enableRemoteEscape", "enableRemotingMetrics", "enableRequestMetrics",
-    "enableRocksDBLog", "enableRunningFlagsInFlush",
-    "enableScheduleAsyncDeliver", "enableScheduleMessageStats", "enableShutdownGracefully",
-    "enableSingleTopicRegister", "enableSkipLongAwaitingAck", "enableSplitMetadata",
-    "enableSplitRegistration", "enableStatsMetrics", "enableTransactionMetrics",
-    "enabledAppendPropCRC", "endTransactionPoolQueueCapacity", "endTransactionThreadPoolNums",
-    "estimateAccumulation", "expectConsumerNumUseFilter", "fastFailIfNoBufferInStorePool",
-    "fetchControllerAddrByDnsLookup", "fetchNameSrvAddrByDnsLookup", "fetchNamesrvAddrInterval",
-    "filterDataCleanTimeSpan", "filterDataStructure", "filterServerNums", "filterSupportRetry",
-    "flushCommitLogLeastPages", "flushCommitLogThoroughInterval", "flushCommitLogTimed",
-    "flushConsumeQueueLeastPages", "flushConsumeQueueThoroughInterval",
-    "flushConsumerOffsetHistoryInterval", "flushDelayOffsetInterval", "flushIntervalConsumeQueue",
-    "flushLeastPagesWhenWarmMapedFile", "forceRegister", "forceVerifyPropCRC", "forwardTimeout",
-    "globalColdReadThreshold", "haFlowControlEnable", "haMasterAddress",
-    "haMaxGapNotInSync",
-    "heartbeatThreadPoolNums", "heartbeatThreadPoolQueueCapacity",
-    "highSpeedMode", "indexFileReadEnable", "indexFileWriteEnable", "indexRocksDBEnable",
-    "initAuthenticationUser",
-    "innerClientAuthenticationCredentials", "isScanAvailableNameSrv", "isolateLogEnable",
-    "iteratorWhenUseRocksdbConsumeQueue", "liteEventCheckInterval",
+    "enableRocksDBLog", "enableRunningFlagsInFlush", "enableScheduleAsyncDeliver",
+    "enableScheduleMessageStats", "enableSingleTopicRegister", "enableSkipLongAwaitingAck",
+    "enableSplitMetadata", "enableSplitRegistration", "enableStatsMetrics",
+    "enableTransactionMetrics", "enabledAppendPropCRC", "endTransactionPoolQueueCapacity",
+    "endTransactionThreadPoolNums", "estimateAccumulation", "expectConsumerNumUseFilter",
+    "fastFailIfNoBufferInStorePool", "fetchControllerAddrByDnsLookup",
+    "fetchNameSrvAddrByDnsLookup", "fetchNamesrvAddrInterval", "filterDataCleanTimeSpan",
+    "filterDataStructure", "filterServerNums", "filterSupportRetry", "flushCommitLogLeastPages",
+    "flushCommitLogThoroughInterval", "flushCommitLogTimed", "flushConsumeQueueLeastPages",
+    "flushConsumeQueueThoroughInterval", "flushConsumerOffsetHistoryInterval",
+    "flushDelayOffsetInterval", "flushIntervalConsumeQueue", "flushLeastPagesWhenWarmMapedFile",
+    "forceRegister", "forceVerifyPropCRC", "forwardTimeout", "globalColdReadThreshold",
+    "haFlowControlEnable", "haMasterAddress", "haMaxGapNotInSync", "haSlaveFallbehindMax",
+    "heartbeatThreadPoolNums", "heartbeatThreadPoolQueueCapacity", "highSpeedMode",
+    "indexFileReadEnable", "indexFileWriteEnable", "indexRocksDBEnable", "isEnableBatchPush",
+    "isolateLogEnable", "iteratorWhenUseRocksdbConsumeQueue", "liteEventCheckInterval",
     "liteEventFullDispatchDelayTime", "liteEventFullDispatchDelayTimeForWildcardGroup",
     "liteLagCountMetricsEnable", "liteLagLatencyCollectEnable", "liteLagLatencyMetricsEnable",
     "liteLagLatencyTopK", "litePullMessageThreadPoolNums", "litePullThreadPoolQueueCapacity",
@@ -134,26 +68,23 @@ pub(super) const KEYS: &[&str] = &[
     "loadBalancePollNameServerInterval", "loadBalanceProcessorThreadPoolNums",
     "loadBalanceThreadPoolQueueCapacity", "lockInStrictMode", "logicQueueForceSwapMapInterval",
     "logicQueueSwapMapInterval", "logicQueueSwapMapReserveFileNum",
-    "logicalDiskSpaceCleanForciblyThreshold", "mappedFileSizeConsumeQueueExt",
-    "mappedFileSizeTimerLog", "mappedFileSwapEnable", "mapperFileSizeBatchConsumeQueue",
-    "maxAsyncPutMessageRequests", "maxBatchDeleteFilesNum", "maxChecksumRange",
-    "maxClientEventCount", "maxConsumeQueueScan", "maxErrorRateOfBloomFilter",
-    "maxFilterMessageSize", "maxHaTransferByteInSecond", "maxLiteSubscriptionCount",
-    "maxLmqConsumeQueueNum", "maxMessageFilterNumForNotification", "maxMsgsNumBatch",
-    "maxOffsetMapSize", "maxReconnectIntervalTimeSeconds",
-    "maxRecoveryCommitlogFiles", "maxRocksDBIndexQueryDays", "maxSlaveResendLength",
-    "maxStatsIdleTimeInMinutes", "maxTopicLength", "memTableFlushIntervalMs", "messageIndexSafe",
-    "metricGrpcExporterIntervalInMills", "metricGrpcExporterTimeOutInMills",
-    "metricLoggingExporterIntervalInMills", "metricsExportBatchMaxDataPoints",
-    "metricsExporterType", "metricsGrpcExporterHeader", "metricsGrpcExporterTarget",
-    "metricsInDelta", "metricsOtelCardinalityLimit", "migrateAuthFromV1Enabled",
-    "minLiteTTl", "namesrvDomain", "namesrvDomainSubgroup", "notifyConsumerIdsChangedEnable",
-    "offsetCheckInSlave", "persistConsumerOffsetIncrementally",
-    "popCkOffsetMaxQueueSize",
+    "logicalDiskSpaceCleanForciblyThreshold", "mapedFileSizeCommitLog", "mapedFileSizeConsumeQueue",
+    "mappedFileSizeConsumeQueueExt", "mappedFileSizeTimerLog", "mappedFileSwapEnable",
+    "mapperFileSizeBatchConsumeQueue", "maxAsyncPutMessageRequests", "maxBatchDeleteFilesNum",
+    "maxChecksumRange", "maxClientEventCount", "maxConsumeQueueScan", "maxDelayTime",
+    "maxErrorRateOfBloomFilter", "maxFilterMessageSize", "maxHaTransferByteInSecond",
+    "maxLiteSubscriptionCount", "maxLmqConsumeQueueNum", "maxMessageFilterNumForNotification",
+    "maxMsgsNumBatch", "maxOffsetMapSize", "maxRecoveryCommitlogFiles", "maxRocksDBIndexQueryDays",
+    "maxSlaveResendLength", "maxStatsIdleTimeInMinutes", "maxTopicLength", "memTableFlushInterval",
+    "memTableFlushIntervalMs", "messageIndexSafe", "metricGrpcExporterIntervalInMills",
+    "metricGrpcExporterTimeOutInMills", "metricLoggingExporterIntervalInMills",
+    "metricsExportBatchMaxDataPoints", "metricsExporterType", "metricsGrpcExporterHeader",
+    "metricsGrpcExporterTarget", "metricsInDelta", "metricsOtelCardinalityLimit", "minLiteTTl",
+    "namesrvDomain", "namesrvDomainSubgroup", "notifyConsumerIdsChangedEnable",
+    "offsetCheckInSlave", "persistConsumerOffsetIncrementally", "popCkOffsetMaxQueueSize",
     "popCkStayBufferTimeOut", "popConsumerFSServiceInit", "popConsumerKVServiceInit",
-    "popConsumerKVServiceLog", "popFromRetryProbabilityForPriority",
-    "popInflightMessageThreshold", "popLongPollingForceNotifyInterval",
-    "popPollingMapExpireTimeSeconds", "popPollingMapSize",
+    "popConsumerKVServiceLog", "popFromRetryProbabilityForPriority", "popInflightMessageThreshold",
+    "popLongPollingForceNotifyInterval", "popPollingMapExpireTimeSeconds", "popPollingMapSize",
     "popResponseReturnActualRetryTopic", "popReviveConcurrency", "popReviveMaxAttemptTimes",
     "popReviveMaxReturnSizePerRead", "popReviveSkipIfGroupAbsent", "preferredLeaderId",
     "printChannelGroups", "printChannelGroupsMinNum", "priorityOrderAsc",
@@ -170,19 +101,11 @@ pub(super) const KEYS: &[&str] = &[
     "rocksdbCompressionType", "rocksdbFlushWalFrequency", "rocksdbWalFileRollingThreshold",
     "sampleCountThreshold", "sampleSteps", "scheduleAsyncDeliverMaxPendingLimit",
     "scheduleAsyncDeliverMaxResendNum2Blocked", "searchBcqByCacheEnable",
-    "sendHeartbeatTimeoutMillis", "sendMessageThreadPoolNums", "serverAsyncSemaphoreValue",
-    "serverCallbackExecutorThreads", "serverNettyWorkerGroupEnable", "serverOnewaySemaphoreValue",
-    "serverPooledByteBufAllocatorEnable", "serverSocketBacklog", "serverSocketRcvBufSize",
-    "serverSocketSndBufSize", "serverWorkerThreads", "sharedByteBufferNum",
-    "shutdownWaitTimeSeconds", "skipPreOnline", "skipWhenCKRePutReachMaxTimes",
-    "socksProxyConfig", "spinLockCollisionRetreatOptimalDegree",
-    "splitMetadataSize", "splitRegistrationSize", "statRocksDBCQIntervalSec",
-    "statefulAuthenticationCacheExpiredSecond", "statefulAuthenticationCacheMaxNum",
-    "statefulAuthorizationCacheExpiredSecond", "statefulAuthorizationCacheMaxNum",
-    "storeCheckpoint", "storePathConsumeQueue",
-    "storePathDLedgerCommitLog", "storePathIndex",
-    "syncBrokerMemberGroupPeriod",
-    "syncMasterFlushOffsetWhenStartup", "timerCheckMetricsWhen",
+    "sendHeartbeatTimeoutMillis", "sendMessageThreadPoolNums", "sharedByteBufferNum",
+    "skipPreOnline", "skipWhenCKRePutReachMaxTimes", "spinLockCollisionRetreatOptimalDegree",
+    "splitMetadataSize", "splitRegistrationSize", "statRocksDBCQIntervalSec", "storeCheckpoint",
+    "storePathConsumeQueue", "storePathDLedgerCommitLog", "storePathIndex",
+    "syncBrokerMemberGroupPeriod", "syncMasterFlushOffsetWhenStartup", "timerCheckMetricsWhen",
     "timerColdDataCheckIntervalMs", "timerCongestNumEachSlot", "timerEnableCheckMetrics",
     "timerEnableDisruptor", "timerEnableRetryUntilSuccess", "timerFlushIntervalMs",
     "timerGetMessageThreadNum", "timerInterceptDelayLevel", "timerMaxDelaySec",
@@ -193,22 +116,17 @@ pub(super) const KEYS: &[&str] = &[
     "timerRocksDBRollMaxTps", "timerRocksDBRollRangeHours", "timerRocksDBStopScan",
     "timerRocksDBTimeExpiredMaxTps", "timerRollWindowSlot", "timerSkipUnknownError",
     "timerStopDequeue", "timerStopEnqueue", "timerWarmEnable", "timerWheelEnable",
-    "timerWheelSnapshotFlush", "timerWheelSnapshotIntervalMs", "tls.client.authServer",
-    "tls.client.certPath", "tls.client.keyPassword", "tls.client.keyPath",
-    "tls.client.trustCertPath", "tls.config.file", "tls.server.authClient", "tls.server.certPath",
-    "tls.server.keyPassword", "tls.server.keyPath", "tls.server.trustCertPath",
-    "tls.test.mode.enable", "topicQueueLockNum", "totalReplicas", "transWriteOriginTransHalfEnable",
-    "transactionCheckInterval", "transactionCheckMax", "transactionCheckRocksdbCoreThreads",
-    "transactionCheckRocksdbMaxThreads", "transactionCheckRocksdbQueueCapacity",
-    "transactionMetricFlushInterval", "transactionOpBatchInterval", "transactionOpMsgMaxSize",
-    "transactionTimeOut", "transferMsgByHeap", "transientStorePoolEnable", "transientStorePoolSize",
-    "travelCqFileNumWhenGetMessage", "updateNameServerAddrPeriod", "useABSLock",
-    "useEpollNativeSelector", "useMessageFilterForNotification", "usePIDColdCtrStrategy",
+    "timerWheelSnapshotFlush", "timerWheelSnapshotIntervalMs", "topicQueueLockNum", "totalReplicas",
+    "transWriteOriginTransHalfEnable", "transactionCheckInterval", "transactionCheckMax",
+    "transactionCheckRocksdbCoreThreads", "transactionCheckRocksdbMaxThreads",
+    "transactionCheckRocksdbQueueCapacity", "transactionMetricFlushInterval",
+    "transactionOpBatchInterval", "transactionOpMsgMaxSize", "transactionTimeOut",
+    "transferMsgByHeap", "transientStorePoolEnable", "transientStorePoolSize",
+    "travelCqFileNumWhenGetMessage", "updateNameServerAddrPeriod", "updateNamesrvAddrInterval",
+    "useABSLock", "useMessageFilterForNotification", "usePIDColdCtrStrategy",
     "useReentrantLockWhenPutMessage", "useSeparateRetryQueue", "useSeparateStorePathForRocksdbCQ",
-    "useSingleRocksDBForAllConfigs", "useStaticSubscription", "userCacheExpiredSecond",
-    "userCacheMaxNum", "userCacheRefreshSecond", "waitTimeMillsInAckQueue",
+    "useSingleRocksDBForAllConfigs", "useStaticSubscription", "waitTimeMillsInAckQueue",
     "waitTimeMillsInHeartbeatQueue", "waitTimeMillsInLitePullQueue", "waitTimeMillsInPullQueue",
-    "waitTimeMillsInTransactionQueue", "wakeCommitWhenPutMessage",
-    "wakeFlushWhenPutMessage", "warmMapedFileEnable", "writeBufferHighWaterMark",
-    "writeBufferLowWaterMark", "writeWithoutMmap",
+    "waitTimeMillsInTransactionQueue", "wakeCommitWhenPutMessage", "wakeFlushWhenPutMessage",
+    "warmMapedFileEnable", "writeWithoutMmap",
 ];

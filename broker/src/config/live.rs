@@ -10,13 +10,11 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
+use rmq_config::{ConfigError, Form, Meaning};
 use rmq_protocol::{body::DataVersion, java_properties};
 use rmq_types::Timestamp;
 
-use super::{
-    Change, Settings, ValueError,
-    inert::{self, UnknownKey},
-};
+use super::{Change, Settings, settings::TABLE};
 use crate::metadata::{LoadError, PersistError, read_json, write_json};
 
 /// File beside the tables that holds keys changed over the wire.
@@ -30,10 +28,10 @@ pub enum UpdateError {
     Forbidden(String),
     /// A key that nobody knows.
     #[error(transparent)]
-    Unknown(#[from] UnknownKey),
+    Unknown(ConfigError),
     /// A value out of its bounds.
     #[error(transparent)]
-    Value(#[from] ValueError),
+    Value(ConfigError),
     /// The text is no properties text, or empty.
     #[error("{0}")]
     Syntax(String),
@@ -129,7 +127,9 @@ impl LiveSettings {
         let mut changed = BTreeMap::new();
         for java_properties::Property { key, value, .. } in pairs {
             check_allowed(&guard.settings, &key)?;
-            next.set(&key, &value).unwrap_or(Ok(()))?;
+            TABLE
+                .set(&mut next, &key, &value)
+                .map_err(UpdateError::Value)?;
             changed.insert(key, value);
         }
         check_together(&next)?;
@@ -160,7 +160,9 @@ pub fn apply_overrides(settings: &mut Settings, path: &Path) -> Result<(), LoadE
     for (key, value) in read_overrides(path)? {
         let outcome = check_allowed(settings, &key).and_then(|()| {
             let mut next = settings.clone();
-            next.set(&key, &value).unwrap_or(Ok(()))?;
+            TABLE
+                .set(&mut next, &key, &value)
+                .map_err(UpdateError::Value)?;
             check_together(&next)?;
             Ok(next)
         });
@@ -181,12 +183,13 @@ pub fn apply_overrides(settings: &mut Settings, path: &Path) -> Result<(), LoadE
 
 fn check_allowed(settings: &Settings, key: &str) -> Result<(), UpdateError> {
     let mut black = settings.config_black_list.split(';').map(str::trim);
-    match Settings::KEYS.iter().find(|info| info.name == key) {
-        Some(info) if info.change == Change::Live && black.all(|name| name != key) => Ok(()),
-        Some(_) => Err(UpdateError::Forbidden(key.to_owned())),
-        None => {
-            inert::check(key)?;
-            Err(UpdateError::Forbidden(key.to_owned()))
+    let (_, meaning) = TABLE
+        .find(Form::Properties, key)
+        .map_err(UpdateError::Unknown)?;
+    match meaning {
+        Meaning::Key(info) if info.change == Change::Live && black.all(|name| name != key) => {
+            Ok(())
         }
+        _ => Err(UpdateError::Forbidden(key.to_owned())),
     }
 }

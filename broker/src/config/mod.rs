@@ -13,12 +13,13 @@ mod settings;
 mod value;
 
 pub(crate) use group::{check_group, parse_controllers};
-pub use inert::UnknownKey;
 pub use live::{LiveSettings, OVERRIDES_FILE, UpdateError, apply_overrides};
-pub use load::{ConfigError, KeyError, Loaded, load, parse_properties};
-pub use refused::RefusedValue;
-pub use settings::{Change, KeyInfo, Settings};
-pub use value::{BrokerRole, FlushDiskType, Int, RequestMode, ValueError};
+#[cfg(test)]
+pub(crate) use load::parse_properties;
+pub use load::{Loaded, read, reference};
+pub use rmq_config::{Change, syntax::Int};
+pub use settings::Settings;
+pub use value::{BrokerRole, FlushDiskType, RequestMode};
 
 #[cfg(test)]
 mod tests;

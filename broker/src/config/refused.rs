@@ -1,92 +1,49 @@
-//! Java keys that say where data lies, who may do what, or what survives a failure, and that this
-//! broker takes with the values only that are true of it.
+//! Java keys that say where data is or what survives a failure, and that this broker accepts only
+//! with the values that describe it.
 //!
-//! To pass over such a key would start a broker that is empty, open or less durable than its file
-//! says. **Invariant:** a value that is not true here is refused before anything is opened, and the
-//! refusal says why and what to do. Keys that only tune something stand in `inert`.
+//! Ignoring such a key would start a broker that is empty or less durable than its file says.
+//! **Invariant:** the refusal comes before anything is written, and says why and what to do.
 
 use std::path::{Path, PathBuf};
 
-use super::KeyError;
+use rmq_config::{
+    Pinned,
+    java::{EMPTY, OFF},
+    pin,
+};
 
-/// Where the one commit log lies below `storePathRootDir`.
-const COMMIT_LOG_FOLDER: &str = "commitlog";
 /// The one key whose value is compared with another key's.
 pub(super) const COMMIT_LOG_KEY: &str = "storePathCommitLog";
 
-/// A value that Java takes and that would be a false promise here.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{key}={found}: {why}; {remedy}")]
-pub struct RefusedValue {
-    /// The key.
-    pub key: &'static str,
-    /// The first characters of its value.
-    pub found: String,
-    /// Why it is refused.
-    pub why: String,
-    /// What to do.
-    pub remedy: String,
-}
-
-/// A key and the values that are true here.
-struct Pinned {
-    key: &'static str,
-    /// Letters' case does not count.
-    takes: &'static [&'static str],
-    why: &'static str,
-    remedy: &'static str,
-}
-
-/// Whether `key` is one of this file with a value that is true here. `Ok(false)`: not one of them.
-pub(super) fn check(key: &str, value: &str) -> Result<bool, KeyError> {
-    let Some(pinned) = PINNED.iter().find(|pinned| pinned.key == key) else {
-        return Ok(false);
-    };
-    let value = value.trim();
-    if pinned
-        .takes
-        .iter()
-        .any(|taken| taken.eq_ignore_ascii_case(value))
-    {
-        return Ok(true);
-    }
-    Err(RefusedValue {
-        key: pinned.key,
-        found: shown(value),
-        why: pinned.why.to_owned(),
-        remedy: pinned.remedy.to_owned(),
-    }
-    .into())
-}
-
-/// All keys of this file.
-pub(super) fn keys() -> impl Iterator<Item = &'static str> {
-    PINNED
-        .iter()
-        .map(|pinned| pinned.key)
-        .chain([COMMIT_LOG_KEY])
-}
-
-/// Whether the commit log that `value` names is the one below `root`, also through links.
-pub(super) fn check_commit_log(value: &str, root: &Path) -> Result<(), RefusedValue> {
-    let place = root.join(COMMIT_LOG_FOLDER);
-    let named = Path::new(value.trim());
-    if same(named, &place) {
+/// Checks that the commit log that `value` names is the one below `root`, also through links.
+pub(super) fn check_commit_log(value: &str, root: &Path) -> Result<(), String> {
+    let place = root.join("commitlog");
+    if value.is_empty() || same(Path::new(value), &place) {
         return Ok(());
     }
-    Err(RefusedValue {
-        key: COMMIT_LOG_KEY,
-        found: shown(value),
-        why: format!(
-            "the log is read from {} only, and this broker would start without what is there",
-            place.display()
-        ),
-        remedy: format!(
-            "move or link the folder to {} (several folders: all their files into it) and remove \
-             the key",
-            place.display()
-        ),
-    })
+    let place = place.display();
+    Err(format!(
+        "{COMMIT_LOG_KEY}: the log is read only from {place}, so this broker would start without \
+         its messages; move or link the folder to {place} (several folders: all their files into \
+         it) and remove the key"
+    ))
+}
+
+/// Refuses the store of a DLedger broker, whose log is in `dledger-<id>` instead of `commitlog`.
+pub(super) fn check_not_dledger(root: &Path) -> Result<(), String> {
+    // A missing or unreadable folder is for the store to create or report.
+    let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
+    let mut named = entries.filter(|entry| {
+        let name = entry.file_name();
+        name.as_encoded_bytes().starts_with(b"dledger-")
+    });
+    match named.find(|entry| entry.path().is_dir()) {
+        None => Ok(()),
+        Some(entry) => Err(format!(
+            "storePathRootDir: {} is a DLedger log, which this broker cannot read; {DLEDGER_WAY}",
+            entry.path().display()
+        )),
+    }
 }
 
 fn same(a: &Path, b: &Path) -> bool {
@@ -100,64 +57,41 @@ fn same(a: &Path, b: &Path) -> bool {
     }
 }
 
-fn shown(value: &str) -> String {
-    value.chars().take(200).collect()
-}
-
-const fn pin(
-    key: &'static str,
-    takes: &'static [&'static str],
-    why: &'static str,
-    remedy: &'static str,
-) -> Pinned {
-    Pinned {
-        key,
-        takes,
-        why,
-        remedy,
-    }
-}
-
-const OFF: &[&str] = &["false"];
-const NONE: &[&str] = &[""];
-const STAY: &str = "not there yet: remove the key or keep this broker on Java";
-const OPEN: &str = "every client that reaches the port may do everything here";
-const PLAIN: &str = "connections are not encrypted here";
-const ROCKS: &str = "what lies in RocksDB is not read here";
-const NO_ACL: &str =
-    "not there yet: keep strangers off the port and set false, or keep this broker on Java";
-const NO_TLS: &str = "not there yet: encrypt in front of the broker and remove the key, or keep \
-                      this broker on Java";
+const STAY: &str = "remove the key, or keep this broker on Java";
+const ROCKS: &str = "data in RocksDB is not read here";
+const CONTAINER: &str = "broker containers are not supported";
+const CONTAINER_WAY: &str = "run one `rocketmq broker -c FILE` for each broker of the container, \
+                             and remove the key";
+const DLEDGER_WAY: &str = "start a new group with enableControllerMode=true on empty stores, and \
+                           keep this broker on Java, read-only, until its messages are consumed";
 
 #[rustfmt::skip]
-const PINNED: &[Pinned] = &[
-    // Who may do what.
-    pin("aclEnable", OFF, OPEN, NO_ACL),
-    pin("authenticationEnabled", OFF, OPEN, NO_ACL),
-    pin("authorizationEnabled", OFF, OPEN, NO_ACL),
-    pin("useTLS", OFF, PLAIN, NO_TLS),
-    pin("tlsEnable", OFF, PLAIN, NO_TLS),
-    pin("tls.enable", OFF, PLAIN, NO_TLS),
-    pin("tls.server.mode", &["disabled", "permissive"], PLAIN, NO_TLS),
-    pin("tls.server.need.client.auth", &["none", "optional"], PLAIN, NO_TLS),
+pub(super) const PINNED: &[Pinned] = &[
+    // Several brokers in one process.
+    pin("brokerConfigPaths", EMPTY, CONTAINER, CONTAINER_WAY),
+    pin("isBrokerContainer", OFF, CONTAINER, CONTAINER_WAY),
+    pin("isInBrokerContainer", OFF, CONTAINER, CONTAINER_WAY),
+    pin("inBrokerContainer", OFF, CONTAINER, CONTAINER_WAY),
     // What survives a failure.
-    pin("enableDLegerCommitLog", OFF, "the log is not agreed on with other brokers here", STAY),
+    pin("enableDLegerCommitLog", OFF, "DLedger brokers are not supported", DLEDGER_WAY),
     pin("duplicationEnable", OFF, "the log is not copied here", STAY),
     pin("enableSlaveActingMaster", OFF, "no replica takes over here", STAY),
     pin("cleanFileForciblyEnable", &["true"], "files go before their time when the disk is nearly full",
         "set diskSpaceCleanForciblyRatio=100 to keep them until it is full, and remove the key"),
     // Where data lies and in which form.
+    pin(COMMIT_LOG_KEY, &[], "the log is read only from <storePathRootDir>/commitlog",
+        "move or link the folder there and remove the key"),
     pin("storeType", &["default"], ROCKS, STAY),
     pin("configManagerVersion", &["v1"], ROCKS, STAY),
     pin("popConsumerKVServiceEnable", OFF, ROCKS, STAY),
     pin("timerRocksDBEnable", OFF, ROCKS, STAY),
     pin("transRocksDBEnable", OFF, ROCKS, STAY),
-    pin("readOnlyCommitLogStorePaths", NONE, "the log has one folder here, these would not be read",
+    pin("readOnlyCommitLogStorePaths", EMPTY, "the log has one folder here, these would not be read",
         "move their files into <storePathRootDir>/commitlog and remove the key"),
-    pin("messageStorePlugIn", NONE, "the plug-in, and what it keeps elsewhere, is not there", STAY),
+    pin("messageStorePlugIn", EMPTY, "the plug-in, and what it keeps elsewhere, is not there", STAY),
     pin("enableConsumeQueueExt", OFF, "queue entries that point into consumequeue_ext are not understood here", STAY),
-    pin("enableLmq", OFF, "light queues are not filled here: their consumers would get nothing", STAY),
-    pin("enableMultiDispatch", OFF, "light queues are not filled here: their consumers would get nothing", STAY),
+    pin("enableLmq", OFF, "LMQ queues are not filled here: their consumers would get nothing", STAY),
+    pin("enableMultiDispatch", OFF, "LMQ queues are not filled here: their consumers would get nothing", STAY),
     pin("fetchNamesrvAddrByAddressServer", OFF, "the address server is not asked here",
         "name the NameServers in namesrvAddr and remove the key"),
 ];

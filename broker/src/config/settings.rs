@@ -1,26 +1,37 @@
 //! The table: every key that means something here, its type, default and how it may change.
 
-use super::value::{BrokerRole, FlushDiskType, Int, RequestMode, Value, ValueError};
+use rmq_config::{Form, Key, Table, java, key, syntax::Int};
 
-/// When a change of a key counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
-    /// At once, also over the wire.
-    Live,
-    /// With the next start, from the file only.
-    Restart,
-}
+use super::{
+    inert, refused,
+    value::{BrokerRole, FlushDiskType, RequestMode},
+};
 
-/// One key of the table.
-#[derive(Clone, Copy, Debug)]
-pub struct KeyInfo {
-    /// Java's name.
-    pub name: &'static str,
-    /// When a change counts.
-    pub change: Change,
-    /// What it does.
-    pub doc: &'static str,
-}
+pub(super) static TABLE: Table<Settings> = Table {
+    java_form: Form::Properties,
+    keys: Settings::KEYS,
+    pinned: &[java::ACCESS, java::TLS, refused::PINNED],
+    ignored: &[inert::KEYS, java::NETTY, java::AUTH],
+    guarded: &[
+        "allAckInSyncStateSet",
+        "bindAddress",
+        "brokerName",
+        "brokerPermission",
+        "brokerRole",
+        "configBlackList",
+        "diskSpaceCleanForciblyRatio",
+        "enableControllerMode",
+        "fileReservedTime",
+        "flushDiskType",
+        "inSyncReplicas",
+        "mappedFileSizeCommitLog",
+        "mappedFileSizeConsumeQueue",
+        "minInSyncReplicas",
+        "storePathBrokerIdentity",
+        "storePathEpochFile",
+        "storePathRootDir",
+    ],
+};
 
 macro_rules! settings {
     ($( $change:ident $field:ident: $type:ty = $default:expr, $key:literal, $doc:literal; )*) => {
@@ -38,33 +49,17 @@ macro_rules! settings {
 
         impl Settings {
             /// Every key, in the order of this file.
-            pub const KEYS: &'static [KeyInfo] = &[
-                $( KeyInfo { name: $key, change: Change::$change, doc: $doc }, )*
+            pub const KEYS: &'static [Key<Self>] = &[
+                $( key!(Settings, $change $key: $type => $field, $doc), )*
             ];
-
-            /// Sets a key of the table from its text. `None`: no such key.
-            pub(super) fn set(&mut self, key: &str, text: &str) -> Option<Result<(), ValueError>> {
-                match key {
-                    $( $key => Some(parse($key, text).map(|value| self.$field = value)), )*
-                    _ => None,
-                }
-            }
 
             /// All keys with their values as text.
             #[must_use]
             pub fn entries(&self) -> Vec<(&'static str, String)> {
-                vec![ $( ($key, self.$field.render()), )* ]
+                TABLE.entries(self)
             }
         }
     };
-}
-
-fn parse<T: Value>(key: &'static str, text: &str) -> Result<T, ValueError> {
-    T::parse(text.trim()).ok_or_else(|| ValueError {
-        key,
-        expected: T::expected(),
-        found: text.chars().take(64).collect(),
-    })
 }
 
 const fn int<const MIN: i64, const MAX: i64>(value: i64) -> Int<MIN, MAX> {

@@ -1,8 +1,8 @@
 //! The table, the two file forms and changes over the wire.
 
-use super::{
-    ConfigError, KeyError, LiveSettings, Settings, UpdateError, load::Loaded, parse_properties,
-};
+use rmq_config::{ConfigError, Sources};
+
+use super::{LiveSettings, Loaded, Settings, UpdateError, parse_properties, settings::TABLE};
 
 fn parse(text: &str) -> Result<Loaded, ConfigError> {
     let mut loaded = Loaded::default();
@@ -37,13 +37,7 @@ fn values_out_of_bounds_say_what_is_expected() {
         "flushDiskType=FOO",
     ] {
         assert!(
-            matches!(
-                parse(text),
-                Err(ConfigError::Key {
-                    source: KeyError::Value(_),
-                    ..
-                })
-            ),
+            matches!(parse(text), Err(ConfigError::Value { .. })),
             "{text}"
         );
     }
@@ -96,10 +90,7 @@ fn a_good_change_counts_at_once() {
 fn every_key_reads_back_what_it_prints() {
     let mut settings = Settings::default();
     for (key, text) in Settings::default().entries() {
-        settings
-            .set(key, &text)
-            .expect("a key of the table")
-            .expect("its own default");
+        assert_eq!(TABLE.set(&mut settings, key, &text), Ok(true), "{key}");
     }
 }
 
@@ -121,8 +112,8 @@ fn a_java_promise_that_would_be_false_here_is_refused_with_the_reason_and_what_t
         ),
         ("fetchNamesrvAddrByAddressServer=true", "namesrvAddr"),
     ] {
-        let error = parse(&format!("\n{text}")).unwrap_err().to_string();
-        assert!(error.starts_with(&format!("line 2: {text}: ")), "{error}");
+        let error = parse(text).unwrap_err().to_string();
+        assert!(error.starts_with(&format!("{text}: ")), "{error}");
         assert!(error.contains(says), "{error}");
     }
 }
@@ -147,10 +138,10 @@ fn a_commit_log_elsewhere_is_refused_and_one_that_is_linked_or_in_place_is_taken
     std::fs::create_dir_all(&elsewhere).unwrap();
     let check = |log: &str| {
         // The root may come after the log, and from an argument.
-        let mut loaded = parse(&format!("storePathCommitLog={log}")).unwrap();
-        let root = root.display().to_string();
-        loaded.set("storePathRootDir", &root).unwrap();
-        loaded.check_places().map_err(|error| error.to_string())
+        let mut sources = Sources::file("a.conf", format!("storePathCommitLog={log}"));
+        sources.set("--data", "storePathRootDir", root.to_str().unwrap());
+        let outcome = super::read(&sources);
+        outcome.map(drop).map_err(|error| error.to_string())
     };
     let text = |path: &std::path::Path| path.display().to_string();
     check(&format!("{}/", text(&root.join("commitlog")))).unwrap();
@@ -186,66 +177,12 @@ fn keys_of_access_control_are_known_and_their_secrets_never_shown() {
         ]
     );
     assert!(!format!("{loaded:?}").contains(secret));
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("broker.yaml");
-    for yaml in [
-        format!("init-authentication-user:\n  username: a\n  password: {secret}\n"),
-        format!("init-authentication-user: \"{secret}\nbroker-name: [\n"),
-        format!("init-authentication-user: {{password: {secret}\n"),
-        format!("init-authentication-user: a: {secret}\n"),
-    ] {
-        std::fs::write(&file, yaml).unwrap();
-        let error = super::load(&file).unwrap_err();
-        assert!(
-            !format!("{error} {error:?}").contains(secret),
-            "{error} {error:?}"
-        );
-    }
-}
-
-/// A library's word for its own options has stood in this message.
-#[test]
-fn a_key_that_stands_twice_in_our_form_is_named_with_both_lines() {
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("broker.yaml");
-    let refusal = |text: &str| {
-        std::fs::write(&file, text).unwrap();
-        super::load(&file).unwrap_err().to_string()
-    };
-    assert_eq!(
-        refusal("broker-name: a\nlisten-port: 1\n# again\n\"broker-name\": b\n"),
-        "line 4: the key broker-name stands already on line 1: keep one of them"
-    );
-    assert_eq!(
-        refusal("listen-port: 1\nbroker-name: a\nbrokerName: b\n"),
-        "line 3: the key brokerName stands already on line 2: keep one of them"
-    );
-    // A longer key that starts alike is another one.
-    assert_eq!(
-        refusal("broker-name-prefix: a\nbroker-name: a\nbroker-name: b\n"),
-        "line 3: the key broker-name stands already on line 2: keep one of them"
-    );
-    let wrong = refusal("broker-name-prefix: x\nlisten-port: 70000\nbroker-name: [\n");
-    assert!(
-        !wrong.contains("Policy") && !wrong.contains("serde"),
-        "{wrong}"
-    );
-}
-
-#[test]
-fn an_empty_file_of_our_form_is_all_defaults() {
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("broker.yaml");
-    std::fs::write(&file, "# nothing yet\n").unwrap();
-    let loaded = super::load(&file).unwrap();
-    assert_eq!(loaded.settings.entries(), Settings::default().entries());
 }
 
 #[test]
 fn no_key_is_listed_twice() {
-    let mut known: Vec<_> = Settings::KEYS.iter().map(|info| info.name).collect();
-    known.extend(super::refused::keys());
-    known.extend(super::inert::KEYS);
+    let known = TABLE.all().map(|(name, _)| name.to_ascii_lowercase());
+    let mut known: Vec<_> = known.collect();
     let count = known.len();
     known.sort_unstable();
     known.dedup();

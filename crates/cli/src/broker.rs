@@ -6,14 +6,14 @@
 use crate::observe::HealthSource;
 use crate::proxy;
 use crate::role::{self, Place, RoleArgs, Running};
-use crate::say;
 use anyhow::Context as _;
-use rmq_broker::config::{KeyError, Loaded, Settings, load};
+use rmq_broker::config::Settings;
 use rmq_broker::{Broker, Probe, Starting, in_force};
+use rmq_config::Outcome;
 use rmq_proxy::Proxy;
 use rmq_types::SystemClock;
 use std::fmt::Write as _;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -25,8 +25,9 @@ const ZONE_VARIABLE: &str = "ROCKETMQ_ZONE";
 pub(crate) struct BrokerArgs {
     #[command(flatten)]
     role: RoleArgs,
-    /// NameServers, separated by semicolons: host:9876;host:9876
-    #[arg(short = 'n', long, value_name = "ADDRS")]
+    /// NameServers, separated by semicolons: host:9876;host:9876 [default: namesrvAddr of the
+    /// file, or the variable NAMESRV_ADDR]
+    #[arg(short = 'n', long, alias = "namesrvAddr", value_name = "ADDRS")]
     namesrv_addr: Option<String>,
     /// Controllers, which say who is master, separated by semicolons: host:9878;host:9878
     #[arg(long, value_name = "ADDRS")]
@@ -37,17 +38,26 @@ pub(crate) struct BrokerArgs {
     /// Serve clients of gRPC in this process too (proxyMode LOCAL)
     #[arg(long)]
     enable_proxy: bool,
-    /// Configuration of that gateway: Java's rmq-proxy.json, or YAML
+    /// Configuration of that proxy: Java's rmq-proxy.json, or YAML
     #[arg(long, alias = "pc", value_name = "FILE", requires = "enable_proxy")]
     proxy_config: Option<PathBuf>,
 }
 
 pub(crate) fn run(args: &BrokerArgs) -> anyhow::Result<()> {
-    let (settings, without_effect) = configure(args)?;
+    let read = configure(args)?;
+    let (settings, mut warnings) = (read.config, read.warnings);
     let role = &args.role;
     if role.print_config {
-        let text = shown(settings, &without_effect)?;
-        return say::answer(text.as_bytes()).map(drop);
+        return role::print_config(&shown(settings, &read.ignored)?, &warnings);
+    }
+    // A change over the wire may have set or removed the NameServers.
+    let name_servers = in_force(settings.clone())?.namesrv_addr;
+    if name_servers.trim_matches([';', ',', ' ']).is_empty() {
+        warnings.push(
+            "no NameServer is configured, so clients cannot discover this broker: use -n \
+             host:9876, the key namesrvAddr, or NAMESRV_ADDR"
+                .to_owned(),
+        );
     }
     let http = SocketAddr::new(
         ip(
@@ -60,7 +70,11 @@ pub(crate) fn run(args: &BrokerArgs) -> anyhow::Result<()> {
     let gateway = args
         .enable_proxy
         .then(|| proxy::within_broker(args.proxy_config.as_deref(), &settings.namesrv_addr))
-        .transpose()?;
+        .transpose()?
+        .map(|read| {
+            warnings.extend(read.warnings);
+            read.config
+        });
     let starting = Arc::new(Starting::default());
     let place = Place {
         role: "broker",
@@ -70,11 +84,9 @@ pub(crate) fn run(args: &BrokerArgs) -> anyhow::Result<()> {
             let starting = Arc::clone(&starting);
             move || starting.to_string()
         }),
+        warnings: &warnings,
     };
     role::run(role, &place, async || {
-        for key in without_effect {
-            tracing::warn!(key, "the key has no effect here");
-        }
         let broker = Box::pin(Broker::start(settings, Arc::new(SystemClock), starting)).await?;
         let Some(options) = gateway else {
             let gateway = None;
@@ -103,62 +115,43 @@ fn advertised(text: &str) -> Result<String, String> {
     Ok(host.to_owned())
 }
 
-/// The settings in force, and keys of the file that mean something to the Java broker only.
-fn configure(args: &BrokerArgs) -> anyhow::Result<(Settings, Vec<String>)> {
+/// The settings of the file, the arguments and the environment.
+fn configure(args: &BrokerArgs) -> anyhow::Result<Outcome<Settings>> {
     let role = &args.role;
-    let mut loaded = match &role.config {
-        Some(path) => load(path).with_context(|| path.display().to_string())?,
-        None => Loaded::default(),
-    };
-    let mut set = |key: &str, value: &str| -> Result<(), KeyError> { loaded.set(key, value) };
+    let mut sources = role.sources()?;
     if let Some(name_servers) = &args.namesrv_addr {
-        set("namesrvAddr", name_servers)?;
+        sources.set("-n", "namesrvAddr", name_servers);
     }
     if let Some(controllers) = &args.controllers {
-        set("enableControllerMode", "true")?;
-        set("controllerAddr", controllers)?;
+        sources.set("--controllers", "enableControllerMode", "true");
+        sources.set("--controllers", "controllerAddr", controllers);
     }
     if let Some(advertise) = &args.advertise {
-        set("brokerIP1", advertise)?;
+        sources.set("--advertise", "brokerIP1", advertise);
     }
     if let Some(listen) = role.listen {
-        set("bindAddress", &listen.ip().to_string())?;
-        set("listenPort", &listen.port().to_string())?;
+        sources.set("--listen", "bindAddress", &listen.ip().to_string());
+        sources.set("--listen", "listenPort", &listen.port().to_string());
     }
     if let Some(http) = role.http {
-        set("metricsPromExporterHost", &http.ip().to_string())?;
-        set("metricsPromExporterPort", &http.port().to_string())?;
+        let (host, port) = (http.ip().to_string(), http.port().to_string());
+        sources.set("--http", "metricsPromExporterHost", &host);
+        sources.set("--http", "metricsPromExporterPort", &port);
     }
     if let Some(data) = &role.data {
-        set(
-            "storePathRootDir",
-            data.to_str().context("--data is no text")?,
-        )?;
+        let data = data.to_str().context("--data is not valid UTF-8")?;
+        sources.set("--data", "storePathRootDir", data);
+    } else if let Ok(data) = role.data_dir("store") {
+        sources.fall_back("HOME", "storePathRootDir", &data.display().to_string());
     }
-    if loaded.settings.zone_name.is_empty()
-        && let Ok(zone) = std::env::var(ZONE_VARIABLE)
-    {
-        loaded.set("zoneName", &zone)?;
-    }
-    if loaded.settings.expected_members.get() == 0
-        && let Ok(members) = std::env::var("ROCKETMQ_EXPECTED_MEMBERS")
-    {
-        loaded.set("expectedMembers", &members)?;
-    }
-    if loaded.settings.store_path_root_dir.is_empty() {
-        let data = role.data_dir("store")?;
-        loaded.settings.store_path_root_dir = data.display().to_string();
-    }
-    let file = || match &role.config {
-        Some(path) => path.display().to_string(),
-        None => "arguments".to_owned(),
-    };
-    loaded.check_places().with_context(file)?;
-    Ok((loaded.settings, loaded.without_effect))
+    role::fall_back_on(&mut sources, role::NAMESRV_VARIABLE, "namesrvAddr");
+    role::fall_back_on(&mut sources, ZONE_VARIABLE, "zoneName");
+    role::fall_back_on(&mut sources, "ROCKETMQ_EXPECTED_MEMBERS", "expectedMembers");
+    Ok(rmq_broker::config::read(&sources)?)
 }
 
 /// What `--print-config` prints: a file that would start the same broker.
-fn shown(settings: Settings, without_effect: &[String]) -> anyhow::Result<String> {
+fn shown(settings: Settings, without_effect: &[&str]) -> anyhow::Result<String> {
     let settings = in_force(settings)?;
     let mut text = rmq_protocol::java_properties::write(settings.entries());
     for key in without_effect {
@@ -169,6 +162,10 @@ fn shown(settings: Settings, without_effect: &[String]) -> anyhow::Result<String
 }
 
 fn ip(key: &str, text: &str) -> anyhow::Result<IpAddr> {
+    // Java's default, which it writes into its file.
+    if text.is_empty() {
+        return Ok(Ipv4Addr::UNSPECIFIED.into());
+    }
     text.parse()
         .with_context(|| format!("{key}={text} is no IP address"))
 }
@@ -251,8 +248,8 @@ mod tests {
         let mut line = vec!["broker", "-c", file.to_str().unwrap()];
         line.extend(["--data", data.to_str().unwrap()]);
         line.extend(more);
-        let (settings, without_effect) = configure(&Command::parse_from(line).args)?;
-        shown(settings, &without_effect)
+        let read = configure(&Command::parse_from(line).args)?;
+        shown(read.config, &read.ignored)
     }
 
     fn has(text: &str, line: &str) -> bool {

@@ -4,15 +4,13 @@
 //! opened.
 
 use crate::observe::HealthSource;
-use crate::role::{self, Place, RoleArgs, Running};
-use crate::say;
+use crate::role::{self, Place, RoleArgs, Running, UnusedNameServers};
 use anyhow::Context as _;
 use rmq_controller::{Controller, ControllerOptions, Probe};
 use rmq_net::IoThreads;
 use rmq_types::SystemClock;
 use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::Path;
 use std::sync::Arc;
 
 const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 9978);
@@ -27,23 +25,25 @@ pub(crate) struct ControllerArgs {
     /// All controllers with their ids: n0-host:9878;n1-host:9878 (controllerDLegerPeers)
     #[arg(long, value_name = "PEERS")]
     peers: Option<String>,
+    #[command(flatten)]
+    unused: UnusedNameServers,
 }
 
 pub(crate) fn run(args: &ControllerArgs) -> anyhow::Result<()> {
-    let (peers, args) = (&args.peers, &args.role);
-    let mut options = ControllerOptions::new(&args.data_dir("DledgerController")?);
-    let mut notes = Vec::new();
-    if args.config.is_some() || peers.is_some() {
-        let (place, text) = read(args.config.as_deref(), peers.as_deref())?;
-        let parsed = options.parse(&text).with_context(|| place)?;
-        (options, notes) = (parsed.options, parsed.notes);
+    let (peers, unused, args) = (&args.peers, &args.unused, &args.role);
+    let mut sources = args.sources()?;
+    if let Some(peers) = peers {
+        sources.set("--peers", "controllerDLegerPeers", peers);
     }
+    let read = ControllerOptions::new(&args.data_dir("DledgerController")?).read(&sources)?;
+    let (mut options, mut warnings) = (read.config, read.warnings);
+    warnings.extend(unused.warning());
     if let Some(data) = &args.data {
         options.store_path.clone_from(data);
     }
-    options.listen = args.listen;
+    options.listen = args.listen.or(options.listen);
     if args.print_config {
-        return say::answer(options.to_properties().as_bytes()).map(drop);
+        return role::print_config(&options.to_properties(), &warnings);
     }
     let data = options.store_path.clone();
     let place = Place {
@@ -51,11 +51,9 @@ pub(crate) fn run(args: &ControllerArgs) -> anyhow::Result<()> {
         http: args.http.unwrap_or(HTTP),
         data: &data,
         starting: Arc::new(|| "starting".to_owned()),
+        warnings: &warnings,
     };
     role::run(args, &place, async || {
-        for note in notes {
-            tracing::warn!("{note}");
-        }
         let io = IoThreads::start(IO_THREADS, "controller-io").context("cannot start threads")?;
         let controller = Controller::start(&io, options, Arc::new(SystemClock))?;
         Ok(Server {
@@ -63,25 +61,6 @@ pub(crate) fn run(args: &ControllerArgs) -> anyhow::Result<()> {
             _io: io,
         })
     })
-}
-
-/// The text of the file, with the peers of the arguments after those of the file.
-fn read(config: Option<&Path>, peers: Option<&str>) -> anyhow::Result<(String, String)> {
-    let mut place = "arguments".to_owned();
-    let mut text = String::new();
-    if let Some(path) = config {
-        place = path.display().to_string();
-        text = std::fs::read_to_string(path)
-            .with_context(|| format!("cannot read configuration {place}"))?;
-    }
-    if let Some(peers) = peers {
-        anyhow::ensure!(
-            !peers.contains(['\n', '\\']),
-            "--peers {peers:?} is no list of controllers"
-        );
-        let _ = write!(text, "\ncontrollerDLegerPeers={peers}\n");
-    }
-    Ok((place, text))
 }
 
 struct Server {

@@ -1,8 +1,9 @@
 //! The one binary: every role of the system, and every tool, is a sub-command.
 //!
 //! **Invariant:** a failure is one line on standard error that begins with `error: `, and a
-//! non-zero exit code: 1 for a failure, 2 for wrong arguments. What a sub-command does stands in
-//! the file of its name; here they are only named.
+//! non-zero exit code: 1 for a failure, 2 for wrong arguments. Several problems of a configuration
+//! follow that line, indented. What a sub-command does stands in the file of its name; here they are
+//! only named.
 #![forbid(unsafe_code)]
 
 mod admin;
@@ -46,7 +47,7 @@ enum Command {
     Broker(broker::BrokerArgs),
     /// Run a controller, which with others decides who is master
     Controller(controller::ControllerArgs),
-    /// Run a gateway for 5.x clients, which speak gRPC
+    /// Run a proxy for gRPC (5.x) and remoting clients
     Proxy(proxy::ProxyArgs),
     /// Run the operator of a Kubernetes cluster
     Operator(operator::OperatorArgs),
@@ -67,7 +68,8 @@ fn main() -> ExitCode {
     if kubectl::is_meant() {
         return kubectl::main();
     }
-    let result = match Cli::parse().command {
+    let arguments = role::java_options::translate(std::env::args_os().collect());
+    let result = match Cli::parse_from(arguments).command {
         Command::Up(args) => up::run(&args),
         Command::Namesrv(args) => namesrv::run(&args),
         Command::Broker(args) => broker::run(&args),
@@ -82,7 +84,12 @@ fn main() -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            say!("error: {}", one_line(&error));
+            if let Some(found) = error.downcast_ref::<rmq_config::Problems>() {
+                role::print_warnings(&found.warnings);
+                say!("error: {found}");
+            } else {
+                say!("error: {}", one_line(&error));
+            }
             ExitCode::FAILURE
         }
     }

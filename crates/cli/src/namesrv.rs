@@ -3,11 +3,10 @@
 //! **Invariant:** arguments win over the file; nothing else in the environment counts.
 
 use crate::observe::HealthSource;
-use crate::role::{self, Place, RoleArgs, Running};
-use crate::say;
+use crate::role::{self, Place, RoleArgs, Running, UnusedNameServers};
 use anyhow::Context as _;
 use rmq_namesrv::NameServer;
-use rmq_namesrv::config::{Form, NamesrvOptions};
+use rmq_namesrv::config::NamesrvOptions;
 use rmq_net::IoThreads;
 use rmq_types::SystemClock;
 use std::fmt::Write as _;
@@ -23,21 +22,16 @@ const IO_THREADS_MAX: usize = 4;
 pub(crate) struct NamesrvArgs {
     #[command(flatten)]
     role: RoleArgs,
+    #[command(flatten)]
+    unused: UnusedNameServers,
 }
 
 pub(crate) fn run(args: &NamesrvArgs) -> anyhow::Result<()> {
-    let args = &args.role;
+    let (unused, args) = (&args.unused, &args.role);
     let data = args.data_dir("namesrv")?;
-    let mut options = NamesrvOptions::new(&data);
-    let mut notes = Vec::new();
-    if let Some(path) = &args.config {
-        let text = std::fs::read_to_string(path)
-            .with_context(|| format!("cannot read configuration {}", path.display()))?;
-        let parsed = options
-            .parse_as(Form::of(path), &text)
-            .with_context(|| path.display().to_string())?;
-        (options, notes) = (parsed.options, parsed.notes);
-    }
+    let read = NamesrvOptions::new(&data).read(&args.sources()?)?;
+    let (mut options, mut warnings) = (read.config, read.warnings);
+    warnings.extend(unused.warning());
     if args.data.is_some() {
         options.kv_path = NamesrvOptions::new(&data).kv_path;
     }
@@ -45,18 +39,16 @@ pub(crate) fn run(args: &NamesrvArgs) -> anyhow::Result<()> {
         (options.bind_address, options.listen_port) = (listen.ip(), listen.port());
     }
     if args.print_config {
-        return say::answer(options.to_properties().as_bytes()).map(drop);
+        return role::print_config(&options.to_properties(), &warnings);
     }
     let place = Place {
         role: "namesrv",
         http: args.http.unwrap_or(HTTP),
         data: &data,
         starting: Arc::new(|| "starting".to_owned()),
+        warnings: &warnings,
     };
     role::run(args, &place, async || {
-        for note in notes {
-            tracing::warn!("{note}");
-        }
         let io = IoThreads::start(io_threads(), "namesrv-io").context("cannot start threads")?;
         let server = NameServer::start(&io, options, Arc::new(SystemClock))?;
         Ok(Server {

@@ -5,9 +5,9 @@
 
 use crate::observe::HealthSource;
 use crate::role::{self, Place, RoleArgs, Running};
-use crate::say;
 use anyhow::Context as _;
-use rmq_proxy::{AccessAddr, Options, Probe, Proxy};
+use rmq_config::{Outcome, Sources};
+use rmq_proxy::{Options, Probe, Proxy};
 use rmq_types::SystemClock;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -23,16 +23,24 @@ const ACCESS_ADDR: &str = "ROCKETMQ_REMOTING_ACCESS_ADDR";
 pub(crate) struct ProxyArgs {
     #[command(flatten)]
     role: RoleArgs,
-    /// NameServers, separated by semicolons: host:9876;host:9876
-    #[arg(short = 'n', long, alias = "namesrv", value_name = "ADDRS")]
+    /// NameServers, separated by semicolons: host:9876;host:9876 [default: namesrvAddr of the
+    /// file, or the variable NAMESRV_ADDR]
+    #[arg(short = 'n', long, aliases = ["namesrv", "namesrvAddr"], value_name = "ADDRS")]
     namesrv_addr: Option<String>,
+    /// Java's -pm
+    #[arg(long, alias = "proxyMode", hide = true)]
+    proxy_mode: Option<String>,
+    /// Java's -bc
+    #[arg(long = "brokerConfigPath", hide = true)]
+    broker_config: Option<String>,
 }
 
 pub(crate) fn run(args: &ProxyArgs) -> anyhow::Result<()> {
-    let options = configure(args)?;
+    let read = configure(args)?;
+    let (options, warnings) = (read.config, read.warnings);
     let role = &args.role;
     if role.print_config {
-        return say::answer(options.show().as_bytes()).map(drop);
+        return role::print_config(&options.show(), &warnings);
     }
     options.check()?;
     // Nothing but the lock that keeps a second gateway of the same folder out.
@@ -42,6 +50,7 @@ pub(crate) fn run(args: &ProxyArgs) -> anyhow::Result<()> {
         http: role.http.unwrap_or(HTTP),
         data: &data,
         starting: Arc::new(|| "opening the port".to_owned()),
+        warnings: &warnings,
     };
     role::run(role, &place, async || {
         let proxy = Box::pin(Proxy::start(options, Arc::new(SystemClock))).await?;
@@ -51,8 +60,12 @@ pub(crate) fn run(args: &ProxyArgs) -> anyhow::Result<()> {
 
 /// Settings of a gateway within a broker's process, which Java calls local mode. NameServers are the
 /// broker's, unless the file names others.
-pub(crate) fn within_broker(config: Option<&Path>, name_servers: &str) -> anyhow::Result<Options> {
-    let mut options = read(config)?;
+pub(crate) fn within_broker(
+    config: Option<&Path>,
+    name_servers: &str,
+) -> anyhow::Result<Outcome<Options>> {
+    let mut read = read(role::read_file(config)?)?;
+    let options = &mut read.config;
     options.local = false;
     if options.name_servers.is_empty() && !name_servers.is_empty() {
         options.name_servers = rmq_admin::parse_addresses(name_servers)?;
@@ -60,39 +73,34 @@ pub(crate) fn within_broker(config: Option<&Path>, name_servers: &str) -> anyhow
     options
         .check()
         .context("--enable-proxy: routes come from a NameServer")?;
-    Ok(options)
+    Ok(read)
 }
 
-fn read(config: Option<&Path>) -> anyhow::Result<Options> {
-    let text = match config {
-        Some(path) => std::fs::read_to_string(path)
-            .with_context(|| format!("cannot read configuration {}", path.display()))?,
-        None => String::new(),
-    };
-    let memory = rmq_broker::container_memory();
-    let mut options = Options::parse_within(&text, memory).with_context(|| match config {
-        Some(path) => path.display().to_string(),
-        None => "arguments".to_owned(),
-    })?;
-    if options.remoting_access.is_none()
-        && let Ok(addr) = std::env::var(ACCESS_ADDR)
-    {
-        options.remoting_access = AccessAddr::parse(&addr).context(ACCESS_ADDR)?;
-    }
-    Ok(options)
+fn read(mut sources: Sources) -> anyhow::Result<Outcome<Options>> {
+    role::fall_back_on(&mut sources, ACCESS_ADDR, "remotingAccessAddr");
+    Ok(Options::read(&sources, rmq_broker::container_memory())?)
 }
 
-fn configure(args: &ProxyArgs) -> anyhow::Result<Options> {
+fn configure(args: &ProxyArgs) -> anyhow::Result<Outcome<Options>> {
+    anyhow::ensure!(
+        args.broker_config.is_none(),
+        "-bc starts a broker inside the proxy: use `rocketmq broker --enable-proxy -c BROKER_FILE \
+         --proxy-config PROXY_FILE`"
+    );
     let role = &args.role;
-    let mut options = read(role.config.as_deref())?;
+    let mut sources = role.sources()?;
+    if let Some(mode) = &args.proxy_mode {
+        sources.set("-pm", "proxyMode", mode);
+    }
+    role::fall_back_on(&mut sources, role::NAMESRV_VARIABLE, "namesrvAddr");
+    let mut read = read(sources)?;
     if let Some(list) = &args.namesrv_addr {
-        let addresses = rmq_admin::parse_addresses(list)?;
-        options.name_servers = addresses;
+        read.config.name_servers = rmq_admin::parse_addresses(list)?;
     }
     if let Some(listen) = role.listen {
-        options.listen = listen;
+        read.config.listen = listen;
     }
-    Ok(options)
+    Ok(read)
 }
 
 struct Server(Proxy);
@@ -152,7 +160,7 @@ mod tests {
         std::fs::write(&file, config)?;
         let mut line = vec!["proxy", "-c", file.to_str().unwrap()];
         line.extend(more);
-        configure(&Command::parse_from(line).args)
+        Ok(configure(&Command::parse_from(line).args)?.config)
     }
 
     #[test]
@@ -177,7 +185,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("rmq-proxy.json");
         std::fs::write(&file, r#"{"proxyMode":"LOCAL"}"#).unwrap();
-        let options = within_broker(Some(&file), "127.0.0.1:1;127.0.0.1:2").unwrap();
+        let options = within_broker(Some(&file), "127.0.0.1:1;127.0.0.1:2")
+            .unwrap()
+            .config;
         assert_eq!(options.name_servers, ["127.0.0.1:1", "127.0.0.1:2"]);
         let error = within_broker(None, "").unwrap_err();
         assert!(format!("{error:#}").contains("NameServer"), "{error:#}");

@@ -4,26 +4,32 @@
 //! after it listens; a stop goes through the role's own shutdown, and a second signal that means it
 //! ends the process at once.
 
+pub(crate) mod java_options;
 mod stop;
 
 pub(crate) use stop::StopSignal;
 
 use crate::observe::{HealthSource, LogFormat, Observer, Starting, init_log};
+use crate::say::{self, say};
 use anyhow::Context as _;
+use rmq_config::Sources;
 use rmq_operator::local::{ProcessLock, ReadyLine};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
+/// Where Java's servers find their NameServers if nothing else names them.
+pub(crate) const NAMESRV_VARIABLE: &str = "NAMESRV_ADDR";
+
 /// What every role takes.
 #[derive(Debug, clap::Args)]
 pub(crate) struct RoleArgs {
-    /// Configuration file: Java's properties, or our own form if its name ends in .yaml
-    #[arg(short = 'c', long, value_name = "FILE")]
+    /// Configuration file in Java's format, or YAML if its name ends in .yaml
+    #[arg(short = 'c', long, alias = "configFile", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Folder of the data
     #[arg(long, value_name = "DIR")]
@@ -37,8 +43,8 @@ pub(crate) struct RoleArgs {
     /// Form of the log on standard error; RUST_LOG chooses what is in it
     #[arg(long, value_enum, default_value_t)]
     pub(crate) log_format: LogFormat,
-    /// Print the configuration in force and end
-    #[arg(short = 'p', long)]
+    /// Print the effective configuration and exit
+    #[arg(short = 'p', short_alias = 'm', long, aliases = ["printConfigItem", "printImportantConfig"])]
     pub(crate) print_config: bool,
     /// Print one JSON line with the addresses once clients are served
     #[arg(long)]
@@ -46,9 +52,77 @@ pub(crate) struct RoleArgs {
     /// Stop when standard input closes, as if asked to
     #[arg(long, hide = true)]
     pub(crate) stop_with_stdin: bool,
+    /// Configuration keys that override the file
+    #[arg(value_name = "KEY=VALUE", value_parser = key_and_value)]
+    keys: Vec<(String, String)>,
+}
+
+fn key_and_value(text: &str) -> Result<(String, String), String> {
+    let pair = text.split_once('=');
+    let (key, value) = pair.ok_or("expected KEY=VALUE; for a configuration file, use -c FILE")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
+/// The configuration file, if there is one.
+pub(crate) fn read_file(path: Option<&Path>) -> anyhow::Result<Sources> {
+    let Some(path) = path else {
+        return Ok(Sources::default());
+    };
+    let name = path.display().to_string();
+    // One byte more than is accepted, so that a longer file is refused rather than truncated.
+    let limit = rmq_protocol::java_properties::TEXT_BYTES_MAX as u64 + 1;
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)
+        .and_then(|file| file.take(limit).read_to_end(&mut bytes))
+        .with_context(|| format!("cannot read configuration {name}"))?;
+    Ok(Sources::file(&name, bytes))
+}
+
+/// Lets an environment variable set `key` if nothing else does.
+pub(crate) fn fall_back_on(sources: &mut Sources, variable: &str, key: &str) {
+    if let Some(value) = std::env::var(variable).ok().filter(|text| !text.is_empty()) {
+        sources.fall_back(variable, key, &value);
+    }
+}
+
+/// Prints configuration warnings where no log is running.
+pub(crate) fn print_warnings(warnings: &[String]) {
+    for warning in warnings {
+        say!("warning: {warning}");
+    }
+}
+
+/// Answers `--print-config`.
+pub(crate) fn print_config(text: &str, warnings: &[String]) -> anyhow::Result<()> {
+    print_warnings(warnings);
+    say::answer(text.as_bytes()).map(drop)
+}
+
+/// Java's `-n`, which many start lines pass to roles that have no use for it.
+#[derive(Debug, clap::Args)]
+pub(crate) struct UnusedNameServers {
+    #[arg(short = 'n', long = "namesrvAddr", hide = true)]
+    namesrv_addr: Option<String>,
+}
+
+impl UnusedNameServers {
+    /// The warning, if the option was given.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let text = "-n has no effect on this role, as in Java; --listen sets its own address";
+        self.namesrv_addr.as_ref().map(|_| text.to_owned())
+    }
 }
 
 impl RoleArgs {
+    /// The configuration file and the `KEY=VALUE` arguments.
+    pub(crate) fn sources(&self) -> anyhow::Result<Sources> {
+        let mut sources = read_file(self.config.as_deref())?;
+        for (key, value) in &self.keys {
+            sources.set("arguments", key, value);
+        }
+        Ok(sources)
+    }
+
     /// The data folder: as given, or `name` in the home directory, where Java has it.
     pub(crate) fn data_dir(&self, name: &str) -> anyhow::Result<PathBuf> {
         if let Some(data) = &self.data {
@@ -85,6 +159,8 @@ pub(crate) struct Place<'a> {
     pub(crate) data: &'a Path,
     /// How far its start has come.
     pub(crate) starting: Starting,
+    /// Warnings about its configuration, for the log.
+    pub(crate) warnings: &'a [String],
 }
 
 /// Runs a role until it is asked to stop.
@@ -94,6 +170,9 @@ where
     S: AsyncFnOnce() -> anyhow::Result<R>,
 {
     init_log(args.log_format)?;
+    for warning in place.warnings {
+        tracing::warn!("{warning}");
+    }
     take_all_open_files();
     let runtime = runtime(R::threads()).context("cannot start threads")?;
     let result = runtime.block_on(Box::pin(live(args, place, start)));

@@ -2,9 +2,10 @@
 //!
 //! **Invariant:** no path and no black-listed key is ever changed, and a refusal changes nothing.
 
+use rmq_config::{Change, Form, Meaning, printable};
 use rmq_protocol::java_properties::{self, PropertiesError};
 
-use super::{NamesrvOptions, hint, keys};
+use super::{NamesrvOptions, keys::TABLE};
 
 /// Longest text taken.
 const TEXT_BYTES_MAX: usize = 64 * 1024;
@@ -28,7 +29,7 @@ pub enum UpdateError {
         bytes: usize,
     },
     /// Nobody knows the key.
-    #[error("unknown key {key}{}", hint(nearest.as_deref()))]
+    #[error("unknown key {key}{}", .nearest.map(|name| format!(", did you mean {name}?")).unwrap_or_default())]
     UnknownKey {
         /// The key as sent.
         key: String,
@@ -76,20 +77,19 @@ pub(super) fn update(options: &NamesrvOptions, text: &[u8]) -> Result<NamesrvOpt
     }
     let mut updated = options.clone();
     for entry in entries {
-        let Some(key) = keys::find(&entry.key) else {
-            let nearest = keys::nearest(&entry.key);
-            let key = entry.key.chars().take(80).collect();
-            return Err(UpdateError::UnknownKey { key, nearest });
+        let key = match TABLE.find(Form::Properties, &entry.key) {
+            Ok((_, Meaning::Key(key))) if key.change == Change::Live => key,
+            Ok((key, _)) => return Err(UpdateError::NotLive { key }),
+            Err(_) => {
+                let (key, nearest) = (printable(&entry.key), TABLE.nearest(&entry.key));
+                return Err(UpdateError::UnknownKey { key, nearest });
+            }
         };
-        if key.reach != keys::Reach::Live {
-            return Err(UpdateError::NotLive { key: key.name });
-        }
-        key.set(&mut updated, entry.value.trim())
-            .map_err(|problem| UpdateError::Value {
-                key: key.name,
-                value: entry.value.chars().take(80).collect(),
-                problem,
-            })?;
+        (key.set)(&mut updated, entry.value.trim()).map_err(|problem| UpdateError::Value {
+            key: key.name,
+            value: entry.value.chars().take(80).collect(),
+            problem,
+        })?;
     }
     Ok(updated)
 }
@@ -102,6 +102,6 @@ fn is_black_listed(options: &NamesrvOptions, name: &str) -> bool {
             .any(|end| name.ends_with(end))
     };
     looks_like_path
-        || keys::find(name).is_some_and(|key| key.reach == keys::Reach::Forbidden)
+        || name == "configBlackList"
         || options.black_list.iter().any(|listed| listed == name)
 }

@@ -6,8 +6,6 @@
 
 mod keys;
 mod live;
-mod nearest;
-mod yaml;
 
 #[cfg(test)]
 mod tests;
@@ -18,61 +16,14 @@ use std::{
     time::Duration,
 };
 
-use rmq_protocol::java_properties::{self, PropertiesError, Property};
+use rmq_config::{Given, Outcome, Problems, Reader, Sources};
+use rmq_protocol::java_properties;
 
 pub use live::UpdateError;
-pub use yaml::Form;
+pub use rmq_config::{ConfigError, Form};
 
 use crate::route::Policy;
-
-/// Why a configuration text was refused.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ConfigError {
-    /// The text is no properties text.
-    #[error(transparent)]
-    Syntax(#[from] PropertiesError),
-    /// The text is no YAML, or no map of keys and values.
-    #[error("not a YAML map of keys and values: {0}")]
-    Yaml(String),
-    /// One key is written twice, so that nobody can know which value is meant.
-    #[error("line {line}: the key {key} stands already on line {first}: keep one of them")]
-    Twice {
-        /// The second line.
-        line: usize,
-        /// The key as it stands there.
-        key: String,
-        /// The first line.
-        first: usize,
-    },
-    /// Nobody knows the key.
-    #[error("line {line}: unknown key {key}{}", hint(nearest.as_deref()))]
-    UnknownKey {
-        /// The key as it stands there.
-        key: String,
-        /// Its line, from 1.
-        line: usize,
-        /// A known key that looks like it, spelled as in the text's form.
-        nearest: Option<String>,
-    },
-    /// The value is out of its range, or no value of the key's type.
-    #[error("line {line}: {key} = {value:?} is refused: {problem}")]
-    Value {
-        /// The key as it stands there.
-        key: String,
-        /// The value as it stands there, cut to a readable length.
-        value: String,
-        /// Its line, from 1.
-        line: usize,
-        /// What is wrong with it.
-        problem: String,
-    },
-}
-
-pub(crate) fn hint(nearest: Option<&str>) -> String {
-    nearest
-        .map(|name| format!(", did you mean {name}?"))
-        .unwrap_or_default()
-}
+use keys::TABLE;
 
 /// Settings that may change while the server runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -177,40 +128,38 @@ impl NamesrvOptions {
         SocketAddr::new(self.bind_address, self.listen_port)
     }
 
-    /// Reads a Java `namesrv.conf` on top of these options.
+    /// Reads a file and arguments on top of these options.
+    pub fn read(self, sources: &Sources) -> Result<Outcome<Self>, Problems> {
+        Reader::new(&TABLE, self, sources).finish()
+    }
+
+    /// As [`NamesrvOptions::parse_as`], for properties.
     pub fn parse(self, text: &str) -> Result<Parsed, ConfigError> {
         self.parse_as(Form::Properties, text)
     }
 
-    /// Reads a configuration in either form on top of these options.
+    /// Applies keys as a manifest gives them: an unknown key is refused, and the first error is returned.
     pub fn parse_as(mut self, form: Form, text: &str) -> Result<Parsed, ConfigError> {
         let mut notes = Vec::new();
-        let entries = match form {
-            Form::Properties => java_properties::parse(text.as_bytes())?,
-            Form::Yaml => yaml::pairs(text)?,
-        };
-        for Property { line, key, value } in entries {
-            let Some(known) = keys::find_in(form, &key) else {
-                let nearest = keys::nearest_in(form, &key);
-                return Err(ConfigError::UnknownKey { key, line, nearest });
+        for entry in rmq_config::entries(form, text)? {
+            let (name, _) = TABLE.find(form, &entry.key)?;
+            let Given::Text(value) = entry.value else {
+                return Err(ConfigError::Yaml(format!("{name} needs a single value")));
             };
-            if let Some(note) = known.note() {
-                notes.push(format!("line {line}: {key} {note}"));
-            }
-            if let Err(problem) = known.set(&mut self, value.trim()) {
-                let value = value.chars().take(80).collect();
-                return Err(ConfigError::Value {
-                    key,
-                    value,
-                    line,
-                    problem,
-                });
+            if !TABLE.set(&mut self, name, &value)? {
+                notes.push(format!("line {}: {name} has no effect here", entry.line));
             }
         }
         Ok(Parsed {
             options: self,
             notes,
         })
+    }
+
+    /// The Markdown reference of the NameServer's keys.
+    #[must_use]
+    pub fn reference() -> String {
+        TABLE.reference(&Self::new(Path::new("~/namesrv")))
     }
 
     /// Applies a change sent over the wire (request 318): all of it, or nothing with the reason.
@@ -221,6 +170,6 @@ impl NamesrvOptions {
     /// What is in force, as properties text with Java's keys. Holds no secret: there is none.
     #[must_use]
     pub fn to_properties(&self) -> String {
-        java_properties::write(keys::all().filter_map(|key| Some((key.name, key.get(self)?))))
+        java_properties::write(TABLE.entries(self))
     }
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use proptest::prelude::*;
 
-use super::{keys, *};
+use super::*;
 
 fn options() -> NamesrvOptions {
     NamesrvOptions::new(Path::new("/data"))
@@ -35,11 +35,11 @@ fn java_tuning_keys_are_read_and_said_to_have_no_effect() {
 }
 
 #[test]
-fn an_unknown_key_is_refused_with_its_line_and_the_nearest_known_one() {
+fn an_unknown_key_is_refused_with_the_nearest_known_one() {
     let error = options().parse("\nlistnPort=1\n").unwrap_err();
     assert_eq!(
         error.to_string(),
-        "line 2: unknown key listnPort, did you mean listenPort?"
+        r#"unknown key "listnPort": did you mean "listenPort"?"#
     );
 }
 
@@ -76,7 +76,7 @@ fn our_own_form_says_the_same_in_kebab_case() {
     assert_eq!(parsed.options, options().parse(java).unwrap().options);
     assert_eq!(
         parsed.notes,
-        ["line 7: server-worker-threads tunes the Java server and has no effect here"]
+        ["line 7: serverWorkerThreads has no effect here"]
     );
     for empty in ["", "# nothing\n"] {
         let parsed = options().parse_as(Form::Yaml, empty).unwrap();
@@ -85,68 +85,8 @@ fn our_own_form_says_the_same_in_kebab_case() {
 }
 
 #[test]
-fn every_key_has_a_spelling_of_its_own_in_our_form() {
-    let mut spellings = std::collections::BTreeSet::new();
-    for key in keys::all() {
-        let spelling = yaml::kebab_case(key.name);
-        for name in [spelling.as_str(), key.name] {
-            let found = keys::find_in(Form::Yaml, name).unwrap();
-            assert_eq!(found.name, key.name);
-        }
-        assert!(spellings.insert(spelling), "{}", key.name);
-    }
-}
-
-#[test]
-fn our_own_form_refuses_what_javas_refuses_in_its_own_spelling() {
-    let cases = [
-        (
-            "bind-address: 127.0.0.1\nlistn-port: 1\n",
-            "line 2: unknown key listn-port, did you mean listen-port?",
-        ),
-        (
-            "listen-port-max: 1\nlisten-port: 70000\n",
-            "line 1: unknown key listen-port-max, did you mean listen-port?",
-        ),
-        (
-            "\"listen-port\": 70000\n",
-            "line 1: listen-port = \"70000\" is refused: it must be a number from 0 to 65535",
-        ),
-        (
-            "\nlisten-port: [1, 2]\n",
-            "line 2: listen-port = \"[1,2]\" is refused: it must be a text, a number, true or false",
-        ),
-        (
-            "listen-port:\n",
-            "line 1: listen-port = \"null\" is refused: it must be a text, a number, true or false",
-        ),
-    ];
-    for (text, wanted) in cases {
-        let error = options().parse_as(Form::Yaml, text).unwrap_err();
-        assert_eq!(error.to_string(), wanted);
-    }
-    for text in ["listenPort=1", "- a", "a: ["] {
-        let error = options().parse_as(Form::Yaml, text).unwrap_err();
-        assert!(matches!(error, ConfigError::Yaml(_)), "{text}: {error}");
-        assert_eq!(error.to_string().lines().count(), 1, "{error}");
-    }
-}
-
-#[test]
-fn the_form_follows_the_files_ending() {
-    for (name, form) in [
-        ("a/namesrv.yaml", Form::Yaml),
-        ("namesrv.yml", Form::Yaml),
-        ("namesrv.conf", Form::Properties),
-        ("yaml", Form::Properties),
-    ] {
-        assert_eq!(Form::of(Path::new(name)), form, "{name}");
-    }
-}
-
-#[test]
-fn broken_escapes_and_missing_keys_are_syntax_errors_with_a_line() {
-    for text in ["=2", "kvConfigPath=\\u12", "\nkvConfigPath=\\ud800"] {
+fn broken_escapes_are_syntax_errors_with_a_line() {
+    for text in ["kvConfigPath=\\u12", "\nkvConfigPath=\\ud800"] {
         let error = options().parse(text).unwrap_err();
         assert!(error.to_string().starts_with("line "), "{error}");
     }
@@ -208,6 +148,7 @@ fn a_change_that_cannot_be_made_is_refused_with_the_reason() {
             "listenPort cannot be changed while the server runs",
         ),
         ("unknownKey=1", "unknown key unknownKey"),
+        ("a\\n\u{1b}=1", "unknown key a\\n\\u{1b}"),
         (
             "defaultThreadPoolQueueCapacity=0",
             "cannot be changed while the server runs",
@@ -232,7 +173,7 @@ fn a_change_that_cannot_be_made_is_refused_with_the_reason() {
 
 #[test]
 fn no_key_stands_in_the_table_twice() {
-    let mut names: Vec<&str> = keys::all().map(|key| key.name).collect();
+    let mut names: Vec<&str> = TABLE.all().map(|(name, _)| name).collect();
     let before = names.len();
     names.sort_unstable();
     names.dedup();
@@ -246,14 +187,4 @@ proptest! {
         let _ = options().parse_as(Form::Yaml, &text);
         let _ = options().updated(text.as_bytes());
     }
-}
-
-#[test]
-fn a_key_that_stands_twice_in_our_form_is_named_with_both_lines() {
-    let text = "listen-port: 1\n# again\n\"listen-port\": 2\n";
-    let error = options().parse_as(Form::Yaml, text).unwrap_err();
-    assert_eq!(
-        error.to_string(),
-        "line 3: the key listen-port stands already on line 1: keep one of them"
-    );
 }

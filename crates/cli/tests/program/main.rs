@@ -5,6 +5,8 @@ mod admin_verbs;
 #[cfg(test)]
 mod bench;
 #[cfg(test)]
+mod config_files;
+#[cfg(test)]
 mod gateway;
 #[cfg(test)]
 mod integrity;

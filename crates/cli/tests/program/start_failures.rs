@@ -96,18 +96,17 @@ fn a_number_that_cannot_be_honoured_is_refused_with_its_key() {
 
 #[test]
 fn a_misspelt_key_is_refused_with_its_line_and_the_right_spelling() {
-    let text = configured("broker", "brokerName=a\nbrokerIp1=127.0.0.1\n");
+    let text = configured("broker", "brokerName=a\nstorePathRootdir=/a\n");
     assert!(
-        text.contains("line 2") && text.contains("brokerIP1"),
-        "{text}"
-    );
-    let text = configured("namesrv", "\nlistenport=9876\n");
-    assert!(
-        text.contains("line 2") && text.contains("listenPort"),
+        text.contains("line 2") && text.contains("storePathRootDir"),
         "{text}"
     );
     for role in ["namesrv", "broker"] {
-        let text = configured(role, "listnPort=9876\n");
+        let text = configured(role, "\nbindaddress=127.0.0.1\n");
+        assert!(
+            text.contains("line 2") && text.contains("bindAddress"),
+            "{text}"
+        );
         assert_eq!(text.matches("unknown key").count(), 1, "{text}");
     }
 }

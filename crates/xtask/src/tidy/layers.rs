@@ -14,6 +14,7 @@ use std::process::Command;
 const LAYERS: &[(&str, u8)] = &[
     ("rmq-types", 0),
     ("rmq-protocol", 1),
+    ("rmq-config", 1),
     ("rmq-pop", 1),
     ("rmq-replica", 1),
     ("rmq-controller-fsm", 1),
@@ -33,6 +34,8 @@ const LAYERS: &[(&str, u8)] = &[
 /// Not part of the product: they may use any crate, and no crate may use them.
 const DEVELOPMENT: &[&str] = &["xtask", "rmq-e2e", "rmq-sim"];
 const SAME_LAYER: &[(&str, &str)] = &[
+    // Java properties are a wire format too.
+    ("rmq-config", "rmq-protocol"),
     ("rmq-admin", "rmq-net"),
     ("rmq-namesrv", "rmq-net"),
     ("rmq-raft", "rmq-net"),

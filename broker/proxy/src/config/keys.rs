@@ -1,0 +1,239 @@
+//! The proxy's keys, and the conversion between them and [`Options`].
+//!
+//! **Invariant:** every key of Java 5.0 to 5.5 is applied, pinned or listed as having no effect.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+
+use rmq_config::syntax::{Millis, Number, Port, Seconds, Syntax};
+use rmq_config::{Form, Key, Pinned, Table, choice, java, key, pin};
+
+use super::{AccessAddr, Options, RemotingPort};
+use crate::tls::{TlsFiles, TlsMode};
+
+pub(super) static TABLE: Table<Draft> = Table {
+    java_form: Form::Json,
+    keys: KEYS,
+    pinned: &[PINNED, java::ACCESS, java::TLS],
+    ignored: &[IGNORED, java::AUTH],
+    guarded: &[
+        "bindAddress",
+        "tlsCertPath",
+        "tlsKeyPath",
+        "tlsServerMode",
+        "tlsTestModeEnable",
+    ],
+};
+
+/// The options while they are read, with a field for each key that sets only a part of an option.
+#[derive(Debug)]
+pub(super) struct Draft {
+    options: Options,
+    ip: IpAddr,
+    port: u16,
+    remoting_port: Option<u16>,
+    test_mode: Option<bool>,
+    certificate: Option<PathBuf>,
+    key: Option<PathBuf>,
+}
+
+impl Draft {
+    pub(super) fn new(options: Options) -> Self {
+        let files = options.tls.files.clone();
+        let (certificate, key) = files.map(|files| (files.certificate, files.key)).unzip();
+        Self {
+            ip: options.listen.ip(),
+            port: options.listen.port(),
+            remoting_port: match options.remoting {
+                RemotingPort::Beside => None,
+                RemotingPort::Off => Some(0),
+                RemotingPort::At(port) => Some(port),
+            },
+            test_mode: None,
+            certificate,
+            key,
+            options,
+        }
+    }
+
+    /// Every key of `options` that has a value.
+    pub(super) fn entries(options: &Options) -> Vec<(&'static str, String)> {
+        TABLE.entries(&Self {
+            test_mode: Some(options.tls.files.is_none()),
+            ..Self::new(options.clone())
+        })
+    }
+
+    /// Whether a certificate was asked for and a file is missing.
+    pub(super) fn lacks_tls_file(&self) -> bool {
+        !matches!(
+            (self.test_mode, &self.certificate, &self.key),
+            (Some(true), _, _) | (None, None, None) | (_, Some(_), Some(_))
+        )
+    }
+
+    pub(super) fn into_options(self) -> Options {
+        let mut options = self.options;
+        options.listen = SocketAddr::new(self.ip, self.port);
+        options.remoting = match self.remoting_port {
+            None => RemotingPort::Beside,
+            Some(0) => RemotingPort::Off,
+            Some(port) => RemotingPort::At(port),
+        };
+        // As in Java, the test mode wins over the files.
+        let files = self.certificate.zip(self.key);
+        let files = files.filter(|_| self.test_mode != Some(true));
+        options.tls.files = files.map(|(certificate, key)| TlsFiles { certificate, key });
+        options
+    }
+}
+
+type Bytes = Number<usize, 1024, { 1 << 32 }>;
+type Count = Number<usize, 1, 10_000_000>;
+
+struct Mode;
+choice!(Mode => bool { false => "CLUSTER", true => "LOCAL" });
+choice!(TlsMode => TlsMode {
+    TlsMode::Disabled => "DISABLED",
+    TlsMode::Permissive => "PERMISSIVE",
+    TlsMode::Enforcing => "ENFORCING"
+});
+
+struct Access;
+
+impl Syntax for Access {
+    type Value = Option<AccessAddr>;
+    fn parse(text: &str) -> Result<Self::Value, String> {
+        AccessAddr::parse(text).map_err(|_| Self::mismatch())
+    }
+    fn render(value: &Self::Value) -> Option<String> {
+        value.as_ref().map(|addr| addr.0.to_string())
+    }
+    fn expected() -> String {
+        "host or host:port".to_owned()
+    }
+}
+
+#[rustfmt::skip]
+const KEYS: &[Key<Draft>] = &[
+    key!(Draft, Restart "proxyMode": Mode => options.local,
+        "LOCAL is for a proxy inside a broker (broker --enable-proxy)."),
+    key!(Draft, Restart "namesrvAddr": Vec<String> => options.name_servers,
+        "NameServers; NAMESRV_ADDR when empty, or the broker's with --enable-proxy."),
+    key!(Draft, Restart "bindAddress": IpAddr => ip,
+        "Address to listen on."),
+    key!(Draft, Restart "grpcServerPort": Port => port,
+        "Port for gRPC clients; 0 picks a free one."),
+    key!(Draft, Restart "grpcMaxInboundMessageSize": Bytes => options.limits.request_bytes_max,
+        "Largest gRPC request in bytes."),
+    key!(Draft, Restart "maxMessageSize": Bytes => options.limits.body_bytes_max,
+        "Largest message body in bytes."),
+    key!(Draft, Restart "grpcConnectionsMax": Count => options.limits.connections_max,
+        "Most open connections."),
+    key!(Draft, Restart "grpcStreamsPerConnectionMax": Number<u32, 1, 10_000_000> => options.limits.streams_per_connection_max,
+        "Most concurrent calls on one connection."),
+    key!(Draft, Restart "grpcRequestsMax": Count => options.limits.requests_max,
+        "Most concurrent calls that do not wait for messages."),
+    key!(Draft, Restart "grpcReceivesMax": Count => options.limits.receives_max,
+        "Most concurrent calls that wait for messages."),
+    key!(Draft, Restart "grpcClientsMax": Count => options.limits.clients_max,
+        "Most gRPC clients."),
+    key!(Draft, Restart "registeredClientsMax": Count => options.limits.registered_max,
+        "Most clients that are registered with brokers."),
+    key!(Draft, Restart "grpcDeliveryBytesMax": Bytes => options.limits.delivery_bytes_max,
+        "Most bytes of messages that clients have not read yet; by default at most a quarter of the container's memory."),
+    key!(Draft, Restart "remotingRequestBytesMax": Bytes => options.limits.remoting_bytes_max,
+        "Most bytes of unanswered remoting requests; by default at most a quarter of the container's memory."),
+    key!(Draft, Restart "renewedMessagesMax": Count => options.limits.renewed_max,
+        "Most messages that are kept invisible for push consumers."),
+    key!(Draft, Restart "enableTopicMessageTypeCheck": bool => options.check_message_type,
+        "Whether a message must have its topic's message type."),
+    key!(Draft, Restart "grpcShutdownTimeSeconds": Seconds<0, 3600> => options.shutdown_patience,
+        "Seconds that a shutdown waits for calls."),
+    key!(Draft, Restart "remotingListenPort": Option<Port> => remoting_port,
+        "Port for remoting clients; 0 turns it off. By default the port below grpcServerPort, if free."),
+    key!(Draft, Restart "remotingAccessAddr": Access => options.remoting_access,
+        "Address in the routes of remoting clients; when empty, ROCKETMQ_REMOTING_ACCESS_ADDR or the address they connected to."),
+    key!(Draft, Restart "tlsServerMode": TlsMode => options.tls.mode,
+        "Whether gRPC clients may or must use TLS."),
+    key!(Draft, Restart "tlsTestModeEnable": Option<bool> => test_mode,
+        "Whether a self-signed certificate is used instead of the files; by default true if there are none."),
+    key!(Draft, Restart "tlsCertWatchIntervalMs": Millis<1000, 86_400_000> => options.tls.watch,
+        "Milliseconds between reloads of the certificate and key."),
+    key!(Draft, Restart "tlsCertPath": Option<PathBuf> => certificate,
+        "Certificate chain, PEM."),
+    key!(Draft, Restart "tlsKeyPath": Option<PathBuf> => key,
+        "Private key, PEM, without a password."),
+];
+
+#[rustfmt::skip]
+const PINNED: &[Pinned] = &[
+    pin("tlsKeyPassword", java::EMPTY, "encrypted keys are not supported",
+        "decrypt the key with `openssl pkey` and remove this setting"),
+    pin("grpcTlsTestModeEnable", &["true"], "the grpcTls keys of Java 5.0 are not read",
+        "use tlsTestModeEnable, tlsCertPath and tlsKeyPath"),
+    pin("enableAclRpcHookForClusterMode", java::OFF, "requests to brokers are not signed",
+        "set false if the brokers need no credentials, or keep this proxy on Java"),
+];
+
+/// Keys that tune Java's proxy, or features that it has and this one lacks.
+#[rustfmt::skip]
+const IGNORED: &[&str] = &[
+    "aclCacheExpiredSeconds", "aclCacheRefreshSeconds", "brokerConfigPath",
+    "channelExpiredInSeconds", "channelExpiredTimeout", "consumerProcessorThreadPoolNums",
+    "consumerProcessorThreadPoolQueueCapacity", "contextExpiredInSeconds",
+    "defaultInvisibleTimeMills", "delayLevelTable", "detectInterval", "detectTimeout",
+    "enableBatchAck", "enableGrpcEpoll", "enableMessageBodyEmptyCheck", "enablePrintJstack",
+    "enableProxyAutoRenew", "enableRemotingLocalProxyGrpc", "grpcBossLoopNum",
+    "grpcClientConsumerLongPollingBatchSize", "grpcClientConsumerLongPollingTimeoutMillis",
+    "grpcClientConsumerMaxLongPollingTimeoutMillis",
+    "grpcClientConsumerMinLongPollingTimeoutMillis", "grpcClientIdleTimeMills",
+    "grpcClientManagerThreadPoolNums", "grpcClientManagerThreadQueueCapacity",
+    "grpcClientProducerBackoffInitialMillis", "grpcClientProducerBackoffMaxMillis",
+    "grpcClientProducerBackoffMultiplier", "grpcClientProducerMaxAttempts",
+    "grpcConsumerThreadPoolNums", "grpcConsumerThreadQueueCapacity",
+    "grpcMaxConcurrentCallsPerConnection", "grpcProducerThreadPoolNums",
+    "grpcProducerThreadQueueCapacity", "grpcProxyRelayRequestTimeoutInSeconds",
+    "grpcRouteThreadPoolNums", "grpcRouteThreadQueueCapacity", "grpcThreadPoolNums",
+    "grpcThreadPoolQueueCapacity", "grpcTlsCertPath", "grpcTlsKeyPath",
+    "grpcTransactionThreadPoolNums", "grpcTransactionThreadQueueCapacity", "grpcWorkerLoopNum",
+    "heartbeatSyncerThreadPoolNums", "heartbeatSyncerThreadPoolQueueCapacity",
+    "heartbeatSyncerTopicClusterName", "heartbeatSyncerTopicName", "invisibleTimeMillisWhenClear",
+    "localProxyConnectTimeoutMs", "localServeAddr", "lockTimeoutMsInHandleGroup",
+    "longPollingReserveTimeInMillis", "maxDelayTimeMills", "maxInvisibleTimeMills",
+    "maxLiteRenewNumPerChannel", "maxLiteTopicSize", "maxMessageGroupSize", "maxRenewRetryTimes",
+    "maxSyncLiteSubscriptionRate", "maxTransactionRecoverySecond", "maxUserPropertySize",
+    "messageDelayLevel", "metadataThreadPoolNums", "metadataThreadPoolQueueCapacity",
+    "metricCollectorAddress", "metricCollectorMode", "metricGrpcExporterIntervalInMills",
+    "metricGrpcExporterTimeOutInMills", "metricLoggingExporterIntervalInMills",
+    "metricsExporterType", "metricsGrpcExporterHeader", "metricsGrpcExporterTarget",
+    "metricsInDelta", "metricsLabel", "metricsPromExporterHost", "metricsPromExporterPort",
+    "minInvisibleTimeMillsForRecv", "namesrvDomain", "namesrvDomainSubgroup", "printJstackInMillis",
+    "printThreadPoolStatusInMillis", "producerProcessorThreadPoolNums",
+    "producerProcessorThreadPoolQueueCapacity", "proxyClusterName", "proxyName", "regionId",
+    "remotingDefaultThreadPoolNums", "remotingDefaultThreadPoolQueueCapacity",
+    "remotingHeartbeatThreadPoolNums", "remotingHeartbeatThreadPoolQueueCapacity",
+    "remotingPullMessageThreadPoolNums", "remotingPullThreadPoolQueueCapacity",
+    "remotingSendMessageThreadPoolNums", "remotingSendThreadPoolQueueCapacity",
+    "remotingTopicRouteThreadPoolNums", "remotingTopicRouteThreadPoolQueueCapacity",
+    "remotingUpdateOffsetThreadPoolNums", "remotingUpdateOffsetThreadPoolQueueCapacity",
+    "remotingWaitTimeMillsInDefaultQueue", "remotingWaitTimeMillsInHeartbeatQueue",
+    "remotingWaitTimeMillsInPullQueue", "remotingWaitTimeMillsInSendQueue",
+    "remotingWaitTimeMillsInTopicRouteQueue", "remotingWaitTimeMillsInUpdateOffsetQueue",
+    "renewAheadTimeMillis", "renewMaxThreadPoolNums", "renewMaxTimeMillis",
+    "renewSchedulePeriodMillis", "renewSliceTimeMillis", "renewThreadPoolNums",
+    "renewThreadPoolQueueCapacity", "returnHandleGroupThreadPoolNums", "rocketMQClusterName",
+    "rocketmqMQClientNum", "sendLatencyEnable", "startDetectorEnable",
+    "subscriptionGroupConfigCacheExpiredInSeconds", "subscriptionGroupConfigCacheExpiredSeconds",
+    "subscriptionGroupConfigCacheMaxNum", "subscriptionGroupConfigCacheRefreshSeconds",
+    "topicConfigCacheExpiredInSeconds", "topicConfigCacheExpiredSeconds", "topicConfigCacheMaxNum",
+    "topicConfigCacheRefreshSeconds", "topicRouteServiceCacheExpiredInSeconds",
+    "topicRouteServiceCacheExpiredSeconds", "topicRouteServiceCacheMaxNum",
+    "topicRouteServiceCacheRefreshSeconds", "topicRouteServiceThreadPoolNums",
+    "topicRouteServiceThreadPoolQueueCapacity", "traceOn", "transactionDataExpireMillis",
+    "transactionDataExpireScanPeriodMillis", "transactionDataMaxNum",
+    "transactionDataMaxWaitClearMillis", "transactionHeartbeatBatchNum",
+    "transactionHeartbeatPeriodSecond", "transactionHeartbeatThreadPoolNums",
+    "transactionHeartbeatThreadPoolQueueCapacity", "useDelayLevel", "useEndpointPortFromRequest",
+    "userCacheExpiredSeconds", "userCacheRefreshSeconds", "userPropertyMaxNum",
+];

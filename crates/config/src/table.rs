@@ -188,7 +188,8 @@ impl<T> Table<T> {
     pub(crate) fn is_dangerous_typo(&self, key: &str, value: &str) -> bool {
         let nearest = self.nearest(key);
         match self.all().find(|(name, _)| Some(*name) == nearest) {
-            Some((_, Meaning::Pinned(pinned))) => !pinned.allows(value),
+            // The value looks empty if a wrong separator has joined it with the key.
+            Some((_, Meaning::Pinned(pinned))) => value.is_empty() || !pinned.allows(value),
             Some((name, _)) => self.guarded.contains(&name),
             None => false,
         }

@@ -151,6 +151,8 @@ pub(crate) struct Verdict {
     epoch: MasterEpoch,
     winner: Option<BrokerId>,
     forced: bool,
+    /// The winner reported no history id.
+    nameless: bool,
     /// Restarted members had waited the whole time for the others.
     waited: bool,
     /// The hosts that reported, and those of the set that ended.
@@ -177,9 +179,12 @@ impl Verdict {
                 .is_some_and(|one| one.continuity != Continuity::Unbroken);
             restarted && !facts.may_lack && facts.max_offset as u64 >= remembered
         });
+        let winner = view.master.as_ref().map(|master| master.broker);
+        let report = winner.and_then(|id| election.alive.get(&id)?.member);
         Self {
             epoch: view.epoch,
-            winner: view.master.as_ref().map(|master| master.broker),
+            winner,
+            nameless: report.is_some_and(|report| report.history.is_none()),
             forced,
             waited: guard.waited,
             heard: election.alive.keys().filter_map(host).collect(),
@@ -276,6 +281,8 @@ impl Checker {
                 }
                 if verdict.forced {
                     self.hidden.clear();
+                    // Such a master begins a new history, to which the others are foreign.
+                    self.may_diverge |= verdict.nameless;
                 }
                 self.verdicts.push(verdict);
             }
@@ -387,10 +394,7 @@ impl Checker {
         self.master = host;
         self.inherited = log.iter().map(|entry| entry.id).collect();
         self.adopted_foreign |= master.volume.is_foreign();
-        // A forced master without a history id begins a new history, to which the others are foreign.
-        let forced = self.verdicts[before..reign].iter().any(|one| one.forced);
-        let nameless = master.membership.history().is_none();
-        self.may_diverge |= self.adopted_foreign || (forced && nameless);
+        self.may_diverge |= self.adopted_foreign;
         let index = self.held_by(master);
         let has_intact = |broker: &&Broker| {
             let lacking = broker.volume.log.get(index..self.held_by(broker));

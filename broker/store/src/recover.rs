@@ -654,28 +654,9 @@ impl Recovery<'_> {
         checkpoint.confirm = checkpoint.confirm.clamp(0, end as i64);
         self.report.confirmed = CommitLogOffset::new(checkpoint.confirm as u64);
         let log_min = self.log_min();
-        let index = Index::open(
-            &folder.root,
-            self.options,
-            self.report.clean,
-            &checkpoint,
-            log_min..end,
-        )
-        .map_err(io)?;
-        index.checkpoint(&mut checkpoint);
-        checkpoint.inventory = Some(Inventory {
-            log_min,
-            file_bytes: self.options.segment_bytes,
-            index_entries: index.synced_entries(),
-        });
-        checkpoint.save(&folder.root).map_err(io)?;
-        if written {
-            Tails::of(&self.table, log_min..end).save_if_room(&folder.root)
-        } else {
-            // The old hint may be all that tells of lost files.
-            Tails::forget_behind(&folder.root, end)
-        }
-        .map_err(io)?;
+        let index = self
+            .save_checkpoint(folder, &mut checkpoint, end, written)
+            .map_err(io)?;
         let current = segments
             .last()
             .cloned()
@@ -706,6 +687,38 @@ impl Recovery<'_> {
             tombstones: self.tombstones,
         };
         Ok((parts, self.report))
+    }
+
+    /// Opens the index and records what is on the disk now; `written` says whether all queue entries are.
+    fn save_checkpoint(
+        &self,
+        folder: &Folder,
+        checkpoint: &mut Checkpoint,
+        end: u64,
+        written: bool,
+    ) -> io::Result<Index> {
+        let (root, log_min) = (&folder.root, self.log_min());
+        let index = Index::open(
+            root,
+            self.options,
+            self.report.clean,
+            checkpoint,
+            log_min..end,
+        )?;
+        index.checkpoint(checkpoint);
+        checkpoint.inventory = Some(Inventory {
+            log_min,
+            file_bytes: self.options.segment_bytes,
+            index_entries: index.synced_entries(),
+        });
+        checkpoint.save(root)?;
+        if written {
+            Tails::of(&self.table, log_min..end).save_if_room(root)?;
+        } else {
+            // The old hint may be all that tells of lost files.
+            Tails::forget_behind(root, end)?;
+        }
+        Ok(index)
     }
 
     /// Forces what the walk looked at or made to the disk: it may have been in memory only.

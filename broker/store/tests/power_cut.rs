@@ -270,6 +270,8 @@ fn cuts(flush: FlushMode) {
             ..small(dir.path())
         };
         let (store, _) = MessageStore::open(cuttable, heard.clone(), HandClock::at(1)).unwrap();
+        // A start after a crash syncs the newest index file, and no hook reports that.
+        platter.before(DiskAction::WriteIndex).unwrap();
         platter.stuck.store(false, Ordering::Relaxed);
         check(&store, &kept, &format!("before cut {round}"));
         let stuck = chance.below(3) == 0;
@@ -280,6 +282,8 @@ fn cuts(flush: FlushMode) {
             let back = chance.below(kept.len().min(60) as u64) as usize;
             let end = kept[kept.len() - 1 - back].end;
             store.cut(CommitLogOffset::new(end)).unwrap();
+            // So does a truncation.
+            platter.before(DiskAction::WriteIndex).unwrap();
             // The files after that one are deleted, and new ones with their names begin as zeros.
             let newest = Path::new("commitlog").join(format!("{end:020}"));
             platter

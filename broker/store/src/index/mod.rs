@@ -74,27 +74,9 @@ impl Index {
             entries: options.index_entries,
         };
         let dir = root.join("index");
-        let mut files: Vec<IndexFile> = Vec::new();
         let known = checkpoint.index_below;
-        let mut from = known;
-        for path in list(&dir)? {
-            if fs::metadata(&path)?.len() != shape.bytes() as u64 {
-                tracing::warn!(path = %path.display(), "index file of another size is dropped");
-                fs::remove_file(&path)?;
-                from = Some(log.start);
-                continue;
-            }
-            files.push(IndexFile::open(&path, shape)?);
-        }
-        let expected = checkpoint.inventory.map_or(0, |known| known.index_entries);
-        if entries(&files) < expected {
-            tracing::warn!("index files are missing or damaged: rebuilding the index from the log");
-            for file in files.drain(..) {
-                fs::remove_file(file.path())?;
-            }
-            fs::File::open(&dir)?.sync_all()?;
-            from = Some(log.start);
-        }
+        let (mut files, complete) = open_files(&dir, shape, checkpoint)?;
+        let mut from = if complete { known } else { Some(log.start) };
         let synced = known.unwrap_or(0);
         if !clean && let Some(newest) = files.pop_if(|newest| !newest.is_consistent(synced)) {
             tracing::warn!(path = %newest.path().display(), "index file is torn: building it again");
@@ -332,6 +314,33 @@ impl Index {
             &self.disk,
         )
     }
+}
+
+/// The files that can be used, and whether they are all that the checkpoint knows of.
+fn open_files(
+    dir: &Path,
+    shape: Shape,
+    checkpoint: &Checkpoint,
+) -> io::Result<(Vec<IndexFile>, bool)> {
+    let (mut files, mut complete) = (Vec::new(), true);
+    for path in list(dir)? {
+        if fs::metadata(&path)?.len() == shape.bytes() as u64 {
+            files.push(IndexFile::open(&path, shape)?);
+        } else {
+            tracing::warn!(path = %path.display(), "index file of another size is dropped");
+            fs::remove_file(&path)?;
+            complete = false;
+        }
+    }
+    if entries(&files) < checkpoint.inventory.map_or(0, |known| known.index_entries) {
+        tracing::warn!("index files are missing or damaged: rebuilding the index from the log");
+        for file in files.drain(..) {
+            fs::remove_file(file.path())?;
+        }
+        fs::File::open(dir)?.sync_all()?;
+        complete = false;
+    }
+    Ok((files, complete))
 }
 
 fn entries(files: &[IndexFile]) -> u64 {

@@ -92,11 +92,7 @@ pub fn verify_folder(
         while at < segment.end() {
             if at >= fetched {
                 progress(at - min, total.max(at - min));
-                let position = (at - segment.base) as usize;
-                segment.region.release(0, position);
-                let len = PROGRESS_BYTES as usize;
-                segment.region.fetch(position, len).map_err(io)?;
-                fetched = at + PROGRESS_BYTES;
+                fetched = read_ahead(segment, at).map_err(io)?;
             }
             at = match checker.check(View::of(segment), at) {
                 Checked::Sound(framed) => {
@@ -133,6 +129,14 @@ pub fn verify_folder(
         lost: lost.into_iter().map(DamagedRange::from).collect(),
         ..report
     })
+}
+
+/// Releases what lies before `at` and reads the next part of the file; returns where that part ends.
+fn read_ahead(segment: &Segment, at: u64) -> io::Result<u64> {
+    let position = (at - segment.base) as usize;
+    segment.region.release(0, position);
+    segment.region.fetch(position, PROGRESS_BYTES as usize)?;
+    Ok(at + PROGRESS_BYTES)
 }
 
 /// Keeps a broker from changing the files while they are mapped.

@@ -387,6 +387,32 @@ impl Link<'_> {
         Ok(())
     }
 
+    /// Copies what a truncation to `to` removes into the side folder. Confirmed bytes are not truncated
+    /// unless that succeeds.
+    fn save_tail(&self, to: CommitLogOffset) -> Result<(), End> {
+        let store = &self.core.store;
+        let confirmed = {
+            let state = self.replication.state();
+            // After a crash the stored confirm offset lags, and a forced election may have dropped any of the rest.
+            let forced = state.view.as_ref().is_some_and(|view| view.unclean);
+            if forced {
+                store.log_bounds().end
+            } else {
+                state.confirmed()
+            }
+        };
+        match store.save_tail(to, confirmed) {
+            Ok(_) if to < confirmed => {
+                tracing::error!(%to, %confirmed,
+                    "truncating messages that may have been acknowledged; `rocketmq admin truncated list` shows them");
+            }
+            Ok(_) => {}
+            Err(error) if to < confirmed => return Err(CutError::Io(error).into()),
+            Err(error) => tracing::warn!(%error, "the unconfirmed end of the log was not saved"),
+        }
+        Ok(())
+    }
+
     /// Does an action and what follows from it.
     fn perform(&mut self, action: Option<ReplicaAction>, body: &[u8]) -> Result<(), End> {
         let store = &self.core.store;
@@ -415,16 +441,7 @@ impl Link<'_> {
                 } => {
                     let end = store.log_bounds().end;
                     tracing::info!(%to, %end, loses_confirmed, "cuts what the master does not have");
-                    let confirmed = self.machine(|replica, _| Ok(replica.confirmed()))?;
-                    match store.save_tail(to, confirmed) {
-                        Ok(_) if loses_confirmed => tracing::error!(%to, %end,
-                            "truncating acknowledged messages; `rocketmq admin truncated list` shows them"),
-                        Ok(_) => {}
-                        Err(error) if loses_confirmed => return Err(CutError::Io(error).into()),
-                        Err(error) => {
-                            tracing::warn!(%error, "the unconfirmed end of the log was not saved")
-                        }
-                    }
+                    self.save_tail(to)?;
                     if in_doubt {
                         store.set_lacking().map_err(CutError::Io)?;
                         self.replication.state().may_lack = true;

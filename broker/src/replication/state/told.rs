@@ -129,6 +129,10 @@ impl Replication {
         if state.membership.directive() != before {
             self.wake.notify_one();
         }
+        if was_foreign && !state.membership.is_foreign() {
+            // The epochs of that view are another history's, and would hide the lower ones of this history.
+            state.view = None;
+        }
         if state.membership.is_foreign() && !was_foreign {
             tracing::error!(
                 "this broker's log belongs to another history than its group's, so it stays out of the group. \
@@ -238,7 +242,10 @@ impl Replication {
 
     /// The controllers gave this id.
     pub(crate) fn set_id(&self, id: BrokerId) {
-        self.state().id = Some(id);
+        let mut state = self.state();
+        state.id = Some(id);
+        // Controllers that lost their state number their rounds from the start again.
+        state.round = 0;
     }
 
     /// These brokers are registered in the group.

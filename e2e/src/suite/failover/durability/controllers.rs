@@ -8,7 +8,7 @@ use super::super::wire::TOPIC;
 use super::rig::{LIMIT, Rig, Shape};
 use super::volume;
 use crate::cluster::program;
-use crate::poll::{patience, until_done};
+use crate::poll::until_done;
 use crate::suite::popping::Popper;
 use anyhow::Context as _;
 use rustix::process::Signal;
@@ -17,9 +17,6 @@ use std::time::Duration;
 
 /// Longer than a master's lease and the controllers' detection time.
 const OUTAGE: Duration = Duration::from_secs(6);
-/// Rebuilt controllers cannot replace a master until one of its heartbeats has confirmed the set. No
-/// response shows that, so tests let a few heartbeats pass.
-const SET_CONFIRMED: Duration = Duration::from_secs(2);
 const CLOSES: usize = 12;
 /// Long enough for everybody to connect again.
 const BETWEEN_CLOSES: Duration = Duration::from_millis(700);
@@ -78,7 +75,6 @@ pub(super) fn wipe_all(rig: &Rig) -> anyhow::Result<()> {
     rig.settle()?;
     let after = rig.group().decided_soon()?.master_epoch;
     anyhow::ensure!(after >= before, "the epoch went from {before} to {after}");
-    park_timeout(SET_CONFIRMED * patience());
     Ok(())
 }
 

@@ -28,6 +28,8 @@ pub(crate) fn init(format: LogFormat) -> anyhow::Result<()> {
     };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
+        // Reporting a failed write would panic when standard error is closed, and end the process.
+        .log_internal_errors(false)
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal());
     let done = match format {

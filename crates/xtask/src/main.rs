@@ -1,5 +1,5 @@
 //! Project chores: `cargo xtask tidy` checks what the compiler does not, `cargo xtask test` runs
-//! every test there is, `cargo xtask image` makes the container image, `cargo xtask release` publishes it
+//! the tests, `cargo xtask image` makes the container image, `cargo xtask release` publishes it
 //! with the charts.
 //!
 //! **Invariant:** a chore that finds something says what to do about it, and exits with 1. The last
@@ -17,12 +17,11 @@ mod tidy;
 mod workspace;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 const USAGE: &str = "\
 usage: cargo xtask tidy
        cargo xtask test [--only unit|kill|failover|durability|upgrade|java|go|mqadmin|admin-java|swap|clients|charts|kubernetes|kubernetes-soak|all]
-       cargo xtask test --begin-within MINUTES
+       cargo xtask test --full
        cargo xtask charts
        cargo xtask image [--profile image-dev] [--arch amd64,arm64] [--program FILE,FILE] [--name NAME:TAG] [--out FILE]
        cargo xtask release HOST/PATH [--tag vVERSION] [--public] [--profile image-dev] [--program AMD64,ARM64]
@@ -31,12 +30,12 @@ tidy   layers, sizes, headers, names, ignored tests, generated files, machine pa
 test   unit and property tests, then kills under load (25 times in each way to flush;
        E2E_KILL_ROUNDS=50 for more) and the official clients against the program as the unit
        tests built it (ROCKETMQ_BIN=target/release/rocketmq for another build); installs a JDK, Maven and Go on Debian if it may, else says what is missing.
-       With --begin-within, suites that have not begun by then are skipped and named.
+       It runs a core set of the Kubernetes tests; --full runs all of them, and the upgrade test.
        Among them are charts (helm's judgement of charts/) and kubernetes (the operator on a
        cluster of containers; alone it builds and tests the image; E2E_KEEP=1 keeps the cluster
        for the next run, E2E_KIND=NAME or E2E_KUBECONFIG=FILE with E2E_IMAGE=NAME:TAG take another).
-       Only when it is named: kubernetes-soak, which takes more than half an hour, and upgrade,
-       which builds an earlier commit (E2E_EARLIER_BIN=FILE names a ready binary instead)
+       kubernetes-soak takes more than half an hour and runs only when it is named. upgrade
+       builds an earlier commit (E2E_EARLIER_BIN=FILE names a ready binary instead)
 charts copies crds/ into their chart and makes the schema of the cluster chart's values
 image  one static program as an OCI archive [target/image/rocketmq.tar] that docker load,
        kind load image-archive and ctr images import take; no daemon is needed
@@ -48,12 +47,9 @@ fn main() -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let result = match words.as_slice() {
         ["tidy"] => tidy::run(),
-        ["test"] => test::run("all", None),
-        ["test", "--only", what] => test::run(what, None),
-        ["test", "--begin-within", minutes] => match minutes.parse() {
-            Ok(minutes) => test::run("all", Some(Duration::from_mins(minutes))),
-            Err(error) => Err(anyhow::anyhow!("--begin-within {minutes}: {error}")),
-        },
+        ["test"] => test::run("usual"),
+        ["test", "--full"] => test::run("all"),
+        ["test", "--only", what] => test::run(what),
         ["charts"] => charts::run(),
         ["image", options @ ..] => image::Options::parse(options).and_then(|o| image::run(&o)),
         ["release", registry, options @ ..] if !registry.starts_with('-') => {

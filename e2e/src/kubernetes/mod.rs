@@ -32,16 +32,15 @@ use promises::{Promise, Shared};
 use source::Source;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 pub(crate) use charts::run as run_charts;
 
 /// What came of a promise: figures of a success.
 type Found = anyhow::Result<String>;
 
-/// Gets a cluster and tries every promise that `only` means, else `E2E_PROMISES`; without both, all. Those
-/// that have not begun after `E2E_BEGIN_WITHIN_MINUTES` are skipped, and with `E2E_OFFER` all of them where no
-/// cluster can be had.
+/// Gets a cluster and tries every promise that `only` means, else `E2E_PROMISES`; without both, all. With
+/// `E2E_OFFER`, all of them are skipped where no cluster can be had.
 pub(crate) fn run(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
     try_all(only, [promises::EARLY, promises::TOGETHER, promises::LATE])
 }
@@ -57,22 +56,17 @@ fn try_all(only: Option<&str>, turns: [&[Promise]; 3]) -> anyhow::Result<Vec<Cas
     let words = words.replace(',', "|");
     let only = only.or(Some(words.as_str()).filter(|words| !words.is_empty()));
     let chosen = |promise: &Promise| only.is_none_or(|only| promise.is_meant_by(only));
-    anyhow::ensure!(
-        promises::FIRST
-            .iter()
-            .chain(turns.into_iter().flatten())
-            .any(chosen),
-        "no promise has {} as its number or in its sentence",
-        only.unwrap_or_default()
-    );
+    // Each word by itself: one that a renamed test left behind would shrink the run in silence.
+    for word in only.into_iter().flat_map(|only| only.split('|')) {
+        let mut all = promises::FIRST.iter().chain(turns.into_iter().flatten());
+        anyhow::ensure!(
+            all.any(|promise| promise.is_meant_by(word)),
+            "no promise has {word} as its number or in its sentence"
+        );
+    }
     let first: Vec<&Promise> = promises::FIRST.iter().collect();
     let [early, together, late]: [Vec<&Promise>; 3] =
         turns.map(|turn| turn.iter().filter(|promise| chosen(promise)).collect());
-    let started = Instant::now();
-    let begin_within = match std::env::var("E2E_BEGIN_WITHIN_MINUTES") {
-        Ok(minutes) => Duration::from_mins(minutes.parse()?),
-        Err(_) => Duration::MAX,
-    };
     let cluster = match KubeCluster::ready(&Source::from_environment()?) {
         Ok(cluster) => cluster,
         Err(error) if std::env::var_os("E2E_OFFER").is_some() => {
@@ -84,22 +78,18 @@ fn try_all(only: Option<&str>, turns: [&[Promise]; 3]) -> anyhow::Result<Vec<Cas
         }
         Err(error) => return Err(error),
     };
-    let in_time = |series: &&[&Promise]| -> Vec<Case> {
+    let try_series = |series: &&[&Promise]| -> Vec<Case> {
         let mut shared = Shared::default();
-        let cases = series.iter().map(|promise| {
-            if started.elapsed() > begin_within {
-                Case::skipped(&promise.title(), "the time for this run is over")
-            } else {
-                try_one(&cluster, promise, &mut shared)
-            }
-        });
+        let cases = series
+            .iter()
+            .map(|promise| try_one(&cluster, promise, &mut shared));
         cases.collect()
     };
-    let mut cases: Vec<Case> = series(&first).iter().flat_map(in_time).collect();
+    let mut cases: Vec<Case> = series(&first).iter().flat_map(try_series).collect();
     if cases.iter().all(|case| case.outcome != Outcome::Failed) {
-        cases.extend(series(&early).iter().flat_map(in_time));
-        cases.extend(side_by_side(&series(&together), in_time).concat());
-        cases.extend(series(&late).iter().flat_map(in_time));
+        cases.extend(series(&early).iter().flat_map(try_series));
+        cases.extend(side_by_side(&series(&together), try_series).concat());
+        cases.extend(series(&late).iter().flat_map(try_series));
     }
     Ok(cases)
 }

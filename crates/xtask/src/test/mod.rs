@@ -1,4 +1,4 @@
-//! `cargo xtask test`: every test there is, with progress, a table and one closing line.
+//! `cargo xtask test`: the usual tests or, with `--full`, every one, with progress, a table and one closing line.
 //!
 //! **Invariant:** a step that cannot run counts as a failure; the closing line is the last one.
 
@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use schedule::Turn;
 use std::fmt::Write as _;
 use std::sync::OnceLock;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use step::{Outcome, Step};
 
 const UNIT: Step = Step::tests(
@@ -20,7 +20,7 @@ const UNIT: Step = Step::tests(
     &["test", "--workspace", "--no-fail-fast"],
 );
 const SIMULATION: Step = Step::tests(
-    "simulation, 6,000 minutes",
+    "simulation",
     &["test", "--profile", "sim", "--package", "rmq-sim"],
 )
 .with(&[("SIM_SEEDS", "2000")])
@@ -50,7 +50,7 @@ const FAILOVER_JAVA: Step =
     Step::suite("Java client, masters lost", "failover-java").in_turn(Turn::Alone);
 const DURABILITY: Step =
     Step::own_suite("volumes and controllers lost", "durability").in_turn(Turn::Alone);
-/// Builds an earlier commit, so it is not part of a full run.
+/// Builds an earlier commit, so it is not part of the usual run.
 const UPGRADE: Step = Step::own_suite("upgrade under load", "upgrade").in_turn(Turn::Alone);
 const CHARTS: Step = Step::own_suite("charts", "charts");
 const IMAGE: Step = Step::cargo(
@@ -73,33 +73,49 @@ const KUBERNETES_OFFERED: Step = KUBERNETES.with(&[
     ("E2E_OFFER", "1"),
 ]);
 
+/// The same with the tests that show installation, failover, recovery, a roll under load and the other kinds.
+const KUBERNETES_CORE: Step = KUBERNETES.with(&[
+    ("E2E_IMAGE_ARCHIVE", "program"),
+    ("E2E_PATIENCE", "3"),
+    ("E2E_OFFER", "1"),
+    (
+        "E2E_PROMISES",
+        "the lines of the README,say who has what,goes on without an operator,makes the replica master,\
+         while every pod gets another image,deleted volumes of all controllers,whose volume is emptied,\
+         the user takes the loss,follow their objects,the gateways' Service,every wrong spec",
+    ),
+]);
+
+/// What the usual and the full run share.
+const COMMON: &[Step] = &[
+    UNIT,
+    PROGRAMS,
+    NODE_PARTS,
+    SIMULATION,
+    FAILOVER,
+    DURABILITY,
+    FAILOVER_NETWORK,
+    FAILOVER_JAVA,
+    SWAP,
+    JAVA,
+    GO,
+    RUST_GRPC,
+    JAVA_GRPC,
+    KILL,
+    PYTHON_GRPC,
+    NODE_GRPC,
+    ADMIN_JAVA,
+    MQADMIN,
+    GO_GRPC,
+    JAVA_BINARY,
+    CHARTS,
+];
+
 /// The steps that `--only` means; of those that run together, the longest first.
-fn chosen(only: &str) -> anyhow::Result<&'static [Step]> {
-    Ok(match only {
-        "all" => &[
-            UNIT,
-            PROGRAMS,
-            NODE_PARTS,
-            SIMULATION,
-            FAILOVER,
-            DURABILITY,
-            FAILOVER_NETWORK,
-            FAILOVER_JAVA,
-            SWAP,
-            JAVA,
-            GO,
-            RUST_GRPC,
-            JAVA_GRPC,
-            KILL,
-            PYTHON_GRPC,
-            NODE_GRPC,
-            ADMIN_JAVA,
-            MQADMIN,
-            GO_GRPC,
-            JAVA_BINARY,
-            CHARTS,
-            KUBERNETES_OFFERED,
-        ],
+fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
+    let steps: &[Step] = match only {
+        "usual" => return Ok([COMMON, &[KUBERNETES_CORE]].concat()),
+        "all" => return Ok([COMMON, &[UPGRADE, KUBERNETES_OFFERED]].concat()),
         "clients" => &[
             PROGRAMS,
             JAVA,
@@ -143,18 +159,19 @@ fn chosen(only: &str) -> anyhow::Result<&'static [Step]> {
             "--only {other}: there are unit, simulation, kill, failover, durability, upgrade, java, mqadmin, admin-java, \
              go, grpc, swap, clients, charts, kubernetes, kubernetes-soak and all"
         ),
-    })
+    };
+    Ok(steps.to_vec())
 }
 
 /// A step of this run.
-struct Entry {
-    step: &'static Step,
+struct Entry<'a> {
+    step: &'a Step,
     /// Stands before each line about it.
     place: String,
     outcome: OnceLock<Outcome>,
 }
 
-impl Entry {
+impl Entry<'_> {
     fn end(&self, outcome: Outcome) {
         let Self { step, place, .. } = self;
         for line in outcome.figures.iter().chain(&outcome.failures) {
@@ -178,12 +195,11 @@ impl Entry {
     }
 }
 
-/// Runs the chosen steps; `Ok(false)` if a test failed. A suite, or a promise on Kubernetes, that has not
-/// begun after `begin_within` is skipped and named.
-pub(crate) fn run(only: &str, begin_within: Option<Duration>) -> anyhow::Result<bool> {
+/// Runs the chosen steps; `Ok(false)` if a test failed.
+pub(crate) fn run(only: &str) -> anyhow::Result<bool> {
     let steps = chosen(only)?;
     let started = Instant::now();
-    provide(steps)?;
+    provide(&steps)?;
     let logs = root().join("target/xtask");
     std::fs::create_dir_all(&logs).context("cannot make a folder for logs")?;
     let entries = steps.iter().zip(1..).map(|(step, number)| Entry {
@@ -197,9 +213,8 @@ pub(crate) fn run(only: &str, begin_within: Option<Duration>) -> anyhow::Result<
         schedule::run_stage(stage, turn, |entry| {
             let Entry { step, place, .. } = entry;
             say(&format!("{place} {}", step.title()));
-            let left = begin_within.map(|within| within.saturating_sub(started.elapsed()));
-            let why = why_left_out(step, only, left == Some(Duration::ZERO));
-            entry.end(why.map_or_else(|| step.run(&logs, place, left), Outcome::left_out));
+            let why = why_left_out(step, only);
+            entry.end(why.map_or_else(|| step.run(&logs, place), Outcome::left_out));
         });
         if stage.iter().any(Entry::is_failed_build) {
             break;
@@ -222,10 +237,8 @@ pub(crate) fn run(only: &str, begin_within: Option<Duration>) -> anyhow::Result<
     Ok(done.iter().all(|(_, outcome)| outcome.failed == 0))
 }
 
-fn why_left_out(step: &Step, only: &str, late: bool) -> Option<&'static str> {
-    if late && step.counts() && *step != UNIT {
-        Some("the time for this run is over")
-    } else if only == "all" && *step == CHARTS && !needs::go_makes_helm() {
+fn why_left_out(step: &Step, only: &str) -> Option<&'static str> {
+    if matches!(only, "usual" | "all") && *step == CHARTS && !needs::go_makes_helm() {
         Some("helm needs Go 1.21 or later")
     } else if *step == GO_GRPC && !needs::go_makes_grpc_client() {
         Some("this client needs Go 1.24 or later")
@@ -244,7 +257,7 @@ fn provide(steps: &[Step]) -> anyhow::Result<()> {
     if steps.contains(&FAILOVER_NETWORK) {
         needs::offer_network();
     }
-    if steps.contains(&KUBERNETES_OFFERED) {
+    if steps.contains(&KUBERNETES_OFFERED) || steps.contains(&KUBERNETES_CORE) {
         needs::offer_cluster();
     }
     if steps.contains(&KUBERNETES) || steps.contains(&KUBERNETES_SOAK) {

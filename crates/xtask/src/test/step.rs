@@ -10,7 +10,7 @@ use serde::Deserialize;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 const FAILURE_LINES_MAX: usize = 60;
 
@@ -152,8 +152,8 @@ impl Step {
         matches!(self.kind, Kind::Suite(_))
     }
 
-    /// Runs it; says on the way that it still does. A suite is told the time that is `left` to begin tests in.
-    pub(super) fn run(&self, logs: &Path, place: &str, left: Option<Duration>) -> Outcome {
+    /// Runs it; says on the way that it still does.
+    pub(super) fn run(&self, logs: &Path, place: &str) -> Outcome {
         let started = Instant::now();
         let name: String = self
             .title
@@ -173,10 +173,6 @@ impl Step {
             Kind::Suite(suite) | Kind::OwnSuite(suite) => {
                 let mut runner = self.command(workspace::target().join("debug/rmq-e2e"));
                 runner.args(["run", suite]);
-                if let Some(left) = left {
-                    let minutes = left.as_secs() / 60;
-                    runner.env("E2E_BEGIN_WITHIN_MINUTES", minutes.to_string());
-                }
                 clients(runner, &log, place)
             }
         }

@@ -60,7 +60,7 @@ pub fn broker(spec: &RocketMQClusterSpec, ordinal: i32) -> Vec<Key> {
         ),
         (
             "slaveReadEnable",
-            (spec.brokers.read_from_replica.mode != ReadMode::Off).to_string(),
+            (!spec.brokers.read_from_replica.mode.is_off()).to_string(),
         ),
     ];
     // A replica that is about to go stays one: it may be the only member that has everything.

@@ -1,18 +1,22 @@
-//! Lengths of time as manifests write them: `500ms`, `60s`, `10m`, `24h`.
+//! Lengths of time as manifests write them: `500ms`, `60s`, `1m30s`, `1.5h`.
 //!
 //! **Invariant:** a `DurationText` keeps the user's text and its value, which are always the same.
-//! One number and one unit; what CEL's `duration()` takes and this does not is refused by pattern.
+//! Up to four numbers, each with its unit; what CEL's `duration()` takes and this does not is refused by pattern.
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use std::{borrow::Cow, fmt, time::Duration};
 
 /// What a length of time may look like, for the schema.
-const PATTERN: &str = r"^[0-9]{1,9}(ms|s|m|h)$";
+const PATTERN: &str = r"^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$";
+const PARTS_MAX: usize = 4;
+const BYTES_MAX: usize = 24;
 
 /// Why a text is no length of time.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is no length of time: write a number and a unit, such as 500ms, 60s, 10m or 24h")]
+#[error(
+    "`{text}` is no length of time: write a number and a unit, such as 500ms, 60s, 1m30s or 24h"
+)]
 pub struct DurationError {
     /// What was written.
     pub text: String,
@@ -64,11 +68,25 @@ impl DurationText {
 }
 
 fn parse(text: &str) -> Option<u64> {
-    let digits = text.find(|c: char| !c.is_ascii_digit())?;
-    let (number, unit) = text.split_at_checked(digits)?;
-    if number.is_empty() || number.len() > 9 {
-        return None;
+    let mut rest = Some(text).filter(|text| text.len() <= BYTES_MAX)?;
+    let mut millis = 0_u64;
+    for _ in 0..PARTS_MAX {
+        let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
+        let (unit, tail) = tail.split_at(
+            tail.find(|c: char| c.is_ascii_digit())
+                .unwrap_or(tail.len()),
+        );
+        millis = millis.checked_add(part(number, unit)?)?;
+        if tail.is_empty() {
+            return Some(millis);
+        }
+        rest = tail;
     }
+    None
+}
+
+/// The milliseconds of one number with its unit.
+fn part(number: &str, unit: &str) -> Option<u64> {
     let unit: u64 = match unit {
         "ms" => 1,
         "s" => 1000,
@@ -76,7 +94,16 @@ fn parse(text: &str) -> Option<u64> {
         "h" => 3_600_000,
         _ => return None,
     };
-    number.parse::<u64>().ok()?.checked_mul(unit)
+    let (whole, fraction) = match number.split_once('.') {
+        Some((whole, fraction)) if unit > 1 && (1..=3).contains(&fraction.len()) => {
+            (whole, fraction)
+        }
+        Some(_) => return None,
+        None => (number, "0"),
+    };
+    let whole: u64 = whole.parse().ok().filter(|_| whole.len() <= 9)?;
+    let thousandths: u64 = format!("{fraction:0<3}").parse().ok()?;
+    Some(whole * unit + thousandths * unit / 1000)
 }
 
 impl TryFrom<String> for DurationText {
@@ -104,7 +131,7 @@ impl JsonSchema for DurationText {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "type": "string", "pattern": PATTERN, "maxLength": 12 })
+        json_schema!({ "type": "string", "pattern": PATTERN, "maxLength": BYTES_MAX })
     }
 
     fn inline_schema() -> bool {
@@ -117,8 +144,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_number_and_one_unit_are_read() {
-        for (text, millis) in [("0s", 0), ("500ms", 500), ("60s", 60_000), ("10m", 600_000)] {
+    fn numbers_with_their_units_are_read_as_go_writes_them() {
+        for (text, millis) in [
+            ("0s", 0),
+            ("500ms", 500),
+            ("60s", 60_000),
+            ("10m", 600_000),
+            ("1m30s", 90_000),
+            ("1h0m0s", 3_600_000),
+            ("1.5h", 5_400_000),
+            ("2.25s", 2250),
+            ("1m5ms", 60_005),
+        ] {
             let parsed = DurationText::parse(text).unwrap();
             assert_eq!(parsed.get(), Duration::from_millis(millis), "{text}");
             assert_eq!(parsed.to_string(), text);
@@ -134,9 +171,12 @@ mod tests {
             "10",
             "s",
             "-1s",
-            "1.5h",
+            "1.h",
+            "0.5ms",
+            "1.0001s",
             "1d",
-            "1h30m",
+            "1h30",
+            "1s1s1s1s1s",
             "9999999999h",
             "1 s",
         ] {

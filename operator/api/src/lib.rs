@@ -82,7 +82,7 @@ pub use group::{
     LogStatus, MasterStatus, MemberRole, MemberStatus, ReadCandidate, ReadRouting, RoutesStatus,
     SafetyStatus, Transition, Trust, WaitingStatus,
 };
-pub use manifest::{ManifestError, parse_manifest};
+pub use manifest::{MANIFEST_BYTES_MAX, Manifest, ManifestError, parse_manifest, read_manifest};
 pub use operation::{
     Operation, OperationPhase, OperationSpec, OperationStatus, OperationType, ResetPlace,
 };

@@ -1,15 +1,19 @@
-//! From the text of a manifest to a `RocketMQCluster`.
+//! From a manifest to a `RocketMQCluster`, with the topics and consumer groups beside it.
 //!
 //! **Invariant:** every error says what to do and, where the text has one, the line. The rules of
 //! `kubectl apply` hold: what it would refuse (unknown or doubled fields, unquoted numbers as
 //! text) is refused here too, so that a manifest tried on this computer goes on in a cluster.
 
-use crate::cluster::{RocketMQCluster, RocketMQClusterSpec};
+mod documents;
+
+use crate::cluster::RocketMQCluster;
 use crate::suggest::nearest;
-use crate::{API_VERSION, GROUP};
+use crate::{API_VERSION, ConsumerGroup, GROUP, Topic};
+pub use documents::MANIFEST_BYTES_MAX;
+use documents::Object;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
 use serde_saphyr::Error as YamlError;
 use std::collections::BTreeMap;
 
@@ -19,11 +23,28 @@ pub enum ManifestError {
     /// Nothing in it.
     #[error("the manifest is empty")]
     Empty,
-    /// More than one document.
-    #[error("line {line}: a second document begins here; give one RocketMQCluster at a time")]
-    SeveralDocuments {
+    /// Larger than [`MANIFEST_BYTES_MAX`].
+    #[error("the manifest is larger than {} MiB; split it", MANIFEST_BYTES_MAX >> 20)]
+    TooLarge,
+    /// Neither UTF-8 nor UTF-16.
+    #[error("line {line} is not valid UTF-8 or UTF-16; save the file as UTF-8")]
+    Encoding {
+        /// The first line that cannot be decoded.
+        line: u64,
+    },
+    /// More than one cluster.
+    #[error("line {line}: a second RocketMQCluster begins here; give one at a time")]
+    SeveralClusters {
         /// Where the second begins.
         line: u64,
+    },
+    /// A fault of an object for which no line can be named.
+    #[error("{object}: {message}")]
+    Within {
+        /// The object, and where it stands.
+        object: String,
+        /// What is wrong.
+        message: String,
     },
     /// A field that does not exist.
     #[error("line {line}: unknown field `{field}`{}", hint(.nearest.as_deref(), known))]
@@ -82,30 +103,61 @@ fn hint(nearest: Option<&str>, known: &[&str]) -> String {
 }
 
 /// Only what says which kind of object this is; the rest may be anything.
-#[derive(Deserialize)]
 struct Head {
-    #[serde(rename = "apiVersion")]
     api_version: Option<String>,
     kind: Option<String>,
 }
 
+impl Head {
+    fn of(object: &Object) -> Self {
+        let text = |name: &str| Some(object.value.get(name)?.as_str()?.to_owned());
+        Self {
+            api_version: text("apiVersion"),
+            kind: text("kind"),
+        }
+    }
+
+    /// The kind, if it is one that a manifest contributes. One of ours under another version is an error.
+    fn own_kind(&self) -> Result<Option<&str>, ManifestError> {
+        let (version, kind) = (self.api_version.as_deref(), self.kind.as_deref());
+        if version == Some(API_VERSION) {
+            return Ok(kind);
+        }
+        if version.is_some_and(|version| !version.starts_with(GROUP)) && kind != Some(CLUSTER) {
+            return Ok(None);
+        }
+        Err(ManifestError::WrongApiVersion {
+            found: self.api_version.clone(),
+        })
+    }
+}
+
+const CLUSTER: &str = "RocketMQCluster";
+
+/// The objects of a manifest.
+#[derive(Clone, Debug)]
+pub struct Manifest {
+    /// Its one cluster.
+    pub cluster: RocketMQCluster,
+    /// Its topics.
+    pub topics: Vec<Topic>,
+    /// Its consumer groups.
+    pub consumer_groups: Vec<ConsumerGroup>,
+    /// The kind and name of every other object.
+    pub others: Vec<String>,
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Document {
+struct Document<Spec> {
     #[serde(rename = "apiVersion")]
     _api_version: IgnoredAny,
     #[serde(rename = "kind")]
     _kind: IgnoredAny,
     metadata: Metadata,
-    spec: RocketMQClusterSpec,
+    spec: Spec,
     #[serde(default, rename = "status")]
     _status: Option<IgnoredAny>,
-}
-
-/// The spec as it stands there, whatever it is.
-#[derive(Deserialize)]
-struct Raw {
-    spec: serde_json::Value,
 }
 
 /// A field that was not taken. Our own sections refuse those by themselves; Kubernetes' own types
@@ -168,32 +220,72 @@ struct Metadata {
     _self_link: Option<IgnoredAny>,
 }
 
-/// Reads one manifest. The rules of [`crate::validate`] are not asked here.
+/// Reads the cluster of a manifest. The rules of [`crate::validate`] are not asked here.
 pub fn parse_manifest(text: &str) -> Result<RocketMQCluster, ManifestError> {
-    let text = without_empty_tail(text);
-    if text.lines().all(says_nothing) {
-        return Err(ManifestError::Empty);
-    }
-    let head: Head = read(text)?;
-    if head.api_version.as_deref() != Some(API_VERSION) {
-        // Another kind of another group: its kind is the plainer thing to name.
-        let foreign = head
-            .api_version
-            .as_deref()
-            .is_some_and(|v| !v.starts_with(GROUP));
-        if !foreign || head.kind.as_deref() == Some("RocketMQCluster") {
-            return Err(ManifestError::WrongApiVersion {
-                found: head.api_version,
-            });
+    Ok(read_manifest(text.as_bytes())?.cluster)
+}
+
+/// Reads a file as `kubectl apply` does: UTF-8 or UTF-16, several documents, lists, and null for a field that is
+/// left out. It must hold exactly one cluster.
+pub fn read_manifest(bytes: &[u8]) -> Result<Manifest, ManifestError> {
+    let objects = documents::objects(&documents::decode(bytes)?)?;
+    let (mut cluster, mut others) = (None, Vec::new());
+    let (mut topics, mut consumer_groups) = (Vec::new(), Vec::new());
+    for object in &objects {
+        match Head::of(object).own_kind()? {
+            Some(CLUSTER) if cluster.is_some() => {
+                return Err(ManifestError::SeveralClusters { line: object.line });
+            }
+            Some(CLUSTER) => cluster = Some(object),
+            Some("Topic") => topics.push(object),
+            Some("ConsumerGroup") => consumer_groups.push(object),
+            _ => others.push(object.title()),
         }
     }
-    if head.kind.as_deref() != Some("RocketMQCluster") {
-        return Err(ManifestError::WrongKind { found: head.kind });
-    }
-    let document: Document = read(text)?;
-    let raw: Raw = read(text)?;
+    let Some(cluster) = cluster else {
+        let first = objects.first().ok_or(ManifestError::Empty)?;
+        return Err(ManifestError::WrongKind {
+            found: Head::of(first).kind,
+        });
+    };
+    let status = None;
+    let cluster = typed(cluster).map(|(metadata, spec)| RocketMQCluster {
+        metadata,
+        spec,
+        status,
+    })?;
+    let topics = topics.into_iter().map(typed);
+    let topics = topics.map(|topic| {
+        topic.map(|(metadata, spec)| Topic {
+            metadata,
+            spec,
+            status: None,
+        })
+    });
+    let groups = consumer_groups.into_iter().map(typed);
+    let groups = groups.map(|group| {
+        group.map(|(metadata, spec)| ConsumerGroup {
+            metadata,
+            spec,
+            status: None,
+        })
+    });
+    Ok(Manifest {
+        cluster,
+        topics: topics.collect::<Result<_, _>>()?,
+        consumer_groups: groups.collect::<Result<_, _>>()?,
+        others,
+    })
+}
+
+/// The metadata and spec of one object.
+fn typed<Spec: DeserializeOwned + Serialize>(
+    object: &Object,
+) -> Result<(ObjectMeta, Spec), ManifestError> {
+    let document: Document<Spec> = object.parse()?;
     let taken = serde_json::to_value(&document.spec).unwrap_or_default();
-    if let Some(path) = lost(&raw.spec, &taken, "spec") {
+    let raw = object.value.get("spec").unwrap_or(&serde_json::Value::Null);
+    if let Some(path) = lost(raw, &taken, "spec") {
         return Err(ManifestError::UnknownPath { path });
     }
     let metadata = ObjectMeta {
@@ -203,36 +295,7 @@ pub fn parse_manifest(text: &str) -> Result<RocketMQCluster, ManifestError> {
         annotations: document.metadata.annotations,
         ..ObjectMeta::default()
     };
-    Ok(RocketMQCluster {
-        metadata,
-        spec: document.spec,
-        status: None,
-    })
-}
-
-fn says_nothing(line: &str) -> bool {
-    let line = line.trim();
-    line.is_empty() || line.starts_with('#') || line == "---" || line == "..."
-}
-
-/// `kubectl apply` passes over empty documents; those at the end are common (`---` as a habit).
-fn without_empty_tail(text: &str) -> &str {
-    let mut end = text.len();
-    let mut rest = text;
-    while !rest.is_empty() {
-        let start = rest
-            .trim_end_matches('\n')
-            .rfind('\n')
-            .map_or(0, |at| at + 1);
-        let line = rest.get(start..).unwrap_or_default().trim_end();
-        match line {
-            "---" | "..." => end = start,
-            _ if says_nothing(line) => {}
-            _ => break,
-        }
-        rest = rest.get(..start).unwrap_or_default();
-    }
-    text.get(..end).unwrap_or(text)
+    Ok((metadata, document.spec))
 }
 
 fn read<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, ManifestError> {
@@ -251,7 +314,6 @@ fn translate(error: &YamlError) -> ManifestError {
     let column = location.map_or(0, |at| at.column());
     match error {
         YamlError::Eof { .. } => ManifestError::Empty,
-        YamlError::MultipleDocuments { .. } => ManifestError::SeveralDocuments { line },
         YamlError::SerdeUnknownField {
             field, expected, ..
         } => {

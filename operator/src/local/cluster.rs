@@ -6,6 +6,7 @@
 
 mod ask;
 mod controllers;
+mod objects;
 
 use crate::local::crew::{Crew, Hiring, Member};
 use crate::local::external::{self, ExternalError};

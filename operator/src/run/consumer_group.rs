@@ -181,7 +181,10 @@ async fn look(admin: &AdminClient, address: &str, name: &GroupName, seen: &mut U
 }
 
 /// Pure: the group as it is written, over what a broker has.
-fn wanted(group: &ConsumerGroup, has: Option<&SubscriptionGroupConfig>) -> SubscriptionGroupConfig {
+pub(crate) fn wanted(
+    group: &ConsumerGroup,
+    has: Option<&SubscriptionGroupConfig>,
+) -> SubscriptionGroupConfig {
     let spec = &group.spec;
     let mut wanted = has
         .cloned()

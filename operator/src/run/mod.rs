@@ -42,11 +42,13 @@ mod told;
 mod topic;
 mod watch_waits;
 
+pub(crate) use consumer_group::wanted as wanted_group;
 pub use guarded::Guarded;
 pub use health::OperatorProbe;
 pub use lease::LeaseError;
 pub use options::OperatorOptions;
 pub use preview::{ObjectChange, Preview, PreviewError, preview};
+pub(crate) use topic::wanted as wanted_topic;
 
 use context::Context;
 use control::Reconcile;

@@ -122,7 +122,7 @@ async fn everywhere(
 }
 
 /// Pure: the topic as it is written, over what a broker has.
-fn wanted(topic: &Topic, has: Option<&TopicConfig>) -> TopicConfig {
+pub(crate) fn wanted(topic: &Topic, has: Option<&TopicConfig>) -> TopicConfig {
     let mut wanted = has
         .cloned()
         .unwrap_or_else(|| TopicConfig::named(topic.topic_name()));

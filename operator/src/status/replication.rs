@@ -153,7 +153,7 @@ fn reads(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let mut set = |truth, reason, message: &str| {
         conditions.set(T::ReadReplicasServing, truth, reason, message);
     };
-    if facts.desired.reads.mode == ReadMode::Off {
+    if facts.desired.reads.mode.is_off() {
         return set(
             Truth::False,
             R::Disabled,
@@ -236,20 +236,20 @@ fn candidates(facts: &Facts<'_>, group: &GroupSeen) -> Vec<ReadCandidate> {
 pub(super) fn read_routing(facts: &Facts<'_>, group: &GroupSeen) -> ReadRouting {
     let mode = facts.desired.reads.mode;
     let several = group.pods.len() > 1;
-    let candidates = if several && mode != ReadMode::Off {
+    let candidates = if several && !mode.is_off() {
         candidates(facts, group)
     } else {
         Vec::new()
     };
     let reason = match (mode, several, candidates.as_slice()) {
         (_, false, _) => "the group has no replicas",
-        (ReadMode::Off, ..) => "brokers.readFromReplica.mode is Off",
+        (ReadMode::Never | ReadMode::Off, ..) => "brokers.readFromReplica.mode is Off",
         (_, _, []) => "no replica is near enough to its master",
         (ReadMode::OnSlowConsume, ..) => "consumers that lag are sent to replicas",
         (ReadMode::PreferReplica, ..) => "consumers are sent to replicas",
     };
     ReadRouting {
-        mode: if several {
+        mode: if several && !mode.is_off() {
             format!("{mode:?}")
         } else {
             "Off".to_owned()

@@ -4,9 +4,9 @@
 
 use super::Server;
 use crate::operator;
-use anyhow::Context as _;
+use crate::say::say;
 use rmq_operator::run::{ObjectChange, Preview, preview};
-use rmq_operator_api::{RocketMQCluster, parse_manifest};
+use rmq_operator_api::RocketMQCluster;
 use std::path::PathBuf;
 
 /// `kubectl rmq plan`
@@ -24,9 +24,15 @@ pub(super) async fn show(server: &Server, args: &PlanArgs) -> anyhow::Result<Str
     let manifest = match &args.file {
         None => None,
         Some(path) => {
-            let shown = || path.display().to_string();
-            let text = std::fs::read_to_string(path).with_context(shown)?;
-            Some(parse_manifest(&text).with_context(shown)?)
+            let manifest = crate::up::manifest::read(path)?;
+            let others =
+                manifest.topics.len() + manifest.consumer_groups.len() + manifest.others.len();
+            if others > 0 {
+                say!(
+                    "note: the plan covers the RocketMQCluster, not the {others} other objects of the file"
+                );
+            }
+            Some(manifest.cluster)
         }
     };
     let name = manifest
@@ -97,6 +103,7 @@ fn text(preview: &Preview) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rmq_operator_api::parse_manifest;
 
     #[test]
     fn a_version_that_is_refused_is_told_with_its_reason() {

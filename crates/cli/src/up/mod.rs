@@ -6,6 +6,7 @@
 
 mod events;
 pub(crate) mod keys;
+pub(crate) mod manifest;
 
 use crate::kubectl::members;
 use crate::role::StopSignal;
@@ -13,17 +14,17 @@ use crate::say::{self, say};
 use crate::text_table;
 use anyhow::Context as _;
 use clap::ValueEnum;
-use rmq_operator::config_files;
+use manifest::Objects;
 use rmq_operator::local::plan::default_data_dir;
 use rmq_operator::local::{
     ClaimError, LocalCluster, LocalPlan, Obstacle, Placement, PortChoice, PortProblem, Report, Row,
     RunOptions, StartError, TakenPort, Views, plan,
 };
-use rmq_operator_api::{BrokerGroupStatus, RocketMQCluster, parse_manifest};
+use rmq_operator_api::BrokerGroupStatus;
 use std::collections::BTreeMap;
-use std::io::{IsTerminal as _, Read as _};
+use std::io::IsTerminal as _;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// While a process is not ready, the groups are asked why after this much quiet, with a time limit.
@@ -33,9 +34,10 @@ const ASK_MAX: Duration = Duration::from_secs(2);
 /// `rocketmq up`
 #[derive(Debug, clap::Args)]
 pub(crate) struct UpArgs {
-    /// The manifest: one RocketMQCluster as YAML; `-` reads standard input
+    /// YAML with one RocketMQCluster and, if wanted, its Topics and ConsumerGroups; `-` reads standard input
+    /// [default: one NameServer, one broker and a proxy]
     #[arg(value_name = "FILE")]
-    manifest: PathBuf,
+    manifest: Option<PathBuf>,
     /// Folder of the cluster's data [default: ./data/<metadata.name>]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
@@ -70,7 +72,7 @@ enum Output {
 }
 
 pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
-    let manifest = read_manifest(&args.manifest)?;
+    let (manifest, objects) = manifest::load(args.manifest.as_deref())?;
     anyhow::ensure!(
         !args.host.is_unspecified() && !args.host.is_multicast(),
         "--host {}: clients are told this address, so it must be one of this computer",
@@ -102,6 +104,7 @@ pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
         .context("cannot start the runtime")?;
     runtime.block_on(Box::pin(serve(
         plan,
+        &objects,
         &RunOptions {
             program,
             data_dir,
@@ -112,39 +115,9 @@ pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
     )))
 }
 
-fn read_manifest(path: &Path) -> anyhow::Result<RocketMQCluster> {
-    let shown = path.display();
-    let mut text = String::new();
-    if path == Path::new("-") {
-        std::io::stdin()
-            .read_to_string(&mut text)
-            .context("cannot read standard input")?;
-    } else {
-        text = std::fs::read_to_string(path).with_context(|| format!("cannot read {shown}"))?;
-    }
-    let manifest = parse_manifest(&text).with_context(|| shown.to_string())?;
-    let manifest = config_files::merged(&manifest).into_owned();
-    let found = config_files::validate(&manifest);
-    let keys = keys::check(&manifest, &found);
-    let mut problems: Vec<_> = found.iter().map(ToString::to_string).collect();
-    problems.extend(keys.problems);
-    if let [problem] = problems.as_slice() {
-        anyhow::bail!("{shown}: {problem}");
-    }
-    if !problems.is_empty() {
-        for problem in &problems {
-            say!("  {problem}");
-        }
-        anyhow::bail!("{shown} has {} problems, listed above", problems.len());
-    }
-    for note in &keys.notes {
-        say!("note: {note}");
-    }
-    Ok(manifest)
-}
-
 async fn serve(
     plan: LocalPlan,
+    objects: &Objects,
     options: &RunOptions,
     ports: Ports,
     output: Output,
@@ -161,7 +134,10 @@ async fn serve(
         result = cluster.bring_up(&mut waiting) => result.map_err(|e| advised(e, ports)),
     };
     let outcome = match brought_up {
-        Ok(()) => show(&cluster, options, output).await,
+        Ok(()) => {
+            apply(&cluster, objects).await;
+            show(&cluster, options, output).await
+        }
         Err(error) => Err(error),
     };
     if outcome.is_ok() {
@@ -177,6 +153,21 @@ async fn serve(
         }
     }
     outcome
+}
+
+/// An object that cannot be applied is reported, and the cluster runs without it.
+async fn apply(cluster: &LocalCluster, objects: &Objects) {
+    let applied = cluster
+        .apply_objects(&objects.topics, &objects.consumer_groups)
+        .await;
+    let failed = |error| {
+        vec![format!(
+            "topics and consumer groups were not applied: {error}"
+        )]
+    };
+    for failure in applied.unwrap_or_else(failed) {
+        say!("warning: {failure}");
+    }
 }
 
 /// What to do about it, besides what is wrong.

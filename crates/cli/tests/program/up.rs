@@ -1,5 +1,6 @@
 //! A cluster on this computer, as a user sees it: up, a crash, a stop, and up again.
 
+mod manifests;
 mod recovery;
 
 use crate::program::{Running, eventually, get, is_alive, refusal, run, signal, write};

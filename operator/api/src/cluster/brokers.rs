@@ -222,13 +222,23 @@ impl Default for ReadFromReplicaSpec {
 /// When consumers read from replicas.
 #[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub enum ReadMode {
-    /// Never.
+    /// Consumers always read from the master.
+    Never,
+    /// The same as `Never`. It needs quotes, because YAML reads the bare word as a boolean.
     Off,
     /// When what they read is no longer in the master's memory.
     #[default]
     OnSlowConsume,
     /// Whenever a replica is near enough.
     PreferReplica,
+}
+
+impl ReadMode {
+    /// Whether consumers always read from the master.
+    #[must_use]
+    pub const fn is_off(self) -> bool {
+        matches!(self, Self::Never | Self::Off)
+    }
 }
 
 /// What is different in some groups.

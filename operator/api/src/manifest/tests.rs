@@ -94,13 +94,10 @@ fn another_kind_or_version_is_said_plainly() {
 }
 
 #[test]
-fn a_second_document_is_refused_with_its_line_but_an_empty_tail_is_not() {
-    let two = with("spec:\n  version: 0.1.0\n---\nkind: Topic\n");
-    let error = parse_manifest(&two).unwrap_err();
-    assert!(
-        matches!(error, ManifestError::SeveralDocuments { line: 7 | 8 }),
-        "{error:?}"
-    );
+fn a_second_cluster_is_refused_with_its_line_but_an_empty_document_is_not() {
+    let one = with("spec:\n  version: 0.1.0\n");
+    let error = parse_manifest(&format!("{one}---\n{one}")).unwrap_err();
+    assert_eq!(error, ManifestError::SeveralClusters { line: 8 });
     let tail = with("spec:\n  version: 0.1.0\n---\n# the end\n\n---\n");
     assert!(parse_manifest(&tail).is_ok());
     assert!(parse_manifest(&format!("---\n{tail}")).is_ok());
@@ -198,4 +195,103 @@ fn an_unknown_field_in_a_part_of_kubernetes_own_is_refused_by_its_path() {
     let empty =
         with("spec:\n  version: 0.1.0\n  brokers:\n    config: {}\n    podTemplate: {env: []}\n");
     assert!(parse_manifest(&empty).is_ok());
+}
+
+/// A template that rendered nothing, a topic, a foreign object, the cluster and a consumer group.
+fn rendered() -> String {
+    let object = |kind: &str, name: &str| {
+        format!(
+            "apiVersion: {API_VERSION}\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {{cluster: a}}\n"
+        )
+    };
+    let (topic, group) = (object("Topic", "t"), object("ConsumerGroup", "g"));
+    let cluster = with("spec:\n  version: 0.1.0\n");
+    format!(
+        "---\n# empty\n--- # first\n{topic}---\napiVersion: v1\nkind: Secret\nmetadata: {{name: s}}\n\
+         ---\n{cluster}---\n{group}"
+    )
+}
+
+#[test]
+fn several_documents_read_alike_in_every_encoding_and_with_either_line_end() {
+    for text in [rendered(), rendered().replace('\n', "\r\n")] {
+        let marked = format!("\u{feff}{text}");
+        let wide = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect();
+        let forms: [Vec<u8>; 4] = [
+            text.clone().into(),
+            marked.clone().into(),
+            wide(u16::to_le_bytes),
+            wide(u16::to_be_bytes),
+        ];
+        for bytes in forms {
+            let manifest = read_manifest(&bytes).unwrap();
+            assert_eq!(manifest.cluster.cluster_name(), "a");
+            assert_eq!(manifest.topics[0].topic_name(), "t");
+            assert_eq!(manifest.consumer_groups[0].group_name(), "g");
+            assert_eq!(manifest.others, ["Secret s"]);
+        }
+    }
+}
+
+#[test]
+fn a_fault_in_a_later_document_is_named_by_its_line_in_the_file() {
+    let text = rendered().replace("  version:", "  verison:");
+    let line = text
+        .lines()
+        .position(|line| line.contains("verison"))
+        .unwrap()
+        + 1;
+    assert_eq!(
+        parse_manifest(&text).unwrap_err().to_string(),
+        format!("line {line}: unknown field `verison`; did you mean `version`?")
+    );
+}
+
+#[test]
+fn a_list_is_read_as_its_items_and_a_fault_names_the_item() {
+    let list = |spec: &str| {
+        format!(
+            "apiVersion: v1\nkind: List\nitems:\n- apiVersion: {API_VERSION}\n  kind: RocketMQCluster\n  \
+             metadata: {{name: a, creationTimestamp: null}}\n  spec: {spec}\n"
+        )
+    };
+    let cluster = parse_manifest(&list("{version: 0.1.0, brokers: {groups: 4}}")).unwrap();
+    assert_eq!(cluster.spec.brokers.groups, 4);
+    assert_eq!(
+        parse_manifest(&list("{verison: 0.1.0}"))
+            .unwrap_err()
+            .to_string(),
+        "RocketMQCluster a in the document at line 1: unknown field `verison`; did you mean `version`?"
+    );
+}
+
+#[test]
+fn a_null_is_a_field_that_was_left_out_and_hides_no_other_fault() {
+    let nulls = "spec:\n  version: 0.1.0\n  proxy:\n  nameServer: ~\n  brokers:\n    groups: null\n    \
+                 config:\n      # fileReservedTime: \"1\"\n";
+    let plain = parse_manifest(&with("spec:\n  version: 0.1.0\n")).unwrap();
+    assert_eq!(parse_manifest(&with(nulls)).unwrap(), plain);
+    let misspelt = error(&format!("{nulls}    groops: 1\n"));
+    assert!(
+        misspelt.ends_with("unknown field `groops`; did you mean `groups`?"),
+        "{misspelt}"
+    );
+}
+
+#[test]
+fn another_encoding_and_a_file_past_the_limit_are_refused_with_the_remedy() {
+    let latin = read_manifest(b"kind: a\n# caf\xe9\n").unwrap_err();
+    assert_eq!(latin, ManifestError::Encoding { line: 2 });
+    let huge = read_manifest(&vec![b'#'; MANIFEST_BYTES_MAX + 1]).unwrap_err();
+    assert_eq!(huge, ManifestError::TooLarge);
+}
+
+#[test]
+fn reads_from_replicas_are_turned_off_by_a_word_that_yaml_keeps_as_text() {
+    for (word, off) in [("Never", true), ("\"Off\"", true), ("PreferReplica", false)] {
+        let spec =
+            format!("spec:\n  version: 0.1.0\n  brokers:\n    readFromReplica: {{mode: {word}}}\n");
+        let cluster = parse_manifest(&with(&spec)).unwrap();
+        assert_eq!(cluster.spec.brokers.read_from_replica.mode.is_off(), off);
+    }
 }

@@ -1,0 +1,99 @@
+//! The manifest that `rocketmq up` runs: read from a file or built in, and checked before anything starts.
+//!
+//! **Invariant:** all problems are reported in one run, and an object that is not applied is named.
+
+use super::keys;
+use crate::say::say;
+use anyhow::Context as _;
+use rmq_operator::config_files;
+use rmq_operator_api::{
+    ConsumerGroup, MANIFEST_BYTES_MAX, Manifest, RocketMQCluster, Topic, read_manifest,
+};
+use rmq_types::{GroupName, TopicName};
+use std::io::Read;
+use std::path::Path;
+
+const QUICKSTART: &[u8] = include_bytes!("../../../../examples/quickstart.yaml");
+
+/// The topics and consumer groups that are applied once the cluster runs.
+#[derive(Debug, Default)]
+pub(super) struct Objects {
+    pub(super) topics: Vec<(TopicName, Topic)>,
+    pub(super) consumer_groups: Vec<ConsumerGroup>,
+}
+
+/// Reads a manifest from a file, or from standard input for `-`.
+pub(crate) fn read(path: &Path) -> anyhow::Result<Manifest> {
+    let unreadable = || format!("cannot read {}", path.display());
+    let source: Box<dyn Read> = if path == Path::new("-") {
+        Box::new(std::io::stdin())
+    } else {
+        Box::new(std::fs::File::open(path).with_context(unreadable)?)
+    };
+    let mut bytes = Vec::new();
+    // One byte past the limit is enough for the parser to refuse the file.
+    let mut limited = source.take(MANIFEST_BYTES_MAX as u64 + 1);
+    limited.read_to_end(&mut bytes).with_context(unreadable)?;
+    read_manifest(&bytes).with_context(|| path.display().to_string())
+}
+
+/// The checked cluster and objects of a file; without one, the quickstart.
+pub(super) fn load(path: Option<&Path>) -> anyhow::Result<(RocketMQCluster, Objects)> {
+    let manifest = path.map_or_else(|| Ok(read_manifest(QUICKSTART)?), read)?;
+    let shown = path.unwrap_or(Path::new("the quickstart")).display();
+    let cluster = config_files::merged(&manifest.cluster).into_owned();
+    let found = config_files::validate(&cluster);
+    let keys = keys::check(&cluster, &found);
+    let mut problems: Vec<_> = found.iter().map(ToString::to_string).collect();
+    problems.extend(keys.problems);
+    let (objects, left_out) = objects(manifest, &mut problems);
+    if let [problem] = problems.as_slice() {
+        anyhow::bail!("{shown}: {problem}");
+    }
+    if !problems.is_empty() {
+        for problem in &problems {
+            say!("  {problem}");
+        }
+        anyhow::bail!("{shown} has {} problems, listed above", problems.len());
+    }
+    for note in &keys.notes {
+        say!("note: {note}");
+    }
+    for object in left_out {
+        say!(
+            "note: {object} is left out: only the cluster and its own topics and consumer groups are applied"
+        );
+    }
+    Ok((cluster, objects))
+}
+
+/// The objects of the manifest's cluster, and the titles of all others.
+fn objects(manifest: Manifest, problems: &mut Vec<String>) -> (Objects, Vec<String>) {
+    let own = manifest.cluster.metadata.name.unwrap_or_default();
+    let (mut objects, mut left_out) = (Objects::default(), manifest.others);
+    for topic in manifest.topics {
+        let title = format!("Topic {}", topic.topic_name().escape_debug());
+        let (write, read) = (topic.spec.write_queues, topic.spec.read_queues);
+        let groups = 0..manifest.cluster.spec.brokers.groups;
+        match TopicName::parse(topic.topic_name()) {
+            _ if topic.spec.cluster != own => left_out.push(title),
+            Err(error) => problems.push(format!("{title}: {error}")),
+            Ok(_) if write < 1 || read < write => {
+                problems.push(format!("{title}: writeQueues must be from 1 to readQueues"));
+            }
+            Ok(_) if !topic.spec.groups.iter().all(|index| groups.contains(index)) => {
+                problems.push(format!("{title}: groups must be below {}", groups.end));
+            }
+            Ok(name) => objects.topics.push((name, topic)),
+        }
+    }
+    for group in manifest.consumer_groups {
+        let title = format!("ConsumerGroup {}", group.group_name().escape_debug());
+        match GroupName::parse(group.group_name()) {
+            _ if group.spec.cluster != own => left_out.push(title),
+            Err(error) => problems.push(format!("{title}: {error}")),
+            Ok(_) => objects.consumer_groups.push(group),
+        }
+    }
+    (objects, left_out)
+}

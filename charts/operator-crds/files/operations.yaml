@@ -83,8 +83,8 @@ spec:
               timeout:
                 default: 10m
                 description: After this long it fails.
-                maxLength: 12
-                pattern: ^[0-9]{1,9}(ms|s|m|h)$
+                maxLength: 24
+                pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                 type: string
               to:
                 description: Where a consumer group goes on.
@@ -104,8 +104,8 @@ spec:
               ttlAfterFinished:
                 default: 24h
                 description: How long the object stays after its end.
-                maxLength: 12
-                pattern: ^[0-9]{1,9}(ms|s|m|h)$
+                maxLength: 24
+                pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                 type: string
               type:
                 description: What shall be done.

@@ -1244,6 +1244,7 @@ spec:
                         default: OnSlowConsume
                         description: When.
                         enum:
+                        - Never
                         - "Off"
                         - OnSlowConsume
                         - PreferReplica
@@ -1276,8 +1277,8 @@ spec:
                         description: |-
                           A replica this far behind leaves the set of members in sync. Sends that need a hung replica
                           wait this long.
-                        maxLength: 12
-                        pattern: ^[0-9]{1,9}(ms|s|m|h)$
+                        maxLength: 24
+                        pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                         type: string
                       minInSync:
                         default: 1
@@ -1407,8 +1408,8 @@ spec:
                   terminationGracePeriod:
                     default: 120s
                     description: How long a broker may take to stop in order.
-                    maxLength: 12
-                    pattern: ^[0-9]{1,9}(ms|s|m|h)$
+                    maxLength: 24
+                    pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                     type: string
                     x-kubernetes-validations:
                     - message: terminationGracePeriod must be from 5s to 1h
@@ -1467,8 +1468,8 @@ spec:
                         description: |-
                           Silence after which the controllers elect another master. One whose process ended is replaced
                           at once.
-                        maxLength: 12
-                        pattern: ^[0-9]{1,9}(ms|s|m|h)$
+                        maxLength: 24
+                        pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                         type: string
                       electUncleanMaster:
                         default: false
@@ -1481,8 +1482,8 @@ spec:
                         description: |-
                           How long a master takes writes after a heartbeat that the controllers confirmed. It stops by
                           itself then.
-                        maxLength: 12
-                        pattern: ^[0-9]{1,9}(ms|s|m|h)$
+                        maxLength: 24
+                        pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                         type: string
                     type: object
                     x-kubernetes-validations:
@@ -5006,8 +5007,8 @@ spec:
                           type: array
                         duration:
                           description: How long it is open.
-                          maxLength: 12
-                          pattern: ^[0-9]{1,9}(ms|s|m|h)$
+                          maxLength: 24
+                          pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                           type: string
                         start:
                           description: When it begins, such as `02:30`.
@@ -6185,16 +6186,16 @@ spec:
                       How long no message must have come to a group that drains, or to a topic that leaves one, since it was
                       closed. Producers send until they ask for routes again: choose more than the time between two of
                       their questions.
-                    maxLength: 12
-                    pattern: ^[0-9]{1,9}(ms|s|m|h)$
+                    maxLength: 24
+                    pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                     type: string
                   timeout:
                     default: 24h
                     description: >-
                       After this long the status says that draining is late. It never removes by
                       itself.
-                    maxLength: 12
-                    pattern: ^[0-9]{1,9}(ms|s|m|h)$
+                    maxLength: 24
+                    pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                     type: string
                 type: object
                 x-kubernetes-validations:
@@ -6222,8 +6223,8 @@ spec:
                       soak:
                         default: 60s
                         description: How long it must be healthy.
-                        maxLength: 12
-                        pattern: ^[0-9]{1,9}(ms|s|m|h)$
+                        maxLength: 24
+                        pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                         type: string
                     type: object
                   masterUpdate:

@@ -8,6 +8,7 @@
 
 mod admin;
 mod broker;
+mod completions;
 mod controller;
 mod crd;
 mod health;
@@ -59,6 +60,8 @@ enum Command {
     Health(health::HealthArgs),
     /// Print the CustomResourceDefinitions for kubectl apply
     Crd(crd::CrdArgs),
+    /// Print a script that completes this command in a shell
+    Completions(completions::CompletionsArgs),
 }
 
 fn main() -> ExitCode {
@@ -80,6 +83,7 @@ fn main() -> ExitCode {
         Command::Bench(args) => rmq_bench::run(args),
         Command::Health(args) => health::run(&args),
         Command::Crd(args) => crd::run(&args),
+        Command::Completions(args) => completions::run(&args),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

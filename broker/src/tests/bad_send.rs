@@ -359,3 +359,13 @@ async fn a_send_makes_no_topic_without_queues() {
     }
     broker.send("new", "x").await;
 }
+
+#[tokio::test]
+async fn no_template_creates_a_topic_while_auto_creation_is_off() {
+    for (enabled, code) in [(true, 0), (false, 17)] {
+        let broker = TestBroker::start_with(&format!("autoCreateTopicEnable={enabled}")).await;
+        let mut header = send_header(("New", 0));
+        header.default_topic = "b".into();
+        assert_eq!(broker.send_as(&header, "x").await.code, code);
+    }
+}

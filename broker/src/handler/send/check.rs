@@ -60,11 +60,10 @@ pub(crate) fn topic_for_send(
     if topic.starts_with(system::DLQ_PREFIX) {
         return Err(Failure::no_topic(topic));
     }
-    let template = core.topics.get(&header.default_topic).filter(|found| {
-        found.perm & PERM_INHERIT != 0
-            && (header.default_topic != system::AUTO_CREATE_TOPIC
-                || settings.auto_create_topic_enable)
-    });
+    // Other topics can be inherited from too, such as the one that is named after the broker.
+    let template = core.topics.get(&header.default_topic);
+    let template = template
+        .filter(|found| found.perm & PERM_INHERIT != 0 && settings.auto_create_topic_enable);
     let Some(template) = template else {
         return Err(Failure::no_topic(topic));
     };

@@ -4,18 +4,14 @@
 //! cannot be parted, and a change of role meets no link at work. What waits for a disk may therefore
 //! be called directly; heartbeats leave from elsewhere.
 
-use std::{
-    io,
-    sync::Arc,
-    thread::JoinHandle,
-    time::{Duration, Instant},
-};
+use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 
 use rmq_replica::{FOLLOWERS_MAX, MasterAction};
+use rmq_types::MasterEpoch;
 use tokio::{
     net::TcpListener,
     task::JoinSet,
-    time::{MissedTickBehavior, interval, sleep},
+    time::{Instant, MissedTickBehavior, interval, sleep, sleep_until},
 };
 
 use super::{
@@ -30,6 +26,9 @@ const TICK: Duration = Duration::from_millis(50);
 const LINKS_MAX: usize = 2 * FOLLOWERS_MAX;
 /// Between two tries to reach the master.
 const DIAL_EVERY: Duration = Duration::from_millis(100);
+/// The first retry with a new master comes this soon, because it may have taken office a moment later. Each
+/// further one waits twice as long.
+const DIAL_AGAIN: Duration = Duration::from_millis(4);
 /// Rest after the system refused to accept.
 const ACCEPT_REST: Duration = Duration::from_millis(100);
 
@@ -56,7 +55,7 @@ async fn run(core: Arc<Core>, replication: Arc<Replication>, listener: TcpListen
     let mut tasks = JoinSet::new();
     let mut tick = interval(TICK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut dialled: Option<Instant> = None;
+    let mut pace = Pace::new(MasterEpoch::default());
     while !replication.is_over() {
         tokio::select! {
             accepted = listener.accept() => match accepted {
@@ -74,6 +73,7 @@ async fn run(core: Arc<Core>, replication: Arc<Replication>, listener: TcpListen
             },
             () = replication.wake.notified() => {}
             _ = tick.tick() => {}
+            () = sleep_until(pace.next), if Instant::now() < pace.next => {}
             Some(ended) = tasks.join_next() => {
                 if let Err(error) = ended && error.is_panic() {
                     tracing::error!(%error, "a link panicked");
@@ -86,15 +86,44 @@ async fn run(core: Arc<Core>, replication: Arc<Replication>, listener: TcpListen
         role::follow_view(&core, &replication);
         lead(&replication);
         replication.lift_fence(&core);
-        let rested = dialled.is_none_or(|at| at.elapsed() >= DIAL_EVERY);
-        if rested && replication.wants_link() {
-            dialled = Some(Instant::now());
+        if replication.wants_link() && pace.admits(replication.epoch()) {
             let link = replication.new_link();
             let following = to_master::follow(Arc::clone(&core), Arc::clone(&replication), link);
             replication.keep_link(link, tasks.spawn(following));
         }
     }
     tasks.shutdown().await;
+}
+
+/// When the master of an epoch may be dialled next.
+struct Pace {
+    epoch: MasterEpoch,
+    next: Instant,
+    pause: Duration,
+}
+
+impl Pace {
+    fn new(epoch: MasterEpoch) -> Self {
+        Self {
+            epoch,
+            next: Instant::now(),
+            pause: DIAL_AGAIN,
+        }
+    }
+
+    /// Whether the master of `epoch` may be dialled now. Failures to reach its predecessor do not delay that.
+    fn admits(&mut self, epoch: MasterEpoch) -> bool {
+        if epoch != self.epoch {
+            *self = Self::new(epoch);
+        }
+        let now = Instant::now();
+        let due = now >= self.next;
+        if due {
+            self.next = now + self.pause;
+            self.pause = (self.pause * 2).min(DIAL_EVERY);
+        }
+        due
+    }
 }
 
 /// What is due as master.
@@ -132,13 +161,20 @@ fn note_whole(core: &Core, replication: &Replication) {
             Role::Nobody => false,
         };
         if holds {
+            if !state.membership.is_unbroken() {
+                // A switchover to this member waits for that news.
+                replication.beat.notify_one();
+            }
             state.membership.caught_up();
         }
         state.may_lack && holds
     };
     if whole {
         match core.store.set_whole() {
-            Ok(()) => replication.state().may_lack = false,
+            Ok(()) => {
+                replication.state().may_lack = false;
+                replication.beat.notify_one();
+            }
             Err(error) => tracing::warn!(%error, "cannot note that the log is whole again"),
         }
     }

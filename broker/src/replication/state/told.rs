@@ -147,6 +147,10 @@ impl Replication {
             return;
         }
         let Heard { view, .. } = heard;
+        if view.set.iter().any(|id| !state.members.contains_key(id)) {
+            // A new master accepts links only from members that it knows of.
+            self.ask_members.notify_one();
+        }
         if let Role::Master(master) = &mut state.role {
             master.heartbeat_answered(heard.sequence, view.epoch, heard.lease_millis);
             master.set_learned(view.epoch, view.set.clone(), view.set_epoch);

@@ -78,6 +78,7 @@ impl Loop {
                 Ok(id) => {
                     tracing::info!(%id, "in the group of its controllers");
                     self.replication.set_id(id);
+                    self.core.registrar.refresh();
                     self.joined_at = Instant::now();
                     self.contested_since = None;
                     return;

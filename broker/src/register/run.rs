@@ -48,13 +48,12 @@ pub(crate) async fn run(core: Arc<Core>, client: Client, mut asks: mpsc::Receive
     };
     while !state.core.is_stopping() {
         state.follow_list();
-        // Without a role there is no id to register with; the role asks for a registration.
-        let replication = state.core.replication.as_ref();
-        let knows_role = replication.is_none_or(|one| one.is_somebody());
-        if knows_role {
-            state.start_due();
+        // A member that gets a role or a broker id asks for a registration.
+        let id = wire::route_id(&state.core);
+        if let Some(id) = id {
+            state.start_due(id);
         }
-        let links = state.links.values().filter(|_| knows_role);
+        let links = state.links.values().filter(|_| id.is_some());
         let wakes = links.filter_map(Link::wakes_at).min();
         let nap = wakes.map_or(NAP, |at| at.saturating_sub(state.now()).min(NAP));
         tokio::select! {
@@ -137,21 +136,21 @@ impl Loop {
         }
     }
 
-    fn start_due(&mut self) {
+    fn start_due(&mut self, id: i64) {
         let settings = self.core.settings.get();
         let timeout = Duration::from_millis(settings.register_broker_timeout_mills.get() as u64);
         let now = self.began.elapsed();
         for (server, link) in &mut self.links {
             let Some(job) = link.next(now) else { continue };
             let (full, command, waiters) = match job {
-                Job::Full(waiters) => (true, wire::in_full(&self.core), waiters),
+                Job::Full(waiters) => (true, wire::in_full(&self.core, id), waiters),
                 Job::Part {
                     names,
                     version,
                     waiters,
                 } => (
                     false,
-                    wire::in_part(&self.core, version, names.iter()),
+                    wire::in_part(&self.core, id, version, names.iter()),
                     waiters,
                 ),
             };

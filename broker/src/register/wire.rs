@@ -19,28 +19,37 @@ const COMPLETE_FIELD: &str = "topicTableComplete";
 const LEAVE_WAIT: Duration = Duration::from_secs(3);
 
 /// The whole topic table.
-pub(super) fn in_full(core: &Core) -> Command {
+pub(super) fn in_full(core: &Core, id: i64) -> Command {
     let (version, all) = core.topics.snapshot();
-    registration(core, version, &all).with_ext(COMPLETE_FIELD, "true")
+    registration(core, id, version, &all).with_ext(COMPLETE_FIELD, "true")
 }
 
 /// Some topics as they are now; `version` is that of the change.
 pub(super) fn in_part<'a>(
     core: &Core,
+    id: i64,
     version: DataVersion,
     names: impl Iterator<Item = &'a String>,
 ) -> Command {
     let topics: Vec<_> = names.filter_map(|name| core.topics.get(name)).collect();
-    registration(core, version, &topics)
+    registration(core, id, version, &topics)
 }
 
-/// The id that routes have of this broker: 0 of a master; a replica's own.
-fn route_id(core: &Core) -> i64 {
-    let id = core.replication.as_ref().and_then(|one| one.route_id());
-    id.map_or(0, |id| id.get() as i64)
+/// The id that routes have of this broker: 0 of a master; a replica's own. A member has none while it has no
+/// role, or is between two broker ids.
+pub(super) fn route_id(core: &Core) -> Option<i64> {
+    match &core.replication {
+        None => Some(0),
+        Some(replication) => replication.route_id().map(|id| id.get() as i64),
+    }
 }
 
-fn registration(core: &Core, data_version: DataVersion, topics: &[Arc<TopicConfig>]) -> Command {
+fn registration(
+    core: &Core,
+    broker_id: i64,
+    data_version: DataVersion,
+    topics: &[Arc<TopicConfig>],
+) -> Command {
     let settings = core.settings.get();
     let zone = settings.zone_name.as_str();
     let permission = settings.broker_permission.get() as i32 | 1;
@@ -69,7 +78,7 @@ fn registration(core: &Core, data_version: DataVersion, topics: &[Arc<TopicConfi
             broker_addr: identity.advertised().into(),
             cluster_name: identity.cluster.as_str().into(),
             ha_server_addr: identity.ha_address.to_string().into(),
-            broker_id: route_id(core),
+            broker_id,
             heartbeat_timeout_millis: None,
             enable_acting_master: None,
             compressed: false,
@@ -85,7 +94,8 @@ pub(super) fn unregistration(core: &Core) -> Command {
         broker_name: identity.name.as_str().into(),
         broker_addr: identity.advertised().into(),
         cluster_name: identity.cluster.as_str().into(),
-        broker_id: route_id(core),
+        // NameServers remove a broker by its address.
+        broker_id: route_id(core).unwrap_or_default(),
     })
 }
 

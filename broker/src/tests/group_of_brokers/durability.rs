@@ -9,11 +9,15 @@ use std::{
 use rmq_protocol::{
     body::{BrokerReplicasInfo, LogTrust, ReplicasInfo, WaitCause},
     header::ElectMaster,
-    remoting::{Command, request_code as code},
+    remoting::{Command, request_code as code, response_code},
 };
 use tempfile::TempDir;
+use tokio::sync::mpsc;
 
-use super::{super::disks::DeadDisk, Group};
+use super::{
+    super::{Peer, disks::DeadDisk, soon},
+    Group,
+};
 
 /// The members of a group of two know their number.
 const PAIR: &str = "expectedMembers=2\nsyncBrokerMetadataPeriod=200\n";
@@ -233,8 +237,19 @@ async fn a_broker_on_a_copy_of_a_running_members_volume_takes_a_new_id() {
     copy(group.brokers[0].folder(), group.brokers[1].folder());
     group.brokers[0].start_again().await;
     group.in_sync(0).await;
-    group.brokers[1].start_again().await;
+    let (seen, mut route_ids) = mpsc::channel(64);
+    let name_server = Peer::start(move |request| {
+        if request.code == code::REGISTER_BROKER {
+            let _ = seen.try_send(request.ext.get("brokerId").map(str::to_owned));
+        }
+        Command::response(0, response_code::SUCCESS)
+    });
+    let lines = format!("namesrvAddr={}", name_server.address());
+    group.brokers[1].start_again_with(&lines).await;
     assert_eq!(group.in_sync(1).await, 0);
+    // Under id 0 it would take the master's place in the routes.
+    let first = soon(route_ids.recv()).await.flatten();
+    assert_eq!(first.as_deref(), Some("3"));
     let info = told(&group, |info| info.in_sync_replicas.len() == 2).await;
     let ids: Vec<i64> = info
         .in_sync_replicas

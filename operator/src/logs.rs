@@ -85,7 +85,7 @@ pub(crate) fn problem(
             remedies.replace(id)
         ),
         ConditionReason::StorageFault => format!(
-            "cannot use its volume ({}). Repair the volume, or discard it: {}",
+            "cannot use its volume ({}). Free space on it, repair it, or discard it: {}",
             log.storage_fault.as_deref().unwrap_or_default(),
             remedies.replace(id)
         ),

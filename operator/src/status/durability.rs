@@ -5,7 +5,7 @@
 
 use super::{Facts, time, timestamp};
 use crate::logs::{self, Remedies};
-use crate::observe::{GroupSeen, PodSeen, StuckReason};
+use crate::observe::{DISK_FULL_PERMILLE, GroupSeen, PodSeen, StuckReason};
 use rmq_operator_api::{BrokerGroupStatus, ConditionReason, LogStatus, Trust, WaitingStatus};
 use rmq_types::Timestamp;
 
@@ -117,9 +117,28 @@ pub(super) fn fault(
     }
     let faults = seen.pods.iter().filter_map(|pod| {
         let log = log(facts, index, seen, pod)?;
-        Some((log.fault()?, format!("pod {} {}", pod.name, log.problem?)))
+        let fault = log.fault()?;
+        let used = seen.broker(pod.ordinal).map(|one| one.disk_used_permille);
+        // A full volume needs room, not a repair, and alerts know it by its own reason.
+        if fault == ConditionReason::StorageFault
+            && let Some(used) = used.filter(|used| *used >= DISK_FULL_PERMILLE)
+        {
+            return Some(disk_pressure(seen, pod.ordinal, used));
+        }
+        Some((fault, format!("pod {} {}", pod.name, log.problem?)))
     });
     faults.min_by_key(|(reason, _)| *reason)
+}
+
+/// The reason and message of `Degraded` for a member whose volume is full.
+pub(super) fn disk_pressure(
+    seen: &GroupSeen,
+    ordinal: i32,
+    used_permille: u32,
+) -> (ConditionReason, String) {
+    let (group, percent) = (&seen.broker_name, used_permille / 10);
+    let message = format!("the disk of member {ordinal} of {group} is {percent} % full");
+    (ConditionReason::DiskPressure, message)
 }
 
 /// Keeps the log ends of `previous` when nothing else has changed and they are recent enough.

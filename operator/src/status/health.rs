@@ -428,12 +428,9 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
             .known_brokers()
             .find(|(_, broker)| broker.disk_used_permille >= DISK_FULL_PERMILLE);
         if let Some((ordinal, broker)) = full {
-            let message = format!(
-                "the disk of member {ordinal} of {} is {} % full",
-                group.broker_name,
-                broker.disk_used_permille / 10
-            );
-            return set(Truth::True, R::DiskPressure, &message);
+            let (reason, message) =
+                super::durability::disk_pressure(group, ordinal, broker.disk_used_permille);
+            return set(Truth::True, reason, &message);
         }
     }
     let late = facts.plan.waits.iter().find(|wait| {

@@ -99,6 +99,15 @@ fn diverged_and_foreign_members_degrade_a_cluster_that_stays_available() {
 }
 
 #[test]
+fn a_volume_that_fails_because_it_is_full_is_reported_as_disk_pressure() {
+    let (status, _, _) = after(|world| {
+        broker(world, 1).store.storage_fault = Some("the store's disk is full".to_owned());
+        broker(world, 1).disk_used_permille = 950;
+    });
+    assert!(says(&status, T::Degraded, "True", R::DiskPressure));
+}
+
+#[test]
 fn storage_faults_and_damage_degrade_the_cluster_and_a_repair_is_only_an_event() {
     let (status, _, events) = after(|world| {
         broker(world, 1).store.storage_fault = Some("read-only file system".to_owned());

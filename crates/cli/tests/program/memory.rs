@@ -15,8 +15,8 @@ const TOPIC: &str = "large";
 const WARM_UP: usize = 3;
 /// Rounds in which it may not grow. Each brings more than 40 MiB.
 const ROUNDS: usize = 8;
-/// Requests within which memory must have come back.
-const SETTLE: usize = 1_000;
+/// Requests within which memory must have come back; the allocator returns freed pages after a delay.
+const SETTLE: usize = 20_000;
 /// Far above what allocators and the kernel keep, far below one round.
 const GROWTH_KIB_MAX: u64 = 48 * 1024;
 

@@ -209,9 +209,18 @@ impl<'a> Ballot<'a> {
             found.filter(|facts| counts(facts)).count()
         };
         let group = self.group;
-        let earlier = group.unsettled.as_ref();
+        // A replica takes over an epoch only after it has copied everything before it. That is as good as
+        // the master's own report of it, which a master that dies early never sends.
+        let mut of_set = group.set.iter().filter_map(|id| members.get(id));
+        let copied = of_set.any(|facts| counts(facts) && facts.epoch >= self.last_led_epoch());
+        let earlier = group.unsettled.as_ref().filter(|_| !copied);
         counted(&group.set) >= group.ack.electors_needed(group.set.len())
             && earlier.is_none_or(|set| counted(&set.members) >= set.needed)
+    }
+
+    /// The newest epoch that had a master. Losing a master without a successor takes one epoch.
+    fn last_led_epoch(&self) -> i32 {
+        self.group.epoch.get() - i32::from(self.group.master.is_none())
     }
 
     /// Whether each of these ids is heard or known to be gone. A volume that moved may be a copy of one that

@@ -21,6 +21,8 @@ use rmq_types::{
 /// A running member: it fences what it is told to.
 #[derive(Clone, Copy)]
 struct Member {
+    /// The newest epoch of its log.
+    epoch: i32,
     end: i64,
     may_lack: bool,
     report: MemberReport,
@@ -99,6 +101,7 @@ impl World {
         self.members.insert(
             broker,
             Member {
+                epoch: 1,
                 end,
                 may_lack: false,
                 report,
@@ -141,7 +144,7 @@ impl World {
                     group: group(),
                     broker: id(*broker),
                     connection: ConnectionId(*broker),
-                    epoch: 1,
+                    epoch: member.epoch,
                     max_offset: member.end,
                     priority: 0,
                     timeout_millis: None,
@@ -262,6 +265,27 @@ fn after_a_power_cut_of_all_members_the_longest_log_is_elected_once_all_are_back
     world.run(200);
     assert_eq!(world.master(), Some(3));
     assert!(world.group().history().last().unwrap().incomplete);
+}
+
+#[test]
+fn a_replica_that_has_reached_the_epoch_of_a_new_master_succeeds_it_before_that_is_recorded() {
+    for (epoch, successor) in [(3, Some(3)), (1, None)] {
+        let mut world = World::new(QUORUM);
+        world.kill_all();
+        for (broker, end) in [(1, 1020), (2, 1000), (3, 1000)] {
+            world.start(broker, end);
+        }
+        world.run(200);
+        assert_eq!((world.master(), world.group().epoch().get()), (Some(1), 3));
+        assert!(world.group().unsettled().is_some());
+        if epoch == 3 {
+            let copied = world.member(3);
+            (copied.epoch, copied.end) = (epoch, 1020);
+        }
+        world.kill(1);
+        world.run(60_000);
+        assert_eq!(world.master(), successor, "replica at epoch {epoch}");
+    }
 }
 
 #[test]

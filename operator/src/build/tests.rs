@@ -183,7 +183,7 @@ fn facts(addresses: &[(&str, &str)]) -> GroupFacts {
 
 fn compare(name: &str, objects: &[Object]) {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .join("build/golden")
+        .join("src/build/golden")
         .join(format!("{name}.yaml"));
     let text: Vec<_> = objects
         .iter()

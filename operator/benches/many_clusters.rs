@@ -8,7 +8,7 @@
 //! nobody's computer are judged here; `docs/performance.md` has the goals.
 //! Without `ROCKETMQ_BIN` it is `target/debug/rocketmq`.
 
-#[path = "../run/tests/api_server.rs"]
+#[path = "../src/run/tests/api_server.rs"]
 #[expect(dead_code, reason = "tests use more of it")]
 mod api_server;
 
@@ -157,7 +157,7 @@ impl Operator {
             .local_addr()?
             .to_string();
         let program = std::env::var("ROCKETMQ_BIN");
-        let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/debug/rocketmq");
+        let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/debug/rocketmq");
         let process = Command::new(program.as_deref().unwrap_or(root))
             .args([
                 "operator",

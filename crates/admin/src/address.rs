@@ -10,10 +10,15 @@ const DEFAULT_PORT: u16 = 9876;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
     /// No address at all.
-    #[error("no NameServer address given; expected host:port, several separated by ';'")]
+    #[error(
+        "no NameServer address given; expected host:port, with several addresses separated by ';'"
+    )]
     Empty,
     /// Something before the port that is no host.
-    #[error("{text:?} is no address: expected host:port, several separated by ';'")]
+    #[error(
+        "{text:?} is not a valid address: expected host:port, with several addresses separated by \
+         ';'"
+    )]
     Host {
         /// The part that is wrong.
         text: String,

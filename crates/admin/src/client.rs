@@ -108,7 +108,7 @@ impl AdminClient {
             match self.exchange(addr, cmd.clone()).await {
                 Ok(answer) => return Ok((addr.clone(), answer)),
                 Err(cause) => {
-                    tracing::debug!(%addr, %cause, "NameServer passed over");
+                    tracing::debug!(%addr, %cause, "skipping an unreachable NameServer");
                     causes.push(cause);
                 }
             }

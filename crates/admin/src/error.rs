@@ -21,7 +21,7 @@ pub enum AskError {
     #[error(transparent)]
     NoAnswer(#[from] CallError),
     /// The server answered with an error code.
-    #[error("{addr} answered request {request} with {} ({code}){}", response_code::name(*code), Remark(remark))]
+    #[error("{addr} rejected request {request} with {} ({code}){}", response_code::name(*code), Remark(remark))]
     Refused {
         /// Who refused.
         addr: String,
@@ -33,7 +33,7 @@ pub enum AskError {
         remark: String,
     },
     /// The answer's header lacks a field or has a wrong one.
-    #[error("{addr} answered request {request} with a broken header: {source}")]
+    #[error("{addr} responded to request {request} with a malformed header: {source}")]
     Header {
         /// Who answered.
         addr: String,
@@ -43,7 +43,7 @@ pub enum AskError {
         source: FieldError,
     },
     /// The answer's body is not what the request asks for.
-    #[error("{addr} answered request {request} with a broken body: {source}")]
+    #[error("{addr} responded to request {request} with a malformed body: {source}")]
     Body {
         /// Who answered.
         addr: String,
@@ -53,7 +53,7 @@ pub enum AskError {
         source: JsonError,
     },
     /// The answer's body holds no message records. Corruption, or a broker of another kind.
-    #[error("{addr} answered request {request} with bytes that are no message record: {source}")]
+    #[error("{addr} responded to request {request} with a malformed message record: {source}")]
     Record {
         /// Who answered.
         addr: String,
@@ -63,7 +63,7 @@ pub enum AskError {
         source: RecordError,
     },
     /// The answer's body is no properties text.
-    #[error("{addr} answered request {request} with a broken configuration: {source}")]
+    #[error("{addr} responded to request {request} with a malformed configuration: {source}")]
     Properties {
         /// Who answered.
         addr: String,
@@ -148,7 +148,7 @@ impl AskError {
 #[derive(Debug, thiserror::Error)]
 pub enum NameServerError {
     /// None of them gave an answer.
-    #[error("no NameServer answers at {}{}", addresses.join(", "), Causes(causes))]
+    #[error("no NameServer is reachable at {}{}", addresses.join(", "), Causes(causes))]
     NoneAnswers {
         /// All that were asked.
         addresses: Vec<String>,
@@ -159,7 +159,7 @@ pub enum NameServerError {
     #[error("NameServer {0}")]
     Refused(#[source] AskError),
     /// The topic is at no broker that is registered.
-    #[error("topic {topic} does not exist (NameServer {addr} knows no route for it)")]
+    #[error("topic {topic} does not exist (NameServer {addr} has no route for it)")]
     NoSuchTopic {
         /// The topic.
         topic: TopicName,
@@ -191,13 +191,13 @@ pub enum TargetError {
     #[error(transparent)]
     NameServer(#[from] NameServerError),
     /// No broker is registered at all.
-    #[error("no broker is registered at NameServer {addr}")]
+    #[error("no broker is registered with NameServer {addr}")]
     NoBroker {
         /// Who was asked.
         addr: String,
     },
     /// No cluster of that name.
-    #[error("there is no cluster {name}; known: {}", known.join(", "))]
+    #[error("there is no cluster {name}; known clusters: {}", known.join(", "))]
     NoSuchCluster {
         /// What was asked for.
         name: String,
@@ -211,7 +211,7 @@ pub enum TargetError {
         known: Vec<String>,
     },
     /// No broker group of that name.
-    #[error("there is no broker {name}; known: {}", known.join(", "))]
+    #[error("there is no broker {name}; known brokers: {}", known.join(", "))]
     NoSuchBroker {
         /// What was asked for.
         name: String,
@@ -245,7 +245,7 @@ pub enum SendError {
         problem: &'static str,
     },
     /// The properties are longer than any broker stores.
-    #[error("the properties have {bytes} bytes, at most {max} can be stored")]
+    #[error("the properties are {bytes} bytes long, but the limit is {max}")]
     PropertiesTooLong {
         /// Their length.
         bytes: usize,
@@ -256,7 +256,7 @@ pub enum SendError {
     #[error(transparent)]
     Broker(AskError),
     /// No answer came, so whether the message was stored is unknown.
-    #[error("{0}; the message may or may not be stored")]
+    #[error("{0}; the message may or may not have been stored")]
     Unknown(#[source] AskError),
 }
 
@@ -280,7 +280,7 @@ pub enum ReadError {
     #[error(transparent)]
     NameServer(#[from] NameServerError),
     /// The text is no message id.
-    #[error("{id:?} is no offset message id: {source}")]
+    #[error("{id:?} is not an offset message ID: {source}")]
     Id {
         /// The text.
         id: String,
@@ -337,10 +337,10 @@ pub enum FollowError {
         have: Vec<String>,
     },
     /// Where to begin could not be found out.
-    #[error("cannot tell where to begin: {0}")]
+    #[error("cannot determine the starting offset: {0}")]
     Start(#[source] AskError),
     /// No queue is left: each one was refused for good.
-    #[error("no queue of topic {topic} can be read any more; last: {last}")]
+    #[error("none of the queues of topic {topic} can be read any longer; last error: {last}")]
     AllEnded {
         /// The topic.
         topic: TopicName,
@@ -348,7 +348,7 @@ pub enum FollowError {
         last: AskError,
     },
     /// Progress could not be stored.
-    #[error("cannot store the progress of group {group}: {source}")]
+    #[error("cannot commit the offsets of group {group}: {source}")]
     Commit {
         /// The group.
         group: GroupName,
@@ -364,7 +364,7 @@ pub enum OffsetError {
     #[error(transparent)]
     NameServer(#[from] NameServerError),
     /// An offset is of one queue, so the queue must be named.
-    #[error("an offset belongs to one queue: name the broker and the queue")]
+    #[error("an offset applies to a single queue, so the broker and the queue are required")]
     QueueNeeded,
     /// The topic is not on that broker.
     #[error("topic {topic} is not on broker {broker}; it is on {}", have.join(", "))]

@@ -46,8 +46,11 @@ impl std::fmt::Display for Unreadable {
         match self {
             Self::Lz4 => f.write_str("compressed with LZ4, which this tool cannot read"),
             Self::Zstd => f.write_str("compressed with Zstandard, which this tool cannot read"),
-            Self::Broken => f.write_str("marked as compressed, but its bytes are not"),
-            Self::TooLarge(max) => write!(f, "compressed, and longer than {max} bytes inflated"),
+            Self::Broken => f.write_str("marked as compressed, but cannot be decompressed"),
+            Self::TooLarge(max) => write!(
+                f,
+                "compressed, and larger than {max} bytes when decompressed"
+            ),
         }
     }
 }

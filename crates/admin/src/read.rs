@@ -116,7 +116,7 @@ impl AdminClient {
             .filter(|message| message.commit_log_offset == parsed.offset)
             .ok_or_else(|| ReadError::NoMessage {
                 place: format!("commit log offset {} of {addr}", parsed.offset),
-                why: "the broker answered without one".to_owned(),
+                why: "the broker returned no message".to_owned(),
             })
     }
 

@@ -197,7 +197,9 @@ impl Sender {
                 self.queues = choose(&route, &self.to).unwrap_or_default();
                 self.route = route;
             }
-            Err(cause) => tracing::debug!(%cause, "the route is kept as it was"),
+            Err(cause) => {
+                tracing::debug!(%cause, "cannot refresh the route; keeping the previous one")
+            }
         }
     }
 
@@ -309,7 +311,7 @@ fn check_property(name: &str, value: &str) -> Result<(), SendError> {
     } else if value.is_empty() {
         "its value is empty"
     } else if name.bytes().chain(value.bytes()).any(separates) {
-        "it holds the control character 1 or 2, which separate properties"
+        "it contains the control character 0x01 or 0x02, which are property separators"
     } else {
         return Ok(());
     };

@@ -253,7 +253,10 @@ mod tests {
         assert_eq!(error.to_string(), "there are 2 clusters: c1, c2");
         let scope = Scope::Cluster(ClusterName::parse("c3").unwrap());
         let error = resolve(&info(), &scope, "ns").unwrap_err();
-        assert_eq!(error.to_string(), "there is no cluster c3; known: c1, c2");
+        assert_eq!(
+            error.to_string(),
+            "there is no cluster c3; known clusters: c1, c2"
+        );
     }
 
     #[test]
@@ -278,7 +281,7 @@ mod tests {
             let error = resolve(&ClusterInfo::default(), &scope, "ns:9876").unwrap_err();
             assert_eq!(
                 error.to_string(),
-                "no broker is registered at NameServer ns:9876"
+                "no broker is registered with NameServer ns:9876"
             );
         }
     }

@@ -100,7 +100,7 @@ impl AdminClient {
         let forget = request(request_code::DELETE_KV_CONFIG, &order);
         for answer in self.ask_every_name_server(&forget).await {
             if let Err(error) = answer.outcome {
-                tracing::debug!(%topic, %error, "order configuration not removed");
+                tracing::debug!(%topic, %error, "cannot remove the topic's order configuration");
             }
         }
         TopicDeletion {

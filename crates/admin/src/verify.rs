@@ -29,7 +29,7 @@ pub enum VerifyError {
     #[error(transparent)]
     Ask(#[from] AskError),
     /// It forgot the pass.
-    #[error("the broker restarted while it verified its log; run the command again")]
+    #[error("the broker restarted while verifying its log; run the command again")]
     Restarted,
     /// The pass failed there.
     #[error("{0}")]

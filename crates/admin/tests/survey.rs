@@ -77,7 +77,10 @@ async fn a_cluster_that_is_not_there_is_told_with_those_that_are() {
     let cluster = cluster_of(&["a"]);
     let name = ClusterName::parse("nowhere").unwrap();
     let error = cluster.client().survey(Some(&name)).await.unwrap_err();
-    assert_eq!(error.to_string(), "there is no cluster nowhere; known: c");
+    assert_eq!(
+        error.to_string(),
+        "there is no cluster nowhere; known clusters: c"
+    );
 }
 
 #[tokio::test]

@@ -347,7 +347,11 @@ async fn offsets_are_reset_by_time_on_all_queues_and_by_offset_on_one_only() {
         .reset_offsets(&group("g"), &topic("T"), None, to)
         .await
         .unwrap_err();
-    assert!(error.to_string().contains("name the broker and the queue"));
+    assert!(
+        error
+            .to_string()
+            .contains("the broker and the queue are required")
+    );
     let queue = rmq_admin::Queue {
         broker: "z".into(),
         id: 0,

@@ -11,13 +11,13 @@ use clap::{Args, Subcommand, ValueEnum};
 
 pub use compare::{CompareArgs, Workload};
 
-/// Measure a broker or a NameServer.
+/// Benchmark a broker, proxy or NameServer
 #[derive(Clone, Debug, Args)]
 pub struct BenchArgs {
     /// What to measure.
     #[command(subcommand)]
     pub command: BenchCommand,
-    /// How to print the result.
+    /// Output format
     #[arg(short, long, global = true, value_enum, default_value_t = Output::Table)]
     pub output: Output,
 }
@@ -25,56 +25,59 @@ pub struct BenchArgs {
 /// Form of the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// A table for people.
+    /// Human-readable table
     Table,
-    /// One JSON document for scripts.
+    /// One JSON document for scripts
     Json,
 }
 
 /// The measurements.
 #[derive(Clone, Debug, Subcommand)]
 pub enum BenchCommand {
-    /// Send messages, closed loop or at a fixed rate.
+    /// Send messages, in a closed loop or at a fixed rate
     Send(SendArgs),
-    /// Fill a topic, then pull it over and over.
+    /// Fill a topic, then pull its messages repeatedly
     Pull(PullArgs),
     /// Fill a topic, then pop from it and acknowledge each message.
     Pop(PullArgs),
-    /// Pop messages, acknowledge none, and see what they cost and how they come back.
+    /// Pop messages without acknowledging them, and measure their memory cost and redelivery
     Expire(ExpireArgs),
-    /// Send through a gateway, then receive and acknowledge each message, as 5.x clients do.
+    /// Send through a proxy, then receive and acknowledge each message, as 5.x clients do
     Grpc(GrpcArgs),
-    /// Ask a NameServer for routes.
+    /// Query a NameServer for routes
     Route(RouteArgs),
-    /// Time from sending to arrival at a waiting consumer, on an idle broker.
+    /// Measure the time from a send to its delivery to a waiting consumer, on an idle broker
     Latency(LatencyArgs),
-    /// Create many topics, then send over all of them.
+    /// Create many topics, then send to all of them
     Topics(TopicsArgs),
-    /// Run the floor broker: it does the least work that answers a send, a pull or a route query.
+    /// Run the floor broker, a baseline that does the minimum work to serve a send, pull or route
+    /// query
     Floor(FloorArgs),
-    /// Run one workload against two servers in turn and print how they compare.
+    /// Run one workload against two servers alternately and compare the results
     Compare(CompareArgs),
 }
 
 /// Options of every load.
 #[derive(Clone, Debug, Args)]
 pub struct LoadArgs {
-    /// Connections.
+    /// Number of connections
     #[arg(short = 'c', long, default_value_t = 64)]
     pub connections: usize,
-    /// Requests in flight on each connection.
+    /// Number of requests in flight on each connection
     #[arg(short = 'w', long, default_value_t = 1)]
     pub inflight: usize,
-    /// Requests a second over all connections (open loop); without it, as fast as answers come.
+    /// Requests per second across all connections (open loop) [default: as fast as the server
+    /// responds]
     #[arg(long)]
     pub rate: Option<f64>,
-    /// How long to measure.
+    /// Duration of the measurement
     #[arg(short, long, default_value = "10s", value_parser = duration)]
     pub duration: Duration,
-    /// How long to run before measuring.
+    /// Duration of the warm-up before the measurement
     #[arg(long, default_value = "2s", value_parser = duration)]
     pub warmup: Duration,
-    /// Process of the server, for CPU and memory; found by its port on this computer if left out.
+    /// Process ID of the server, for CPU and memory usage [default: the local process that listens
+    /// on the port]
     #[arg(long)]
     pub pid: Option<u32>,
 }
@@ -85,19 +88,19 @@ pub struct MessageArgs {
     /// Body size in bytes.
     #[arg(short, long, default_value_t = 1024)]
     pub size: usize,
-    /// Topic; with more than one, the prefix of their names.
+    /// Topic name, or the name prefix if there are several topics
     #[arg(long, default_value = "bench")]
     pub topic: String,
     /// Number of topics.
     #[arg(long, default_value_t = 1)]
     pub topics: usize,
-    /// Queues of each topic.
+    /// Number of queues per topic
     #[arg(short, long, default_value_t = 8)]
     pub queues: u32,
-    /// Messages in one request.
+    /// Number of messages per request
     #[arg(short, long, default_value_t = 1)]
     pub batch: usize,
-    /// Use topics as they are instead of creating them.
+    /// Use existing topics instead of creating them
     #[arg(long)]
     pub no_create: bool,
 }
@@ -105,7 +108,7 @@ pub struct MessageArgs {
 /// Options of `bench send`.
 #[derive(Clone, Debug, Args)]
 pub struct SendArgs {
-    /// Broker.
+    /// Address of the broker
     #[arg(default_value = "127.0.0.1:10911")]
     pub addr: String,
     /// The load.
@@ -114,11 +117,11 @@ pub struct SendArgs {
     /// The messages.
     #[command(flatten)]
     pub message: MessageArgs,
-    /// Check that the queues grew by exactly what was acknowledged.
+    /// Check that the queues grew by exactly the number of acknowledged messages
     #[arg(long)]
     pub verify: bool,
-    /// Fill the commit log first, so that it goes on to its next file in the middle of the measured
-    /// time. Needs --rate, to know where that is.
+    /// Fill the commit log first, so that it rolls over to a new file halfway through the
+    /// measurement; requires --rate to predict that point
     #[arg(long, requires = "rate")]
     pub across_roll: bool,
 }
@@ -126,7 +129,7 @@ pub struct SendArgs {
 /// Options of `bench pull` and `bench pop`.
 #[derive(Clone, Debug, Args)]
 pub struct PullArgs {
-    /// Broker.
+    /// Address of the broker
     #[arg(default_value = "127.0.0.1:10911")]
     pub addr: String,
     /// The load.
@@ -146,7 +149,7 @@ pub struct ExpireArgs {
     /// Where and how many: --fill messages are sent and popped.
     #[command(flatten)]
     pub pull: PullArgs,
-    /// How long they are invisible; all must be popped within that time.
+    /// Invisible time of popped messages; all messages must be popped within this time
     #[arg(long, default_value = "30s", value_parser = duration)]
     pub invisible: Duration,
 }
@@ -154,34 +157,35 @@ pub struct ExpireArgs {
 /// What `bench grpc` measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum GrpcPart {
-    /// Sends.
+    /// Send messages
     Send,
-    /// Receives, with an ack for each message; alone it begins with what the topic has.
+    /// Receive and acknowledge each message; when run alone, starts with the topic's existing
+    /// messages
     Receive,
 }
 
 /// Options of `bench grpc`.
 #[derive(Clone, Debug, Args)]
 pub struct GrpcArgs {
-    /// Gateway.
+    /// Address of the proxy
     #[arg(default_value = "127.0.0.1:8081")]
     pub addr: String,
     /// The load.
     #[command(flatten)]
     pub load: LoadArgs,
-    /// Broker where topic and group are made.
+    /// Address of the broker on which the topic and the consumer group are created
     #[arg(long, default_value = "127.0.0.1:10911")]
     pub broker: String,
-    /// Only one of the two measurements.
+    /// Run only one of the two measurements
     #[arg(long, value_enum)]
     pub part: Option<GrpcPart>,
     /// Body size in bytes.
     #[arg(short, long, default_value_t = 1024)]
     pub size: usize,
-    /// Topic.
+    /// Topic name
     #[arg(long, default_value = "bench-grpc")]
     pub topic: String,
-    /// Queues of the topic.
+    /// Number of queues in the topic
     #[arg(short, long, default_value_t = 8)]
     pub queues: u32,
 }
@@ -189,13 +193,13 @@ pub struct GrpcArgs {
 /// Options of what is pulled.
 #[derive(Clone, Debug, Args)]
 pub struct PullShape {
-    /// Messages asked for in one pull.
+    /// Maximum number of messages per request
     #[arg(short, long, default_value_t = 32)]
     pub max: u32,
-    /// Messages to send before pulling; 0 pulls what is there.
+    /// Number of messages to send first; 0 uses the existing messages
     #[arg(long, default_value_t = 200_000)]
     pub fill: u64,
-    /// Consumer group.
+    /// Consumer group name
     #[arg(long, default_value = "bench-consumer")]
     pub group: String,
 }
@@ -203,22 +207,22 @@ pub struct PullShape {
 /// Options of `bench route`.
 #[derive(Clone, Debug, Args)]
 pub struct RouteArgs {
-    /// NameServer.
+    /// Address of the NameServer
     #[arg(default_value = "127.0.0.1:9876")]
     pub addr: String,
     /// The load.
     #[command(flatten)]
     pub load: LoadArgs,
-    /// Topic; with more than one, the prefix of their names.
+    /// Topic name, or the name prefix if there are several topics
     #[arg(long, default_value = "bench")]
     pub topic: String,
-    /// Number of topics asked for.
+    /// Number of topics to query
     #[arg(long, default_value_t = 1)]
     pub topics: usize,
-    /// Queues of each topic registered.
+    /// Number of queues per registered topic
     #[arg(short, long, default_value_t = 8)]
     pub queues: u32,
-    /// Register a made-up broker that has the topics first.
+    /// First register a fake broker that hosts the topics
     #[arg(long)]
     pub register: bool,
 }
@@ -226,28 +230,28 @@ pub struct RouteArgs {
 /// Options of `bench latency`.
 #[derive(Clone, Debug, Args)]
 pub struct LatencyArgs {
-    /// Broker.
+    /// Address of the broker
     #[arg(default_value = "127.0.0.1:10911")]
     pub addr: String,
     /// Body size in bytes.
     #[arg(short, long, default_value_t = 1024)]
     pub size: usize,
-    /// Topic.
+    /// Topic name
     #[arg(long, default_value = "bench-latency")]
     pub topic: String,
-    /// Messages measured.
+    /// Number of messages to measure
     #[arg(short = 'n', long, default_value_t = 1000)]
     pub count: u32,
-    /// Rest between two messages.
+    /// Pause between messages
     #[arg(long, default_value = "5ms", value_parser = duration)]
     pub gap: Duration,
-    /// Consumer group.
+    /// Consumer group name
     #[arg(long, default_value = "bench-consumer")]
     pub group: String,
-    /// The consumer waits in a pop instead of a pull
+    /// Consume with pop instead of pull
     #[arg(long)]
     pub pop: bool,
-    /// Process of the server, for CPU and memory.
+    /// Process ID of the server, for CPU and memory usage
     #[arg(long)]
     pub pid: Option<u32>,
 }
@@ -255,7 +259,7 @@ pub struct LatencyArgs {
 /// Options of `bench topics`.
 #[derive(Clone, Debug, Args)]
 pub struct TopicsArgs {
-    /// Broker.
+    /// Address of the broker
     #[arg(default_value = "127.0.0.1:10911")]
     pub addr: String,
     /// The load after the topics were created.
@@ -264,13 +268,13 @@ pub struct TopicsArgs {
     /// Body size in bytes.
     #[arg(short, long, default_value_t = 1024)]
     pub size: usize,
-    /// Prefix of the topics' names.
+    /// Prefix of the topic names
     #[arg(long, default_value = "bench-many")]
     pub topic: String,
     /// Number of topics.
     #[arg(long, default_value_t = 10_000)]
     pub topics: usize,
-    /// Queues of each topic.
+    /// Number of queues per topic
     #[arg(short, long, default_value_t = 8)]
     pub queues: u32,
 }
@@ -278,31 +282,31 @@ pub struct TopicsArgs {
 /// When the floor broker answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum FlushMode {
-    /// Once the body is copied in memory.
+    /// Respond once the body is copied to memory
     Async,
-    /// Once it is on disk: one fdatasync for all requests of a round.
+    /// Respond once the body is on disk, with one fdatasync per batch of requests
     Sync,
 }
 
 /// Options of `bench floor`.
 #[derive(Clone, Debug, Args)]
 pub struct FloorArgs {
-    /// Where to listen; port 0 takes a free one. The address is printed on the first line.
+    /// Listen address, which is printed on the first line; port 0 selects a free port
     #[arg(long, default_value = "127.0.0.1:10921")]
     pub addr: String,
-    /// When to answer.
+    /// When to respond to a send
     #[arg(long, value_enum, default_value_t = FlushMode::Async)]
     pub flush: FlushMode,
-    /// File for sync flush; it is made ready before listening and reused in a circle.
+    /// File for sync flush; it is preallocated before listening and reused as a ring buffer
     #[arg(long, default_value = "bench-floor.log")]
     pub file: PathBuf,
-    /// Bytes of the file or memory area.
+    /// Size of the file or memory buffer in bytes
     #[arg(long, default_value_t = 256 * 1024 * 1024)]
     pub area: usize,
-    /// Body size of the messages that pulls are answered with.
+    /// Body size of the messages returned to pulls, in bytes
     #[arg(short, long, default_value_t = 1024)]
     pub size: usize,
-    /// End when standard input ends (used by `compare`).
+    /// Exit when standard input closes (used by `compare`)
     #[arg(long, hide = true)]
     pub until_stdin_ends: bool,
 }
@@ -318,7 +322,7 @@ fn duration(text: &str) -> Result<Duration, String> {
     };
     let number: f64 = digits
         .parse()
-        .map_err(|_| format!("{digits} is no number"))?;
+        .map_err(|_| format!("{digits} is not a number"))?;
     Duration::try_from_secs_f64(number * unit).map_err(|error| error.to_string())
 }
 

@@ -31,7 +31,7 @@ impl Server {
 
     /// Starts a floor broker from this program; its address is on its first line.
     pub(crate) fn floor(args: &CompareArgs) -> Result<(Self, SocketAddr)> {
-        let program = std::env::current_exe().context("cannot find this program")?;
+        let program = std::env::current_exe().context("cannot find the path of this binary")?;
         // What stood before `compare` leads to the other sub-commands too: `rocketmq bench`.
         let before = std::env::args().skip(1).take_while(|arg| arg != "compare");
         let flush = match args.floor_flush {
@@ -60,7 +60,7 @@ impl Server {
         let stdout = child
             .stdout
             .take()
-            .context("the floor broker has no output")?;
+            .context("cannot read the floor broker's standard output")?;
         let server = Self {
             child,
             _stdin: stdin,
@@ -79,7 +79,7 @@ impl Server {
     pub(crate) fn command(command: &str, addr: SocketAddr) -> Result<Self> {
         ensure!(
             TcpStream::connect(addr).is_err(),
-            "something listens on {addr} already"
+            "another process is already listening on {addr}"
         );
         let child = Command::new("sh")
             .arg("-c")
@@ -95,11 +95,11 @@ impl Server {
         let start = Instant::now();
         while TcpStream::connect_timeout(&addr, Duration::from_secs(1)).is_err() {
             if let Some(status) = server.child.try_wait()? {
-                bail!("the broker ended with {status} before it listened on {addr}");
+                bail!("the broker exited with {status} before listening on {addr}");
             }
             ensure!(
                 start.elapsed() < READY_MAX,
-                "the broker does not listen on {addr}"
+                "timed out waiting for the broker to listen on {addr}"
             );
             rest(Duration::from_millis(20));
         }

@@ -36,7 +36,7 @@ struct Outcome {
 
 /// `bench compare`.
 pub(crate) fn run(args: &CompareArgs, output: Output) -> Result<()> {
-    ensure!(args.rounds > 0, "needs at least one round");
+    ensure!(args.rounds > 0, "--rounds must be at least 1");
     let mut ours = Side::new(args, &address(args), &args.broker, args.load.pid)?;
     let command = args.command.as_deref();
     let broker = command
@@ -70,9 +70,9 @@ fn address(args: &CompareArgs) -> String {
 
 fn measure(args: &CompareArgs, ours: &Side, reference: &Side) -> Result<Outcome> {
     let run_ours = || ours.measure().context("the measured server");
-    let run_reference = || reference.measure().context("the reference");
+    let run_reference = || reference.measure().context("the reference server");
     ours.prepare().context("the measured server")?;
-    reference.prepare().context("the reference")?;
+    reference.prepare().context("the reference server")?;
     // The first runs warm both up and do not count.
     run_ours()?;
     let mut before = run_reference()?;
@@ -93,7 +93,8 @@ fn measure(args: &CompareArgs, ours: &Side, reference: &Side) -> Result<Outcome>
     }
     ensure!(
         !pairs.is_empty(),
-        "every pair was disturbed: the reference drifted more than {} % each time",
+        "every pair of runs was discarded because the reference drifted by more than {} %; stop \
+         other load on this host or raise --drift",
         args.drift
     );
     let runs: Vec<_> = pairs.iter().map(|pair| pair.ours.clone()).collect();
@@ -138,7 +139,7 @@ fn print(outcome: &Outcome, output: Output) -> Result<()> {
                 thousands(value)
             }
         };
-        let known = |value: Option<String>| value.unwrap_or_else(|| "not known".to_owned());
+        let known = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
         let ratios = row.ratio_min.zip(row.ratio_max);
         table.add_row(vec![
             row.figure.to_owned(),

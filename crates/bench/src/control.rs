@@ -27,10 +27,10 @@ pub(crate) struct Control {
 pub(crate) fn resolve(addr: &str) -> Result<SocketAddr> {
     let mut found = addr
         .to_socket_addrs()
-        .with_context(|| format!("{addr} is no address"))?;
+        .with_context(|| format!("{addr} is not a valid address"))?;
     found
         .next()
-        .with_context(|| format!("{addr} has no address"))
+        .with_context(|| format!("{addr} does not resolve to any address"))
 }
 
 impl Control {
@@ -53,7 +53,10 @@ impl Control {
                 self.unread.advance(consumed);
                 return Ok(cmd);
             }
-            let count = self.stream.read(&mut chunk).context("no answer")?;
+            let count = self
+                .stream
+                .read(&mut chunk)
+                .context("no response from the server")?;
             ensure!(count > 0, "the server closed the connection");
             self.unread
                 .extend_from_slice(chunk.get(..count).unwrap_or_default());
@@ -63,7 +66,7 @@ impl Control {
     /// One request and its answer; an answer other than success is an error.
     pub(crate) fn call(&mut self, cmd: Command) -> Result<Command> {
         let mut answers = self.call_all(vec![cmd], |_| {})?;
-        answers.pop().context("no answer")
+        answers.pop().context("no response from the server")
     }
 
     /// Many requests, their answers in the same order. `each` is told how many are answered.
@@ -89,7 +92,7 @@ impl Control {
             };
             if answer.code != 0 {
                 let remark = answer.remark.as_deref().unwrap_or("no remark");
-                bail!("request {code} was answered with {}: {remark}", answer.code);
+                bail!("request {code} failed with code {}: {remark}", answer.code);
             }
             if let Some(slot) = answers.get_mut(place) {
                 *slot = Some(answer);
@@ -156,10 +159,10 @@ impl Control {
                 let offset = answer
                     .ext
                     .get("offset")
-                    .context("an answer without offset")?;
+                    .context("the response has no offset")?;
                 offset
                     .parse()
-                    .with_context(|| format!("offset {offset} is no number"))
+                    .with_context(|| format!("offset {offset} is not a number"))
             })
             .collect()
     }

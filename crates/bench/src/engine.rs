@@ -143,7 +143,7 @@ struct Engine<'a, T> {
 pub(crate) fn run<T: Traffic>(plan: &Plan, traffic: &mut T) -> Result<Measured> {
     ensure!(
         plan.connections > 0 && plan.inflight > 0,
-        "needs a connection and a request on it"
+        "--connections and --inflight must be at least 1"
     );
     let mut poll = Poll::new()?;
     let timer = Timer::new(poll.registry(), TIMER)?;
@@ -297,7 +297,9 @@ impl<T: Traffic> Engine<'_, T> {
         let (traffic, measured, waiting) =
             (&mut *self.traffic, &mut self.measured, &mut self.waiting);
         let outcome = line.conn.read(scratch, |_, frame| {
-            let reply = Reply::scan(frame).ok_or_else(|| io::Error::other("not a reply"))?;
+            let reply = Reply::scan(frame).ok_or_else(|| {
+                io::Error::other("the server sent a frame that is not a response")
+            })?;
             let place = (reply.opaque - OPAQUE_FIRST) as usize;
             let Some(due) = due.get(place) else {
                 return Ok(());

@@ -101,7 +101,10 @@ impl Floor {
                 }
             }
             if self.desk.log.holds_answers() {
-                self.desk.log.commit().context("cannot flush")?;
+                self.desk
+                    .log
+                    .commit()
+                    .context("cannot flush the log file")?;
                 for event in &*events {
                     self.flush(event.token().0);
                 }
@@ -118,7 +121,7 @@ impl Floor {
             let stream = match self.listener.accept() {
                 Ok((stream, _)) => stream,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-                Err(error) => return Err(error).context("cannot accept"),
+                Err(error) => return Err(error).context("cannot accept a connection"),
             };
             let index = self
                 .conns
@@ -273,7 +276,7 @@ mod tests {
             });
             let empty = match &report {
                 Ok(report) => report.is_clean() && report.requests == 0,
-                Err(error) => error.to_string().starts_with("no message came"),
+                Err(error) => error.to_string().starts_with("no messages were"),
             };
             if !empty || duration > Duration::from_secs(5) {
                 return report.unwrap();

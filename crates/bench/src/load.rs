@@ -63,7 +63,7 @@ pub(crate) fn fill_plan(addr: SocketAddr, requests: u64) -> Plan {
 fn reading(plan: Plan, measured: &Measured) -> Result<Report> {
     ensure!(
         measured.messages > 0 || !measured.errors.is_empty(),
-        "no message came in the measured time: use --fill, or a longer --duration"
+        "no messages were received during the measurement: use --fill, or a longer --duration"
     );
     let address = plan.addr.to_string();
     Ok(Report::of(plan.title, address, plan.pid, measured))

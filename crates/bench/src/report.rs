@@ -225,15 +225,15 @@ pub(crate) fn print_expiry(expiry: &Expiry, output: Output) -> Result<()> {
         table.add_row(vec![name.to_owned(), value]);
     };
     row("popped", thousands(expiry.messages as f64));
-    row("popping took", format!("{:.1} s", expiry.taken_seconds));
-    row("came back", thousands(expiry.came_back as f64));
-    row("came twice", thousands(expiry.came_twice as f64));
+    row("time to pop", format!("{:.1} s", expiry.taken_seconds));
+    row("redelivered", thousands(expiry.came_back as f64));
+    row("redelivered twice", thousands(expiry.came_twice as f64));
     let last = expiry.last_seconds_after_its_time;
-    row("last after its time", format!("{last:.1} s"));
+    row("delay of last redelivery", format!("{last:.1} s"));
     if let Some(bytes) = expiry.bytes_in_flight {
-        row("memory a message in flight", format!("{bytes:.0} B"));
+        row("memory per in-flight message", format!("{bytes:.0} B"));
     }
-    writeln!(out, "messages without acknowledgement at {}", expiry.target)?;
+    writeln!(out, "unacknowledged messages at {}", expiry.target)?;
     writeln!(out, "{table}")?;
     Ok(())
 }
@@ -271,7 +271,7 @@ fn table(report: &Report) -> Table {
     if let Some(lag) = &report.replica_lag {
         let (p50, p99, max) = (lag.p50_millis, lag.p99_millis, lag.max_millis);
         row(
-            "replicas behind",
+            "replica lag",
             format!("p50 {p50} ms, p99 {p99} ms, max {max} ms"),
         );
     }
@@ -280,7 +280,7 @@ fn table(report: &Report) -> Table {
         let (lost, open) = (report.lost_connections, report.unanswered);
         row(
             "lost",
-            format!("{lost} connections, {open} requests without an answer"),
+            format!("{lost} connections, {open} requests without a response"),
         );
     }
     if let Some(stored) = report.stored {
@@ -322,7 +322,7 @@ fn usage_rows(report: &Report, row: &mut impl FnMut(&str, String)) {
         row("generator CPU", format!("{own:.2} µs/message"));
     }
     if let Some(stolen) = report.stolen_cpu_percent.filter(|stolen| *stolen >= 1.0) {
-        row("CPU taken by the host", format!("{stolen:.0} % of a core"));
+        row("CPU steal", format!("{stolen:.0} % of a core"));
     }
 }
 
@@ -341,12 +341,12 @@ fn stall_rows(stalls: &Stalls, row: &mut impl FnMut(&str, String)) {
     }
     if stalls.own_pauses > 0 {
         text = format!(
-            "{text}; {} times this generator itself was not running",
+            "{text}; the load generator itself was paused {} times",
             stalls.own_pauses
         );
     }
     let limit = stalls.limit_millis;
-    row(&format!("no answer for {limit:.0} ms"), text);
+    row(&format!("no response for {limit:.0} ms"), text);
     row(
         &format!("requests above {limit:.0} ms"),
         stalls.slow_requests.to_string(),
@@ -356,7 +356,7 @@ fn stall_rows(stalls: &Stalls, row: &mut impl FnMut(&str, String)) {
 fn log_span(span: &LogSpan) -> String {
     let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
     let rolls = match (span.rolls, span.first_roll_seconds) {
-        (None, _) => "size of its files not known".to_owned(),
+        (None, _) => "file size unknown".to_owned(),
         (Some(rolls), Some(second)) => format!("{rolls} new files, the first at {second:.1} s"),
         (Some(rolls), None) => format!("{rolls} new files"),
     };

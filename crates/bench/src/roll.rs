@@ -102,8 +102,8 @@ fn missing(end: u64, segment: u64, ahead: u64) -> u64 {
 
 /// Fills the log until the middle of the window of a run like this one will meet the end of a file.
 pub(crate) fn fill(addr: SocketAddr, load: &LoadArgs, message: &MessageArgs) -> Result<()> {
-    let rate = load.rate.context("needs a rate")?;
-    let ask = || LogEnd::ask(addr).context("the broker does not tell where its commit log ends");
+    let rate = load.rate.context("--across-roll requires --rate")?;
+    let ask = || LogEnd::ask(addr).context("the broker did not report the end of its commit log");
     let seconds = load.warmup.as_secs_f64() + load.duration.as_secs_f64() / 2.0;
     let ahead_messages = rate * message.batch as f64 * seconds;
     let filler = MessageArgs {
@@ -116,7 +116,7 @@ pub(crate) fn fill(addr: SocketAddr, load: &LoadArgs, message: &MessageArgs) -> 
     for _ in 0..FILL_STEPS {
         let segment = end
             .segment
-            .context("the broker does not tell the size of its commit log files")?;
+            .context("the broker did not report the size of its commit log files")?;
         let ahead = (ahead_messages * each as f64) as u64;
         let requests = missing(end.offset, segment, ahead) * 9 / 10 / (each * FILL_BATCH as u64);
         if requests == 0 {
@@ -125,7 +125,7 @@ pub(crate) fn fill(addr: SocketAddr, load: &LoadArgs, message: &MessageArgs) -> 
         let filled = engine::run(&fill_plan(addr, requests), &mut sends).context("filling")?;
         ensure!(
             filled.errors.is_empty() && filled.acknowledged > 0,
-            "filling failed: {:?} {}",
+            "cannot fill the commit log: {:?} {}",
             filled.errors,
             filled.first_error.unwrap_or_default()
         );

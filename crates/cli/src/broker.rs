@@ -18,27 +18,30 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Where Java's broker finds its zone; counts if the file names none.
-const ZONE_VARIABLE: &str = "ROCKETMQ_ZONE";
+pub(crate) const ZONE_VARIABLE: &str = "ROCKETMQ_ZONE";
+/// Sets `expectedMembers` if the file does not.
+pub(crate) const MEMBERS_VARIABLE: &str = "ROCKETMQ_EXPECTED_MEMBERS";
 
 /// `rocketmq broker`
 #[derive(Debug, clap::Args)]
 pub(crate) struct BrokerArgs {
     #[command(flatten)]
     role: RoleArgs,
-    /// NameServers, separated by semicolons: host:9876;host:9876 [default: namesrvAddr of the
-    /// file, or the variable NAMESRV_ADDR]
+    /// NameServer addresses, such as host1:9876;host2:9876 [default: namesrvAddr in the
+    /// configuration file, or the NAMESRV_ADDR environment variable]
     #[arg(short = 'n', long, alias = "namesrvAddr", value_name = "ADDRS")]
     namesrv_addr: Option<String>,
-    /// Controllers, which say who is master, separated by semicolons: host:9878;host:9878
+    /// Addresses of the controllers that elect the master, such as host1:9878;host2:9878
     #[arg(long, value_name = "ADDRS")]
     controllers: Option<String>,
-    /// Address or name that clients are told, if it is not the address listened on (brokerIP1)
+    /// IP address or host name to advertise to clients, if it differs from the listen address
+    /// (brokerIP1)
     #[arg(long, value_name = "HOST", value_parser = advertised)]
     advertise: Option<String>,
-    /// Serve clients of gRPC in this process too (proxyMode LOCAL)
+    /// Run a proxy for gRPC clients in this process (proxyMode LOCAL)
     #[arg(long)]
     enable_proxy: bool,
-    /// Configuration of that proxy: Java's rmq-proxy.json, or YAML
+    /// Configuration file of the embedded proxy: Java's rmq-proxy.json, or YAML
     #[arg(long, alias = "pc", value_name = "FILE", requires = "enable_proxy")]
     proxy_config: Option<PathBuf>,
 }
@@ -94,7 +97,7 @@ pub(crate) fn run(args: &BrokerArgs) -> anyhow::Result<()> {
         };
         match Box::pin(Proxy::start(options, Arc::new(SystemClock))).await {
             Ok(gateway) => {
-                tracing::info!(address = %gateway.local_addr(), "clients of gRPC are served");
+                tracing::info!(address = %gateway.local_addr(), "serving gRPC clients");
                 let gateway = Some(gateway);
                 Ok(Server { broker, gateway })
             }
@@ -110,7 +113,7 @@ pub(crate) fn run(args: &BrokerArgs) -> anyhow::Result<()> {
 fn advertised(text: &str) -> Result<String, String> {
     let host = text.split('/').next().unwrap_or_default().trim();
     if host.is_empty() {
-        return Err("no address is there (yet)".to_owned());
+        return Err("the address is empty; it may not have been assigned yet".to_owned());
     }
     Ok(host.to_owned())
 }
@@ -146,7 +149,7 @@ fn configure(args: &BrokerArgs) -> anyhow::Result<Outcome<Settings>> {
     }
     role::fall_back_on(&mut sources, role::NAMESRV_VARIABLE, "namesrvAddr");
     role::fall_back_on(&mut sources, ZONE_VARIABLE, "zoneName");
-    role::fall_back_on(&mut sources, "ROCKETMQ_EXPECTED_MEMBERS", "expectedMembers");
+    role::fall_back_on(&mut sources, MEMBERS_VARIABLE, "expectedMembers");
     Ok(rmq_broker::config::read(&sources)?)
 }
 
@@ -167,7 +170,7 @@ fn ip(key: &str, text: &str) -> anyhow::Result<IpAddr> {
         return Ok(Ipv4Addr::UNSPECIFIED.into());
     }
     text.parse()
-        .with_context(|| format!("{key}={text} is no IP address"))
+        .with_context(|| format!("{key}={text} is not an IP address"))
 }
 
 struct Server {
@@ -294,7 +297,7 @@ mod tests {
             assert!(has(&text, &format!("brokerIP1={told}")), "{text}");
             assert!(!has(&text, &format!("brokerIP2={told}")) || told.starts_with('1'));
         }
-        assert!(advertised("").unwrap_err().contains("no address"));
+        assert!(advertised("").unwrap_err().contains("is empty"));
         assert!(print("brokerIP1=10.1.2.300\n", &[]).is_err());
     }
 

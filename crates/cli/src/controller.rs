@@ -22,7 +22,8 @@ const IO_THREADS: usize = 1;
 pub(crate) struct ControllerArgs {
     #[command(flatten)]
     role: RoleArgs,
-    /// All controllers with their ids: n0-host:9878;n1-host:9878 (controllerDLegerPeers)
+    /// IDs and addresses of all controllers, such as n0-host1:9878;n1-host2:9878
+    /// (controllerDLegerPeers)
     #[arg(long, value_name = "PEERS")]
     peers: Option<String>,
     #[command(flatten)]

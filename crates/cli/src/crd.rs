@@ -8,7 +8,7 @@ use std::path::PathBuf;
 /// Options of `rocketmq crd`.
 #[derive(Debug, Args)]
 pub(crate) struct CrdArgs {
-    /// Write one file for each kind into this folder instead of printing
+    /// Write one file per kind to this directory instead of printing
     #[arg(long, value_name = "FOLDER")]
     dir: Option<PathBuf>,
 }

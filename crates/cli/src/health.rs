@@ -15,9 +15,9 @@ const ANSWER_BYTES_MAX: u64 = 4096;
 /// `rocketmq health`
 #[derive(Debug, clap::Args)]
 pub(crate) struct HealthArgs {
-    /// The page, as http://HOST:PORT/readyz
+    /// URL of the endpoint, such as http://HOST:PORT/readyz
     url: String,
-    /// Seconds in which it must answer well; it is asked again until then
+    /// Keep retrying for up to this many seconds until the check succeeds
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     within: u32,
 }
@@ -35,17 +35,17 @@ pub(crate) fn run(args: &HealthArgs) -> anyhow::Result<()> {
 
 fn ask(url: &str) -> anyhow::Result<()> {
     let rest = url.strip_prefix("http://");
-    let rest = rest.with_context(|| format!("{url} does not begin with http://"))?;
+    let rest = rest.with_context(|| format!("{url} must start with http://"))?;
     let (host, path) = match rest.find('/') {
         Some(at) => rest.split_at(at),
         None => (rest, "/"),
     };
     let mut addresses = host
         .to_socket_addrs()
-        .with_context(|| format!("cannot find {host}"))?;
+        .with_context(|| format!("cannot resolve {host}"))?;
     let address = addresses
         .next()
-        .with_context(|| format!("{host} has no address"))?;
+        .with_context(|| format!("{host} does not resolve to any address"))?;
     let mut stream = TcpStream::connect_timeout(&address, ONE_ANSWER)
         .with_context(|| format!("cannot connect to {address}"))?;
     stream.set_read_timeout(Some(ONE_ANSWER))?;
@@ -56,13 +56,13 @@ fn ask(url: &str) -> anyhow::Result<()> {
     stream
         .take(ANSWER_BYTES_MAX)
         .read_to_end(&mut answer)
-        .with_context(|| format!("{address} gave no whole answer"))?;
+        .with_context(|| format!("cannot read a complete response from {address}"))?;
     let answer = String::from_utf8_lossy(&answer);
     let status = answer.split_whitespace().nth(1).unwrap_or_default();
     let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
     anyhow::ensure!(
         status.starts_with('2') && status.len() == 3,
-        "{url} answers {status}: {}",
+        "{url} returned {status}: {}",
         body.trim()
     );
     Ok(())

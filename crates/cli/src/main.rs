@@ -30,7 +30,7 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// RocketMQ: NameServer, broker and tools.
+/// RocketMQ servers, Kubernetes operator and tools in one binary
 #[derive(Debug, Parser)]
 #[command(name = "rocketmq", version, about, propagate_version = true)]
 struct Cli {
@@ -40,33 +40,34 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a whole cluster on this computer from a RocketMQCluster manifest
+    /// Run a whole cluster on this host from a RocketMQCluster manifest
     Up(up::UpArgs),
     /// Run a NameServer
     Namesrv(namesrv::NamesrvArgs),
     /// Run a broker
     Broker(broker::BrokerArgs),
-    /// Run a controller, which with others decides who is master
+    /// Run a controller, a member of the quorum that elects broker masters
     Controller(controller::ControllerArgs),
     /// Run a proxy for gRPC (5.x) and remoting clients
     Proxy(proxy::ProxyArgs),
-    /// Run the operator of a Kubernetes cluster
+    /// Run the Kubernetes operator
     Operator(operator::OperatorArgs),
-    /// Look at and change a running cluster: topics, groups, messages
+    /// Inspect and manage a running cluster: topics, consumer groups and messages
     Admin(admin::AdminArgs),
-    /// Measure a broker or NameServer
+    /// Benchmark a broker, proxy or NameServer
     Bench(rmq_bench::BenchArgs),
-    /// Ask a role's health page, for images that have no curl
+    /// Check a server's health endpoint, for images without curl
     Health(health::HealthArgs),
     /// Print the CustomResourceDefinitions for kubectl apply
     Crd(crd::CrdArgs),
-    /// Print a script that completes this command in a shell
+    /// Print a shell completion script
     Completions(completions::CompletionsArgs),
 }
 
 fn main() -> ExitCode {
     // The allocator asks for huge pages, and whoever first touches one waits milliseconds until it is
     // zeroed: an io thread among them. A kernel without them has nothing to refuse.
+    #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     if kubectl::is_meant() {
         return kubectl::main();

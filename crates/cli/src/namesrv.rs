@@ -119,7 +119,7 @@ impl HealthSource for Shared {
         // Also takes the route table's lock: a stuck table does not answer. A server that is being
         // stopped is at work.
         match self.ask(|server| (server.metrics(), server.is_live())) {
-            Ok((_, false)) => Err("the housekeeping thread has ended".to_owned()),
+            Ok((_, false)) => Err("the housekeeping thread has exited".to_owned()),
             Ok((_, true)) | Err(_) => Ok(()),
         }
     }
@@ -128,7 +128,7 @@ impl HealthSource for Shared {
         if self.ask(NameServer::is_ready)? {
             Ok(())
         } else {
-            Err("waits for brokers to register (needWaitForService)".to_owned())
+            Err("waiting for brokers to register (needWaitForService)".to_owned())
         }
     }
 

@@ -23,7 +23,7 @@ use tokio::sync::watch;
 /// `rocketmq operator`
 #[derive(Debug, clap::Args)]
 pub(crate) struct OperatorArgs {
-    /// Namespaces to watch, separated by commas; all of them when not given
+    /// Namespaces to watch, separated by commas [default: all namespaces]
     #[arg(
         long,
         env = "WATCH_NAMESPACES",
@@ -31,7 +31,7 @@ pub(crate) struct OperatorArgs {
         value_delimiter = ','
     )]
     watch_namespaces: Vec<String>,
-    /// The operator's own namespace, where its Lease is
+    /// Namespace of the operator and its Lease
     #[arg(
         long,
         env = "POD_NAMESPACE",
@@ -39,10 +39,10 @@ pub(crate) struct OperatorArgs {
         default_value = "default"
     )]
     namespace: String,
-    /// Who this operator is among several; the name of its pod
+    /// Identity of this replica in leader election, usually the pod name [default: the host name]
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     identity: Option<String>,
-    /// Registry and name of the image of brokers and NameServers, without tag
+    /// Repository of the broker and NameServer image, without a tag
     #[arg(
         long,
         env = "IMAGE_REPOSITORY",
@@ -50,7 +50,7 @@ pub(crate) struct OperatorArgs {
         default_value = "localhost/rocketmq"
     )]
     image_repository: String,
-    /// Name of the Lease by which one of several operators leads
+    /// Name of the Lease used for leader election
     #[arg(
         long,
         env = "LEASE_NAME",
@@ -58,19 +58,20 @@ pub(crate) struct OperatorArgs {
         default_value = "rocketmq-operator"
     )]
     lease: String,
-    /// Lead at once, without a Lease: for one operator alone
+    /// Skip leader election; use only with a single operator replica
     #[arg(long)]
     no_lease: bool,
-    /// Watch nodes, so that masters leave one before it is drained; needs the right to read them
+    /// Watch nodes, to move masters off a node before it is drained; requires permission to read
+    /// nodes
     #[arg(long)]
     watch_nodes: bool,
-    /// Objects of one kind that are looked at at the same time
+    /// Maximum number of objects of each kind to reconcile concurrently
     #[arg(long, value_name = "COUNT", default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=256))]
     concurrency: u16,
-    /// Address and port of /metrics, /livez, /readyz and /startupz
+    /// Listen address for /metrics, /livez, /readyz and /startupz
     #[arg(long, value_name = "IP:PORT", default_value = "0.0.0.0:5557")]
     http: SocketAddr,
-    /// Form of the log on standard error; RUST_LOG chooses what is in it
+    /// Format of the log on standard error; the RUST_LOG environment variable sets the level
     #[arg(long, value_enum, default_value_t)]
     log_format: LogFormat,
 }
@@ -92,11 +93,13 @@ async fn serve(args: OperatorArgs) -> anyhow::Result<()> {
     let mut stop = StopSignal::listen(false)?;
     let starting = Arc::new(|| "starting".to_owned());
     let observer = Observer::bind(args.http, "operator", starting).await?;
-    let config = Config::infer()
-        .await
-        .context("no Kubernetes cluster: neither a pod's own account nor a kubeconfig")?;
+    let config = Config::infer().await.context(
+        "cannot find a Kubernetes cluster: there is no in-cluster service account and no \
+             usable kubeconfig",
+    )?;
     let server = config.cluster_url.to_string();
-    let client = Client::try_from(config).context("cannot speak to the API server")?;
+    let client =
+        Client::try_from(config).context("cannot create a client for the Kubernetes API server")?;
     let options = options(args)?;
     tracing::info!(
         version = options.version,
@@ -121,7 +124,7 @@ async fn serve(args: OperatorArgs) -> anyhow::Result<()> {
     tokio::select! {
         biased;
         result = &mut running => result?,
-        _ = stop.insist() => anyhow::bail!("stopped at once, at the second signal"),
+        _ = stop.insist() => anyhow::bail!("received a second signal; exiting without a graceful shutdown"),
     }
     tracing::info!("stopped");
     Ok(())
@@ -133,7 +136,7 @@ fn options(args: OperatorArgs) -> anyhow::Result<OperatorOptions> {
         None => rustix::system::uname()
             .nodename()
             .to_str()
-            .context("the host's name is no text: give --identity")?
+            .context("the host name is not valid UTF-8: pass --identity")?
             .to_owned(),
     };
     Ok(OperatorOptions {

@@ -16,15 +16,15 @@ use std::sync::Arc;
 /// Where the Java gateway has its metrics.
 const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 5557);
 /// `remotingAccessAddr` where the file has none: in a pod it may be made of the node's address.
-const ACCESS_ADDR: &str = "ROCKETMQ_REMOTING_ACCESS_ADDR";
+pub(crate) const ACCESS_ADDR: &str = "ROCKETMQ_REMOTING_ACCESS_ADDR";
 
 /// `rocketmq proxy`
 #[derive(Debug, clap::Args)]
 pub(crate) struct ProxyArgs {
     #[command(flatten)]
     role: RoleArgs,
-    /// NameServers, separated by semicolons: host:9876;host:9876 [default: namesrvAddr of the
-    /// file, or the variable NAMESRV_ADDR]
+    /// NameServer addresses, such as host1:9876;host2:9876 [default: namesrvAddr in the
+    /// configuration file, or the NAMESRV_ADDR environment variable]
     #[arg(short = 'n', long, aliases = ["namesrv", "namesrvAddr"], value_name = "ADDRS")]
     namesrv_addr: Option<String>,
     /// Java's -pm
@@ -72,7 +72,7 @@ pub(crate) fn within_broker(
     }
     options
         .check()
-        .context("--enable-proxy: routes come from a NameServer")?;
+        .context("--enable-proxy needs a NameServer to look up routes")?;
     Ok(read)
 }
 

@@ -28,28 +28,28 @@ pub(crate) const NAMESRV_VARIABLE: &str = "NAMESRV_ADDR";
 /// What every role takes.
 #[derive(Debug, clap::Args)]
 pub(crate) struct RoleArgs {
-    /// Configuration file in Java's format, or YAML if its name ends in .yaml
+    /// Configuration file in Java's format, or in YAML if the name ends in .yaml
     #[arg(short = 'c', long, alias = "configFile", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Folder of the data
+    /// Data directory
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<PathBuf>,
-    /// Address and port for clients; port 0 takes a free one
+    /// Listen address for clients; port 0 selects a free port
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) listen: Option<SocketAddr>,
-    /// Address and port of /metrics, /livez, /readyz and /startupz; port 0 takes a free one
+    /// Listen address for /metrics, /livez, /readyz and /startupz; port 0 selects a free port
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) http: Option<SocketAddr>,
-    /// Form of the log on standard error; RUST_LOG chooses what is in it
+    /// Format of the log on standard error; the RUST_LOG environment variable sets the level
     #[arg(long, value_enum, default_value_t)]
     pub(crate) log_format: LogFormat,
     /// Print the effective configuration and exit
     #[arg(short = 'p', short_alias = 'm', long, aliases = ["printConfigItem", "printImportantConfig"])]
     pub(crate) print_config: bool,
-    /// Print one JSON line with the addresses once clients are served
+    /// Print one JSON line with the listen addresses once the server accepts clients
     #[arg(long)]
     pub(crate) ready_line: bool,
-    /// Stop when standard input closes, as if asked to
+    /// Shut down gracefully when standard input closes
     #[arg(long, hide = true)]
     pub(crate) stop_with_stdin: bool,
     /// Configuration keys that override the file
@@ -108,7 +108,8 @@ pub(crate) struct UnusedNameServers {
 impl UnusedNameServers {
     /// The warning, if the option was given.
     pub(crate) fn warning(&self) -> Option<String> {
-        let text = "-n has no effect on this role, as in Java; --listen sets its own address";
+        let text =
+            "-n has no effect on this role, as in Java; use --listen to set the listen address";
         self.namesrv_addr.as_ref().map(|_| text.to_owned())
     }
 }
@@ -130,7 +131,7 @@ impl RoleArgs {
         }
         let home = std::env::home_dir().filter(|home| !home.as_os_str().is_empty());
         Ok(home
-            .context("there is no home directory: give the data folder with --data")?
+            .context("there is no home directory: set the data directory with --data")?
             .join(name))
     }
 }
@@ -201,14 +202,16 @@ fn runtime(threads: usize) -> std::io::Result<Runtime> {
 /// at first, and each client is one.
 fn take_all_open_files() {
     let limit = getrlimit(Resource::Nofile);
+    // macOS reports no hard limit, but may refuse a soft limit above its `OPEN_MAX`.
+    let open_max = limit.current.map(|current| current.max(10_240));
     let all = Rlimit {
-        current: limit.maximum,
+        current: limit.maximum.or(open_max),
         ..limit
     };
     if limit != all
         && let Err(error) = setrlimit(Resource::Nofile, all)
     {
-        tracing::warn!(%error, limit = limit.current, "no more open files than at the start");
+        tracing::warn!(%error, limit = limit.current, "cannot raise the limit on open files");
     }
 }
 
@@ -223,7 +226,7 @@ where
     let role = tokio::select! {
         biased;
         reason = stop.wait() => {
-            tracing::info!(reason, "stopped before the start was complete");
+            tracing::info!(reason, "stopped before startup completed");
             return Ok(());
         }
         started = Box::pin(start()) => started?,
@@ -241,7 +244,7 @@ where
     tokio::select! {
         biased;
         result = Box::pin(role.shutdown()) => result?,
-        _ = stop.insist() => anyhow::bail!("stopped at once, at the second signal"),
+        _ = stop.insist() => anyhow::bail!("received a second signal; exiting without a graceful shutdown"),
     }
     tracing::info!("stopped");
     Ok(())

@@ -237,7 +237,7 @@ fn cluster(admin: &Admin<'_>) -> anyhow::Result<()> {
         table.starts_with("CLUSTER") && table.contains("V5_5_0"),
         "{table}"
     );
-    admin.refused(&["cluster", "-c", "Nowhere"], "known: JavaCluster")?;
+    admin.refused(&["cluster", "-c", "Nowhere"], "known clusters: JavaCluster")?;
     let status = admin.one(&["status"])?;
     same(
         "registered brokers",
@@ -435,7 +435,7 @@ fn refusals(admin: &Admin<'_>) -> anyhow::Result<()> {
         broker: admin.broker.clone(),
         ..*admin
     };
-    broker.refused(&["topic", "list"], "is no NameServer")
+    broker.refused(&["topic", "list"], "is not a NameServer")
 }
 
 fn delete(admin: &Admin<'_>) -> anyhow::Result<()> {

@@ -117,14 +117,14 @@ impl Child {
     pub(crate) fn epitaph(&self, status: std::io::Result<ExitStatus>) -> String {
         let end = match status {
             Ok(status) => describe(status),
-            Err(error) => format!("lost: {error}"),
+            Err(error) => format!("exited with an unknown status: {error}"),
         };
         if end.starts_with("was killed") {
             return end;
         }
         match folder::last_words(&self.log, self.log_from) {
             Some(words) => format!("{end}: {words}"),
-            None => format!("{end} without a word (log: {})", self.log.display()),
+            None => format!("{end} without any output (log: {})", self.log.display()),
         }
     }
 }
@@ -132,7 +132,7 @@ impl Child {
 fn describe(status: ExitStatus) -> String {
     use std::os::unix::process::ExitStatusExt as _;
     match (status.code(), status.signal()) {
-        (Some(code), _) => format!("ended with code {code}"),
+        (Some(code), _) => format!("exited with code {code}"),
         (None, Some(signal)) => format!("was killed by signal {signal}"),
         (None, None) => "ended".to_owned(),
     }

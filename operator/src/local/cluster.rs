@@ -74,7 +74,7 @@ pub enum StartError {
     #[error("{0}")]
     Controllers(#[from] rmq_admin::ControllerError),
     /// A process of an earlier run did not end.
-    #[error("{name} of an earlier run still uses {path}: end it first")]
+    #[error("{name} from an earlier run is still using {path}: stop it first")]
     Leftover {
         /// Which.
         name: String,
@@ -93,10 +93,10 @@ pub enum StartError {
 
 fn told(problem: &PortProblem) -> String {
     match problem {
-        PortProblem::NoSuchAddress(ip) => format!("{ip} is no address of this computer"),
+        PortProblem::NoSuchAddress(ip) => format!("{ip} is not an address of this host"),
         PortProblem::Taken(taken) => match taken.as_slice() {
             [only] => only.to_string(),
-            all => format!("{} ports that are needed cannot be had", all.len()),
+            all => format!("{} required ports are unavailable", all.len()),
         },
     }
 }
@@ -237,7 +237,7 @@ impl LocalCluster {
                 let mut groups = views.iter().flat_map(|views| &views.statuses);
                 let cause = groups.find_map(|(name, group)| {
                     Some(format!(
-                        "a master of {name}: {}",
+                        "a master for {name}: {}",
                         group.waiting.as_ref()?.message
                     ))
                 });
@@ -375,10 +375,7 @@ impl LocalCluster {
                     return Err(StartError::Leftover { name, path });
                 }
                 if !said {
-                    waiting(&format!(
-                        "{} of an earlier run is still stopping",
-                        process.name
-                    ));
+                    waiting(&format!("{} from an earlier run to stop", process.name));
                     said = true;
                 }
                 sleep(LEFTOVER_POLL).await;

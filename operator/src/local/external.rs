@@ -14,8 +14,8 @@ const DEADLINE: Duration = Duration::from_secs(3);
 pub enum ExternalError {
     /// Nobody answers there.
     #[error(
-        "spec.nameServer.externalRef: {addr} does not answer as a NameServer: {reason}; start one \
-         there, or remove externalRef so that one is started here"
+        "spec.nameServer.externalRef: no NameServer responds at {addr}: {reason}; start one \
+         there, or remove externalRef to start a local one"
     )]
     Silent {
         /// The address.
@@ -25,8 +25,8 @@ pub enum ExternalError {
     },
     /// A broker of that name is there and is not ours.
     #[error(
-        "NameServer {name_server} has a broker {broker} already, at {addr}, and it answers: choose \
-         another spec.brokers.namePrefix, or stop that broker"
+        "NameServer {name_server} already has a running broker {broker} at {addr}: choose another \
+         spec.brokers.namePrefix, or stop that broker"
     )]
     NameTaken {
         /// Who knows it.
@@ -95,7 +95,7 @@ mod tests {
         drop(listener);
         let error = check(std::slice::from_ref(&addr), &[]).await.unwrap_err();
         let said = error.to_string();
-        let wanted = format!("spec.nameServer.externalRef: {addr} does not answer");
+        let wanted = format!("spec.nameServer.externalRef: no NameServer responds at {addr}");
         assert!(said.starts_with(&wanted), "{said}");
         assert!(said.contains("remove externalRef"), "{said}");
     }

@@ -17,7 +17,9 @@ const LOG_BYTES_MAX: u64 = 64 * 1024 * 1024;
 #[derive(Debug, thiserror::Error)]
 pub enum ClaimError {
     /// It has an owner.
-    #[error("{path} is in use by process {owner}: end it, or choose another folder with --data")]
+    #[error(
+        "{path} is in use by process {owner}: stop it, or choose another directory with --data"
+    )]
     InUse {
         /// The folder.
         path: PathBuf,
@@ -25,7 +27,7 @@ pub enum ClaimError {
         owner: String,
     },
     /// It cannot be made or written.
-    #[error("cannot use data folder {path}")]
+    #[error("cannot use data directory {path}")]
     Unusable {
         /// The folder or file.
         path: PathBuf,

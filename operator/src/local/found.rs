@@ -17,8 +17,8 @@ const NAMES_MAX: usize = 8;
 pub enum FoundError {
     /// Messages of a cluster of another name.
     #[error(
-        "{path} has messages of cluster {theirs}, and the manifest is for cluster {ours}: choose \
-         another folder with --data"
+        "{path} holds messages of cluster {theirs}, but the manifest is for cluster {ours}: \
+         choose another directory with --data"
     )]
     OtherCluster {
         /// Folder of the first such broker.
@@ -31,7 +31,8 @@ pub enum FoundError {
     /// A group that had controllers, and the manifest has none.
     #[error(
         "{name} was one of several replicas, and only the controllers know which of them has the \
-         newest messages: keep spec.controller in the manifest, or choose another folder with --data"
+         newest messages: keep spec.controller in the manifest, or choose another directory with \
+         --data"
     )]
     WasReplicated {
         /// The broker.
@@ -120,15 +121,16 @@ pub(crate) fn judge(
     let mut lines = changes_of_controllers(dir, found, plan);
     if !own.is_empty() {
         lines.push(format!(
-            "{} has data of {}, which the manifest does not have any more: it stays and is not served",
+            "{} holds data of {}, which the manifest no longer includes: the data is kept but not \
+             served",
             dir.display(),
             names(own.iter().map(|one| one.name.as_str()))
         ));
     }
     if !others.is_empty() {
         lines.push(format!(
-            "{} also has data of another cluster, {}: it is left alone; with --data each cluster can \
-             have a folder of its own",
+            "{} also holds data of another cluster ({}), which is not touched; use --data to give \
+             each cluster its own directory",
             dir.display(),
             names(others.iter().map(|one| one.name.as_str()))
         ));
@@ -144,15 +146,16 @@ fn changes_of_controllers(dir: &Path, found: &[Found], plan: &LocalPlan) -> Vec<
     let mut lines = Vec::new();
     if !new.is_empty() && old.len() + former.len() > 0 {
         lines.push(format!(
-            "{} has no data of {}: they copy what the other controllers have, and join them",
+            "{} holds no data for {}: new controllers copy the state of the others and join the \
+             quorum",
             dir.display(),
             names(new.iter().map(|one| one.name.as_str()))
         ));
     }
     if !former.is_empty() {
         lines.push(format!(
-            "{} has data of {}, which the manifest does not have any more: the other controllers let them \
-             go, and their data is deleted",
+            "{} holds data of {}, which the manifest no longer includes: such controllers are \
+             removed from the quorum and their data is deleted",
             dir.display(),
             names(former.iter().map(|one| one.name.as_str()))
         ));
@@ -223,7 +226,7 @@ mod tests {
         let mut other = found("broker-0-0", Role::Broker);
         other.cluster = Some("b".to_owned());
         let said = judged(&[other.clone()], ALONE).unwrap_err();
-        assert!(said.starts_with("/d/broker-0-0 has messages of cluster b"));
+        assert!(said.starts_with("/d/broker-0-0 holds messages of cluster b"));
         assert!(said.ends_with("--data"), "{said}");
         other.name = "mq-0-0".to_owned();
         let lines = judged(&[other, found("broker-1-0", Role::Broker)], ALONE).unwrap();
@@ -252,10 +255,10 @@ mod tests {
         }
         let more = judged(&three, "controller: {replicas: 5}").unwrap();
         assert_eq!(more.len(), 1, "{more:?}");
-        assert!(more[0].starts_with("/d has no data of controller-3, controller-4: "));
+        assert!(more[0].starts_with("/d holds no data for controller-3, controller-4: "));
         let fewer = judged(&three, "controller: {replicas: 1}").unwrap();
         assert_eq!(fewer.len(), 1, "{fewer:?}");
-        assert!(fewer[0].starts_with("/d has data of controller-1, controller-2, which"));
+        assert!(fewer[0].starts_with("/d holds data of controller-1, controller-2, which"));
     }
 
     #[test]

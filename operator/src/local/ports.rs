@@ -32,7 +32,7 @@ impl PortUse {
         match self {
             Self::Clients => "clients",
             Self::Controllers => "brokers and other controllers",
-            Self::FastChannel => "the fast channel",
+            Self::FastChannel => "the VIP channel",
             Self::Replication => "replication",
             Self::Health => "health and metrics",
         }
@@ -66,8 +66,8 @@ impl fmt::Display for TakenPort {
         let (process, addr, purpose) = (&self.process, self.addr, self.purpose.as_str());
         write!(f, "{process} needs {addr} for {purpose}: ")?;
         match &self.obstacle {
-            Obstacle::Taken(Some(holder)) => write!(f, "{holder} has it"),
-            Obstacle::Taken(None) => f.write_str("another program has it"),
+            Obstacle::Taken(Some(holder)) => write!(f, "the port is in use by {holder}"),
+            Obstacle::Taken(None) => f.write_str("the port is in use by another process"),
             Obstacle::Refused(why) => f.write_str(why),
         }
     }

@@ -16,7 +16,10 @@ pub(crate) async fn get(addr: SocketAddr, path: &str) -> Result<(), String> {
     match tokio::time::timeout(DEADLINE, exchange(addr, path)).await {
         Ok(Ok(answer)) => judge(&answer),
         Ok(Err(error)) => Err(format!("{path}: {error}")),
-        Err(_) => Err(format!("{path}: no answer within {} s", DEADLINE.as_secs())),
+        Err(_) => Err(format!(
+            "{path}: no response within {} s",
+            DEADLINE.as_secs()
+        )),
     }
 }
 
@@ -43,7 +46,7 @@ fn judge(answer: &[u8]) -> Result<(), String> {
         Some(200..=299) => Ok(()),
         Some(_) if !body.trim().is_empty() => Err(body.trim().chars().take(300).collect()),
         Some(code) => Err(format!("HTTP {code}")),
-        None => Err("no HTTP answer".to_owned()),
+        None => Err("the response is not valid HTTP".to_owned()),
     }
 }
 
@@ -60,7 +63,10 @@ mod tests {
             judge(b"HTTP/1.1 404 Not Found\r\n\r\n"),
             Err("HTTP 404".to_owned())
         );
-        assert_eq!(judge(b"\xff\xff"), Err("no HTTP answer".to_owned()));
+        assert_eq!(
+            judge(b"\xff\xff"),
+            Err("the response is not valid HTTP".to_owned())
+        );
     }
 
     #[tokio::test]

@@ -104,7 +104,7 @@ fn row(ip: IpAddr, neighbours: &[i32]) -> io::Result<(SocketAddr, Vec<Socket>)> 
     }
     Err(io::Error::new(
         io::ErrorKind::AddrInUse,
-        format!("no free port with free neighbours on {ip}"),
+        format!("cannot find a free port with free adjacent ports on {ip}"),
     ))
 }
 
@@ -127,7 +127,7 @@ fn hold(ip: IpAddr, port: u16) -> io::Result<(SocketAddr, Socket)> {
     socket.bind(&SockAddr::from(wanted))?;
     socket.set_reuse_address(true)?;
     let bound = socket.local_addr()?.as_socket();
-    let bound = bound.ok_or_else(|| io::Error::other("a TCP socket without an IP address"))?;
+    let bound = bound.ok_or_else(|| io::Error::other("the TCP socket has no IP address"))?;
     Ok((bound, socket))
 }
 

@@ -41,12 +41,12 @@ pub(crate) async fn complete(
             .map_err(|error| error.to_string())?;
         if let Some(broker) = brokers.iter().find(|broker| !knows(&info, broker)) {
             return Err(format!(
-                "NameServer {name_server} to know {} at {}",
+                "{} at {} to register with NameServer {name_server}",
                 broker.group, broker.address
             ));
         }
         if let Some(broker) = brokers.iter().find(|broker| !has_master(&info, broker)) {
-            return Err(format!("a master of {}", broker.group));
+            return Err(format!("a master for {}", broker.group));
         }
         found = seats(&info);
     }

@@ -169,13 +169,13 @@ fn conditions(
     let (ready, why) = if name_servers.ready < name_servers.desired {
         (
             Reason::NameServersUnavailable,
-            "a NameServer does not answer".to_owned(),
+            "a NameServer is not responding".to_owned(),
         )
     } else if groups.writable < groups.desired {
         let names = groups.degraded.join(", ");
         (
             Reason::GroupNotWritable,
-            format!("groups that take no sends: {names}"),
+            format!("groups that do not accept sends: {names}"),
         )
     } else if !facts.not_ready.is_empty() || groups.ready < groups.desired {
         (

@@ -198,7 +198,9 @@ impl Supervisor {
                 Err(reason) => {
                     failures += 1;
                     if failures >= LIVENESS_FAILURES {
-                        return format!("was ended: liveness failed {failures} times: {reason}");
+                        return format!(
+                            "was stopped after {failures} failed liveness probes: {reason}"
+                        );
                     }
                 }
             }

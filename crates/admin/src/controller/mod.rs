@@ -69,7 +69,7 @@ pub struct ControllerBelief {
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
     /// None of them leads, or nobody knows who.
-    #[error("no controller leads, of {}{}", addresses.join(", "), First(causes))]
+    #[error("no leader found among the controllers {}{}", addresses.join(", "), First(causes))]
     NoLeader {
         /// All that were asked.
         addresses: Vec<String>,
@@ -77,7 +77,7 @@ pub enum ControllerError {
         causes: Vec<AskError>,
     },
     /// The leader refused, or did not answer.
-    #[error("the controllers' leader {0}")]
+    #[error("leading controller: {0}")]
     Leader(#[source] AskError),
 }
 

@@ -19,13 +19,14 @@ impl Controllers {
     ) -> (String, Option<String>) {
         let (present, expected) = (waiting.present, waiting.expected);
         let mut parts = vec![match waiting.cause {
-            WaitCause::Electing => return ("an election is under way".to_owned(), None),
+            WaitCause::Electing => return ("an election is in progress".to_owned(), None),
             WaitCause::FirstElection => {
-                format!("the first election waits for all members ({present} of {expected} running)")
+                format!("the first election is waiting for all members ({present} of {expected} \
+                     running)")
             }
             WaitCause::Rebuilding => format!(
-                "the controllers lost their state and wait for all members to rebuild it \
-                 ({present} of {expected} running)"
+                "the controllers lost their state and need all members to rebuild it ({present} \
+                 of {expected} running)"
             ),
             WaitCause::RestartedMembers => {
                 "the running members have restarted and may lack messages, so the election waits for \
@@ -48,7 +49,7 @@ impl Controllers {
             parts.push("start the members that are not running".to_owned());
         }
         if waiting.remaining_millis.is_some() {
-            parts.push("the election goes ahead by itself after restartWaitMillis".to_owned());
+            parts.push("the election proceeds automatically after restartWaitMillis".to_owned());
         }
         (parts.join("; "), waiting.best.map(elect))
     }
@@ -115,7 +116,7 @@ mod tests {
             })
         };
         assert_eq!(after(30_000), after(5));
-        assert!(after(5).0.contains("goes ahead by itself"));
+        assert!(after(5).0.contains("proceeds automatically"));
     }
 
     #[test]

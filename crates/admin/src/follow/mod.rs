@@ -297,7 +297,7 @@ impl Follower {
         let shared = Arc::clone(&self.shared);
         self.refreshing.spawn(async move {
             if let Err(error) = shared.routes.refresh().await {
-                tracing::debug!(topic = %shared.topic, %error, "route not refreshed");
+                tracing::debug!(topic = %shared.topic, %error, "cannot refresh the route");
             }
         });
     }

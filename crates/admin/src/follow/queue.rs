@@ -177,7 +177,7 @@ impl Puller {
         self.events.send(Event::Trouble(trouble)).await.ok()?;
         sleep(REST).await;
         if let Err(error) = self.shared.routes.refresh().await {
-            tracing::debug!(topic = %self.shared.topic, %error, "route not refreshed");
+            tracing::debug!(topic = %self.shared.topic, %error, "cannot refresh the route");
         }
         Some(())
     }

@@ -77,7 +77,7 @@ impl AdminClient {
         let mut groups = groups.map_err(|error| error.to_string())?;
         let info = groups
             .remove(group.as_str())
-            .ok_or_else(|| format!("the controllers know no group {group}"))?;
+            .ok_or_else(|| format!("the controllers have no broker group {group}"))?;
         let members = in_parallel(members(&info), |mut member| {
             let admin = self.clone();
             async move {
@@ -152,7 +152,7 @@ impl AdminClient {
                 let status = self.ha_status(addr).await;
                 match status {
                     Ok(status) if status.master => Ok(()),
-                    Ok(_) => Err(format!("{addr} is no master yet")),
+                    Ok(_) => Err(format!("{addr} is not the master yet")),
                     Err(error) => Err(error.to_string()),
                 }
             }

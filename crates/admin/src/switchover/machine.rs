@@ -244,7 +244,10 @@ impl Switchover {
             return self.action();
         }
         let (id, seconds) = (self.to.id, CATCH_UP_MILLIS / 1000);
-        let has = end.map_or_else(|| "does not answer".to_owned(), |end| format!("has {end}"));
+        let has = end.map_or_else(
+            || "did not report how much it has copied".to_owned(),
+            |end| format!("has copied {end}"),
+        );
         let why = format!("broker {id} {has} of {wanted} bytes after {seconds} s");
         self.roll_back("catching up", why)
     }
@@ -266,16 +269,16 @@ impl Switchover {
             Ok(group) if group.master == Some(self.to.id) => self.verify(now, group.epoch),
             Ok(group) => {
                 let master = group.master.map_or_else(
-                    || "nobody is master".to_owned(),
+                    || "there is no master".to_owned(),
                     |id| format!("broker {id} is master"),
                 );
                 self.new_epoch = Some(group.epoch);
-                let why = format!("another election was held meanwhile: {master}");
+                let why = format!("another election was held in the meantime: {master}");
                 self.finish(Outcome::Unverified { why })
             }
             Err(_) if now < self.until => self.action(),
             Err(unseen) => {
-                let why = format!("{why}; and then: {unseen}");
+                let why = format!("{why}; checking the result also failed: {unseen}");
                 self.finish(Outcome::Unverified { why })
             }
         }
@@ -295,7 +298,7 @@ impl Switchover {
             }
             Err(_) if now < self.until => self.action(),
             Err(why) => {
-                let why = format!("the new master takes no writes: {why}");
+                let why = format!("the new master does not accept writes: {why}");
                 self.finish(Outcome::Unverified { why })
             }
         }
@@ -308,7 +311,7 @@ impl Switchover {
             self.action()
         } else {
             let missing = missing.join(", ");
-            let why = format!("the new master is not known at NameServer {missing}");
+            let why = format!("the new master is not registered with NameServer {missing}");
             self.finish(Outcome::Unverified { why })
         }
     }

@@ -94,7 +94,7 @@ fn nothing_is_touched_when_a_check_fails_and_every_reason_is_told() {
     let reasons = refused(Some(2), sick.clone());
     assert_eq!(reasons.len(), 3, "{reasons:?}");
     assert!(reasons[0].contains("n1:9876"), "{reasons:?}");
-    assert!(refused(Some(9), group())[0].contains("no broker 9; known: 1, 2, 3"));
+    assert!(refused(Some(9), group())[0].contains("no broker 9; known IDs: 1, 2, 3"));
     let mut far = group();
     far.members[0].log_end = Some(LAG_BYTES_MAX + 951);
     assert!(refused(Some(3), far)[0].contains("bytes behind"));

@@ -91,10 +91,12 @@ impl Group {
         let mut reasons = Vec::new();
         if !self.lacking_on.is_empty() {
             let servers = self.lacking_on.join(", ");
-            reasons.push(format!("NameServer {servers} does not know the master"));
+            reasons.push(format!(
+                "the master is not registered with NameServer {servers}"
+            ));
         }
         let Some(end) = master.log_end else {
-            reasons.push(format!("the master {} does not answer", master.addr));
+            reasons.push(format!("the master {} is not responding", master.addr));
             return Err(reasons);
         };
         let chosen = match wanted {
@@ -113,7 +115,7 @@ impl Group {
 
     fn unknown(&self, id: i64) -> String {
         let known: Vec<String> = self.members.iter().map(|m| m.id.to_string()).collect();
-        format!("there is no broker {id}; known: {}", known.join(", "))
+        format!("there is no broker {id}; known IDs: {}", known.join(", "))
     }
 
     /// The fit member with the longest log; among equals the one with the lowest id.
@@ -144,7 +146,7 @@ impl Member {
             found.push(format!("broker {id} is not in sync"));
         }
         match self.log_end {
-            None => found.push(format!("broker {id} does not answer at {}", self.addr)),
+            None => found.push(format!("broker {id} is not responding at {}", self.addr)),
             Some(end) if master_end.saturating_sub(end) > LAG_BYTES_MAX => {
                 let lag = master_end.saturating_sub(end);
                 found.push(format!("broker {id} is {lag} bytes behind the master"));

@@ -52,7 +52,7 @@ pub(super) fn plan<'a>(record: &Record<'a>) -> Plan<'a> {
     let delayed = [system::SCHEDULE_TOPIC, system::TIMER_TOPIC].contains(&record.topic);
     let (topic, queue) = if delayed {
         let Some(topic) = text(names::REAL_TOPIC) else {
-            return Plan::Refuse("a delayed message that names no topic");
+            return Plan::Refuse("the delayed message has no target topic");
         };
         let queue = text(names::REAL_QID).and_then(|id| id.parse().ok());
         (topic, queue.unwrap_or(0))

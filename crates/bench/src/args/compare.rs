@@ -12,62 +12,66 @@ use super::{FlushMode, LoadArgs, MessageArgs, PullShape, duration};
 /// What both servers are asked to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Workload {
-    /// Send messages: one after the other, pipelined with --inflight, in batches with --batch.
+    /// Send messages: one at a time, pipelined with --inflight, or batched with --batch
     Send,
-    /// Pull messages that were sent before.
+    /// Pull previously sent messages
     Pull,
-    /// Pop messages that were sent before, and acknowledge each.
+    /// Pop previously sent messages and acknowledge each
     Pop,
-    /// Ask a NameServer for routes.
+    /// Query a NameServer for routes
     Route,
-    /// Time from sending to arrival at a waiting consumer.
+    /// Measure the time from a send to its delivery to a waiting consumer
     Latency,
-    /// Send through a gateway, as 5.x clients do.
+    /// Send through a proxy, as 5.x clients do
     GrpcSend,
-    /// Receive messages through a gateway that were sent before, and acknowledge each.
+    /// Receive previously sent messages through a proxy and acknowledge each
     GrpcReceive,
 }
 
-/// Options of `bench compare`.
+/// Run one workload against two servers alternately and compare the results.
 ///
-/// Both servers run the same load in turn: reference, ours, reference, ours, … Each of our runs is
-/// set against the two reference runs next to it. What is printed are medians, and the ratio of ours
-/// to the reference. Processor time is measured where the server runs on this computer.
+/// The same load runs alternately against the reference server and the measured server. Each
+/// measured run is compared with the reference runs before and after it. The output shows medians
+/// and the ratio of the measured server to the reference. CPU time is measured if the server runs
+/// on this host.
 #[derive(Clone, Debug, Args)]
 pub struct CompareArgs {
-    /// What to measure.
+    /// Workload to run
     #[arg(value_enum, default_value_t = Workload::Send)]
     pub workload: Workload,
-    /// Server to measure; if left out 127.0.0.1:10911, 127.0.0.1:9876 for routes, or 127.0.0.1:8081
-    /// for a gateway. With --command, where that command will listen.
+    /// Address of the server to measure; with --command, the address that the command will listen
+    /// on [default: 127.0.0.1:10911, or 127.0.0.1:9876 for routes, or 127.0.0.1:8081 for gRPC]
     pub addr: Option<String>,
     /// Start the server with this shell command, and stop it at the end.
     #[arg(long)]
     pub command: Option<String>,
-    /// The other server, as HOST:PORT: a Java broker, or another build. Without it the floor broker
-    /// is started, which does only what no server could leave out.
+    /// HOST:PORT of the reference server, such as a Java broker or another build [default: start
+    /// the floor broker, which does only the work that no server can avoid]
     #[arg(long, alias = "with", value_name = "ADDR")]
     pub against: Option<String>,
-    /// Process of the other server, for CPU and memory; found by its port if left out.
+    /// Process ID of the reference server, for CPU and memory usage [default: the local process
+    /// that listens on the port]
     #[arg(long, alias = "with-pid", value_name = "PID")]
     pub against_pid: Option<u32>,
-    /// Of gateways: the broker behind ours, where topic, groups and messages are made.
+    /// For gRPC workloads: the broker behind the measured proxy, on which the topic, groups and
+    /// messages are created
     #[arg(long, default_value = "127.0.0.1:10911")]
     pub broker: String,
-    /// Of gateways: the broker behind the other one; the same if left out.
+    /// For gRPC workloads: the broker behind the reference proxy [default: the value of --broker]
     #[arg(long, value_name = "ADDR")]
     pub against_broker: Option<String>,
-    /// When the floor broker answers a send.
+    /// When the floor broker responds to a send
     #[arg(long, value_enum, default_value_t = FlushMode::Async)]
     pub floor_flush: FlushMode,
-    /// File of the floor broker for sync flush: put it on the disk of the broker's store.
+    /// File that the floor broker uses for sync flush; put it on the same disk as the broker's
+    /// store
     #[arg(long, default_value = "bench-floor.log")]
     pub floor_file: PathBuf,
-    /// How many of our runs must count.
+    /// Number of valid runs to collect from the measured server
     #[arg(short = 'n', long, default_value_t = 5)]
     pub rounds: usize,
-    /// A run does not count if the two reference runs next to it differ by more than this, in
-    /// percent: then something else used the computer.
+    /// Discard a run if the reference runs before and after it differ by more than this percentage,
+    /// which indicates other load on the host
     #[arg(long, default_value_t = 15.0)]
     pub drift: f64,
     /// The load.
@@ -79,10 +83,10 @@ pub struct CompareArgs {
     /// Of pull and pop: what is asked for.
     #[command(flatten)]
     pub pull: PullShape,
-    /// Of latency: messages measured in one run.
+    /// For the latency workload: number of messages per run
     #[arg(long, default_value_t = 1000)]
     pub count: u32,
-    /// Of latency: rest between two messages.
+    /// For the latency workload: pause between messages
     #[arg(long, default_value = "5ms", value_parser = duration)]
     pub gap: Duration,
 }

@@ -87,7 +87,10 @@ impl<'a> Side<'a> {
                 Control::connect(self.addr)?.call(pull).map(drop)
             }
             Workload::Pop | Workload::GrpcSend | Workload::GrpcReceive if self.is_floor => {
-                bail!("it knows neither pops nor gRPC: name another server with --against")
+                bail!(
+                    "the floor broker supports neither pop nor gRPC: choose another server with \
+                     --against"
+                )
             }
             Workload::Pull | Workload::Pop => load::pull::prepare(&self.pull()).map(drop),
             Workload::GrpcReceive => {
@@ -145,7 +148,9 @@ impl<'a> Side<'a> {
             topic: message.topic.clone(),
             queues: message.queues,
         };
-        load::grpc::run(&args)?.pop().context("nothing measured")
+        load::grpc::run(&args)?
+            .pop()
+            .context("the run produced no measurement")
     }
 
     fn pull(&self) -> PullArgs {

@@ -76,7 +76,8 @@ impl Desk {
         frame: RawFrame<'_>,
         out: &mut Vec<u8>,
     ) -> io::Result<()> {
-        let request = Reply::scan(frame).ok_or_else(|| io::Error::other("no opaque"))?;
+        let request = Reply::scan(frame)
+            .ok_or_else(|| io::Error::other("the request has no opaque field"))?;
         let opaque = request.opaque;
         match request.code {
             request_code::PULL_MESSAGE => self.pull(conn, &request, out),

@@ -114,7 +114,7 @@ pub(crate) fn run(args: &ExpireArgs) -> Result<Expiry> {
     let (load, wanted) = (&args.pull.load, args.pull.pull.fill);
     ensure!(
         (1..=1 << 32).contains(&wanted),
-        "--fill says how many messages"
+        "--fill must be between 1 and 4294967296"
     );
     let mut message = args.pull.message.clone();
     message.batch = 1;
@@ -129,7 +129,7 @@ pub(crate) fn run(args: &ExpireArgs) -> Result<Expiry> {
     let filled = engine::run(&super::fill_plan(addr, wanted), &mut sends).context("filling")?;
     ensure!(
         filled.errors.is_empty(),
-        "filling failed: {:?}",
+        "cannot fill the topic: {:?}",
         filled.errors
     );
 
@@ -156,7 +156,8 @@ pub(crate) fn run(args: &ExpireArgs) -> Result<Expiry> {
         let took = Duration::from_millis((now_millis() - began).unsigned_abs());
         ensure!(
             took < args.invisible,
-            "{} of {wanted} messages were out when the first came back: use a longer --invisible",
+            "only {} of {wanted} messages were popped before the first was redelivered: use a \
+             longer --invisible",
             out.distinct
         );
     }
@@ -164,11 +165,11 @@ pub(crate) fn run(args: &ExpireArgs) -> Result<Expiry> {
     let due = out.last_at + i64::try_from(args.invisible.as_millis()).unwrap_or(i64::MAX);
 
     let mut back = Taken::new(args, &message.topic, AFTERWARDS, POLL);
-    let mut progress = Progress::new("coming back");
+    let mut progress = Progress::new("redelivering");
     let patience = i64::try_from(PATIENCE.as_millis()).unwrap_or(i64::MAX);
     while back.distinct < wanted && now_millis() < due.saturating_add(patience) {
-        let plan = round("coming back", None, Duration::from_secs(1));
-        engine::run(&plan, &mut back).context("waiting for what comes back")?;
+        let plan = round("redelivering", None, Duration::from_secs(1));
+        engine::run(&plan, &mut back).context("waiting for redelivery")?;
         progress.show(std::time::Instant::now(), || {
             format!("{} of {wanted}", back.distinct)
         });

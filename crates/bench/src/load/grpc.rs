@@ -254,7 +254,7 @@ pub(crate) fn run(args: &GrpcArgs) -> Result<Vec<Report>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .context("cannot start the runtime")?;
+        .context("cannot start the async runtime")?;
     runtime.block_on(async {
         let mut reports = Vec::new();
         if args.part != Some(GrpcPart::Receive) {
@@ -274,8 +274,8 @@ pub(crate) fn run(args: &GrpcArgs) -> Result<Vec<Report>> {
 /// Makes topic and group at the broker, the group's progress at the end of what is there; for the
 /// second part alone, at its beginning. Answers how many messages are there.
 fn prepare(args: &GrpcArgs, group: &str) -> Result<u64> {
-    let mut control =
-        Control::connect(resolve(&args.broker)?).context("--broker is where the topic is made")?;
+    let mut control = Control::connect(resolve(&args.broker)?)
+        .context("cannot reach the broker (--broker) to create the topic")?;
     let topics = [args.topic.clone()];
     control.create_topics(&topics, args.queues, |_| {})?;
     control.create_group(group)?;
@@ -294,7 +294,7 @@ fn prepare(args: &GrpcArgs, group: &str) -> Result<u64> {
             .with_ext("commitOffset", begin.to_string());
         control
             .call(commit)
-            .context("cannot set the group's progress")?;
+            .context("cannot set the group's offsets")?;
     }
     Ok(there)
 }
@@ -321,8 +321,11 @@ async fn measure(args: &GrpcArgs, group: &str, part: GrpcPart, limit: u64) -> Re
         let channel = Channel::connect(&args.addr, &mut connections).await;
         clients.push(channel.with_context(|| format!("cannot connect to {}", args.addr))?);
     }
-    let mut first = clients.first().context("needs a connection")?.clone();
-    let silent = || format!("{} does not answer", args.addr);
+    let mut first = clients
+        .first()
+        .context("--connections must be at least 1")?
+        .clone();
+    let silent = || format!("{} is not responding", args.addr);
     let introduced = timeout(DEADLINE, introduce(&load, &mut first, part)).await;
     let (_settings, broker) = introduced.with_context(silent)??;
     let acks_max = (ACKS_MAX / shape.inflight.max(1)).max(1);
@@ -346,7 +349,8 @@ async fn measure(args: &GrpcArgs, group: &str, part: GrpcPart, limit: u64) -> Re
     let measured = &tally.measured;
     ensure!(
         measured.messages > 0 || !measured.errors.is_empty(),
-        "no message came in the measured time: a shorter --warmup leaves more of them"
+        "no messages were processed during the measurement: use a shorter --warmup to leave more \
+         of them"
     );
     let title = match part {
         GrpcPart::Send => format!("gRPC send {} B, {}", args.size, describe(shape)),
@@ -427,10 +431,10 @@ async fn introduce(load: &Load, client: &mut Channel, part: GrpcPart) -> Result<
     };
     let mut telemetry = client.begin(&load.methods.telemetry, &told, false).await?;
     let answer = telemetry.next::<v2::TelemetryCommand>().await?;
-    let answer = answer.context("no answer to the settings")?;
+    let answer = answer.context("the proxy did not respond to the client settings")?;
     ensure!(
         answer.command.is_some(),
-        "settings refused: {:?}",
+        "the proxy rejected the client settings: {:?}",
         answer.status
     );
     let endpoints = v2::Endpoints {
@@ -447,6 +451,7 @@ async fn introduce(load: &Load, client: &mut Channel, part: GrpcPart) -> Result<
     let route: v2::QueryRouteResponse = client.unary(&load.methods.route, &route).await?;
     let queue = route.message_queues.into_iter().next();
     let broker = queue.and_then(|queue| queue.broker);
-    let broker = broker.with_context(|| format!("no route: {:?}", route.status))?;
+    let broker =
+        broker.with_context(|| format!("the proxy returned no route: {:?}", route.status))?;
     Ok((telemetry, broker.name))
 }

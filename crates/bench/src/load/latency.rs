@@ -86,7 +86,9 @@ impl Pair {
                 _ => (&mut self.receiver, &mut received),
             };
             conn.read(&mut self.scratch, |_, frame| {
-                let reply = Reply::scan(frame).ok_or_else(|| io::Error::other("not a reply"))?;
+                let reply = Reply::scan(frame).ok_or_else(|| {
+                    io::Error::other("the server sent a frame that is not a response")
+                })?;
                 if reply.opaque == ACK && reply.code == 0 {
                     return Ok(());
                 }
@@ -124,7 +126,7 @@ impl Probe<'_> {
     /// Takes what a new group gets at once, as Java has it: the newest message that was there before.
     fn pass_over(&mut self) -> Result<()> {
         while let Some(pops) = &self.pops {
-            let request = pops.waiting(0).context("no topic")?;
+            let request = pops.waiting(0).context("there is no topic to pop from")?;
             request.write(OPAQUE_FIRST, 0, &mut self.pair.receiver.out);
             self.pair.receiver.flush()?;
             let answer = loop {
@@ -145,7 +147,8 @@ impl Probe<'_> {
     /// Rests with the poll waiting, then sends one message and times its arrival.
     fn round(&mut self, number: u64) -> Result<()> {
         let request = if let Some(pops) = &self.pops {
-            pops.waiting(HOLD_MILLIS).context("no topic")?
+            pops.waiting(HOLD_MILLIS)
+                .context("there is no topic to pop from")?
         } else {
             let place = (0, self.offset);
             let (group, topic) = (&self.args.group, &self.args.topic);
@@ -162,7 +165,7 @@ impl Probe<'_> {
             let (_, early) = self.pair.wait(left, None)?;
             if let Some(answer) = early {
                 bail!(
-                    "a waiting poll was answered with code {} before a message came",
+                    "a long poll returned code {} before a message was sent",
                     answer.code
                 );
             }
@@ -174,16 +177,19 @@ impl Probe<'_> {
         self.pair.sender.flush()?;
         let (mut sent, mut received) = (false, false);
         while !(sent && received) {
-            ensure!(start.elapsed() < ARRIVE_MAX, "a message did not arrive");
+            ensure!(
+                start.elapsed() < ARRIVE_MAX,
+                "timed out waiting for a message to arrive"
+            );
             let (ack, arrival) = self.pair.wait(ARRIVE_MAX, self.pops.as_ref())?;
             if let Some(ack) = ack {
-                ensure!(ack.code == 0, "a send was answered with code {}", ack.code);
+                ensure!(ack.code == 0, "a send failed with code {}", ack.code);
                 sent = true;
             }
             if let Some(arrival) = arrival {
                 ensure!(
                     arrival.code == 0,
-                    "a waiting poll got code {}",
+                    "a long poll failed with code {}",
                     arrival.code
                 );
                 self.end_to_end
@@ -250,9 +256,9 @@ pub(crate) fn run(args: &LatencyArgs) -> Result<Report> {
     measured.acknowledged = measured.requests;
     measured.latency = probe.end_to_end;
     measured.server = begun.zip(pid.and_then(usage));
-    let way = if args.pop { "a pop" } else { "a pull" };
+    let way = if args.pop { "pop" } else { "pull" };
     let title = format!(
-        "end to end, idle, {} B, every {:?}, to {way} that waits",
+        "end to end, idle, {} B, every {:?}, to a waiting {way}",
         args.size, args.gap
     );
     Ok(Report::of(title, addr.to_string(), pid, &measured))

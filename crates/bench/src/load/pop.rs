@@ -215,7 +215,10 @@ pub(crate) fn run(args: &PullArgs) -> Result<Report> {
 pub(crate) fn measure(args: &PullArgs) -> Result<Report> {
     let addr = resolve(&args.addr)?;
     let (load, message, max) = (&args.load, &args.message, args.pull.max);
-    ensure!((1..=32).contains(&max), "a pop takes 1 to 32 messages");
+    ensure!(
+        (1..=32).contains(&max),
+        "--max must be between 1 and 32 for pop"
+    );
     let topics = topic_names(&message.topic, message.topics);
     let mut pops = Pops {
         groups: vec![0; topics.len()],
@@ -246,7 +249,9 @@ fn broker_name(addr: std::net::SocketAddr) -> Result<String> {
     let text = String::from_utf8_lossy(&answer.body).into_owned();
     let mut lines = text.lines();
     let name = lines.find_map(|line| line.strip_prefix("brokerName="));
-    Ok(name.context("the broker does not say its name")?.to_owned())
+    Ok(name
+        .context("the broker did not report its name")?
+        .to_owned())
 }
 
 #[cfg(test)]

@@ -116,7 +116,7 @@ pub(crate) fn run(args: &PullArgs) -> Result<Report> {
 pub(crate) fn prepare(args: &PullArgs) -> Result<Option<f64>> {
     let addr = resolve(&args.addr)?;
     let mut message = args.message.clone();
-    ensure!(message.queues > 0, "needs a queue");
+    ensure!(message.queues > 0, "--queues must be at least 1");
     let topics = topic_names(&message.topic, message.topics);
     if !message.no_create {
         let mut control = Control::connect(addr)?;
@@ -137,7 +137,7 @@ pub(crate) fn prepare(args: &PullArgs) -> Result<Option<f64>> {
         let busy = filled.errors.get(&response_code::SYSTEM_BUSY);
         ensure!(
             filled.errors.len() <= usize::from(busy.is_some()),
-            "filling failed: {:?} {reason}",
+            "cannot fill the topic: {:?} {reason}",
             filled.errors
         );
         // A Java broker refuses what it cannot take in 200 ms, which is much while it is cold.
@@ -146,14 +146,14 @@ pub(crate) fn prepare(args: &PullArgs) -> Result<Option<f64>> {
             Some(refused) => requests = *refused,
         }
     }
-    bail!("filling failed: the server was still busy after {FILL_ROUNDS} rounds")
+    bail!("cannot fill the topic: the server was still busy after {FILL_ROUNDS} rounds")
 }
 
 /// Pulls what is there.
 pub(crate) fn measure(args: &PullArgs) -> Result<Report> {
     let addr = resolve(&args.addr)?;
     let (load, message, max) = (&args.load, &args.message, args.pull.max);
-    ensure!(message.queues > 0, "needs a queue");
+    ensure!(message.queues > 0, "--queues must be at least 1");
     let topics = topic_names(&message.topic, message.topics);
     let cursors = (0..load.connections * load.inflight)
         .map(|lane| Cursor {

@@ -87,12 +87,12 @@ pub(crate) fn run(args: &RouteArgs) -> Result<Report> {
     let title = format!("route of {} topics, {}", topics.len(), describe(&args.load));
     let plan = plan(title, addr, &args.load);
     let mut routes = Routes { templates, sent: 0 };
-    let measured = engine::run(&plan, &mut routes).context("asking for routes")?;
+    let measured = engine::run(&plan, &mut routes).context("querying routes")?;
     drop(control);
     let unknown = measured.errors.contains_key(&17);
     ensure!(
         measured.requests > 0 || !unknown,
-        "the topic is unknown there: use --register"
+        "the NameServer has no route for the topic: use --register"
     );
     Ok(Report::of(
         plan.title,

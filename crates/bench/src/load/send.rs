@@ -30,7 +30,7 @@ impl Sends {
     pub(crate) fn new(topics: &[String], message: &MessageArgs) -> Result<Self> {
         ensure!(
             message.queues > 0 && message.batch > 0,
-            "needs a queue and a message"
+            "--queues and --batch must be at least 1"
         );
         let shape = SendShape {
             batch: message.batch,

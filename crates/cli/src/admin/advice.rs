@@ -37,8 +37,8 @@ impl Advice for NameServerError {
             Self::NoneAnswers { addresses, causes } => {
                 let causes: Vec<_> = causes.iter().map(ToString::to_string).collect();
                 format!(
-                    "no NameServer answers at {}: start one with `rocketmq up \
-                     examples/quickstart.yaml` or give --namesrv ({})",
+                    "no NameServer is reachable at {}: start one with `rocketmq up`, or pass its \
+                     address with --namesrv ({})",
                     addresses.join(", "),
                     causes.join("; ")
                 )
@@ -50,16 +50,16 @@ impl Advice for NameServerError {
                 code: response_code::REQUEST_CODE_NOT_SUPPORTED,
                 ..
             }) => format!(
-                "{addr} is no NameServer, perhaps a broker: it does not know request {request}; \
-                 give a NameServer's address with --namesrv"
+                "{addr} is not a NameServer and may be a broker: it does not support request \
+                 {request}; pass a NameServer's address with --namesrv"
             ),
             Self::Refused(error) => with(self, advice_for(error)),
             Self::NoSuchTopic { topic, .. } => with(
                 self,
                 &format!(
-                    "create it with `rocketmq admin topic create {topic}`, or see \
-                     `rocketmq admin topic list`; if it was there, its brokers may be down: see \
-                     `rocketmq admin status`"
+                    "create it with `rocketmq admin topic create {topic}`, or see `rocketmq admin \
+                     topic list`; if it existed before, its brokers may be down: see `rocketmq \
+                     admin status`"
                 ),
             ),
         }
@@ -72,9 +72,9 @@ impl Advice for TargetError {
             Self::NameServer(error) => error.advised(),
             Self::NoBroker { .. } => with(
                 self,
-                "start one, and give it this NameServer (`rocketmq broker --help`)",
+                "start a broker that uses this NameServer (see `rocketmq broker --help`)",
             ),
-            Self::SeveralClusters { .. } => with(self, "say which with --cluster"),
+            Self::SeveralClusters { .. } => with(self, "choose one with --cluster"),
             Self::NoSuchCluster { .. } | Self::NoSuchBroker { .. } => self.to_string(),
         }
     }
@@ -85,7 +85,7 @@ impl Advice for ControllerError {
         match self {
             Self::NoLeader { .. } => with(
                 self,
-                "more than half of them must run: see `rocketmq admin controller`",
+                "a majority of the controllers must be running: see `rocketmq admin controller`",
             ),
             Self::Leader(_) => self.to_string(),
         }
@@ -106,13 +106,13 @@ impl Advice for SendError {
             Self::NoQueue { topic, have, .. } if have.is_empty() => with(
                 self,
                 &format!(
-                    "see its permission with `rocketmq admin topic route {topic}` and allow sends \
-                     with `rocketmq admin topic alter {topic} --perm rw`"
+                    "check its permission with `rocketmq admin topic route {topic}` and allow \
+                     sends with `rocketmq admin topic alter {topic} --perm rw`"
                 ),
             ),
             Self::NoQueue { topic, .. } => with(
                 self,
-                &format!("see `rocketmq admin topic route {topic}`, or name another queue"),
+                &format!("see `rocketmq admin topic route {topic}`, or choose another queue"),
             ),
             Self::Property { .. } | Self::PropertiesTooLong { .. } | Self::Unknown(_) => {
                 self.to_string()
@@ -128,10 +128,10 @@ impl Advice for ReadError {
             Self::Broker(error) => error.advised(),
             Self::Id { .. } => with(
                 self,
-                "give the id the broker made (`offsetId` of `rocketmq admin send -o json`); \
-                 the producer's own id is looked up with --unique-id",
+                "use the ID that the broker assigned (`offsetId` in `rocketmq admin send -o \
+                 json`); to search by the producer's ID, use --unique-id",
             ),
-            Self::SeveralBrokers { .. } => with(self, "say which with --broker"),
+            Self::SeveralBrokers { .. } => with(self, "choose one with --broker"),
             Self::NoQueue { .. } | Self::NoMessage { .. } => self.to_string(),
         }
     }
@@ -155,7 +155,7 @@ impl Advice for OffsetError {
     fn advised(&self) -> String {
         match self {
             Self::NameServer(error) => error.advised(),
-            Self::QueueNeeded => with(self, "give --broker and --queue"),
+            Self::QueueNeeded => with(self, "pass --broker and --queue"),
             Self::NotThere { .. } => self.to_string(),
         }
     }
@@ -165,7 +165,7 @@ impl Advice for OffsetError {
 fn advice_for(error: &AskError) -> &'static str {
     let AskError::Refused { code, request, .. } = error else {
         return match error {
-            AskError::NoAnswer(_) => "is it running, and its address reachable from here?",
+            AskError::NoAnswer(_) => "check that it is running and reachable from this host",
             _ => "",
         };
     };
@@ -177,10 +177,10 @@ fn advice_for(error: &AskError) -> &'static str {
             "the topic is not on this broker"
         }
         response_code::SYSTEM_BUSY | response_code::FLOW_CONTROL => {
-            "it is overloaded; try again, more slowly"
+            "the broker is overloaded; retry at a lower rate"
         }
         response_code::REQUEST_CODE_NOT_SUPPORTED => {
-            "perhaps it is no broker, or one of a version without it"
+            "the server may not be a broker, or its version does not support this request"
         }
         _ => "",
     }
@@ -204,15 +204,15 @@ mod tests {
         let code = response_code::REQUEST_CODE_NOT_SUPPORTED;
         let said = NameServerError::Refused(refused(code)).advised();
         assert!(
-            said.starts_with("127.0.0.1:10911 is no NameServer"),
+            said.starts_with("127.0.0.1:10911 is not a NameServer"),
             "{said}"
         );
         assert!(said.contains("--namesrv"), "{said}");
         let said = refused(code).advised();
-        assert!(said.ends_with("one of a version without it"), "{said}");
+        assert!(said.ends_with("does not support this request"), "{said}");
         let said = NameServerError::Refused(refused(response_code::SYSTEM_ERROR)).advised();
         assert!(
-            said.starts_with("NameServer 127.0.0.1:10911 answered"),
+            said.starts_with("NameServer 127.0.0.1:10911 rejected"),
             "{said}"
         );
     }

@@ -12,10 +12,10 @@ use super::{
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ClusterArgs {
-    /// `list`, which is also the default
+    /// Optional; `cluster list` is the same as `cluster`
     #[arg(value_name = "list", value_parser = ["list"])]
     verb: Option<String>,
-    /// Only this cluster
+    /// Show only this cluster
     #[arg(short = 'c', long, value_name = "NAME")]
     cluster: Option<ClusterName>,
 }

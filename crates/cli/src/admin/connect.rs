@@ -12,13 +12,13 @@ const NAMESRV_DEFAULT: &str = "127.0.0.1:9876";
 
 /// Arguments of every verb.
 #[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Options of every verb")]
+#[command(next_help_heading = "Global options")]
 pub(super) struct ConnectArgs {
-    /// NameServers as host:port, several separated by ';'
-    /// [default: the variable NAMESRV_ADDR, or 127.0.0.1:9876]
+    /// NameServer addresses as host:port, separated by ';' [default: the NAMESRV_ADDR environment
+    /// variable, or 127.0.0.1:9876]
     #[arg(short = 'n', long, global = true, value_name = "ADDRESSES")]
     namesrv: Option<String>,
-    /// Seconds to wait for one answer
+    /// Timeout of each request, in seconds
     #[arg(
         long,
         global = true,
@@ -27,7 +27,7 @@ pub(super) struct ConnectArgs {
         value_parser = clap::value_parser!(u64).range(1..=600)
     )]
     timeout: u64,
-    /// A table for people, or JSON lines for scripts
+    /// Output format
     #[arg(short = 'o', long, global = true, value_enum, default_value_t = Output::Table)]
     output: Output,
 }

@@ -28,49 +28,52 @@ pub(super) struct ConsumeArgs {
     /// Name of the topic
     #[arg(value_name = "TOPIC")]
     topic: TopicName,
-    /// Where to begin; with --group on queues where it has no offset yet [default: last]
+    /// Where to start; with --group, applies only to queues without a committed offset [default:
+    /// last]
     #[arg(long, value_enum, conflicts_with_all = ["since", "offset"])]
     from: Option<From>,
-    /// Begin at a time: 2026-01-31T12:00:00Z, milliseconds, or 10m ago
+    /// Start at a time: 2026-01-31T12:00:00Z, milliseconds since the Unix epoch, or an age such as
+    /// 10m
     #[arg(long, value_name = "TIME", conflicts_with = "offset")]
     since: Option<String>,
-    /// Begin at this offset of each queue
+    /// Start at this offset in each queue
     #[arg(long, value_name = "N")]
     offset: Option<u64>,
-    /// Only messages with these tags, as 'red || blue'
+    /// Show only messages with these tags, such as 'red || blue'
     #[arg(long, value_name = "TAGS", alias = "tag", conflicts_with = "sql")]
     tags: Option<String>,
-    /// Only messages whose properties match, as 'price > 3' (brokers with enablePropertyFilter)
+    /// Show only messages whose properties match, such as 'price > 3' (the broker needs
+    /// enablePropertyFilter)
     #[arg(long, value_name = "SQL92")]
     sql: Option<String>,
-    /// Begin where this group has come to, and store its progress
+    /// Start at this consumer group's committed offsets, and commit progress for it
     #[arg(short = 'g', long, value_name = "GROUP")]
     group: Option<GroupName>,
-    /// With --group: leave its progress as it is
+    /// With --group, do not commit offsets
     #[arg(long, requires = "group")]
     no_commit: bool,
-    /// Only this broker, by name
+    /// Read only from the broker with this name
     #[arg(short = 'b', long, value_name = "NAME")]
     broker: Option<String>,
-    /// Only this queue
+    /// Read only from this queue
     #[arg(short = 'q', long, value_name = "N")]
     queue: Option<u32>,
-    /// End after so many messages
+    /// Exit after this many messages
     #[arg(short = 'm', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     max: Option<u64>,
-    /// End at the newest message there is now
+    /// Exit after the newest existing message instead of waiting for more
     #[arg(long)]
     no_follow: bool,
-    /// Only the bodies, as they are, a line each
+    /// Print only the raw message bodies, one per line
     #[arg(long)]
     body_only: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum From {
-    /// The oldest message
+    /// Start at the oldest message
     First,
-    /// What comes from now on
+    /// Read only new messages
     Last,
 }
 
@@ -102,14 +105,14 @@ impl ConsumeArgs {
 pub(super) async fn run(admin: &AdminClient, args: ConsumeArgs, out: Output) -> anyhow::Result<()> {
     ensure!(
         !(args.body_only && out == Output::Json),
-        "--body-only writes bodies, -o json writes JSON: give one of them"
+        "--body-only cannot be combined with -o json; use one or the other"
     );
     let mut stop = StopSignal::listen(false)?;
     let options = args.options()?;
     warn_of_members(admin, &args).await;
     let follower = admin.follow(options).await.map_err(advise)?;
     if !args.no_follow {
-        say!("following topic {}; Ctrl-C ends", args.topic);
+        say!("following topic {}; press Ctrl-C to stop", args.topic);
     }
     let mut reading = Reading {
         follower,
@@ -139,8 +142,8 @@ async fn warn_of_members(admin: &AdminClient, args: &ConsumeArgs) {
         {
             let count = members.connections.len();
             say!(
-                "warning: {count} members of group {group} are online and consume as well; \
-                 give --no-commit to leave the group's progress to them"
+                "warning: {count} members of group {group} are online and also consuming; pass \
+                 --no-commit to avoid changing their offsets"
             );
             return;
         }
@@ -184,7 +187,7 @@ impl Reading {
     /// Writes a batch; false when that was all.
     fn show(&mut self, batch: &Batch) -> anyhow::Result<bool> {
         if self.troubles.remove(&batch.queue.broker).is_some() {
-            say!("broker {} answers again", batch.queue.broker);
+            say!("broker {} is responding again", batch.queue.broker);
         }
         for message in &batch.messages {
             let goes_on = if self.args.body_only {
@@ -212,13 +215,13 @@ impl Reading {
         match trouble {
             Trouble::Failed { queue, error } => {
                 let broker = queue.broker.clone();
-                self.say(&broker, &format!("broker {broker}: {error}; trying again"));
+                self.say(&broker, &format!("broker {broker}: {error}; retrying"));
             }
             Trouble::Moved { queue, from, to } => {
-                say!("queue {queue}: offset {from} is not there, going on at {to}");
+                say!("queue {queue}: offset {from} is out of range, continuing at {to}");
             }
             Trouble::Ended { queue, error } => {
-                say!("queue {queue} cannot be read any more: {error}");
+                say!("queue {queue} can no longer be read: {error}");
             }
         }
     }

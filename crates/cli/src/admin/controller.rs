@@ -21,10 +21,11 @@ const CHANGE_MAX: Duration = Duration::from_mins(1);
 /// Which controllers are meant.
 #[derive(Debug, clap::Args)]
 pub(super) struct ControllersArgs {
-    /// Controllers as host:port, several separated by ';' [default: those that the brokers name]
+    /// Controller addresses as host:port, separated by ';' [default: the controllers that the
+    /// brokers report]
     #[arg(long, value_name = "ADDRESSES")]
     controllers: Option<String>,
-    /// Those of this cluster's brokers
+    /// Use the controllers of this cluster's brokers
     #[arg(short = 'c', long, value_name = "NAME")]
     cluster: Option<ClusterName>,
 }
@@ -43,8 +44,8 @@ impl ControllersArgs {
         }
         let found = admin.find_controllers(self.cluster.as_ref()).await;
         found.map_err(advise)?.context(
-            "no broker that answers has controllers: groups without them have one master for ever; \
-             if the brokers are down, give --controllers",
+            "no reachable broker uses controllers, and a group without controllers has a fixed \
+             master; if the brokers are down, pass --controllers",
         )
     }
 }
@@ -59,32 +60,32 @@ pub(super) struct ControllerArgs {
 
 #[derive(Debug, Subcommand)]
 enum ControllerVerb {
-    /// Who they are and who leads; this is also the default
+    /// List the controllers and show the leader (the default)
     List,
-    /// Show the configuration that all controllers share, or change keys of it
+    /// Show or change the configuration that all controllers share
     Config {
-        /// What to change: masterLeaseMillis=2000
+        /// Keys to change, such as masterLeaseMillis=2000
         #[arg(value_name = "KEY=VALUE")]
         changes: Vec<String>,
     },
-    /// Let another controller in: start it first, with itself and the others in its list
+    /// Add a controller; start it first, with itself and the existing controllers in its peer list
     Add {
-        /// Its id and address: n3=host:9878
+        /// ID and address of the controller, such as n3=host:9878
         #[arg(value_name = "ID=ADDRESS")]
         controller: String,
     },
-    /// Let a controller go, whether it still runs or is lost
+    /// Remove a controller, whether it is running or lost
     Remove {
-        /// Its id: n3
+        /// ID of the controller, such as n3
         #[arg(value_name = "ID")]
         controller: String,
     },
-    /// Forget members of a broker group that are gone for good
+    /// Remove permanently lost members of a broker group from the controllers' state
     Forget {
-        /// The broker group
+        /// Name of the broker group
         #[arg(short = 'g', long, value_name = "NAME")]
         group: BrokerName,
-        /// Their ids at the controllers
+        /// ID that the controllers assigned to the member; can be repeated
         #[arg(long, value_name = "ID", required = true)]
         id: Vec<i64>,
     },
@@ -133,25 +134,27 @@ pub(super) async fn run(
             })
         }
         Some(ControllerVerb::Add { controller }) => {
-            let (id, address) = controller
-                .split_once('=')
-                .with_context(|| format!("{controller:?} is not ID=ADDRESS, as n3=host:9878"))?;
+            let (id, address) = controller.split_once('=').with_context(|| {
+                format!("{controller:?} is not in the form ID=ADDRESS, such as n3=host:9878")
+            })?;
             let added = controllers.add(id, address, CHANGE_MAX).await;
             added.map_err(advise)?;
-            out.remark(&format!("{id} is a controller now"));
+            out.remark(&format!("added controller {id}"));
             Ok(())
         }
         Some(ControllerVerb::Remove { controller }) => {
             let removed = controllers.remove(controller, CHANGE_MAX).await;
             removed.map_err(advise)?;
             out.remark(&format!(
-                "{controller} is no controller any more: end its process and delete its data"
+                "removed controller {controller}: stop its process and delete its data"
             ));
             Ok(())
         }
         Some(ControllerVerb::Forget { group, id }) => {
             controllers.forget(group, id).await.map_err(advise)?;
-            out.remark(&format!("{group}: forgotten"));
+            out.remark(&format!(
+                "{group}: the members were removed from the controllers' state"
+            ));
             Ok(())
         }
     }
@@ -164,7 +167,7 @@ fn pairs(changes: &[String]) -> anyhow::Result<ConfigMap> {
     };
     changes
         .iter()
-        .map(|text| pair(text).with_context(|| format!("{text:?} is not KEY=VALUE")))
+        .map(|text| pair(text).with_context(|| format!("{text:?} is not in the form KEY=VALUE")))
         .collect()
 }
 
@@ -173,7 +176,10 @@ async fn list(controllers: &Controllers, out: Output) -> anyhow::Result<()> {
     let view = view(&sights);
     out.answer(&view, text)?;
     let leads = view.controllers.iter().any(|c| c.role == Some("leader"));
-    anyhow::ensure!(leads, "no controller leads: no master can be elected now");
+    anyhow::ensure!(
+        leads,
+        "the controllers have no leader, so no master can be elected"
+    );
     Ok(())
 }
 

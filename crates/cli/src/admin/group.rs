@@ -20,13 +20,13 @@ use super::{
 
 #[derive(Debug, Subcommand)]
 pub(super) enum GroupVerb {
-    /// Groups and their settings; those of the system are left out unless --all
+    /// List consumer groups and their settings; system groups are hidden without --all
     List(ListArgs),
-    /// Create a group, or change the named settings of one that exists
+    /// Create a consumer group, or change the given settings of an existing one
     Create(CreateArgs),
-    /// How far a group is on every queue, and who of it is online
+    /// Show a group's offsets and lag for each queue, and its online members
     Progress(ProgressArgs),
-    /// Delete a group, its retry topic and its dead letters
+    /// Delete a consumer group with its retry and dead-letter topics
     Delete(DeleteArgs),
 }
 
@@ -34,46 +34,46 @@ pub(super) enum GroupVerb {
 pub(super) struct ListArgs {
     #[command(flatten)]
     scope: ScopeArgs,
-    /// Groups of the system as well
+    /// Include system groups
     #[arg(short = 'a', long)]
     all: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct CreateArgs {
-    /// Name of the group
+    /// Name of the consumer group
     #[arg(value_name = "GROUP")]
     group: GroupName,
     #[command(flatten)]
     scope: ScopeArgs,
-    /// Deliveries before a message goes to the dead letters [default: 16]
+    /// Maximum retries before a message goes to the dead-letter topic [default: 16]
     #[arg(long, value_name = "N")]
     retries: Option<u32>,
-    /// Queues of the retry topic [default: 1]
+    /// Number of queues in the retry topic [default: 1]
     #[arg(long, value_name = "N")]
     retry_queues: Option<u32>,
-    /// Whether it may consume at all [default: true]
+    /// Whether the group may consume [default: true]
     #[arg(long, value_name = "true|false")]
     enabled: Option<bool>,
-    /// Whether it may consume as broadcast [default: true]
+    /// Whether the group may consume in broadcast mode [default: true]
     #[arg(long, value_name = "true|false")]
     broadcast: Option<bool>,
-    /// Whether its pops are in order [default: false]
+    /// Whether pop delivers messages to the group in order [default: false]
     #[arg(long, value_name = "true|false")]
     ordered: Option<bool>,
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct DeleteArgs {
-    /// Name of the group
+    /// Name of the consumer group
     #[arg(value_name = "GROUP")]
     group: GroupName,
     #[command(flatten)]
     scope: ScopeArgs,
-    /// Forget its offsets too: a new group of that name begins anew
+    /// Also delete the committed offsets, so that a new group with this name starts from scratch
     #[arg(long)]
     clean_offsets: bool,
-    /// Keep its dead-letter topic
+    /// Keep the group's dead-letter topic
     #[arg(long)]
     keep_dead_letters: bool,
 }
@@ -119,7 +119,8 @@ async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Resu
     require_all(&answers)?;
     if view.groups.is_empty() {
         out.remark(
-            "no group yet: consumers make theirs, or create one with `rocketmq admin group create NAME`",
+            "there are no consumer groups yet: start a consumer, or create one with `rocketmq \
+             admin group create NAME`",
         );
     }
     Ok(())
@@ -223,7 +224,8 @@ async fn delete(admin: &AdminClient, args: &DeleteArgs, out: Output) -> anyhow::
     // What is left of a group that is gone can still be forgotten.
     if !args.clean_offsets && !is_known(admin, group, &scope).await? {
         bail!(
-            "group {group} does not exist: there is nothing to delete; see `rocketmq admin group list`"
+            "group {group} does not exist, so there is nothing to delete; see `rocketmq admin \
+             group list`"
         );
     }
     let deletion = admin

@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 #[group(skip)]
 #[command(group(ArgGroup::new("which").required(true).args(["offset", "id", "key", "unique_id"])))]
 pub(super) struct MessageArgs {
-    /// The topic
+    /// Name of the topic
     #[arg(
         short = 't',
         long,
@@ -32,22 +32,22 @@ pub(super) struct MessageArgs {
         required_unless_present = "id"
     )]
     topic: Option<TopicName>,
-    /// The queue, with --offset
+    /// Queue ID; use with --offset
     #[arg(short = 'q', long, value_name = "N", requires = "offset")]
     queue: Option<u32>,
-    /// The offset in the queue
+    /// Offset of the message in the queue
     #[arg(long, value_name = "N", requires = "queue")]
     offset: Option<u64>,
-    /// The broker, by name, if several have the queue
+    /// Name of the broker; needed if several brokers have the queue
     #[arg(short = 'b', long, value_name = "NAME", requires = "offset")]
     broker: Option<String>,
-    /// The id the broker made (offset message id)
+    /// Message ID that the broker assigned (the offset message ID)
     #[arg(long, value_name = "OFFSET_ID")]
     id: Option<String>,
-    /// A key of the message; the newest 64 of each broker are shown
+    /// Message key; shows the newest 64 matches from each broker
     #[arg(short = 'k', long, value_name = "KEY")]
     key: Option<String>,
-    /// The id the producer made (UNIQ_KEY)
+    /// Message ID that the producer assigned (UNIQ_KEY)
     #[arg(long, value_name = "ID")]
     unique_id: Option<String>,
 }
@@ -69,13 +69,13 @@ pub(super) async fn run(
         if let Some(topic) = &args.topic {
             ensure!(
                 message.topic == topic.as_str(),
-                "the message with this id is of topic {}, not {topic}",
+                "the message with this ID belongs to topic {}, not {topic}",
                 message.topic
             );
         }
         return print(&message, None, out);
     }
-    let topic = args.topic.as_ref().context("give --topic")?;
+    let topic = args.topic.as_ref().context("--topic is required")?;
     match (args.queue, args.offset) {
         (Some(queue), Some(offset)) => {
             let place = MessagePlace {
@@ -105,7 +105,7 @@ async fn by_key(
     let (key, kind) = match (&args.key, &args.unique_id) {
         (Some(key), _) => (key, KeyKind::Key),
         (None, Some(id)) => (id, KeyKind::UniqueId),
-        (None, None) => bail!("give --queue and --offset, --id, --key or --unique-id"),
+        (None, None) => bail!("pass --queue with --offset, or one of --id, --key and --unique-id"),
     };
     let ask = async || admin.messages_by_key(topic, key, kind).await;
     let answers = until_found(ask, is_settled).await.map_err(advise)?;
@@ -126,8 +126,8 @@ async fn by_key(
     require_all(&answers)?;
     ensure!(
         count > 0,
-        "topic {topic} has no message with the key {key:?}; one sent a moment ago is found only \
-         after the broker's index has followed: try again in a second"
+        "topic {topic} has no message with the key {key:?}; a message that was just sent may not \
+         be indexed yet, so try again in a second"
     );
     Ok(())
 }

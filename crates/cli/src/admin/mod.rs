@@ -55,34 +55,35 @@ pub(crate) struct AdminArgs {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// The whole cluster on one screen: NameServers, broker groups, masters, lag
+    /// Show an overview of the cluster: NameServers, broker groups, masters and lag
     Status(status::StatusArgs),
-    /// Clusters and their brokers, with addresses, versions, rates and disk use
+    /// List clusters and their brokers, with addresses, versions, rates and disk usage
     Cluster(cluster::ClusterArgs),
-    /// Topics: list, create, alter, delete, route, status
+    /// Manage topics
     #[command(subcommand)]
     Topic(topic::TopicVerb),
-    /// Subscription groups: list, create, progress, delete
+    /// Manage consumer groups
     #[command(subcommand)]
     Group(group::GroupVerb),
-    /// Send messages: the body as an argument, or each line of standard input
+    /// Send messages, from an argument or from the lines of standard input
     Send(send::SendArgs),
-    /// Read a topic and go on reading what comes new
+    /// Print the messages of a topic and wait for new ones
     Consume(consume::ConsumeArgs),
-    /// Show one message, by its place, its id or its key
+    /// Look up a message by queue offset, ID or key
     Message(message::MessageArgs),
-    /// Move the master of a broker group to another member, without losing a message
+    /// Make another member of a broker group the master, without losing messages
     Switchover(switchover::SwitchoverArgs),
-    /// Have a master elected for a group that has none
+    /// Elect a master for a broker group that has none
     Elect(switchover::ElectArgs),
-    /// Controllers: who they are, who leads, their configuration
+    /// List controllers and manage their membership and configuration
     Controller(controller::ControllerArgs),
-    /// Offsets of a group: reset
+    /// Manage the offsets of a consumer group
     #[command(subcommand)]
     Offset(offset::OffsetVerb),
-    /// Check every record of the brokers' logs now and repair damage, or check a store folder
+    /// Verify every record in the brokers' logs and repair damage, or verify a store directory
+    /// offline
     Verify(verify::VerifyArgs),
-    /// Log tails that brokers saved before truncating them: list, resend, delete
+    /// Manage the log tails that brokers saved before truncating their logs
     #[command(subcommand)]
     Truncated(truncated::TruncatedVerb),
 }
@@ -91,7 +92,7 @@ pub(crate) fn run(args: AdminArgs) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .context("cannot start the runtime")?;
+        .context("cannot start the async runtime")?;
     runtime.block_on(Box::pin(perform(args)))
 }
 

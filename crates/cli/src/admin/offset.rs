@@ -13,19 +13,19 @@ use super::{
 
 #[derive(Debug, Subcommand)]
 pub(super) enum OffsetVerb {
-    /// Move a group to another place of a topic; its members follow with their next pull
+    /// Reset a group's offsets in a topic; online members use them from their next pull
     Reset(ResetArgs),
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ResetArgs {
-    /// The group
+    /// Name of the consumer group
     #[arg(short = 'g', long, value_name = "GROUP")]
     group: GroupName,
-    /// The topic
+    /// Name of the topic
     #[arg(short = 't', long, value_name = "TOPIC")]
     topic: TopicName,
-    /// To the oldest message, or after the newest
+    /// Reset to the start or the end of each queue
     #[arg(
         long,
         value_enum,
@@ -33,16 +33,17 @@ pub(super) struct ResetArgs {
         conflicts_with_all = ["since", "offset"]
     )]
     to: Option<To>,
-    /// To the first message stored at a time: 2026-01-31T12:00:00Z, milliseconds, or 10m ago
+    /// Reset to the first message stored at or after a time: 2026-01-31T12:00:00Z, milliseconds
+    /// since the Unix epoch, or an age such as 10m
     #[arg(long, value_name = "TIME", conflicts_with = "offset")]
     since: Option<String>,
-    /// To this offset of one queue
+    /// Reset one queue to this offset
     #[arg(long, value_name = "N", requires = "queue")]
     offset: Option<u64>,
-    /// Only on this broker, by name
+    /// Reset only on the broker with this name
     #[arg(short = 'b', long, value_name = "NAME", requires = "queue")]
     broker: Option<String>,
-    /// Only this queue of the broker
+    /// Reset only this queue of the broker
     #[arg(short = 'q', long, value_name = "N", requires = "broker")]
     queue: Option<u32>,
 }

@@ -15,9 +15,9 @@ use crate::text_table;
 /// In which form to answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Output {
-    /// For people
+    /// Human-readable table
     Table,
-    /// For scripts
+    /// JSON lines for scripts
     Json,
 }
 

@@ -15,10 +15,10 @@ use super::{
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ProgressArgs {
-    /// Name of the group
+    /// Name of the consumer group
     #[arg(value_name = "GROUP")]
     group: GroupName,
-    /// Only this topic
+    /// Show only this topic
     #[arg(short = 't', long, value_name = "TOPIC")]
     topic: Option<TopicName>,
     #[command(flatten)]
@@ -170,7 +170,7 @@ fn text(view: &ProgressView) -> String {
         text.push_str(&table(["MEMBER", "ADDRESS", "LANGUAGE", "VERSION"], rows));
     }
     let online = match view.members.len() {
-        0 => "nobody online".to_owned(),
+        0 => "no members online".to_owned(),
         1 => "1 member online".to_owned(),
         count => format!("{count} members online"),
     };

@@ -199,7 +199,7 @@ pub(super) fn text(controllers: &[ControllerView], groups: &[BrokerGroupView]) -
             let role = match controller.leads {
                 Some(true) => "leader",
                 Some(false) => "follower",
-                None => "no answer",
+                None => "unreachable",
             };
             [controller.address.clone(), role.to_owned()]
         });
@@ -249,16 +249,19 @@ fn remarks(broker: &str, replication: &ReplicationView) -> Vec<String> {
     let mut lines: Vec<String> = last.map(|last| change(broker, last)).into_iter().collect();
     for replica in replication.replicas.iter().filter(|one| one.too_far_behind) {
         lines.push(format!(
-            "{broker}: replica {} cannot catch up, the master has deleted what it needs. It copies \
-             everything anew when its own messages have expired; to have that now, stop it, \
-             empty its data folder and start it again (on Kubernetes: a ReplaceReplica operation)",
+            "{broker}: replica {} cannot catch up because the master has deleted the data it \
+             needs. It copies the whole log again once its own messages have expired; to do that \
+             now, stop it, empty its data directory and restart it (on Kubernetes, use a \
+             ReplaceReplica operation)",
             replica.id
         ));
     }
     let routing = &replication.read_routing;
     if !routing.choices.is_empty() {
         let choices = routing.choices.join("; ");
-        lines.push(format!("{broker}: readers that lag are sent to: {choices}"));
+        lines.push(format!(
+            "{broker}: lagging consumers are redirected to: {choices}"
+        ));
     }
     lines
 }
@@ -366,7 +369,7 @@ mod tests {
         let lines = remarks("broker-0", &view);
         assert_eq!(
             lines[1],
-            "broker-0: readers that lag are sent to: billing: 3 (Spread); mail: 0 (NobodyFit)"
+            "broker-0: lagging consumers are redirected to: billing: 3 (Spread); mail: 0 (NobodyFit)"
         );
     }
 

@@ -5,10 +5,10 @@ use rmq_types::ClusterName;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ScopeArgs {
-    /// Only the masters of this cluster; to create something, needed if there are several
+    /// Use only the masters of this cluster; required for creating when there are several clusters
     #[arg(short = 'c', long, value_name = "NAME", conflicts_with = "broker")]
     cluster: Option<ClusterName>,
-    /// This broker, by name or address; may be given several times
+    /// Use only this broker, by name or address; can be repeated
     #[arg(short = 'b', long, value_name = "NAME|ADDRESS")]
     broker: Vec<BrokerRef>,
 }

@@ -34,25 +34,25 @@ pub(super) struct SendArgs {
     /// Name of the topic
     #[arg(value_name = "TOPIC")]
     topic: TopicName,
-    /// The body; without it each line of standard input is one
+    /// Message body; if omitted, each line of standard input is sent as a message
     #[arg(value_name = "BODY")]
     body: Option<String>,
-    /// The tag
+    /// Message tag
     #[arg(long, value_name = "TAG", alias = "tag")]
     tags: Option<String>,
-    /// Keys to find the message by, separated by spaces
+    /// Message keys for later lookup, separated by spaces
     #[arg(short = 'k', long, value_name = "KEYS", alias = "key")]
     keys: Option<String>,
-    /// A property; may be given several times
+    /// Message property; can be repeated
     #[arg(short = 'p', long = "property", value_name = "NAME=VALUE", value_parser = pair)]
     properties: Vec<(String, String)>,
-    /// To this broker only, by name
+    /// Send only to the broker with this name
     #[arg(short = 'b', long, value_name = "NAME")]
     broker: Option<String>,
-    /// To this queue only
+    /// Send only to this queue
     #[arg(short = 'q', long, value_name = "N")]
     queue: Option<u32>,
-    /// How often the body is sent
+    /// Number of times to send the body
     #[arg(
         long,
         value_name = "N",
@@ -95,7 +95,7 @@ pub(super) async fn run(admin: &AdminClient, args: &SendArgs, out: Output) -> an
     };
     let outcome = tokio::select! {
         biased;
-        reason = stop.wait() => Err(anyhow!("{reason}: a message on its way may be stored as well")),
+        reason = stop.wait() => Err(anyhow!("interrupted by {reason}: a message that was in flight may also have been stored")),
         outcome = sending.all() => outcome,
     };
     if let Err(error) = outcome {
@@ -144,7 +144,7 @@ impl Sending<'_> {
     /// Standard input may be without end: when nobody reads on, neither does this.
     async fn lines(&mut self) -> anyhow::Result<()> {
         if std::io::stdin().is_terminal() {
-            say!("each line is a message; Ctrl-D ends");
+            say!("each line is sent as a message; press Ctrl-D to finish");
         }
         let mut lines = read_lines()?;
         while let Some(line) = lines.recv().await {
@@ -203,14 +203,17 @@ impl Sending<'_> {
     fn finish(&self) -> anyhow::Result<()> {
         if !self.is_read {
             let sent = self.sent;
-            say!("{sent} messages stored; nobody reads what is written about them");
+            say!(
+                "{sent} messages stored; standard output was closed, so not all results were \
+                 printed"
+            );
         }
         if !self.shows_each {
             let queues = self.by_queue.len();
             write_line(&format!("{} messages stored in {queues} queues", self.sent))?;
         }
         if self.sent == 0 {
-            bail!("standard input had no line to send");
+            bail!("nothing was sent: standard input has no non-empty lines");
         }
         Ok(())
     }

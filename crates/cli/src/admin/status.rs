@@ -25,15 +25,16 @@ use crate::{kubectl::members, text_table};
 
 /// Consumer groups on the screen; the ones furthest behind come first.
 const GROUPS_SHOWN_MAX: usize = 15;
-const NO_BROKER: &str = "nothing takes sends: no broker is registered. Running brokers register once their \
-                         controllers give them a role; --controllers shows what they wait for";
+const NO_BROKER: &str = "no broker is registered, so the cluster cannot accept sends. Running brokers register once \
+     their controllers assign them a role; pass --controllers to see what they are waiting for";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct StatusArgs {
-    /// Only this cluster
+    /// Show only this cluster
     #[arg(short = 'c', long, value_name = "NAME")]
     cluster: Option<ClusterName>,
-    /// Controllers as host:port, several separated by ';' [default: those that the brokers name]
+    /// Controller addresses as host:port, separated by ';' [default: the controllers that the
+    /// brokers report]
     #[arg(long, value_name = "ADDRESSES")]
     controllers: Option<String>,
 }
@@ -164,7 +165,7 @@ fn failures(survey: &Survey) -> Vec<String> {
     let servers = survey.name_servers.iter();
     let silent = servers.filter_map(|server| server.brokers.as_ref().err());
     let mut failures: Vec<_> = silent
-        .map(|error| format!("a NameServer does not answer: {error}"))
+        .map(|error| format!("a NameServer is not responding: {error}"))
         .collect();
     if survey.groups.is_empty() {
         failures.push(NO_BROKER.to_owned());
@@ -177,12 +178,14 @@ fn failures(survey: &Survey) -> Vec<String> {
             .iter()
             .filter_map(|member| Some((member.id, member.runtime.as_ref().err()?)))
         {
-            failures.push(format!("broker {name} (id {id}) does not answer: {error}"));
+            failures.push(format!(
+                "broker {name} (id {id}) is not responding: {error}"
+            ));
         }
         if !group.missing_on.is_empty() {
             let servers = group.missing_on.join(", ");
             failures.push(format!(
-                "broker group {name} is not known, or not completely, at NameServer {servers}"
+                "broker group {name} is not fully registered with NameServer {servers}"
             ));
         }
     }
@@ -202,9 +205,9 @@ fn controller_outage(survey: &Survey) -> Option<&'static str> {
     if survey.controllers.is_empty() {
         None
     } else if beliefs.peek().is_none() {
-        Some("no controller answers")
+        Some("no controller is responding")
     } else {
-        (!beliefs.any(|belief| belief.leads)).then_some("no controller leads")
+        (!beliefs.any(|belief| belief.leads)).then_some("the controllers have no leader")
     }
 }
 
@@ -217,7 +220,7 @@ fn takes_no_sends(survey: &Survey, group: &GroupSight) -> Option<String> {
         (Some(waiting), _) => format!("has no master: {waiting}"),
         (None, None) => "has no master".to_owned(),
         (None, Some(_)) => format!(
-            "takes no sends: {}",
+            "does not accept sends: {}",
             status.unwritable_reason.unwrap_or_default()
         ),
     };
@@ -234,8 +237,8 @@ fn warnings(survey: &Survey) -> Vec<String> {
         .any(|group| group.is_writable() == Some(true));
     let outage = controller_outage(survey).filter(|_| serves).map(|outage| {
         format!(
-            "{outage}: masters keep taking sends, but a lost master is not replaced, and a broker that \
-             restarts has no role until the controllers are back"
+            "{outage}: masters keep accepting sends, but a failed master is not replaced, and a \
+             restarted broker has no role until the controllers are back"
         )
     });
     let groups = survey.groups.iter();
@@ -297,7 +300,7 @@ fn text(view: &StatusView) -> String {
         let state = if server.brokers.is_some() {
             "ok"
         } else {
-            "no answer"
+            "unreachable"
         };
         [
             server.address.clone(),
@@ -326,7 +329,7 @@ fn text(view: &StatusView) -> String {
         let more = view.consumer_groups.len().saturating_sub(GROUPS_SHOWN_MAX);
         if more > 0 {
             parts.push(format!(
-                "and {more} groups more, less far behind: -o json has them all"
+                "and {more} more groups with less lag; use -o json to list them all"
             ));
         }
     }
@@ -349,7 +352,8 @@ fn text(view: &StatusView) -> String {
 fn summary(view: &StatusView) -> String {
     let all = view.broker_groups.len();
     if all == 0 {
-        return "no broker is registered: start one and give it a NameServer (`rocketmq broker --help`)"
+        return "no broker is registered: start one that uses this NameServer (see `rocketmq broker \
+             --help`)"
             .to_owned();
     }
     let writable = view
@@ -359,7 +363,7 @@ fn summary(view: &StatusView) -> String {
         .count();
     let lag = match view.lag {
         Some(lag) => lag.to_string(),
-        None => "not known".to_owned(),
+        None => "unknown".to_owned(),
     };
     let plural = if all == 1 { "" } else { "s" };
     format!("{writable} of {all} broker group{plural} writable, consumer lag {lag}")
@@ -436,7 +440,7 @@ mod tests {
         survey.groups[0]
             .missing_on
             .push("127.0.0.1:9877".to_owned());
-        assert!(failures(&survey)[0].ends_with("at NameServer 127.0.0.1:9877"));
+        assert!(failures(&survey)[0].ends_with("with NameServer 127.0.0.1:9877"));
     }
 
     #[test]
@@ -552,11 +556,13 @@ mod tests {
         let serving = without_controllers("true");
         assert!(serving.failures.is_empty(), "{:?}", serving.failures);
         let screen = text(&serving);
-        assert!(screen.contains("no controller answers: masters keep taking sends"));
+        assert!(screen.contains("no controller is responding: masters keep accepting sends"));
         assert!(screen.contains("master  in sync"), "{screen}");
         let stopped = without_controllers("false");
         assert!(stopped.warnings.is_empty(), "{:?}", stopped.warnings);
-        assert!(stopped.failures[0].contains("takes no sends"));
-        assert!(stopped.failures[0].ends_with("no controller answers: start the controllers"));
+        assert!(stopped.failures[0].contains("does not accept sends"));
+        assert!(
+            stopped.failures[0].ends_with("no controller is responding: start the controllers")
+        );
     }
 }

@@ -16,10 +16,10 @@ use super::{
 
 #[derive(Debug, clap::Args)]
 pub(super) struct SwitchoverArgs {
-    /// The broker group, as `admin status` names it
+    /// Name of the broker group, as shown by `admin status`
     #[arg(short = 'g', long, value_name = "NAME")]
     group: BrokerName,
-    /// Id of the new master at the controllers [default: the replica that is nearest]
+    /// ID that the controllers assigned to the new master [default: the replica with the least lag]
     #[arg(long, value_name = "ID")]
     to: Option<i64>,
     #[command(flatten)]
@@ -63,7 +63,10 @@ pub(super) async fn run(
     out.answer(&view, text)?;
     match view.outcome {
         "completed" | "alreadyMaster" => Ok(()),
-        outcome => bail!("the switchover is {outcome}: {}", view.reasons.join("; ")),
+        outcome => bail!(
+            "the switchover did not complete ({outcome}): {}",
+            view.reasons.join("; ")
+        ),
     }
 }
 
@@ -95,22 +98,22 @@ fn text(view: &SwitchoverView) -> String {
     let group = &view.group;
     let named = |member: &Option<MemberView>| match member {
         Some(member) => format!("broker {} ({})", member.id, member.address),
-        None => "nobody".to_owned(),
+        None => "no broker".to_owned(),
     };
     let (from, to) = (named(&view.from), named(&view.to));
     match view.outcome {
         "completed" => format!(
-            "{group}: {to} is master in epoch {}, {from} was\nno writes for {} ms; the new master \
-             had every message, up to log offset {}",
+            "{group}: {to} is master in epoch {}, replacing {from}\nwrites paused for {} ms; the \
+             new master had every message up to log offset {}",
             view.epoch,
             view.pause_millis.unwrap_or_default(),
             view.fenced_offset.unwrap_or_default()
         ),
-        "alreadyMaster" => format!("{group}: {to} is master already"),
+        "alreadyMaster" => format!("{group}: {to} is already the master"),
         "refused" => format!("{group}: nothing was changed"),
-        "rolledBack" => format!("{group}: {from} goes on as master"),
+        "rolledBack" => format!("{group}: {from} remains the master"),
         _ => format!(
-            "{group}: an election was held, epoch {} is in force",
+            "{group}: an election was held; the current epoch is {}",
             view.epoch
         ),
     }
@@ -119,14 +122,16 @@ fn text(view: &SwitchoverView) -> String {
 /// `admin elect`
 #[derive(Debug, clap::Args)]
 pub(super) struct ElectArgs {
-    /// The broker group
+    /// Name of the broker group
     #[arg(short = 'g', long, value_name = "NAME")]
     group: BrokerName,
-    /// Id of the wanted master at the controllers [default: whoever has every message]
+    /// ID that the controllers assigned to the member to elect [default: a member that has every
+    /// message]
     #[arg(long, value_name = "ID")]
     to: Option<i64>,
-    /// Elect it even if it lacks acknowledged messages; members that have them save and truncate them. This
-    /// ends any wait. For a diverged member, name it or the present master
+    /// Elect the member without waiting, even if it lacks acknowledged messages; members that have
+    /// those messages save and then truncate them. To resolve a diverged member, elect either it or
+    /// the current master
     #[arg(long, requires = "to")]
     acknowledge_data_loss: bool,
     #[command(flatten)]
@@ -191,7 +196,8 @@ fn next_step(name: &BrokerName, group: &ReplicasInfo) -> String {
     let elect = |id: &dyn std::fmt::Display| {
         format!("rocketmq admin elect --group {name} --to {id} --acknowledge-data-loss")
     };
-    let force = |command| format!("if acknowledged messages may be lost, run: {command}");
+    let force =
+        |command| format!("to accept the possible loss of acknowledged messages, run: {command}");
     if let Some(waiting) = &group.waiting {
         let (cause, command) =
             Controllers::explain_wait(waiting, &|id| format!("broker {id}"), &|id| elect(&id));
@@ -244,8 +250,7 @@ mod tests {
         let completed = shown(Outcome::Completed);
         assert_eq!(
             text(&completed),
-            "broker-0: broker 2 (127.0.0.1:10921) is master in epoch 5, broker 1 (127.0.0.1:10911) \
-             was\nno writes for 34 ms; the new master had every message, up to log offset 4096"
+            "broker-0: broker 2 (127.0.0.1:10921) is master in epoch 5, replacing broker 1 (127.0.0.1:10911)\nwrites paused for 34 ms; the new master had every message up to log offset 4096"
         );
         assert_eq!(
             json_line(&completed).unwrap(),
@@ -266,7 +271,7 @@ mod tests {
             back.reasons,
             ["while catching up: broker 2 has 1 of 2 bytes"]
         );
-        assert!(text(&back).contains("broker 1 (127.0.0.1:10911) goes on"));
+        assert!(text(&back).contains("broker 1 (127.0.0.1:10911) remains"));
     }
 
     #[test]

@@ -15,8 +15,8 @@ pub(super) fn parse(text: &str, now: Timestamp) -> anyhow::Result<Timestamp> {
     // What the parser says of it speaks of a form that nobody may have meant.
     let time: jiff::Timestamp = text.parse().map_err(|_| {
         anyhow!(
-            "{text:?} is no time: expected milliseconds, 2026-01-31T12:00:00Z, \
-             or how long ago as 90s, 10m, 2h, 7d"
+            "{text:?} is not a valid time: expected milliseconds since the Unix epoch, \
+             2026-01-31T12:00:00Z, or an age such as 90s, 10m, 2h or 7d"
         )
     })?;
     Ok(Timestamp::from_millis(time.as_millisecond()))

@@ -22,26 +22,26 @@ use super::{
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TopicVerb {
-    /// Topic names; those of the system are left out unless --all
+    /// List topics; system topics are hidden without --all
     List(ListArgs),
-    /// Create a topic; one that exists with other settings is left alone
+    /// Create a topic; an existing topic with different settings is not changed
     Create(CreateArgs),
-    /// Change settings of a topic; what is not named stays
+    /// Change the given settings of a topic and keep the others
     Alter(AlterArgs),
-    /// Delete a topic with its messages, and its route
+    /// Delete a topic with its messages and its route
     Delete(DeleteArgs),
-    /// Which brokers have a topic, and how many queues
+    /// Show which brokers host a topic, and their queue counts
     Route(StatusArgs),
-    /// First and last offset of every queue of a topic
+    /// Show the minimum and maximum offset of each queue of a topic
     Status(StatusArgs),
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ListArgs {
-    /// Only topics of this cluster
+    /// List only the topics of this cluster
     #[arg(short = 'c', long, value_name = "NAME")]
     cluster: Option<ClusterName>,
-    /// System topics, retry and dead-letter topics as well
+    /// Include system, retry and dead-letter topics
     #[arg(short = 'a', long)]
     all: bool,
 }
@@ -53,19 +53,19 @@ pub(super) struct CreateArgs {
     topic: TopicName,
     #[command(flatten)]
     scope: ScopeArgs,
-    /// Queues on each broker
+    /// Number of queues on each broker
     #[arg(short = 'q', long, value_name = "N", default_value_t = 8, value_parser = queue_count())]
     queues: u32,
-    /// Queues producers see, if not all
+    /// Number of queues that producers write to [default: the value of --queues]
     #[arg(long, value_name = "N", value_parser = queue_count())]
     write_queues: Option<u32>,
-    /// Who may: r, w or rw
+    /// Permission: r (read), w (write) or rw
     #[arg(long, value_name = "PERM", default_value = "rw")]
     perm: Perm,
-    /// Ordered across brokers: the queues are fixed at the NameServers
+    /// Order messages across brokers, by fixing the list of queues in the NameServers
     #[arg(long)]
     ordered: bool,
-    /// An attribute, as message.type=FIFO; may be given several times
+    /// Topic attribute, such as message.type=FIFO; can be repeated
     #[arg(short = 'a', long = "attribute", value_name = "NAME=VALUE", value_parser = pair)]
     attributes: Vec<(String, String)>,
 }
@@ -77,25 +77,25 @@ pub(super) struct AlterArgs {
     topic: TopicName,
     #[command(flatten)]
     scope: ScopeArgs,
-    /// Queues on each broker, both for reading and writing
+    /// Number of read and write queues on each broker
     #[arg(short = 'q', long, value_name = "N", conflicts_with_all = ["read_queues", "write_queues"])]
     queues: Option<u32>,
-    /// Queues consumers see
+    /// Number of queues that consumers read from
     #[arg(long, value_name = "N")]
     read_queues: Option<u32>,
-    /// Queues producers see
+    /// Number of queues that producers write to
     #[arg(long, value_name = "N")]
     write_queues: Option<u32>,
-    /// Who may: r, w or rw
+    /// Permission: r (read), w (write) or rw
     #[arg(long, value_name = "PERM")]
     perm: Option<Perm>,
     /// Whether the topic is ordered
     #[arg(long, value_name = "true|false")]
     ordered: Option<bool>,
-    /// Set an attribute; may be given several times
+    /// Set an attribute; can be repeated
     #[arg(short = 'a', long = "attribute", value_name = "NAME=VALUE", value_parser = pair)]
     attributes: Vec<(String, String)>,
-    /// Take an attribute away; may be given several times
+    /// Remove an attribute; can be repeated
     #[arg(long, value_name = "NAME")]
     remove_attribute: Vec<String>,
 }
@@ -105,7 +105,7 @@ pub(super) struct DeleteArgs {
     /// Name of the topic
     #[arg(value_name = "TOPIC")]
     topic: TopicName,
-    /// Only in this cluster [default: wherever its route says it is]
+    /// Delete only from this cluster [default: every cluster in the topic's route]
     #[arg(short = 'c', long, value_name = "NAME")]
     cluster: Option<ClusterName>,
 }
@@ -195,7 +195,7 @@ async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Resu
         table(["TOPIC"], view.topics.iter().map(|topic| [topic.clone()]))
     })?;
     if view.topics.is_empty() {
-        out.remark("no topic yet: create one with `rocketmq admin topic create NAME`");
+        out.remark("there are no topics yet: create one with `rocketmq admin topic create NAME`");
     }
     Ok(())
 }
@@ -239,8 +239,8 @@ async fn create(admin: &AdminClient, args: &CreateArgs, out: Output) -> anyhow::
         .any(|(_, outcome)| matches!(outcome, TopicOutcome::Differs(_)))
     {
         bail!(
-            "topic {topic} exists with other settings and was left as it is there: change it with \
-             `rocketmq admin topic alter {topic}`"
+            "topic {topic} already exists with different settings, which were not changed: change \
+             them with `rocketmq admin topic alter {topic}`"
         );
     }
     let brokers: Vec<_> = answers
@@ -268,7 +268,7 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
     };
     ensure!(
         change_of != TopicChange::default(),
-        "nothing to change: name a setting (see --help)"
+        "nothing to change: pass at least one setting (see --help)"
     );
     let (topic, scope) = (
         &args.topic,
@@ -285,7 +285,7 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         .all(|(_, outcome)| *outcome == TopicOutcome::Absent)
     {
         bail!(
-            "topic {topic} is on none of these brokers: there is nothing to alter; see \
+            "topic {topic} is not on any of these brokers, so there is nothing to alter; see \
              `rocketmq admin topic route {topic}`"
         );
     }
@@ -295,9 +295,9 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
 /// As [`advise`], for verbs that a topic must be there for: nobody wants to create it first.
 fn nothing_to(verb: &str, error: TargetError) -> anyhow::Error {
     match error {
-        TargetError::NameServer(absent @ NameServerError::NoSuchTopic { .. }) => anyhow!(
-            "{absent}: there is nothing to {verb}; see `rocketmq admin topic list` for what there is"
-        ),
+        TargetError::NameServer(absent @ NameServerError::NoSuchTopic { .. }) => {
+            anyhow!("{absent}: there is nothing to {verb}; see `rocketmq admin topic list`")
+        }
         other => advise(other),
     }
 }
@@ -307,8 +307,12 @@ fn change(topic: &TopicName, answers: &Answers<TopicOutcome>) -> ChangeView {
         Row::of(answer, |outcome| match outcome {
             TopicOutcome::Created => ("created", None),
             TopicOutcome::Unchanged => ("unchanged", None),
-            TopicOutcome::Changed(before) => ("changed", Some(format!("it was {}", brief(before)))),
-            TopicOutcome::Differs(found) => ("differs", Some(format!("it is {}", brief(found)))),
+            TopicOutcome::Changed(before) => {
+                ("changed", Some(format!("previously {}", brief(before))))
+            }
+            TopicOutcome::Differs(found) => {
+                ("differs", Some(format!("currently {}", brief(found))))
+            }
             TopicOutcome::Absent => ("absent", None),
         })
     };
@@ -364,7 +368,7 @@ pub(super) fn deletion_rows(deletion: &TopicDeletion) -> Vec<Row> {
 pub(super) fn require_deleted(topic: &TopicName, deletion: &TopicDeletion) -> anyhow::Result<()> {
     if let Err(error) = require_all(&deletion.brokers) {
         return Err(error.context(format!(
-            "topic {topic} is still on a broker, so its route was left alone"
+            "topic {topic} still exists on a broker, so its route was not removed"
         )));
     }
     let failed = deletion
@@ -372,7 +376,7 @@ pub(super) fn require_deleted(topic: &TopicName, deletion: &TopicDeletion) -> an
         .iter()
         .find_map(|answer| answer.outcome.as_ref().err());
     match failed {
-        Some(error) => bail!("the route of topic {topic} is still at a NameServer: {error}"),
+        Some(error) => bail!("cannot remove the route of topic {topic} from a NameServer: {error}"),
         None => Ok(()),
     }
 }
@@ -423,7 +427,7 @@ mod tests {
         let other = TargetError::NoBroker {
             addr: "ns:9876".to_owned(),
         };
-        let wanted = "no broker is registered at NameServer ns:9876";
+        let wanted = "no broker is registered with NameServer ns:9876";
         assert!(nothing_to("alter", other).to_string().starts_with(wanted));
     }
 

@@ -24,15 +24,15 @@ use crate::say::say;
 pub(super) enum TruncatedVerb {
     /// List the saved tails
     List(MemberArgs),
-    /// Send the messages of a saved tail again, to the present master of its group
+    /// Resend the messages of a saved tail to the current master of its group
     Resend(ResendArgs),
-    /// Delete a saved tail for good
+    /// Permanently delete a saved tail
     Delete(TailArgs),
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct TailArgs {
-    /// The tail, as `truncated list` shows it
+    /// ID of the tail, as shown by `truncated list`
     #[arg(value_name = "ID")]
     id: u64,
     #[command(flatten)]
@@ -43,10 +43,10 @@ pub(super) struct TailArgs {
 pub(super) struct ResendArgs {
     #[command(flatten)]
     tail: TailArgs,
-    /// List the messages and send nothing
+    /// List the messages without sending them
     #[arg(long)]
     dry_run: bool,
-    /// Begin with the record at this log offset
+    /// Start with the record at this log offset
     #[arg(long, value_name = "OFFSET")]
     from: Option<u64>,
     /// Stop after this many messages
@@ -220,7 +220,7 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
     let (start, end) = (found.tail.start, found.tail.end);
     ensure!(
         args.from.is_none_or(|from| (start..end).contains(&from)),
-        "--from is outside the tail, which reaches from {start} to {end}"
+        "--from is outside the tail, which covers offsets {start} to {end}"
     );
     let job = ResendTail {
         addr: found.address,
@@ -274,7 +274,8 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
     );
     ensure!(
         failed == 0,
-        "{failed} messages were not resent; remove the cause and send each with --from OFFSET --max 1"
+        "{failed} messages were not resent; fix the cause, then resend each with --from OFFSET \
+         --max 1"
     );
     Ok(())
 }

@@ -25,17 +25,17 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 /// `--group` and `--broker`: which members a command is for.
 #[derive(Debug, clap::Args)]
 pub(super) struct MemberArgs {
-    /// Only the members of this broker group
+    /// Use only the members of this broker group
     #[arg(short = 'g', long, value_name = "NAME", conflicts_with = "broker")]
     group: Option<String>,
-    /// Only the broker at this address, whether or not it is registered
+    /// Use only the broker at this address, even if it is not registered
     #[arg(short = 'b', long, value_name = "HOST:PORT", value_parser = address)]
     broker: Option<String>,
 }
 
 fn address(text: &str) -> Result<String, &'static str> {
     let text = text.contains(':').then(|| text.to_owned());
-    text.ok_or("expected HOST:PORT; name a broker group with --group")
+    text.ok_or("expected HOST:PORT; to select a broker group, use --group")
 }
 
 impl MemberArgs {
@@ -50,10 +50,10 @@ impl MemberArgs {
 pub(super) struct VerifyArgs {
     #[command(flatten)]
     members: MemberArgs,
-    /// Check this store folder instead, without a broker; nothing in it is changed
+    /// Verify this store directory offline and read-only, instead of running brokers
     #[arg(long, value_name = "DIR", conflicts_with_all = ["group", "broker", "rate", "discard_damaged"])]
     store: Option<PathBuf>,
-    /// MiB per second that each broker reads
+    /// Read rate limit for each broker, in MiB per second
     #[arg(
         long,
         value_name = "MIB",
@@ -61,10 +61,11 @@ pub(super) struct VerifyArgs {
         value_parser = clap::value_parser!(u64).range(1..=65_536)
     )]
     rate: u64,
-    /// Give up damaged ranges of which no member has a good copy, so that replicas can copy past them
+    /// Discard damaged ranges for which no member has a good copy, so that replicas can copy past
+    /// them
     #[arg(long, requires = "acknowledge_data_loss")]
     discard_damaged: bool,
-    /// Confirm that the messages in discarded ranges are lost for good
+    /// Confirm that the messages in discarded ranges are permanently lost
     #[arg(long, requires = "discard_damaged")]
     acknowledge_data_loss: bool,
 }
@@ -134,7 +135,9 @@ fn explain(error: &VerifyError) -> String {
         VerifyError::Ask(cause)
             if cause.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED) =>
         {
-            "this broker cannot verify its log; upgrade it, or check its folder with --store".into()
+            "this broker cannot verify its log; upgrade it, or verify its store directory with \
+             --store"
+                .into()
         }
         other => other.to_string(),
     }
@@ -169,7 +172,7 @@ impl View {
                     range.start, range.end
                 );
                 if range.repairable {
-                    text.push_str("; a member that does not answer may have a good copy");
+                    text.push_str("; an unreachable member may have a good copy");
                 }
             }
         }
@@ -182,8 +185,8 @@ impl View {
             (0, 0, _) => Ok(()),
             (0, failed, all) => bail!("{failed} of {all} logs could not be verified"),
             (damaged, _, all) => bail!(
-                "damage remains in {damaged} of {all} logs; a running broker repairs it from another \
-                 member of its group. If none has a good copy, see --discard-damaged"
+                "damage remains in {damaged} of {all} logs; a running broker repairs it from \
+                 another member of its group. If no member has a good copy, see --discard-damaged"
             ),
         }
     }

@@ -121,7 +121,7 @@ pub(super) fn page(message: &Message, queue: Option<&Queue>) -> String {
             "born at",
             format!("{} on {}", time::show(message.born_at), message.born_host),
         ),
-        ("handed back", format!("{} times", message.reconsume_times)),
+        ("redelivered", format!("{} times", message.reconsume_times)),
         ("unique id", message.unique_id().unwrap_or("-").to_owned()),
         ("offset id", message.offset_id()),
     ];

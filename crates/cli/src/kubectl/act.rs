@@ -25,12 +25,12 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// `kubectl rmq restart`
 #[derive(Debug, clap::Args)]
 pub(super) struct RestartArgs {
-    /// The cluster
+    /// Name of the RocketMQCluster
     cluster: String,
-    /// Only this broker group, counted from 0
+    /// Restart only the broker group with this index, starting at 0
     #[arg(long, value_name = "INDEX")]
     group: Option<i32>,
-    /// Only this pod
+    /// Restart only this pod
     #[arg(long, value_name = "NAME", conflicts_with = "group")]
     pod: Option<String>,
     #[command(flatten)]
@@ -40,12 +40,12 @@ pub(super) struct RestartArgs {
 /// `kubectl rmq switchover`
 #[derive(Debug, clap::Args)]
 pub(super) struct SwitchoverArgs {
-    /// The cluster
+    /// Name of the RocketMQCluster
     cluster: String,
-    /// The broker group, counted from 0
+    /// Index of the broker group, starting at 0
     #[arg(long, value_name = "INDEX")]
     group: i32,
-    /// The pod that becomes master; the fittest when not given
+    /// Pod to promote to master [default: the most suitable replica]
     #[arg(long, value_name = "POD")]
     to: Option<String>,
     #[command(flatten)]
@@ -55,15 +55,16 @@ pub(super) struct SwitchoverArgs {
 /// `kubectl rmq elect`
 #[derive(Debug, clap::Args)]
 pub(super) struct ElectArgs {
-    /// The cluster
+    /// Name of the RocketMQCluster
     cluster: String,
-    /// The broker group, counted from 0
+    /// Index of the broker group, starting at 0
     #[arg(long, value_name = "INDEX")]
     group: i32,
-    /// The pod whose log is kept; name the present master to make a diverged member follow it
+    /// Pod whose log is kept; choose the current master to make a diverged member follow it
     #[arg(long, value_name = "POD")]
     to: String,
-    /// Accept that acknowledged messages which this pod lacks are removed from the other logs
+    /// Accept that acknowledged messages missing from this pod are removed from the other members'
+    /// logs
     #[arg(long, required = true)]
     acknowledge_data_loss: bool,
     #[command(flatten)]
@@ -73,12 +74,12 @@ pub(super) struct ElectArgs {
 /// `kubectl rmq replace`
 #[derive(Debug, clap::Args)]
 pub(super) struct ReplaceArgs {
-    /// The cluster
+    /// Name of the RocketMQCluster
     cluster: String,
-    /// The pod whose volume is deleted
+    /// Pod whose volume is deleted
     #[arg(long, value_name = "NAME")]
     pod: String,
-    /// Delete the volume even if it has the only copy of some messages
+    /// Delete the volume even if it holds the only copy of some messages
     #[arg(long)]
     acknowledge_data_loss: bool,
     #[command(flatten)]
@@ -88,9 +89,9 @@ pub(super) struct ReplaceArgs {
 /// `kubectl rmq drain`
 #[derive(Debug, clap::Args)]
 pub(super) struct DrainArgs {
-    /// The cluster
+    /// Name of the RocketMQCluster
     cluster: String,
-    /// The broker group, counted from 0
+    /// Index of the broker group, starting at 0
     #[arg(long, value_name = "INDEX")]
     group: i32,
     #[command(flatten)]
@@ -100,9 +101,9 @@ pub(super) struct DrainArgs {
 /// `kubectl rmq uncordon`
 #[derive(Debug, clap::Args)]
 pub(super) struct UncordonArgs {
-    /// The cluster
+    /// Name of the RocketMQCluster
     cluster: String,
-    /// The broker group, counted from 0
+    /// Index of the broker group, starting at 0
     #[arg(long, value_name = "INDEX")]
     group: i32,
 }
@@ -110,7 +111,7 @@ pub(super) struct UncordonArgs {
 /// `kubectl rmq rebalance`
 #[derive(Debug, clap::Args)]
 pub(super) struct RebalanceArgs {
-    /// The cluster
+    /// Name of the RocketMQCluster
     cluster: String,
     #[command(flatten)]
     follow: Follow,
@@ -119,15 +120,15 @@ pub(super) struct RebalanceArgs {
 /// `kubectl rmq reset-offsets`
 #[derive(Debug, clap::Args)]
 pub(super) struct ResetArgs {
-    /// The cluster
+    /// Name of the RocketMQCluster
     cluster: String,
-    /// The consumer group
+    /// Name of the consumer group
     #[arg(long, value_name = "NAME")]
     consumer_group: String,
-    /// The topic
+    /// Name of the topic
     #[arg(long, value_name = "NAME")]
     topic: String,
-    /// `first`, `last`, or a time such as 2026-01-31T12:00:00Z
+    /// Where to reset to: `first`, `last`, or a time such as 2026-01-31T12:00:00Z
     #[arg(long, value_name = "PLACE", value_parser = place)]
     to: (ResetPlace, Option<Time>),
     #[command(flatten)]
@@ -142,7 +143,7 @@ fn place(text: &str) -> Result<(ResetPlace, Option<Time>), String> {
             let time = text.parse().map(Time);
             time.map(|time| (ResetPlace::Time, Some(time)))
                 .map_err(|_| {
-                    "is neither first, last nor a time such as 2026-01-31T12:00:00Z".to_owned()
+                    "expected first, last, or a time such as 2026-01-31T12:00:00Z".to_owned()
                 })
         }
     }
@@ -150,10 +151,10 @@ fn place(text: &str) -> Result<(ResetPlace, Option<Time>), String> {
 
 #[derive(Debug, clap::Args)]
 struct Follow {
-    /// After this long it fails, such as 10m
+    /// Fail the operation if it takes longer than this, such as 10m
     #[arg(long, value_name = "TIME", default_value = defaults::OPERATION_TIMEOUT, value_parser = DurationText::parse)]
     timeout: DurationText,
-    /// Do not wait for its end
+    /// Do not wait for the operation to finish
     #[arg(long)]
     no_wait: bool,
 }
@@ -212,8 +213,8 @@ pub(super) async fn uncordon(server: &Server, args: &UncordonArgs) -> anyhow::Re
         .api::<BrokerGroup>()
         .patch(&name, &PatchParams::default(), &Patch::Merge(&patch))
         .await
-        .with_context(|| format!("BrokerGroup {name} in {}", server.namespace))?;
-    Ok(format!("{broker} takes sends again"))
+        .with_context(|| format!("BrokerGroup {name} in namespace {}", server.namespace))?;
+    Ok(format!("{broker} accepts sends again"))
 }
 
 pub(super) async fn rebalance(server: &Server, args: &RebalanceArgs) -> anyhow::Result<String> {
@@ -242,7 +243,12 @@ async fn operate(
         .api::<RocketMQCluster>()
         .get_metadata(&spec.cluster)
         .await
-        .with_context(|| format!("RocketMQCluster {} in {}", spec.cluster, server.namespace))?;
+        .with_context(|| {
+            format!(
+                "RocketMQCluster {} in namespace {}",
+                spec.cluster, server.namespace
+            )
+        })?;
     spec.timeout = follow.timeout.clone();
     let word = spec.kind.as_str().to_lowercase();
     let prefix = format!("{}-{word}-", spec.cluster);
@@ -251,11 +257,10 @@ async fn operate(
     operation.metadata.generate_name = Some(prefix);
     let api = server.api::<Operation>();
     let made = api.create(&PostParams::default(), &operation).await;
-    let made =
-        made.with_context(|| format!("cannot make an Operation {}", Operation::kind(&())))?;
+    let made = made.with_context(|| format!("cannot create the {}", Operation::kind(&())))?;
     let name = made.metadata.name.unwrap_or_default();
     if follow.no_wait {
-        return Ok(format!("operation {name} is made"));
+        return Ok(format!("created operation {name}"));
     }
     let mut last = String::new();
     loop {
@@ -281,13 +286,18 @@ pub(super) async fn pause(server: &Server, cluster: &str, paused: bool) -> anyho
     let object = api
         .patch(cluster, &PatchParams::default(), &Patch::Merge(&patch))
         .await
-        .with_context(|| format!("RocketMQCluster {cluster} in {}", server.namespace))?;
+        .with_context(|| {
+            format!(
+                "RocketMQCluster {cluster} in namespace {}",
+                server.namespace
+            )
+        })?;
     Ok(if paused {
-        format!("{cluster} is paused: the operator writes nothing but its status")
+        format!("{cluster} is paused: the operator only updates its status")
     } else if object.spec.operation.paused {
-        format!("{cluster} stays paused: spec.operation.paused is true")
+        format!("{cluster} is still paused because spec.operation.paused is true")
     } else {
-        format!("{cluster} goes on")
+        format!("{cluster} is resumed")
     })
 }
 
@@ -301,7 +311,7 @@ mod tests {
         assert_eq!(place("last"), Ok((ResetPlace::Last, None)));
         let (to, time) = place("2026-01-31T12:00:00Z").unwrap();
         assert_eq!((to, time.is_some()), (ResetPlace::Time, true));
-        assert!(place("yesterday").unwrap_err().contains("neither first"));
+        assert!(place("yesterday").unwrap_err().contains("expected first"));
     }
 
     #[test]

@@ -13,21 +13,21 @@ use tokio::task::JoinSet;
 /// `kubectl rmq logs`
 #[derive(Debug, clap::Args)]
 pub(super) struct LogsArgs {
-    /// The cluster
+    /// Name of the RocketMQCluster
     cluster: String,
-    /// Only pods of this part: namesrv, controller, broker, proxy or dashboard
+    /// Show only the pods of this component
     #[arg(long, value_name = "PART", value_parser = ["namesrv", "controller", "broker", "proxy", "dashboard"])]
     part: Option<String>,
-    /// Only this broker group, counted from 0
+    /// Show only the broker group with this index, starting at 0
     #[arg(long, value_name = "INDEX")]
     group: Option<i32>,
-    /// Only masters
+    /// Show only masters
     #[arg(long)]
     masters: bool,
-    /// Lines of each pod
+    /// Number of lines to show for each pod
     #[arg(long, value_name = "COUNT", default_value_t = 20, value_parser = clap::value_parser!(i64).range(1..=10_000))]
     tail: i64,
-    /// Of the container that ran before, after a crash
+    /// Show the logs of the previous container, for example after a crash
     #[arg(long)]
     previous: bool,
 }
@@ -36,7 +36,7 @@ pub(super) async fn show(server: &Server, args: &LogsArgs) -> anyhow::Result<Str
     let pods = server.api::<Pod>();
     let params = ListParams::default().labels(&selector(args));
     let found = pods.list(&params).await?.items;
-    anyhow::ensure!(!found.is_empty(), "no pod has {}", selector(args));
+    anyhow::ensure!(!found.is_empty(), "no pod matches {}", selector(args));
     let params = LogParams {
         tail_lines: Some(args.tail),
         previous: args.previous,
@@ -49,8 +49,8 @@ pub(super) async fn show(server: &Server, args: &LogsArgs) -> anyhow::Result<Str
     }
     let mut all = Vec::new();
     while let Some(answer) = asked.join_next().await {
-        let (log, name) = answer.context("a question was cut off")?;
-        let log = log.unwrap_or_else(|error| format!("no log: {error}"));
+        let (log, name) = answer.context("a log request was interrupted")?;
+        let log = log.unwrap_or_else(|error| format!("cannot read the log: {error}"));
         all.push((name, log));
     }
     all.sort();

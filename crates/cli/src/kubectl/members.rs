@@ -32,7 +32,7 @@ pub(crate) fn table<'a>(groups: impl Iterator<Item = &'a BrokerGroupStatus>) -> 
 pub(crate) fn notes(name: &str, group: &BrokerGroupStatus) -> Vec<String> {
     let mut lines = Vec::new();
     if let (true, Some(waiting)) = (group.writable, &group.waiting) {
-        lines.push(format!("its master takes sends while {waiting}"));
+        lines.push(format!("the master accepts sends while {waiting}"));
     }
     if let Some(at) = &group.rebuilt_at {
         lines.push(format!(

@@ -8,6 +8,8 @@ mod act;
 mod logs;
 pub(crate) mod members;
 mod plan;
+#[cfg(test)]
+mod reference;
 mod status;
 
 use crate::say::{self, say};
@@ -24,7 +26,7 @@ use std::process::ExitCode;
 /// The name under which kubectl looks for this plugin.
 const NAME: &str = "kubectl-rmq";
 
-/// RocketMQ clusters in Kubernetes.
+/// Inspect and operate RocketMQ clusters on Kubernetes
 #[derive(Debug, Parser)]
 #[command(name = NAME, bin_name = "kubectl rmq", version, about, propagate_version = true)]
 struct Cli {
@@ -36,50 +38,50 @@ struct Cli {
 
 #[derive(Debug, Args)]
 struct Place {
-    /// Namespace; the one of a manifest, or of the context, when not given
+    /// Namespace [default: the namespace of the manifest or of the kubeconfig context]
     #[arg(short = 'n', long, global = true, value_name = "NAME")]
     namespace: Option<String>,
-    /// Context of the kubeconfig
+    /// Name of the kubeconfig context to use
     #[arg(long, global = true, value_name = "NAME")]
     context: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// One screen: what runs, where the masters are, what is waited for
+    /// Show a cluster's components, its masters and what the operator is waiting for
     Status {
-        /// The cluster; every one of the namespace when not given
+        /// Name of the RocketMQCluster [default: all clusters in the namespace]
         cluster: Option<String>,
     },
-    /// What the operator would do with a manifest, or with a cluster as it stands there
+    /// Preview what the operator would change for a manifest or an existing cluster
     Plan(plan::PlanArgs),
-    /// Restart pods in order, masters after another has taken their place
+    /// Restart pods in order, switching over each master before it restarts
     Restart(act::RestartArgs),
-    /// Make another member of a group master, without a loss
+    /// Make another member of a broker group the master, without losing messages
     Switchover(act::SwitchoverArgs),
-    /// Force an election in a group that waits for a master or has a diverged member
+    /// Force an election in a group that is waiting for a master or has a diverged member
     Elect(act::ElectArgs),
-    /// Give a member an empty volume; it copies the log from its master
+    /// Replace a member's volume with an empty one; the member then copies the log from its master
     Replace(act::ReplaceArgs),
-    /// A broker group takes no more sends, and this waits until everything in it is consumed
+    /// Stop sends to a broker group and wait until all its messages are consumed
     Drain(act::DrainArgs),
-    /// A drained group takes sends again
+    /// Allow sends to a drained broker group again
     Uncordon(act::UncordonArgs),
-    /// Moves masters until nodes have about as many each
+    /// Move masters until they are spread evenly across nodes
     Rebalance(act::RebalanceArgs),
-    /// A consumer group goes on at another place of a topic
+    /// Reset a consumer group's offsets in a topic
     ResetOffsets(act::ResetArgs),
-    /// The operator writes nothing for this cluster but its status, until `resume`
+    /// Pause reconciliation of a cluster; the operator only updates its status until `resume`
     Pause {
-        /// The cluster
+        /// Name of the RocketMQCluster
         cluster: String,
     },
-    /// The operator goes on
+    /// Resume reconciliation of a paused cluster
     Resume {
-        /// The cluster
+        /// Name of the RocketMQCluster
         cluster: String,
     },
-    /// Last lines of the logs of a cluster's pods
+    /// Print the most recent log lines of a cluster's pods
     Logs(logs::LogsArgs),
 }
 
@@ -119,7 +121,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .context("cannot start the runtime")?;
+        .context("cannot start the async runtime")?;
     runtime.block_on(Box::pin(async {
         let server = Server::find(cli.place).await?;
         let text = match cli.command {
@@ -157,12 +159,13 @@ impl Server {
         };
         let config = Config::from_kubeconfig(&options)
             .await
-            .context("no Kubernetes cluster: the kubeconfig names none")?;
+            .context("cannot find a Kubernetes cluster in the kubeconfig")?;
         let is_named = place.namespace.is_some();
         let namespace = place
             .namespace
             .unwrap_or_else(|| config.default_namespace.clone());
-        let client = Client::try_from(config).context("cannot speak to the API server")?;
+        let client = Client::try_from(config)
+            .context("cannot create a client for the Kubernetes API server")?;
         Ok(Self {
             client,
             namespace,
@@ -180,7 +183,8 @@ impl Server {
     /// A cluster by its name. Its kind may be newer than this program.
     async fn cluster(&self, name: &str) -> anyhow::Result<RocketMQCluster> {
         let found = self.api::<Guarded<RocketMQCluster>>().get(name).await;
-        let found = found.with_context(|| format!("RocketMQCluster {name} in {}", self.namespace));
+        let found = found
+            .with_context(|| format!("RocketMQCluster {name} in namespace {}", self.namespace));
         Ok(found?.0?)
     }
 }

@@ -13,9 +13,9 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 pub(super) struct PlanArgs {
-    /// A cluster as it stands there
+    /// Name of an existing RocketMQCluster
     cluster: Option<String>,
-    /// A manifest: one RocketMQCluster as YAML
+    /// YAML manifest that contains one RocketMQCluster
     #[arg(short = 'f', long, value_name = "FILE")]
     file: Option<PathBuf>,
 }
@@ -29,7 +29,8 @@ pub(super) async fn show(server: &Server, args: &PlanArgs) -> anyhow::Result<Str
                 manifest.topics.len() + manifest.consumer_groups.len() + manifest.others.len();
             if others > 0 {
                 say!(
-                    "note: the plan covers the RocketMQCluster, not the {others} other objects of the file"
+                    "note: the plan covers the RocketMQCluster, not the {others} other objects in \
+                     the file"
                 );
             }
             Some(manifest.cluster)
@@ -57,7 +58,7 @@ fn namespace(
     let own = own.filter(|own| !own.is_empty()).unwrap_or(usual);
     anyhow::ensure!(
         !is_named || own == usual,
-        "the manifest is for namespace {own}, but -n says {usual}"
+        "the manifest is for namespace {own}, but -n specifies {usual}"
     );
     Ok(own.to_owned())
 }
@@ -70,16 +71,16 @@ fn text(preview: &Preview) -> String {
             .map(|problem| format!("  {problem}"));
         let problems: Vec<String> = problems.collect();
         return format!(
-            "nothing is done: the manifest is wrong\n{}",
+            "nothing would be applied: the manifest is invalid\n{}",
             problems.join("\n")
         );
     }
     if let Some(why) = &preview.held {
-        return format!("nothing is done: {why}");
+        return format!("nothing would be applied: {why}");
     }
     let mut lines = Vec::new();
     let change = |change: &ObjectChange| match &change.field {
-        None => format!("make    {}", change.object),
+        None => format!("create  {}", change.object),
         Some(field) => format!("change  {} ({field})", change.object),
     };
     lines.extend(preview.changes.iter().map(change));
@@ -90,12 +91,12 @@ fn text(preview: &Preview) -> String {
             .map(|object| format!("delete  {object}")),
     );
     let live = preview.live.iter();
-    lines.extend(live.map(|(broker, keys)| format!("tell    {broker}: {}", keys.join(", "))));
+    lines.extend(live.map(|(broker, keys)| format!("set     {broker}: {}", keys.join(", "))));
     lines.extend(preview.restarts.iter().map(|pod| format!("restart {pod}")));
     let removed = preview.removed.iter();
     lines.extend(removed.map(|group| format!("remove  {group}, once it is empty")));
     if lines.is_empty() {
-        return "nothing would be done".to_owned();
+        return "no changes".to_owned();
     }
     lines.join("\n")
 }
@@ -112,7 +113,7 @@ mod tests {
             held: Some(why.to_owned()),
             ..Preview::default()
         };
-        assert_eq!(text(&preview), format!("nothing is done: {why}"));
+        assert_eq!(text(&preview), format!("nothing would be applied: {why}"));
     }
 
     #[test]
@@ -130,14 +131,14 @@ mod tests {
         assert_eq!(of("", "test", true).unwrap(), "test");
         assert_eq!(
             of("namespace: mq", "test", true).unwrap_err(),
-            "the manifest is for namespace mq, but -n says test"
+            "the manifest is for namespace mq, but -n specifies test"
         );
     }
 
     #[test]
     fn a_plan_is_a_line_for_each_thing_that_would_be_done() {
         let mut preview = Preview::default();
-        assert_eq!(text(&preview), "nothing would be done");
+        assert_eq!(text(&preview), "no changes");
         let object = |name: &str, field: Option<&str>| ObjectChange {
             object: name.to_owned(),
             field: field.map(str::to_owned),

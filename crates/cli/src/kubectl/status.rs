@@ -29,7 +29,7 @@ pub(super) async fn show(server: &Server, cluster: Option<&str>) -> anyhow::Resu
     };
     anyhow::ensure!(
         !clusters.is_empty(),
-        "there is no RocketMQCluster in {}",
+        "there is no RocketMQCluster in namespace {}",
         server.namespace
     );
     let groups = server.api::<Guarded<BrokerGroup>>();
@@ -53,7 +53,7 @@ pub(super) async fn show(server: &Server, cluster: Option<&str>) -> anyhow::Resu
 fn screen(cluster: &RocketMQCluster, groups: &[&BrokerGroup]) -> String {
     let name = cluster.metadata.name.as_deref().unwrap_or_default();
     let Some(status) = &cluster.status else {
-        return format!("{name}: no operator has looked at it yet");
+        return format!("{name}: the operator has not reconciled this cluster yet");
     };
     let mut text = String::new();
     let phase = status.phase.map(|phase| phase.to_string());
@@ -107,12 +107,12 @@ fn parts(status: &RocketMQClusterStatus) -> Vec<[String; 3]> {
     }
     if let Some(controllers) = &status.controllers {
         let leader = controllers.leader.as_ref();
-        let leader = leader.map_or_else(|| "nobody leads".to_owned(), |pod| format!("{pod} leads"));
+        let leader = leader.map_or_else(|| "no leader".to_owned(), |pod| format!("leader: {pod}"));
         let ready = of(controllers.ready, controllers.desired);
         rows.push(["controllers".to_owned(), ready, leader]);
     }
     if let Some(groups) = &status.groups {
-        let writable = format!("{} take sends", groups.writable);
+        let writable = format!("{} writable", groups.writable);
         rows.push(["groups".to_owned(), groups.summary.clone(), writable]);
     }
     let proxies = status.proxies.as_ref();
@@ -134,7 +134,7 @@ fn outside(status: &RocketMQClusterStatus) -> Vec<[String; 2]> {
     [
         ("NameServers", told.name_server),
         ("gRPC", told.proxy_grpc),
-        ("4.x by proxies", told.proxy_remoting),
+        ("4.x via proxies", told.proxy_remoting),
     ]
     .into_iter()
     .filter_map(|(part, at)| Some([part.to_owned(), at?]))
@@ -146,7 +146,7 @@ fn row(group: &BrokerGroup) -> [String; 8] {
     let status = group.status.as_ref().unwrap_or(&empty);
     let master = match (&status.current_master, &status.last_master) {
         (Some(master), _) => master.pod.clone(),
-        (None, Some(_)) => "nobody".to_owned(),
+        (None, Some(_)) => "none".to_owned(),
         (None, None) => String::new(),
     };
     [
@@ -167,7 +167,7 @@ fn told(status: &RocketMQClusterStatus, groups: &[&BrokerGroup]) -> Vec<String> 
     let waits = |wait: &WaitingOn| {
         let late = if wait.late { ", longer than usual" } else { "" };
         format!(
-            "waits on {}: {} (since {}{late})",
+            "waiting on {}: {} (since {}{late})",
             wait.pod, wait.reason, wait.since.0
         )
     };
@@ -182,7 +182,7 @@ fn told(status: &RocketMQClusterStatus, groups: &[&BrokerGroup]) -> Vec<String> 
     if let Some(last) = &status.last_failover {
         let pause = last.rto_millis.map(|millis| format!(" after {millis} ms"));
         lines.push(format!(
-            "last move: {} to {} in epoch {} at {}{}: {}",
+            "last master change: {} to {} in epoch {} at {}{}: {}",
             last.group,
             last.to,
             last.epoch,
@@ -208,7 +208,10 @@ fn told(status: &RocketMQClusterStatus, groups: &[&BrokerGroup]) -> Vec<String> 
     }
     let unwritable = groups.iter().filter_map(|group| {
         let why = group.status.as_ref()?.unwritable_reason.as_ref()?;
-        Some(format!("{} takes no sends: {why}", group.spec.broker_name))
+        Some(format!(
+            "{} does not accept sends: {why}",
+            group.spec.broker_name
+        ))
     });
     lines.extend(unwritable);
     for group in groups {
@@ -357,7 +360,7 @@ gRPC          10.0.0.1:30909";
         assert_eq!(
             lines,
             [
-                "broker-0 takes no sends: nobody leads",
+                "broker-0 does not accept sends: nobody leads",
                 "Degraded PodCrashLoop: pod p: ended",
                 "last move: broker-0 to q in epoch 4 at 2026-01-01T00:00:00Z after 700 ms: the master was lost",
                 "waits on p: it is slow (since 2026-01-01T00:00:00Z)",

@@ -49,7 +49,7 @@ impl Observer {
             .with_context(|| format!("cannot listen on {addr} for metrics and health"))?;
         let addr = listener
             .local_addr()
-            .context("the health page has no address")?;
+            .context("cannot get the address of the metrics and health endpoint")?;
         let shared = Arc::new(Shared {
             role,
             starting,
@@ -101,7 +101,7 @@ async fn serve(listener: TcpListener, shared: Arc<Shared>, deadline: Duration) {
                 }));
             }
             Err(error) => {
-                tracing::warn!(%error, "the health page cannot accept");
+                tracing::warn!(%error, "the metrics and health endpoint cannot accept a connection");
                 sleep(ACCEPT_PAUSE).await;
             }
         }

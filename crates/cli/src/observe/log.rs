@@ -11,19 +11,18 @@ use tracing_subscriber::EnvFilter;
 /// Form of the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogFormat {
-    /// A line for people.
+    /// Human-readable lines
     #[default]
     Text,
-    /// A JSON object on each line.
+    /// One JSON object per line
     Json,
 }
 
 /// Starts logging. A wrong `RUST_LOG` is an error: silence would be the worse surprise.
 pub(crate) fn init(format: LogFormat) -> anyhow::Result<()> {
     let filter = match std::env::var("RUST_LOG") {
-        Ok(text) if !text.trim().is_empty() => {
-            EnvFilter::try_new(&text).with_context(|| format!("RUST_LOG={text} is no filter"))?
-        }
+        Ok(text) if !text.trim().is_empty() => EnvFilter::try_new(&text)
+            .with_context(|| format!("RUST_LOG={text} is not a valid log filter"))?,
         _ => EnvFilter::new("info"),
     };
     let builder = tracing_subscriber::fmt()

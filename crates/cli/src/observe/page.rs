@@ -43,15 +43,19 @@ pub(super) fn answer(head: &[u8], role: &str, part: Part<'_>) -> Vec<u8> {
         ("GET" | "HEAD", "/metrics") => ("200 OK", metrics(role, part)),
         ("GET" | "HEAD", _) => (
             "404 Not Found",
-            "here are /metrics /livez /readyz /startupz /restart-safety /recovery\n".to_owned(),
+            "available paths: /metrics /livez /readyz /startupz /restart-safety /recovery\n"
+                .to_owned(),
         ),
         _ if words
             .next()
             .is_some_and(|version| version.starts_with("HTTP/")) =>
         {
-            ("405 Method Not Allowed", "only GET\n".to_owned())
+            (
+                "405 Method Not Allowed",
+                "only GET and HEAD are supported\n".to_owned(),
+            )
         }
-        _ => ("400 Bad Request", "not HTTP\n".to_owned()),
+        _ => ("400 Bad Request", "not an HTTP request\n".to_owned()),
     };
     let mut out = String::new();
     let _ = write!(

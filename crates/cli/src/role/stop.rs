@@ -101,7 +101,7 @@ impl StopSignal {
             if insists(again, first.elapsed()) {
                 return again.name();
             }
-            tracing::debug!(again = again.name(), "the same stop, asked for once more");
+            tracing::debug!(again = again.name(), "ignoring a repeated stop request");
         }
     }
 }

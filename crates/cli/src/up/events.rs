@@ -44,9 +44,9 @@ fn line(name: &str, old: &ProcessState, new: &ProcessState) -> Option<String> {
         Phase::NotReady if old.phase == Phase::Ready => {
             Some(format!("{name} is not ready: {reason}"))
         }
-        Phase::BackOff => Some(format!("{name} {reason}; it is started again")),
+        Phase::BackOff => Some(format!("{name} {reason}; restarting it")),
         Phase::Starting if old.phase == Phase::Ready => {
-            Some(format!("{name} is started again: it {reason}"))
+            Some(format!("{name} is restarting: it {reason}"))
         }
         Phase::NotReady | Phase::Starting | Phase::Stopping | Phase::Stopped => None,
     }
@@ -77,7 +77,7 @@ mod tests {
         let crashed = state(Phase::BackOff, Some("was killed by signal 9"));
         assert_eq!(
             said(ready.clone(), crashed.clone()).as_deref(),
-            Some("b was killed by signal 9; it is started again")
+            Some("b was killed by signal 9; restarting it")
         );
         assert_eq!(
             said(crashed, ready).as_deref(),

@@ -64,12 +64,12 @@ fn name_server_key(field: &Field, key: &str, value: &str, said: &mut Said) {
                 ConfigError::UnknownKey {
                     nearest: Some(nearest),
                     ..
-                } => format!("no NameServer knows this key; did you mean {nearest:?}?"),
+                } => format!("unknown NameServer key; did you mean {nearest:?}?"),
                 ConfigError::UnknownKey { nearest: None, .. } => {
-                    "no NameServer knows this key: remove it".to_owned()
+                    "unknown NameServer key: remove it".to_owned()
                 }
                 ConfigError::Value { value, problem, .. } => {
-                    format!("{value:?} is refused: {problem}")
+                    format!("{value:?} is invalid: {problem}")
                 }
                 error @ (ConfigError::Syntax(_)
                 | ConfigError::Yaml(_)
@@ -116,7 +116,7 @@ fn together(manifest: &RocketMQCluster, said: &mut Said) {
         if let Err(text) = broker(&config) {
             let group = brokers.broker_name(index);
             said.problems
-                .push(format!("spec.brokers, as it is for {group}: {text}"));
+                .push(format!("spec.brokers, as applied to {group}: {text}"));
             return;
         }
     }
@@ -221,7 +221,7 @@ mod tests {
                     "true or false",
                 ),
                 (
-                    "spec.nameServer.config.orderMessageEnabled: no NameServer knows",
+                    "spec.nameServer.config.orderMessageEnabled: unknown NameServer key",
                     "\"orderMessageEnable\"",
                 ),
                 ("spec.nameServer.config.useTLS: ", "only false"),

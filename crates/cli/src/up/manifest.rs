@@ -61,7 +61,8 @@ pub(super) fn load(path: Option<&Path>) -> anyhow::Result<(RocketMQCluster, Obje
     }
     for object in left_out {
         say!(
-            "note: {object} is left out: only the cluster and its own topics and consumer groups are applied"
+            "note: skipping {object}: only the cluster and its own topics and consumer groups are \
+             applied"
         );
     }
     Ok((cluster, objects))
@@ -79,10 +80,15 @@ fn objects(manifest: Manifest, problems: &mut Vec<String>) -> (Objects, Vec<Stri
             _ if topic.spec.cluster != own => left_out.push(title),
             Err(error) => problems.push(format!("{title}: {error}")),
             Ok(_) if write < 1 || read < write => {
-                problems.push(format!("{title}: writeQueues must be from 1 to readQueues"));
+                problems.push(format!(
+                    "{title}: writeQueues must be between 1 and readQueues"
+                ));
             }
             Ok(_) if !topic.spec.groups.iter().all(|index| groups.contains(index)) => {
-                problems.push(format!("{title}: groups must be below {}", groups.end));
+                problems.push(format!(
+                    "{title}: each index in groups must be less than {}",
+                    groups.end
+                ));
             }
             Ok(name) => objects.topics.push((name, topic)),
         }

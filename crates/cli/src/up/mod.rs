@@ -34,27 +34,27 @@ const ASK_MAX: Duration = Duration::from_secs(2);
 /// `rocketmq up`
 #[derive(Debug, clap::Args)]
 pub(crate) struct UpArgs {
-    /// YAML with one RocketMQCluster and, if wanted, its Topics and ConsumerGroups; `-` reads standard input
-    /// [default: one NameServer, one broker and a proxy]
+    /// YAML file with one RocketMQCluster and, optionally, its Topics and ConsumerGroups; `-` reads
+    /// standard input [default: one NameServer, one broker and a proxy]
     #[arg(value_name = "FILE")]
     manifest: Option<PathBuf>,
-    /// Folder of the cluster's data [default: ./data/<metadata.name>]
+    /// Data directory of the cluster [default: ./data/NAME, after metadata.name]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Ports: the usual ones (NameServer 9876, broker 10911, …) or free ones
+    /// Whether to use the standard ports (NameServer 9876, broker 10911, …) or free ports
     #[arg(long, value_enum, default_value_t = Ports::Usual)]
     ports: Ports,
-    /// IP address of this computer on which all listen, and which clients are told
+    /// IP address of this host that all servers listen on and advertise to clients
     #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     host: IpAddr,
-    /// Longest wait, in seconds, before a process that crashed is started again
+    /// Maximum delay before a crashed process is restarted, in seconds
     #[arg(
         long, value_name = "SECONDS",
         default_value_t = RunOptions::RESTART_WAIT_MAX.as_secs(),
         value_parser = clap::value_parser!(u64).range(..=86_400)
     )]
     restart_wait_max: u64,
-    /// A table for people, or one JSON line when all is ready
+    /// Output format: tables, or one JSON line once the cluster is ready
     #[arg(short = 'o', long, value_enum, default_value_t = Output::Table)]
     output: Output,
 }
@@ -75,14 +75,16 @@ pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
     let (manifest, objects) = manifest::load(args.manifest.as_deref())?;
     anyhow::ensure!(
         !args.host.is_unspecified() && !args.host.is_multicast(),
-        "--host {}: clients are told this address, so it must be one of this computer",
+        "--host {}: this address is advertised to clients, so it must be a specific address of \
+         this host",
         args.host
     );
     let data_dir = args
         .data
         .clone()
         .unwrap_or_else(|| default_data_dir(&manifest));
-    let data_dir = std::path::absolute(&data_dir).context("the data folder has no full path")?;
+    let data_dir = std::path::absolute(&data_dir)
+        .context("cannot determine the absolute path of the data directory")?;
     let ports = match args.ports {
         Ports::Usual => PortChoice::Usual,
         Ports::Free => PortChoice::Free,
@@ -97,11 +99,11 @@ pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
     for note in &plan.notes {
         say!("note: {}", note.0);
     }
-    let program = std::env::current_exe().context("cannot find this program's own file")?;
+    let program = std::env::current_exe().context("cannot find the path of this binary")?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .context("cannot start the runtime")?;
+        .context("cannot start the async runtime")?;
     runtime.block_on(Box::pin(serve(
         plan,
         &objects,
@@ -130,7 +132,7 @@ async fn serve(
     let mut waiting = |missing: &str| say!("waiting for {missing}");
     let brought_up = tokio::select! {
         biased;
-        reason = stop.wait() => Err(anyhow::anyhow!("{reason} before all was ready")),
+        reason = stop.wait() => Err(anyhow::anyhow!("interrupted by {reason} before the cluster was ready")),
         result = cluster.bring_up(&mut waiting) => result.map_err(|e| advised(e, ports)),
     };
     let outcome = match brought_up {
@@ -148,7 +150,7 @@ async fn serve(
         biased;
         () = cluster.stop() => {}
         reason = stop.insist() => {
-            say!("{reason} again: ending all processes now");
+            say!("{reason} again: killing all processes");
             cluster.kill().await;
         }
     }
@@ -174,7 +176,7 @@ async fn apply(cluster: &LocalCluster, objects: &Objects) {
 fn advised(error: StartError, ports: Ports) -> anyhow::Error {
     match &error {
         StartError::Ports(PortProblem::NoSuchAddress(_)) => {
-            anyhow::anyhow!("--host: {error}; see `ip address` for those it has")
+            anyhow::anyhow!("--host: {error}; run `ip address` to list its addresses")
         }
         StartError::Ports(PortProblem::Taken(taken)) => {
             let listed = if let [_] = taken.as_slice() {
@@ -188,7 +190,7 @@ fn advised(error: StartError, ports: Ports) -> anyhow::Error {
             anyhow::anyhow!("{error}{listed}; {}", way_out(taken))
         }
         StartError::Folder(ClaimError::InUse { .. }) if ports == Ports::Usual => {
-            anyhow::anyhow!("{error} (and free ports with --ports free)")
+            anyhow::anyhow!("{error} (and use free ports with --ports free)")
         }
         _ => error.into(),
     }
@@ -202,12 +204,13 @@ fn way_out(taken: &[TakenPort]) -> String {
     });
     match up {
         Some(pid) => format!(
-            "stop the other `rocketmq up`, process {pid}, or let this one take free ports with \
-             --ports free"
+            "stop the other `rocketmq up` (process {pid}), or use free ports with --ports free"
         ),
-        None => "stop what has them, perhaps another NameServer or broker, or take free ports \
-                 with --ports free"
-            .to_owned(),
+        None => {
+            "stop the process that holds each port, perhaps another NameServer or broker, or use \
+             free ports with --ports free"
+                .to_owned()
+        }
     }
 }
 
@@ -215,7 +218,7 @@ async fn show(cluster: &LocalCluster, options: &RunOptions, output: Output) -> a
     let text = match output {
         Output::Json => json(cluster).await?,
         Output::Table => format!(
-            "{}\n\ndata and logs: {}\nCtrl-C stops the cluster",
+            "{}\n\ndata and logs: {}\nPress Ctrl-C to stop the cluster",
             tables(cluster).await,
             options.data_dir.display()
         ),
@@ -253,7 +256,7 @@ async fn tables(cluster: &LocalCluster) -> String {
     groups.extend(views.statuses.iter().filter_map(|(name, status)| {
         let routing = status.read_routing.as_ref()?;
         Some(format!(
-            "{name}: reads from replicas: {}, {} fit",
+            "{name}: reads from replicas: {}, {} eligible",
             routing.mode,
             routing.candidates.len()
         ))
@@ -285,7 +288,7 @@ async fn say_notes(cluster: &LocalCluster, said: &mut Vec<String>) {
 async fn views(cluster: &LocalCluster) -> Option<Views> {
     let views = cluster.views().await;
     views
-        .inspect_err(|error| say!("the cluster's status cannot be had: {error}"))
+        .inspect_err(|error| say!("cannot read the cluster's status: {error}"))
         .ok()
 }
 
@@ -354,13 +357,16 @@ mod tests {
         let said = one(Some(holder(Some(5))));
         assert_eq!(
             said,
-            "namesrv-0 needs 127.0.0.1:9876 for clients: process 7 (java NamesrvStartup) has it; \
-             stop the other `rocketmq up`, process 5, or let this one take free ports with \
+            "namesrv-0 needs 127.0.0.1:9876 for clients: the port is in use by process 7 (java NamesrvStartup); \
+             stop the other `rocketmq up` (process 5), or use free ports with \
              --ports free"
         );
         for holder in [None, Some(holder(None))] {
             let said = one(holder);
-            assert!(said.contains("has it; stop what has them"), "{said}");
+            assert!(
+                said.contains("; stop the process that holds each port"),
+                "{said}"
+            );
             assert!(said.ends_with("--ports free"), "{said}");
         }
     }
@@ -370,13 +376,13 @@ mod tests {
         let many = PortProblem::Taken(vec![taken(None), taken(None)]);
         let said = advised(StartError::Ports(many), Ports::Usual).to_string();
         assert!(
-            said.starts_with("2 ports that are needed cannot be had, listed above"),
+            said.starts_with("2 required ports are unavailable, listed above"),
             "{said}"
         );
         let elsewhere = PortProblem::NoSuchAddress("192.0.2.7".parse().unwrap());
         let said = advised(StartError::Ports(elsewhere), Ports::Usual).to_string();
         assert!(
-            said.starts_with("--host: 192.0.2.7 is no address"),
+            said.starts_with("--host: 192.0.2.7 is not an address"),
             "{said}"
         );
     }

@@ -265,7 +265,7 @@ fn the_cluster_is_shown_with_what_its_brokers_say() {
     assert_eq!(broker["role"], "master");
     one_screen(&cluster);
     let said = cluster.refusal(&["topic", "list", "-c", "Nowhere"]);
-    assert!(said.contains("known: DefaultCluster"), "{said}");
+    assert!(said.contains("known clusters: DefaultCluster"), "{said}");
     let said = cluster.refusal(&["group", "delete", "nobody"]);
     assert!(said.contains("there is nothing to delete"), "{said}");
     assert!(
@@ -277,7 +277,7 @@ fn the_cluster_is_shown_with_what_its_brokers_say() {
     let addr = broker["address"].as_str().unwrap();
     let said = refusal(&["admin", "-n", addr, "topic", "list"]);
     assert!(
-        said.starts_with(&format!("{addr} is no NameServer")),
+        said.starts_with(&format!("{addr} is not a NameServer")),
         "{said}"
     );
     let text = cluster.text(&["cluster"]);
@@ -349,8 +349,8 @@ fn without_a_name_server_the_error_says_how_to_get_one() {
     let addr = nobody.addr().to_string();
     let said = refusal(&["admin", "-n", &addr, "topic", "list"]);
     let wanted = format!(
-        "no NameServer answers at {addr}: start one with `rocketmq up examples/quickstart.yaml` \
-         or give --namesrv"
+        "no NameServer is reachable at {addr}: start one with `rocketmq up`, or pass its \
+             address with --namesrv"
     );
     assert!(said.starts_with(&wanted), "{said}");
     let mut command = rocketmq(&["admin", "topic", "list"]);

@@ -76,8 +76,10 @@ fn bench_pull_gets_the_messages_that_it_filled_in() {
                 "pull -c 1 -q 1 --fill 32 -m 8 --warmup 0s -d {time}"
             ))
         })
-        .find(|output| !String::from_utf8_lossy(&output.stderr).contains("no message came"));
-    let pulled = acknowledged(&document(&output.expect("no message came")));
+        .find(|output| {
+            !String::from_utf8_lossy(&output.stderr).contains("no messages were received")
+        });
+    let pulled = acknowledged(&document(&output.expect("no messages were received")));
     assert!(pulled > 0 && pulled.is_multiple_of(8), "{pulled}");
 }
 

@@ -16,7 +16,7 @@ fn a_broker_with_a_gateway_serves_grpc_clients_from_one_process() {
     let folder = data("broker");
     let own = ["-n", &names, "--enable-proxy", "--proxy-config", &port];
     let mut broker = Running::start(&[&["broker"], &common[..], &[&folder], &own].concat());
-    let gateway = broker.said("clients of gRPC are served");
+    let gateway = broker.said("serving gRPC clients");
     let (_, port) = gateway.trim().rsplit_once(':').unwrap();
     let gateway = format!("127.0.0.1:{port}");
     let ready = broker.json();

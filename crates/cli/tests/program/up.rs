@@ -228,10 +228,10 @@ fn a_role_that_cannot_start_ends_the_run_with_its_words_and_leaves_nothing_runni
     let output = run(&["up", &manifest, "--ports", "free", "--data", data]);
     let text = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1), "{text}");
-    assert!(text.contains("error: broker-0-0 ended"), "{text}");
+    assert!(text.contains("error: broker-0-0 exited"), "{text}");
     assert!(text.contains("broker-0-0/data"), "{text}");
     assert!(
-        text.contains("note: spec.controller is not given: 3 controllers run"),
+        text.contains("note: spec.controller is not set: starting 3 controllers"),
         "{text}"
     );
     let lock = dir.path().join("data/namesrv-0/data/process.lock");
@@ -288,7 +288,7 @@ fn a_second_signal_ends_what_does_not_stop_by_itself() {
     signal(cluster.child.id(), Signal::TERM);
     cluster.said("stopping");
     signal(cluster.child.id(), Signal::INT);
-    let said = cluster.said("ending all processes now");
+    let said = cluster.said("killing all processes");
     assert!(said.starts_with("SIGINT again"), "{said}");
     assert_eq!(cluster.child.wait().unwrap().code(), Some(0));
     assert!(!is_alive(frozen));
@@ -475,9 +475,9 @@ fn controllers_come_and_go_with_the_manifest_and_the_cluster_keeps_what_it_has()
     assert_eq!(cluster.terminate().code(), Some(0));
 
     let mut cluster = ruled(&dir, 3);
-    cluster.said("has no data of controller-1, controller-2");
-    cluster.said("controller-1 to join the others");
-    cluster.said("controller-2 to join the others");
+    cluster.said("holds no data for controller-1, controller-2");
+    cluster.said("controller-1 to join the quorum");
+    cluster.said("controller-2 to join the quorum");
     let report = cluster.json();
     assert_eq!(controllers(&report), ["n0", "n1", "n2"]);
     assert_eq!(body_at(&report, &place), b"under one controller");
@@ -501,9 +501,9 @@ fn controllers_come_and_go_with_the_manifest_and_the_cluster_keeps_what_it_has()
     assert_eq!(cluster.terminate().code(), Some(0));
 
     let mut cluster = ruled(&dir, 1);
-    cluster.said("has data of controller-1, controller-2");
-    cluster.said("the others to let controller-2 go");
-    cluster.said("the others to let controller-1 go");
+    cluster.said("holds data of controller-1, controller-2");
+    cluster.said("controller-2 to be removed");
+    cluster.said("controller-1 to be removed");
     let report = cluster.json();
     assert_eq!(controllers(&report), ["n0"]);
     assert_eq!(body_at(&report, &place), b"under one controller");
@@ -593,11 +593,11 @@ fn data_of_another_cluster_is_not_served_as_this_ones() {
     assert_eq!(cluster.terminate().code(), Some(0));
     let said = refusal(&["up", HA, "--ports", "free", "--data", data(&dir)]);
     assert!(
-        said.contains("has messages of cluster DefaultCluster"),
+        said.contains("holds messages of cluster DefaultCluster"),
         "{said}"
     );
     assert!(
-        said.ends_with("choose another folder with --data"),
+        said.ends_with("choose another directory with --data"),
         "{said}"
     );
 }
@@ -687,7 +687,7 @@ fn brokers_register_at_name_servers_of_somebody_else_with_the_overrides_of_their
     };
     let taken = start(&manifest("broker"));
     let said = refusal(&taken.each_ref().map(String::as_str));
-    assert!(said.contains("has a broker broker-0 already"), "{said}");
+    assert!(said.contains("a running broker broker-0"), "{said}");
 
     let other = start(&manifest("other"));
     let mut second = Running::start(&other.each_ref().map(String::as_str));

@@ -68,7 +68,7 @@ impl LocalCluster {
                 return;
             }
             if said.elapsed() >= Duration::from_secs(1) {
-                waiting(&format!("the replicas of {}", lagging.broker));
+                waiting(&format!("the replicas of {} to catch up", lagging.broker));
                 said = Instant::now();
             }
             sleep(ROUTES_POLL).await;

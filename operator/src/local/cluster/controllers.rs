@@ -76,7 +76,7 @@ impl LocalCluster {
         let staying = self.plan.controllers.len();
         for (number, address) in addresses.iter().enumerate().take(staying) {
             if !members.contains(&number) {
-                waiting(&format!("controller-{number} to join the others"));
+                waiting(&format!("controller-{number} to join the quorum"));
             }
             let id = format!("n{number}");
             // Those that are there are asked for too: a run that ended early may have left one without a
@@ -85,7 +85,9 @@ impl LocalCluster {
             self.insist(waiting, add).await?;
         }
         for number in members.range(staying..).rev() {
-            waiting(&format!("the others to let controller-{number} go"));
+            waiting(&format!(
+                "controller-{number} to be removed from the quorum"
+            ));
             let id = format!("n{number}");
             let remove = async || controllers.remove(&id, Duration::ZERO).await;
             self.insist(waiting, remove).await?;
@@ -110,7 +112,8 @@ impl LocalCluster {
             }
             if said.elapsed() >= Duration::from_secs(1) {
                 waiting(
-                    "a leader among the controllers: more than half of them have to have their data",
+                    "the controllers to elect a leader: a majority of them must still have their \
+                     data",
                 );
                 said = Instant::now();
             }

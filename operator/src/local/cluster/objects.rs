@@ -26,7 +26,7 @@ impl LocalCluster {
             let status = views.statuses.get(&group);
             let Some(master) = status.and_then(|status| status.current_master.as_ref()) else {
                 failures.push(format!(
-                    "{group} has no master, so it gets no topics or consumer groups"
+                    "{group} has no master, so topics and consumer groups were not applied to it"
                 ));
                 continue;
             };
@@ -34,14 +34,14 @@ impl LocalCluster {
                 |topic: &Topic| topic.spec.groups.is_empty() || topic.spec.groups.contains(&index);
             for (name, topic) in topics.iter().filter(|(_, topic)| is_meant(topic)) {
                 if let Err(error) = put_topic(&admin, &master.address, name, topic).await {
-                    failures.push(format!("{group} did not take the topic {name}: {error}"));
+                    failures.push(format!("cannot apply topic {name} to {group}: {error}"));
                 }
             }
             for wanted in consumer_groups {
                 if let Err(error) = put_group(&admin, &master.address, wanted).await {
                     let name = wanted.group_name();
                     failures.push(format!(
-                        "{group} did not take the consumer group {name}: {error}"
+                        "cannot apply consumer group {name} to {group}: {error}"
                     ));
                 }
             }

@@ -73,22 +73,22 @@ pub(super) fn of(cluster: &RocketMQCluster, placement: &Placement) -> Vec<Note> 
     let mut note = |text: String| notes.push(Note(text));
     if spec.version != placement.program_version {
         note(format!(
-            "spec.version asks for {}; on this computer this program's own version runs, {}",
+            "spec.version is {}, but a local cluster runs the version of this binary, {}",
             spec.version, placement.program_version
         ));
     }
     if !spec.name_server.external_ref.is_empty() {
         note(format!(
-            "spec.nameServer.externalRef: no NameServer is started; brokers register at {}",
+            "spec.nameServer.externalRef: no NameServer is started; brokers register with {}",
             spec.name_server.external_ref.join(", ")
         ));
         if !spec.name_server.config.is_empty() {
-            note("spec.nameServer.config counts for nothing beside externalRef".to_owned());
+            note("spec.nameServer.config is ignored because externalRef is set".to_owned());
         }
     }
     if spec.controller.is_none() && ha_keys::controllers(spec) > 0 {
         note(format!(
-            "spec.controller is not given: {} controllers run, because replicas need them",
+            "spec.controller is not set: starting {} controllers because replicas need them",
             ha_keys::controllers(spec)
         ));
     }
@@ -99,7 +99,7 @@ pub(super) fn of(cluster: &RocketMQCluster, placement: &Placement) -> Vec<Note> 
     let left_out = changed(spec);
     if !left_out.is_empty() {
         note(format!(
-            "only for Kubernetes, without effect on this computer: {}",
+            "these fields apply only on Kubernetes and are ignored locally: {}",
             left_out.join(", ")
         ));
     }
@@ -109,20 +109,21 @@ pub(super) fn of(cluster: &RocketMQCluster, placement: &Placement) -> Vec<Note> 
 fn gateway(proxy: &ProxySpec, note: &mut impl FnMut(String)) {
     if proxy.is_local() {
         note(
-            "spec.proxy.mode: Local asked; on this computer one gateway runs in a process of its own"
+            "spec.proxy.mode is Local, but a cluster on this host runs one proxy as a separate \
+             process"
                 .to_owned(),
         );
     } else if proxy.replicas > 1 {
         note(format!(
-            "spec.proxy.replicas: {} asked; one runs on this computer",
+            "spec.proxy.replicas is {}, but a local cluster runs one proxy",
             proxy.replicas
         ));
     }
     let secret = proxy.tls.as_ref().and_then(|tls| tls.secret_ref.as_ref());
     if let Some(secret) = secret {
         note(format!(
-            "spec.proxy.tls.secretRef: there is no Secret {} on this computer; the gateway makes a \
-             certificate that proves nothing",
+            "spec.proxy.tls.secretRef: Secret {} is not available locally, so the proxy uses a \
+             self-signed certificate",
             secret.name
         ));
     }
@@ -133,7 +134,7 @@ fn sizes(cluster: &RocketMQCluster, placement: &Placement, note: &mut impl FnMut
     let dir = placement.data_dir.display();
     if brokers.storage.size.to_string() != rmq_operator_api::defaults::STORAGE_SIZE {
         note(format!(
-            "spec.brokers.storage.size: {} is not enforced on this computer; data grows in {dir}",
+            "spec.brokers.storage.size: {} is not enforced locally; data grows in {dir}",
             brokers.storage.size,
         ));
     }
@@ -141,7 +142,7 @@ fn sizes(cluster: &RocketMQCluster, placement: &Placement, note: &mut impl FnMut
         let at = format!("spec.brokers.groupOverrides[{index}]");
         if let Some(size) = &given.storage_size {
             note(format!(
-                "{at}.storageSize: {size} is not enforced on this computer; data grows in {dir}"
+                "{at}.storageSize: {size} is not enforced locally; data grows in {dir}"
             ));
         }
         let beyond: Vec<String> = given

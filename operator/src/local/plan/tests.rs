@@ -96,9 +96,9 @@ fn the_gateway_speaks_tls_as_asked_and_says_what_one_computer_lacks() {
     let [place, certificate] = notes.as_slice() else {
         panic!("{notes:?}");
     };
-    assert!(place.starts_with("spec.proxy.mode: Local"), "{place}");
+    assert!(place.starts_with("spec.proxy.mode is Local"), "{place}");
     assert!(
-        certificate.contains("no Secret gateway-tls"),
+        certificate.contains("Secret gateway-tls is not available"),
         "{certificate}"
     );
 }

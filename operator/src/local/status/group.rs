@@ -42,7 +42,7 @@ impl Remedies for Admin<'_> {
     }
 
     fn replace(&self, _: i64) -> String {
-        "stop the broker, move its data folder away and start it again".to_owned()
+        "stop the broker, move its data directory aside and restart it".to_owned()
     }
 }
 
@@ -282,11 +282,13 @@ fn unwritable(group: &GroupSight) -> String {
     }
     match (group.master(), group.perm) {
         (None, _) => "it has no master",
-        (Some(master), _) if master.runtime.is_err() => "its master does not answer",
+        (Some(master), _) if master.runtime.is_err() => "its master is not responding",
         (Some(master), _) if !master.is_active() => "its master is stopping",
-        (Some(master), _) if !master.takes_writes() => "its master takes no writes: see its log",
-        (_, None) => "no NameServer says what clients may do there",
-        (_, Some(_)) => "it has no permission to write",
+        (Some(master), _) if !master.takes_writes() => {
+            "its master does not accept writes: see its log"
+        }
+        (_, None) => "no NameServer reports its permissions",
+        (_, Some(_)) => "it does not have write permission",
     }
     .to_owned()
 }

@@ -147,9 +147,9 @@ fn a_group_says_why_it_takes_no_sends() {
     assert_eq!(why(&group(0)), "");
     let mut one = group(0);
     one.perm = None;
-    assert_eq!(why(&one), "no NameServer says what clients may do there");
+    assert_eq!(why(&one), "no NameServer reports its permissions");
     one.members[0].runtime = Err(dead());
-    assert_eq!(why(&one), "its master does not answer");
+    assert_eq!(why(&one), "its master is not responding");
     one.members.clear();
     assert_eq!(why(&one), "it has no master");
 }

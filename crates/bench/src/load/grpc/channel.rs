@@ -91,8 +91,11 @@ impl Channel {
         message: &impl Message,
     ) -> Result<A> {
         let mut call = self.begin(method, message, true).await?;
-        let answer = call.next().await?.context("no answer")?;
-        ensure!(call.next::<A>().await?.is_none(), "two answers");
+        let answer = call.next().await?.context("no response from the proxy")?;
+        ensure!(
+            call.next::<A>().await?.is_none(),
+            "the proxy sent two responses to a unary call"
+        );
         Ok(answer)
     }
 
@@ -140,7 +143,7 @@ impl Call {
             }
             let Some(data) = self.inbound.data().await.transpose()? else {
                 ended_well(&self.inbound.trailers().await?.unwrap_or_default())?;
-                ensure!(self.unread.is_empty(), "the last answer is cut off");
+                ensure!(self.unread.is_empty(), "the last response is truncated");
                 return Ok(None);
             };
             self.inbound.flow_control().release_capacity(data.len())?;

@@ -58,6 +58,9 @@ fn a_topic_that_cannot_be_made_is_refused_before_anything_starts() {
     let (dir, files) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let file = write(files.path(), "all.yaml", &manifest("groups: [2]"));
     let said = refusal(&["up", &file, "--data", data(&dir)]);
-    assert!(said.contains("Topic t: groups must be below 2"), "{said}");
+    assert!(
+        said.contains("Topic t: each index in groups must be less than 2"),
+        "{said}"
+    );
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
 }

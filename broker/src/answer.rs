@@ -88,7 +88,7 @@ impl Failure {
     #[must_use]
     pub(crate) fn beyond(self, max: usize) -> Self {
         let remark = format!(
-            "{} There are {max} already: create it with a tool",
+            "{} The limit of {max} for automatic creation is reached; create it with an admin tool",
             self.remark
         );
         Self { remark, ..self }
@@ -118,15 +118,15 @@ impl From<FieldError> for Failure {
 
 impl From<JsonError> for Failure {
     fn from(error: JsonError) -> Self {
-        Self::system(format!(
-            "the request body is not what was expected: {error}"
-        ))
+        Self::system(format!("the request body is invalid: {error}"))
     }
 }
 
 impl From<PersistError> for Failure {
     fn from(error: PersistError) -> Self {
-        Self::system(format!("not durable, nothing was changed: {error}"))
+        Self::system(format!(
+            "the change could not be saved and was not applied: {error}"
+        ))
     }
 }
 

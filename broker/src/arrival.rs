@@ -161,7 +161,7 @@ impl StoreListener for Arrivals {
         self.poisoned.store(true, Ordering::Release);
         tracing::error!(
             reason,
-            "the store takes no more messages: restart the broker"
+            "the store has failed and accepts no more messages; restart the broker"
         );
         if let Some(core) = self.core() {
             let reason = format!("the flush failed: {reason}");
@@ -191,7 +191,10 @@ pub(crate) fn answer_pull(core: &Core, held: &HeldPull) {
     };
     core.rpc.record(answered, held.since.elapsed(), 1);
     if let Err(error) = sent {
-        tracing::debug!(peer = %held.conn.peer_addr(), %error, "a woken pull was not answered");
+        tracing::debug!(
+            peer = %held.conn.peer_addr(), %error,
+            "cannot send the response to a long-polling pull"
+        );
     }
 }
 
@@ -250,7 +253,7 @@ fn answer_stored(core: &Core, groups: Vec<ParkedGroup>, code: i32) {
         core,
         gone,
         refused,
-        "another broker was master since: send again",
+        "the master changed while the request was waiting; send the message again",
     );
     let mut out = BytesMut::new();
     for group in groups {
@@ -279,7 +282,11 @@ fn answer_stored(core: &Core, groups: Vec<ParkedGroup>, code: i32) {
                     pop::durable(core, core.kept_offset());
                     conn.send_frame(frame)
                 } else {
-                    let failure = Failure::new(code, "the new time may be lost: either may hold");
+                    let failure = Failure::new(
+                        code,
+                        "timed out waiting for flush or replication; the old or the new \
+                         invisible time may apply",
+                    );
                     out.clear();
                     send::write_failure(&mut out, *opaque, &failure);
                     conn.send_frame(&out)

@@ -202,7 +202,8 @@ impl Core {
         (!replication.may_answer()).then(|| {
             Failure::new(
                 rmq_protocol::remoting::response_code::SERVICE_NOT_AVAILABLE,
-                "no controller confirms any more that this broker is master: send again",
+                "this broker is no longer confirmed as master by a controller; send the message \
+                 again",
             )
         })
     }
@@ -330,7 +331,10 @@ impl Core {
         .with_ext("consumerGroup", group);
         for channel in channels {
             if let Err(error) = channel.send(&notice) {
-                tracing::debug!(group, peer = %channel.peer_addr(), %error, "notice not sent");
+                tracing::debug!(
+                    group, peer = %channel.peer_addr(), %error,
+                    "cannot notify a consumer that its group has changed"
+                );
             }
         }
     }

@@ -107,11 +107,26 @@ impl Routes {
                 Ok(answer) if answer.code == response_code::SUCCESS => {
                     match TopicRouteData::from_json(&answer.body) {
                         Ok(route) => return Some(Some(Arc::new(readable(topic, &route)))),
-                        Err(error) => tracing::warn!(server, topic, %error, "route unreadable"),
+                        Err(error) => {
+                            tracing::warn!(
+                                server, topic, %error,
+                                "cannot parse a route from the NameServer"
+                            );
+                        }
                     }
                 }
-                Ok(answer) => tracing::warn!(server, topic, code = answer.code, "route refused"),
-                Err(error) => tracing::warn!(server, topic, %error, "route not asked"),
+                Ok(answer) => tracing::warn!(
+                    server,
+                    topic,
+                    code = answer.code,
+                    "the NameServer refused a route request"
+                ),
+                Err(error) => {
+                    tracing::warn!(
+                        server, topic, %error,
+                        "cannot request a route from the NameServer"
+                    );
+                }
             }
         }
         None

@@ -76,7 +76,8 @@ pub(crate) fn parse_levels(text: &str) -> Result<Vec<i64>, String> {
     let levels: Result<Vec<i64>, String> = text
         .split_whitespace()
         .map(|item| {
-            let bad = || format!("messageDelayLevel: {item:?} is no delay like 10s, 2m, 1h, 1d");
+            let bad =
+                || format!("messageDelayLevel: {item:?} is not a delay such as 10s, 2m, 1h or 1d");
             let (unit, digits) = match item.char_indices().last() {
                 Some((at, 's')) => (1_000, &item[..at]),
                 Some((at, 'm')) => (60_000, &item[..at]),
@@ -92,7 +93,9 @@ pub(crate) fn parse_levels(text: &str) -> Result<Vec<i64>, String> {
         })
         .collect();
     match levels {
-        Ok(levels) if levels.is_empty() => Err("messageDelayLevel: no level".to_owned()),
+        Ok(levels) if levels.is_empty() => {
+            Err("messageDelayLevel must list at least one delay".to_owned())
+        }
         other => other,
     }
 }
@@ -269,7 +272,7 @@ pub(crate) fn run(core: &Arc<Core>) {
             }
         }
         if let Err(error) = core.delays.flush(&core.store) {
-            tracing::warn!(%error, "delay offsets not written");
+            tracing::warn!(%error, "cannot save the delay offsets");
             core.write_health.note(&error);
         }
     }
@@ -344,18 +347,21 @@ fn deliver_level(core: &Core, level: i32) -> Next {
 /// Moves one message to its real topic; `false`: try again later.
 fn deliver(core: &Core, record: &[u8]) -> bool {
     let Ok((record, _)) = Record::decode(record) else {
-        tracing::error!("a delayed message cannot be read and is skipped");
+        tracing::error!("skipping a delayed message that cannot be decoded");
         return true;
     };
     let Some(topic) = properties::get_str(record.properties, names::REAL_TOPIC) else {
         tracing::error!(
             offset = record.physical_offset,
-            "a delayed message has no target"
+            "skipping a delayed message that has no target topic"
         );
         return true;
     };
     if topic == system::TRANS_HALF_TOPIC || core.topics.get(topic).is_none() {
-        tracing::warn!(topic, "the target of a delayed message is gone: dropped");
+        tracing::warn!(
+            topic,
+            "dropping a delayed message because its target topic no longer exists"
+        );
         return true;
     }
     let queue = properties::get_str(record.properties, names::REAL_QID);
@@ -388,7 +394,7 @@ fn count(core: &Core, topic: &str, bytes: u64) {
 
 fn keep_or_drop(topic: &str, error: &AppendError) -> bool {
     let dropped = error.class() == ErrorClass::Caller;
-    tracing::warn!(topic, %error, dropped, "a delayed message was not delivered");
+    tracing::warn!(topic, %error, dropped, "cannot deliver a delayed message");
     dropped
 }
 

@@ -39,7 +39,10 @@ pub(crate) fn warn(core: &Core) {
         );
     });
     if begun.is_err() {
-        tracing::warn!("timer messages of a Java broker were not counted; none is delivered");
+        tracing::warn!(
+            "cannot count the pending timer messages of a Java broker; none of them will be \
+             delivered"
+        );
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         if let Some(done) = writing.take_if(|writing| writing.is_finished())
             && let Err(error) = done.await
         {
-            tracing::error!(%error, "writing the tables panicked");
+            tracing::error!(%error, "writing the metadata tables panicked");
         }
         let retries = ticks >= written_at + RETRY_TICKS && core.write_health.fault().is_some();
         if writing.is_none() && (now.millis() >= offsets_due || retries) {
@@ -103,7 +103,7 @@ pub(crate) fn write_all(core: &Core) {
         core.pops.flush_orders(),
     ] {
         if let Err(error) = outcome {
-            tracing::warn!(%error, "a table was not written and will be tried again");
+            tracing::warn!(%error, "cannot write a metadata table; will retry");
             core.write_health.note(&error);
             written = false;
         }
@@ -111,7 +111,7 @@ pub(crate) fn write_all(core: &Core) {
     if let Some(mark) = mark.filter(|_| written)
         && let Err(error) = replication::store_mark(core, mark)
     {
-        tracing::warn!(%error, "the mark of replicated changes was not written");
+        tracing::warn!(%error, "cannot save the position of the applied metadata changes");
         core.write_health.note(&error);
         written = false;
     }
@@ -142,7 +142,7 @@ pub(crate) fn close(core: &Core) -> std::io::Result<()> {
     // fails here fails again in the shutdown, which says so.
     let _ = core.store.flush();
     if let Err(error) = core.delays.flush(&core.store) {
-        tracing::warn!(%error, "delay offsets not written");
+        tracing::warn!(%error, "cannot save the delay offsets");
     }
     core.store.shutdown()
 }

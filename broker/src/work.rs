@@ -141,7 +141,10 @@ impl Workers {
             self.jobs.emptied().await;
         };
         if tokio::time::timeout(limit, idle).await.is_err() {
-            tracing::warn!(left = self.queued(), "requests still running at shutdown");
+            tracing::warn!(
+                left = self.queued(),
+                "some requests are still running at shutdown"
+            );
         }
     }
 }

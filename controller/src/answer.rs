@@ -87,8 +87,8 @@ impl Refusal {
 
     pub(crate) fn not_leader(leader: Option<&str>) -> Self {
         let remark = leader.map_or_else(
-            || "this controller does not lead, and nobody is known to".to_owned(),
-            |leader| format!("this controller does not lead; the leader is {leader}"),
+            || "this controller is not the leader, and no leader is known".to_owned(),
+            |leader| format!("this controller is not the leader; the leader is {leader}"),
         );
         Self::new(response_code::CONTROLLER_NOT_LEADER, remark)
     }
@@ -102,7 +102,7 @@ impl From<FieldError> for Refusal {
 
 impl From<JsonError> for Refusal {
     fn from(error: JsonError) -> Self {
-        Self::invalid(format!("the body cannot be read: {error}"))
+        Self::invalid(format!("cannot parse the request body: {error}"))
     }
 }
 
@@ -136,7 +136,8 @@ pub(crate) fn names(cluster: &str, group: &str) -> Result<(ClusterName, BrokerNa
 
 /// A broker id of the wire.
 pub(crate) fn broker_id(id: i64) -> Result<BrokerId, Refusal> {
-    let id = u64::try_from(id).map_err(|_| Refusal::invalid(format!("{id} is no broker id")))?;
+    let id = u64::try_from(id)
+        .map_err(|_| Refusal::invalid(format!("{id} is not a valid broker id")))?;
     Ok(BrokerId::new(id))
 }
 

@@ -243,7 +243,7 @@ impl ControllerOptions {
             .get(&self.id)
             .map_or("", |peer| peer.address.as_str());
         let port = own.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
-        let port = port.ok_or_else(|| format!("{own:?} is no host:port"))?;
+        let port = port.ok_or_else(|| format!("{own:?} is not in the form host:port"))?;
         Ok(SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port))
     }
 
@@ -342,7 +342,7 @@ pub(crate) fn parse_name(name: &str) -> Result<u64, String> {
     let number: Option<u64> = digits.and_then(|digits| digits.parse().ok());
     number
         .filter(|number| *number < 256)
-        .ok_or_else(|| format!("{name:?} is no id: n0 to n255"))
+        .ok_or_else(|| format!("{name:?} is not a controller id: use n0 to n255"))
 }
 
 /// Refuses what is no `host:port`.
@@ -352,7 +352,7 @@ pub(crate) fn parse_address(address: &str) -> Result<(), String> {
     if fits && matches!(port.parse::<u16>(), Ok(1..)) {
         return Ok(());
     }
-    Err(format!("{address:?} is no host:port"))
+    Err(format!("{address:?} is not in the form host:port"))
 }
 
 fn parse_peers(text: &str) -> Result<BTreeMap<u64, Peer>, String> {
@@ -364,7 +364,7 @@ fn parse_peers(text: &str) -> Result<BTreeMap<u64, Peer>, String> {
     {
         let (name, address) = part
             .split_once('-')
-            .ok_or_else(|| format!("{part:?} is not id-host:port"))?;
+            .ok_or_else(|| format!("{part:?} is not in the form id-host:port"))?;
         let number = parse_name(name)?;
         parse_address(address)?;
         let peer = Peer {
@@ -372,11 +372,11 @@ fn parse_peers(text: &str) -> Result<BTreeMap<u64, Peer>, String> {
             address: address.to_owned(),
         };
         if peers.insert(number, peer).is_some() {
-            return Err(format!("{name} stands there twice"));
+            return Err(format!("{name} is listed twice"));
         }
     }
     if peers.is_empty() || peers.len() > PEERS_MAX {
-        return Err(format!("1 to {PEERS_MAX} controllers"));
+        return Err(format!("list 1 to {PEERS_MAX} controllers"));
     }
     Ok(peers)
 }
@@ -431,7 +431,7 @@ mod tests {
             ),
             ("controllerDLegerPeers = n0", "id-host:port"),
             ("controllerDLegerPeers = n0-a:0", "host:port"),
-            ("controllerDLegerPeers = x-a:1", "is no id"),
+            ("controllerDLegerPeers = x-a:1", "is not a controller id"),
             ("controllerDLegerPeers = n0-a:1;n0-b:1", "twice"),
             ("controllerDLegerPeers =", "1 to 16"),
             ("controllerDLegerSelfId = n9", "n9"),

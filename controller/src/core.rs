@@ -122,9 +122,9 @@ impl Core {
             }
         });
         if let Some(Leadership { term }) = leadership {
-            tracing::info!(term, "this controller leads");
+            tracing::info!(term, "this controller is now the leader");
         } else {
-            tracing::info!("this controller does not lead any more");
+            tracing::info!("this controller is no longer the leader");
         }
         leadership.is_some()
     }

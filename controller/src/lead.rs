@@ -60,7 +60,7 @@ fn look(core: &Arc<Core>) {
                 let task = Arc::clone(core);
                 core.tasks.run(async move {
                     if let Err(error) = task.node.propose(Command::Record(progress)).await {
-                        tracing::debug!(%error, "confirm offsets were not recorded");
+                        tracing::debug!(%error, "cannot record the confirm offsets");
                     }
                 });
             }
@@ -77,7 +77,7 @@ fn begin_election(core: &Arc<Core>, leadership: Leadership, election: Election) 
     let (task, group) = (Arc::clone(core), election.group.clone());
     let begun = core.tasks.run(async move {
         if let Err(error) = elect(&task, leadership, election).await {
-            tracing::warn!(%error, "an election was not decided");
+            tracing::warn!(%error, "cannot complete an election");
         }
     });
     if !begun {
@@ -147,10 +147,12 @@ pub(crate) fn plant(core: &Arc<Core>) {
     core.tasks.run(async move {
         match task.node.propose(Command::SetConfig(missing)).await {
             Ok(Outcome::Refused(refusal)) => {
-                tracing::warn!(%refusal, "the configuration of the file is not taken");
+                tracing::warn!(%refusal, "the settings from the configuration file were refused");
             }
             Ok(_) => {}
-            Err(error) => tracing::warn!(%error, "the configuration of the file was not set"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot apply the settings from the configuration file");
+            }
         }
     });
 }

@@ -25,12 +25,12 @@ fn send(core: &Arc<Core>, address: String, command: Command) {
     let sent = core.tasks.run(async move {
         match timeout(NOTICE_MAX, task.client.notify(&address, command)).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::debug!(%error, "a broker was not told"),
-            Err(_) => tracing::debug!(address, "a broker was not told in time"),
+            Ok(Err(error)) => tracing::debug!(%error, "cannot deliver a request to a broker"),
+            Err(_) => tracing::debug!(address, "timed out notifying a broker"),
         }
     });
     if !sent {
-        tracing::warn!("a broker was not told: too much is under way");
+        tracing::warn!("cannot notify a broker: too many operations are in progress");
     }
 }
 

@@ -159,7 +159,7 @@ fn enough_without(core: &Core, id: u64) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "without n{id} {needed} of {} controllers have to be there, and only {sound} are",
+        "without n{id}, {needed} of {} controllers must be available, but only {sound} are",
         left.len()
     ))
 }
@@ -169,12 +169,14 @@ fn verdict(all: usize, sound: usize, has_leader: bool) -> Result<String, String>
     let problem = if all == 1 {
         Some((
             "structurallyUnsafe",
-            "there is no other controller: no master is elected until this one is back".to_owned(),
+            "there is no other controller: no master can be elected until this one is back"
+                .to_owned(),
         ))
     } else if !has_leader {
         Some(("recovering", "no leader is known".to_owned()))
     } else if sound < needed {
-        let reason = format!("{sound} others could go on alone, {needed} of {all} are needed");
+        let reason =
+            format!("only {sound} other controllers are healthy; {needed} of {all} are required");
         Some(("lastInSync", reason))
     } else {
         None

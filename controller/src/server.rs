@@ -32,7 +32,7 @@ pub enum StartError {
     #[error("{0}")]
     Options(String),
     /// The folder.
-    #[error("cannot make the folder {path}: {source}")]
+    #[error("cannot create the folder {path}: {source}")]
     Folder {
         /// Which.
         path: String,
@@ -118,14 +118,17 @@ impl Controller {
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             if let Err(error) = node.run().await {
-                tracing::error!(%error, "the controller cannot go on");
+                tracing::error!(%error, "the controller has stopped because of a fatal error");
                 failure.send_replace(Some(error.to_string()));
             }
         });
         tasks.spawn(lead::run(Arc::clone(&core)));
         tasks.spawn(format::run(Arc::clone(&core)));
         tasks.spawn(peers::run(Arc::clone(&core)));
-        tracing::info!(addr = %listener.local_addr(), id = core.options.id, "controller listens");
+        tracing::info!(
+            addr = %listener.local_addr(), id = core.options.id,
+            "controller is listening"
+        );
         Ok(Self {
             core,
             listener,
@@ -177,7 +180,7 @@ impl Probe {
         self.live()?;
         match self.core.node.leader() {
             Some(_) => Ok(()),
-            None => Err("no leader is known among the controllers".to_owned()),
+            None => Err("the controllers have no known leader".to_owned()),
         }
     }
 
@@ -229,7 +232,7 @@ impl Service for Port {
             });
             if !begun && wants_reply {
                 let busy = Command::response(header.opaque, response_code::SYSTEM_BUSY);
-                out.send(&busy.with_remark("[OVERLOAD]too many requests are under way"));
+                out.send(&busy.with_remark("[OVERLOAD]too many requests are in progress"));
             }
         }
     }

@@ -44,7 +44,7 @@ impl Default for PollLimits {
 
 /// No more pops may wait: `POLLING_FULL`; transient.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{waiting} pops wait already")]
+#[error("too many pop requests are waiting ({waiting}); try again later")]
 pub struct PollingFull {
     /// How many, of the key or in all.
     pub waiting: usize,

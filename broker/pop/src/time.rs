@@ -38,7 +38,7 @@ pub struct Invisible(u32);
 
 /// A time that no message can be invisible for: the caller's fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("an invisible time of {millis} ms")]
+#[error("the invisible time of {millis} ms is out of range")]
 pub struct InvisibleError {
     /// What was asked for.
     pub millis: i64,

@@ -75,13 +75,13 @@ impl Stream for Incoming {
             let (stream, peer) = match std::task::ready!(self.listener.poll_accept(cx)) {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    tracing::warn!(%error, "a connection cannot be accepted");
+                    tracing::warn!(%error, "cannot accept a connection");
                     self.pause = Some(Box::pin(tokio::time::sleep(AFTER_FAILURE)));
                     continue;
                 }
             };
             let Ok(seat) = Arc::clone(&self.seats.free).try_acquire_owned() else {
-                tracing::debug!(%peer, "closed: too many connections");
+                tracing::debug!(%peer, "closed a new connection: the connection limit is reached");
                 continue;
             };
             if let Err(error) = stream.set_nodelay(true) {

@@ -58,7 +58,7 @@ pub enum StartError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The reflection of the service.
-    #[error("the service cannot be described: {0}")]
+    #[error("cannot set up gRPC reflection: {0}")]
     Reflection(#[source] tonic_reflection::server::Error),
 }
 
@@ -133,7 +133,7 @@ impl Proxy {
             .max_concurrent_streams(limits.streams_per_connection_max);
         let remoting = Port::open(&gateway, addr)?;
         if let Some(port) = &remoting {
-            tracing::info!(address = %port.addr(), "clients of the 4.x protocol are served");
+            tracing::info!(address = %port.addr(), "listening for remoting (4.x) clients");
         }
         gateway.tasks.spawn(upkeep::run(Arc::clone(&gateway)));
         gateway.tasks.spawn(upkeep::look(Arc::clone(&gateway)));
@@ -190,7 +190,7 @@ impl Proxy {
         };
         match tokio::time::timeout_at(calls_until, &mut self.serving).await {
             Ok(Ok(Ok(()))) => {}
-            Ok(ended) => tracing::warn!(?ended, "serving ended with a failure"),
+            Ok(ended) => tracing::warn!(?ended, "the gRPC server stopped with an error"),
             Err(_) => self.serving.abort(),
         }
         self.gateway.release_renewed();

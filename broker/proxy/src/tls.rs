@@ -76,7 +76,7 @@ pub enum TlsError {
         reason: String,
     },
     /// The key is not that of the certificate, or one could not be made.
-    #[error("the certificate cannot be used: {0}")]
+    #[error("cannot use the TLS certificate: {0}")]
     Certificate(String),
 }
 
@@ -138,7 +138,10 @@ impl Tls {
             let days = self.end().and_then(|end| end::few_days(end, now));
             if let Some(days) = days.filter(|_| days != told) {
                 let certificate = files.certificate.display();
-                tracing::warn!(%certificate, days, "the certificate ends soon, or has ended");
+                tracing::warn!(
+                    %certificate, days,
+                    "the TLS certificate expires soon or has expired; renew it"
+                );
             }
             told = days;
             tokio::time::sleep(self.options.watch).await;
@@ -147,7 +150,12 @@ impl Tls {
                     let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
                     *current = read;
                 }
-                Err(error) => tracing::warn!(%error, "the certificate stays as it was"),
+                Err(error) => {
+                    tracing::warn!(
+                        %error,
+                        "cannot reload the TLS certificate; the previous one stays in use"
+                    );
+                }
             }
         }
     }
@@ -171,7 +179,7 @@ fn read(files: &TlsFiles) -> Result<Certificate, TlsError> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
     let chain = chain.map_err(|error| bad(path, error.to_string()))?;
     let Some(first) = chain.first() else {
-        return Err(bad(path, "there is no certificate in it".to_owned()));
+        return Err(bad(path, "the file contains no certificate".to_owned()));
     };
     let end = end::end(first);
     let key = PrivateKeyDer::from_pem_file(&files.key);

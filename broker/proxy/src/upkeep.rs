@@ -64,12 +64,12 @@ pub(crate) fn beat(gateway: &Arc<Gateway>) {
             client = owner.client,
             group = owner.group,
             messages = parcels.len(),
-            "a receive stood still, its messages are given back"
+            "a client stopped reading a receive stream; making its messages visible again"
         );
         gateway.give_back(owner, parcels);
     }
     for client in gateway.sessions.gone(now) {
-        tracing::info!(client, "a client is gone");
+        tracing::info!(client, "a client has disconnected");
     }
     // Not only those that went just now: a pop that waited may bring messages after its client's end.
     let holders = gateway.renewals().clients();
@@ -123,7 +123,10 @@ async fn renew(gateway: &Gateway, due: Due) {
             Some(renewed)
         }
         Err(refusal) => {
-            tracing::debug!(topic = kept.topic, %refusal, "not renewed");
+            tracing::debug!(
+                topic = kept.topic, %refusal,
+                "cannot renew the invisible time of a message"
+            );
             None
         }
     };

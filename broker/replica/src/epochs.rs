@@ -20,7 +20,7 @@ pub struct EpochStart {
 
 /// Why an entry cannot be added.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("epoch {epoch} at {start} cannot follow epoch {last} at {last_start}")]
+#[error("epoch {epoch} at offset {start} cannot follow epoch {last} at offset {last_start}")]
 pub struct EpochOrderError {
     epoch: MasterEpoch,
     start: CommitLogOffset,

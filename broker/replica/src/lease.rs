@@ -23,13 +23,13 @@ pub enum FenceError {
     #[error("writes are fenced by operation {0}")]
     Held(String),
     /// Longer than [`FENCE_MILLIS_MAX`].
-    #[error("a fence lasts at most {FENCE_MILLIS_MAX} ms, {0} were asked for")]
+    #[error("a fence can last at most {FENCE_MILLIS_MAX} ms, but {0} ms were requested")]
     TooLong(u64),
     /// The caller speaks of another epoch.
-    #[error("the master epoch is another one")]
+    #[error("the request names a master epoch that is not the current one")]
     OtherEpoch,
     /// No name, or one that is too long.
-    #[error("the operation has no fitting name")]
+    #[error("the operation name is empty or too long")]
     Operation,
 }
 

@@ -87,7 +87,7 @@ pub struct Promotion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotWritable {
     /// No controller confirms that this broker is master.
-    #[error("the master has no lease: no controller confirms it, and too few replicas do")]
+    #[error("the master has no lease: neither a controller nor enough replicas confirm it")]
     NoLease,
     /// A switchover is under way.
     #[error("writes are fenced for a switchover")]
@@ -112,25 +112,25 @@ pub enum LinkRefused {
     #[error("broker {0} is not registered in this group")]
     Stranger(BrokerId),
     /// It claims to be this broker.
-    #[error("the replica presents this master's own id")]
+    #[error("the replica uses this master's own broker id")]
     Myself,
     /// It follows an older epoch and must learn of this one first.
-    #[error("the replica follows epoch {0}")]
+    #[error("the replica follows the older epoch {0}")]
     OldEpoch(MasterEpoch),
     /// It names a newer epoch. Anybody can: ask the controllers.
-    #[error("the replica knows epoch {0}")]
+    #[error("the replica reports the newer epoch {0}")]
     NewerEpoch(MasterEpoch),
     /// A process that registered later holds the replica's id.
     #[error("broker id {0} now belongs to another process")]
     Superseded(BrokerId),
     /// Too many replicas.
-    #[error("{FOLLOWERS_MAX} replicas are linked")]
+    #[error("the limit of {FOLLOWERS_MAX} connected replicas is reached")]
     TooMany,
     /// The link is not the replica's present one.
-    #[error("the link made no handshake")]
+    #[error("the replication connection has not completed a handshake")]
     NoHandshake,
     /// It acknowledges what this master does not have.
-    #[error("the replica acknowledges {acked}, the log ends at {end}")]
+    #[error("the replica acknowledged offset {acked}, but the log ends at {end}")]
     Beyond {
         /// What it said.
         acked: CommitLogOffset,
@@ -138,7 +138,7 @@ pub enum LinkRefused {
         end: CommitLogOffset,
     },
     /// What it needs next is not in the log any more.
-    #[error("the log begins at {min}, the replica needs {needs}")]
+    #[error("the replica needs offset {needs}, but the log starts at {min}")]
     Deleted {
         /// What it needs.
         needs: CommitLogOffset,

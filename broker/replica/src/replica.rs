@@ -90,7 +90,7 @@ pub enum FollowError {
         extends: bool,
     },
     /// The epochs of the master end before the epoch that is followed, or their order is wrong.
-    #[error("the master's epochs end with {found:?}, epoch {wanted} is followed")]
+    #[error("the master's last epoch is {found:?}, but this replica follows epoch {wanted}")]
     Epochs {
         /// The newest of them.
         found: Option<MasterEpoch>,
@@ -98,7 +98,7 @@ pub enum FollowError {
         wanted: MasterEpoch,
     },
     /// Bytes that do not follow the end of the log.
-    #[error("bytes at {found}, the log ends at {end}")]
+    #[error("received data for offset {found}, but the log ends at {end}")]
     Gap {
         /// Where they belong.
         found: CommitLogOffset,
@@ -106,7 +106,7 @@ pub enum FollowError {
         end: CommitLogOffset,
     },
     /// The link is not the present one, or this was not its turn.
-    #[error("not expected now")]
+    #[error("received a replication message that is not expected in this state")]
     OutOfTurn,
 }
 

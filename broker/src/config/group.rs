@@ -46,7 +46,7 @@ pub(crate) fn check_group(settings: &Settings) -> Result<(), GroupConflict> {
     let controllers =
         parse_controllers(&settings.controller_addr).map_err(GroupConflict::Controllers)?;
     if controllers.is_empty() {
-        let why = "write host:port, several with semicolons between them";
+        let why = "write host:port, and separate several addresses with semicolons";
         return Err(GroupConflict::Controllers(why.to_owned()));
     }
     let heartbeat = (
@@ -121,7 +121,7 @@ pub(crate) fn parse_controllers(text: &str) -> Result<Vec<String>, String> {
         let port = port.and_then(|(_, port)| port.parse::<u16>().ok());
         match port {
             Some(1..) => Ok(part.to_owned()),
-            _ => Err(format!("{part:?} is no host:port")),
+            _ => Err(format!("{part:?} is not in the form host:port")),
         }
     });
     each.collect()

@@ -120,7 +120,9 @@ impl LiveSettings {
         let pairs =
             java_properties::parse(text).map_err(|error| UpdateError::Syntax(error.to_string()))?;
         if pairs.is_empty() {
-            return Err(UpdateError::Syntax("no key in the request".to_owned()));
+            return Err(UpdateError::Syntax(
+                "the request contains no keys".to_owned(),
+            ));
         }
         let mut guard = self.current.write().unwrap_or_else(PoisonError::into_inner);
         let mut next = Settings::clone(&guard.settings);
@@ -171,11 +173,16 @@ pub fn apply_overrides(settings: &mut Settings, path: &Path) -> Result<(), LoadE
                 tracing::info!(
                     key,
                     value,
-                    "set over the wire earlier, counts over the file"
+                    "a value that was set at run time overrides the configuration file"
                 );
                 *settings = next;
             }
-            Err(error) => tracing::warn!(key, %error, file = %path.display(), "override left out"),
+            Err(error) => {
+                tracing::warn!(
+                    key, %error, file = %path.display(),
+                    "ignoring an invalid run-time override"
+                );
+            }
         }
     }
     Ok(())

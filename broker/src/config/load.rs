@@ -79,7 +79,7 @@ fn reset_id_of_master(reader: &mut Reader<Settings>) {
         && reader.given("brokerRole").is_some()
     {
         reader.config.broker_id = Int::literal(0);
-        reader.warn("brokerId: using 0, the id of every master, as Java does");
+        reader.warn("brokerId: using 0 because this broker is a master, as Java does");
     }
 }
 

@@ -23,9 +23,9 @@ pub(super) fn check_commit_log(value: &str, root: &Path) -> Result<(), String> {
     }
     let place = place.display();
     Err(format!(
-        "{COMMIT_LOG_KEY}: the log is read only from {place}, so this broker would start without \
-         its messages; move or link the folder to {place} (several folders: all their files into \
-         it) and remove the key"
+        "{COMMIT_LOG_KEY}: the commit log is read only from {place}, so this broker would start \
+         without its messages; move or link the folder to {place} (if there are several folders, \
+         move all their files into it) and remove the key"
     ))
 }
 
@@ -58,7 +58,7 @@ fn same(a: &Path, b: &Path) -> bool {
 }
 
 const STAY: &str = "remove the key, or keep this broker on Java";
-const ROCKS: &str = "data in RocksDB is not read here";
+const ROCKS: &str = "data stored in RocksDB cannot be read";
 const CONTAINER: &str = "broker containers are not supported";
 const CONTAINER_WAY: &str = "run one `rocketmq broker -c FILE` for each broker of the container, \
                              and remove the key";
@@ -74,9 +74,9 @@ pub(super) const PINNED: &[Pinned] = &[
     pin("inBrokerContainer", OFF, CONTAINER, CONTAINER_WAY),
     // What survives a failure.
     pin("enableDLegerCommitLog", OFF, "DLedger brokers are not supported", DLEDGER_WAY),
-    pin("duplicationEnable", OFF, "the log is not copied here", STAY),
-    pin("enableSlaveActingMaster", OFF, "no replica takes over here", STAY),
-    pin("cleanFileForciblyEnable", &["true"], "files go before their time when the disk is nearly full",
+    pin("duplicationEnable", OFF, "commit log duplication is not supported", STAY),
+    pin("enableSlaveActingMaster", OFF, "a replica cannot act as master without an election", STAY),
+    pin("cleanFileForciblyEnable", &["true"], "files are deleted before they expire when the disk is nearly full",
         "set diskSpaceCleanForciblyRatio=100 to keep them until it is full, and remove the key"),
     // Where data lies and in which form.
     pin(COMMIT_LOG_KEY, &[], "the log is read only from <storePathRootDir>/commitlog",
@@ -86,12 +86,12 @@ pub(super) const PINNED: &[Pinned] = &[
     pin("popConsumerKVServiceEnable", OFF, ROCKS, STAY),
     pin("timerRocksDBEnable", OFF, ROCKS, STAY),
     pin("transRocksDBEnable", OFF, ROCKS, STAY),
-    pin("readOnlyCommitLogStorePaths", EMPTY, "the log has one folder here, these would not be read",
+    pin("readOnlyCommitLogStorePaths", EMPTY, "only one commit log folder is supported, so these folders would not be read",
         "move their files into <storePathRootDir>/commitlog and remove the key"),
-    pin("messageStorePlugIn", EMPTY, "the plug-in, and what it keeps elsewhere, is not there", STAY),
-    pin("enableConsumeQueueExt", OFF, "queue entries that point into consumequeue_ext are not understood here", STAY),
-    pin("enableLmq", OFF, "LMQ queues are not filled here: their consumers would get nothing", STAY),
-    pin("enableMultiDispatch", OFF, "LMQ queues are not filled here: their consumers would get nothing", STAY),
-    pin("fetchNamesrvAddrByAddressServer", OFF, "the address server is not asked here",
-        "name the NameServers in namesrvAddr and remove the key"),
+    pin("messageStorePlugIn", EMPTY, "store plug-ins are not supported, so the data that the plug-in manages would be missing", STAY),
+    pin("enableConsumeQueueExt", OFF, "queue entries that point into consumequeue_ext cannot be read", STAY),
+    pin("enableLmq", OFF, "LMQ queues are not written, so their consumers would receive nothing", STAY),
+    pin("enableMultiDispatch", OFF, "LMQ queues are not written, so their consumers would receive nothing", STAY),
+    pin("fetchNamesrvAddrByAddressServer", OFF, "fetching NameServer addresses from an address server is not supported",
+        "list the NameServers in namesrvAddr and remove the key"),
 ];

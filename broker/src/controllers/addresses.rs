@@ -87,7 +87,11 @@ impl Addresses {
             && *known != found
         {
             if !known.is_empty() {
-                tracing::info!(name, ?found, "controllers have other addresses");
+                tracing::info!(
+                    name,
+                    ?found,
+                    "the addresses of the controllers have changed"
+                );
             }
             *known = found;
         }
@@ -104,11 +108,11 @@ pub(super) async fn look_up(name: &str) -> Vec<SocketAddr> {
     match timeout(LOOK_UP_MAX, tokio::net::lookup_host(name)).await {
         Ok(Ok(found)) => found.collect(),
         Ok(Err(error)) => {
-            tracing::debug!(name, %error, "a controller's name was not found");
+            tracing::debug!(name, %error, "cannot resolve a controller's host name");
             Vec::new()
         }
         Err(_) => {
-            tracing::debug!(name, "a controller's name was not found in time");
+            tracing::debug!(name, "timed out resolving a controller's host name");
             Vec::new()
         }
     }

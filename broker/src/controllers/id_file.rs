@@ -20,9 +20,9 @@ use crate::{
 /// Why a text is no id of this broker.
 #[derive(Debug, thiserror::Error)]
 enum Problem {
-    #[error("it is no text of the form cluster#group#id")]
+    #[error("its content is not in the form cluster#group#id")]
     Form,
-    #[error("it is of group {0}, and so is the store beside it")]
+    #[error("this file and its store belong to group {0}")]
     Other(String),
 }
 

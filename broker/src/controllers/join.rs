@@ -36,7 +36,7 @@ const TRAVEL_MILLIS: u64 = 250;
 /// Why this broker is in no group yet; it goes on trying.
 #[derive(Debug, thiserror::Error)]
 enum JoinError {
-    #[error("no controller leads, or none is reached")]
+    #[error("the controllers have no leader or cannot be reached")]
     NoLeader,
     #[error(transparent)]
     Call(#[from] CallError),
@@ -48,7 +48,7 @@ enum JoinError {
         answer: i32,
         remark: String,
     },
-    #[error("another broker took the id {0} a moment ago")]
+    #[error("another broker has just taken the id {0}")]
     Taken(BrokerId),
     #[error(
         "a broker at another address holds the id {0}; waiting to see whether it is still running"
@@ -57,9 +57,9 @@ enum JoinError {
     #[error("the id {0} belongs to another broker; this one keeps its log and takes a new id")]
     Disowned(BrokerId),
     #[error(
-        "the controllers do not know this broker's group, whose log is here. If they lost their data: \
-         stop all brokers of the group, remove the file {0} of each, and start the one with the \
-         longest log first"
+        "this broker has a log, but the controllers do not know its group. If they lost their \
+         data: stop all brokers of the group, remove the file {0} on each, and start the one \
+         with the longest log first"
     )]
     Forgotten(String),
     #[error(transparent)]
@@ -76,7 +76,7 @@ impl Loop {
         loop {
             match self.try_to_join().await {
                 Ok(id) => {
-                    tracing::info!(%id, "in the group of its controllers");
+                    tracing::info!(%id, "registered with the controllers");
                     self.replication.set_id(id);
                     self.core.registrar.refresh();
                     self.joined_at = Instant::now();
@@ -86,7 +86,10 @@ impl Loop {
                 Err(error) => {
                     let text = error.to_string();
                     if text != told {
-                        tracing::warn!(reason = text, "not in the group of its controllers yet");
+                        tracing::warn!(
+                            reason = text,
+                            "not registered with the controllers yet; retrying"
+                        );
                         told = text;
                     }
                 }

@@ -176,7 +176,7 @@ impl Loop {
                 }
                 Some(done) = self.calls.join_next() => match done {
                     Ok(done) => self.take(done),
-                    Err(error) => tracing::error!(%error, "a question to a controller panicked"),
+                    Err(error) => tracing::error!(%error, "a request to a controller panicked"),
                 },
             }
         }
@@ -224,7 +224,7 @@ impl Loop {
                     }
                     Ok(answer) => Err(Unheard::Refused(answer.code)),
                     Err(error) => {
-                        tracing::debug!(%error, "a controller did not answer");
+                        tracing::debug!(%error, "a controller did not respond");
                         Err(Unheard::Call)
                     }
                 };
@@ -241,11 +241,12 @@ impl Loop {
         let silent = heard_at.elapsed() > Duration::from_millis(JAVA_LEASE_MILLIS);
         if silent && !self.silent {
             tracing::warn!(
-                "no controller that leads answers: roles cannot change, and a master serves only while its replicas confirm it"
+                "the controller leader is unreachable: roles cannot change, and a master serves \
+                 only while its replicas confirm it"
             );
         }
         if !silent && self.silent {
-            tracing::info!("the controllers answer again");
+            tracing::info!("the controllers are reachable again");
         }
         self.silent = silent;
     }
@@ -316,7 +317,7 @@ impl Loop {
                 if code == response_code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED {
                     tracing::warn!(
                         address,
-                        "the controllers do not know this broker; it registers again"
+                        "the controllers do not know this broker; registering again"
                     );
                     self.forgotten = true;
                 }
@@ -339,7 +340,7 @@ impl Loop {
         // It waits for appends that are under way.
         self.calls.spawn_blocking(move || {
             if let Some(Err(error)) = replication.fence(&core, RELEASE, epoch, RELEASE_MILLIS) {
-                tracing::debug!(%error, "not fenced for another master");
+                tracing::debug!(%error, "cannot fence writes to hand over to another master");
             }
             Done::Fenced
         });
@@ -362,8 +363,8 @@ impl Loop {
         let client = self.client.clone();
         self.calls.spawn(async move {
             match client.call(&leader, command, ELECT_MAX).await {
-                Ok(answer) => tracing::debug!(code = answer.code, "asked to be master"),
-                Err(error) => tracing::debug!(%error, "cannot ask to be master"),
+                Ok(answer) => tracing::debug!(code = answer.code, "requested an election"),
+                Err(error) => tracing::debug!(%error, "cannot request an election"),
             }
             Done::Elected
         });
@@ -398,7 +399,7 @@ impl Loop {
             return;
         };
         let Proposal { set, .. } = proposal;
-        tracing::debug!(?set, "asks for another SyncStateSet");
+        tracing::debug!(?set, "requesting a change of the SyncStateSet");
         let client = self.client.clone();
         self.calls
             .spawn(async move { Done::Set(epochs, client.call(&leader, command, ASK_MAX).await) });
@@ -430,11 +431,17 @@ impl Loop {
                 replication.set_refused(epochs, true);
             }
             Ok(answer) => {
-                tracing::debug!(code = answer.code, remark = ?answer.remark, "the set stays");
+                tracing::debug!(
+                    code = answer.code, remark = ?answer.remark,
+                    "the controller refused to change the SyncStateSet"
+                );
                 replication.set_refused(epochs, false);
             }
             Err(error) => {
-                tracing::debug!(%error, "it is not known whether the set was changed");
+                tracing::debug!(
+                    %error,
+                    "the SyncStateSet request failed; the change may or may not have been applied"
+                );
                 replication.set_refused(epochs, true);
             }
         }

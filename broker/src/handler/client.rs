@@ -81,7 +81,8 @@ pub(crate) fn heartbeat(core: &Arc<Core>, call: &Call<'_>) -> Answer {
         };
         if !lock(&core.producers).heartbeat(&group, call.conn.id().0, entry) {
             return Err(Failure::system(format!(
-                "this connection is in {GROUPS_OF_A_CONNECTION_MAX} producer groups already"
+                "this connection has reached the limit of {GROUPS_OF_A_CONNECTION_MAX} producer \
+                 groups"
             )));
         }
     }
@@ -112,7 +113,10 @@ fn consumer_beat(
     let config = match core.find_group(&group) {
         Ok(config) => config,
         Err(failure) => {
-            tracing::debug!(group = %group, remark = failure.remark, "group of a heartbeat left out");
+            tracing::debug!(
+                group = %group, remark = failure.remark,
+                "skipping a consumer group in a heartbeat"
+            );
             return false;
         }
     };
@@ -124,7 +128,7 @@ fn consumer_beat(
         tracing::warn!(
             topic = retry,
             remark = failure.remark,
-            "retry topic not made"
+            "cannot create a retry topic"
         );
     }
     let without = data.heartbeat_fingerprint != 0 && data.without_sub;

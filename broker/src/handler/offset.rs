@@ -70,7 +70,7 @@ fn begins_at_0(core: &Core, header: &QueryConsumerOffset<'_>) -> Result<bool, Fa
     let first = core
         .store
         .log_offset_of(topic, queue, 0)
-        .map_err(|error| Failure::system(format!("queue {queue} cannot be read: {error}")))?;
+        .map_err(|error| Failure::system(format!("cannot read queue {queue}: {error}")))?;
     let end = core.store.max_offset().get();
     Ok(first.is_some_and(|first| end - first.get() < core.memory_window))
 }
@@ -93,7 +93,7 @@ pub(crate) fn update(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     let queues = topic.read_queue_nums.max(topic.write_queue_nums);
     if header.queue_id >= queues {
         return Err(Failure::parameter(format!(
-            "topic {} has {queues} queues, no queue {}",
+            "topic {} has {queues} queues; queue {} does not exist",
             header.topic, header.queue_id
         )));
     }

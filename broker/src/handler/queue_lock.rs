@@ -20,7 +20,7 @@ const QUEUES_MAX: usize = 4096;
 fn read(call: &Call<'_>) -> Result<(LockBatchRequest, Vec<QueueKey>), Failure> {
     if call.body.is_empty() {
         return Err(Failure::system(
-            "the request has no body: clientId, consumerGroup, mqSet",
+            "the request has no body; expected clientId, consumerGroup, mqSet",
         ));
     }
     let mut body = LockBatchRequest::from_json(call.body)?;

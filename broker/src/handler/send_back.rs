@@ -191,7 +191,10 @@ fn store_copy(
         append.queue_id = rest.queue_id;
     }
     let appended = core.store.append_one(&append).map_err(|error| {
-        tracing::warn!(topic, peer = %call.conn.peer_addr(), %error, "a message was not sent back");
+        tracing::warn!(
+            topic, peer = %call.conn.peer_addr(), %error,
+            "cannot store a message that a consumer sent back for retry"
+        );
         Failure::new(response_code::SYSTEM_ERROR, error.to_string())
     })?;
     if let Some(rest) = rest {

@@ -85,7 +85,7 @@ impl Core {
             topic = ?request.topic,
             queue = request.queue_id,
             offset = index,
-            "a reader skips a damaged message that could not be repaired"
+            "a consumer is skipping a damaged message that could not be repaired"
         );
         self.integrity.skipped.fetch_add(1, Ordering::Relaxed);
     }
@@ -117,8 +117,9 @@ impl Core {
             Failure::new(
                 response_code::SERVICE_NOT_AVAILABLE,
                 format!(
-                    "message {index} of queue {queue} of topic {topic} is damaged and waits for a repair \
-                     from another member: start all members of the group, or set skipDamagedRecords=true"
+                    "message {index} of queue {queue} of topic {topic} is damaged and is waiting \
+                     for a repair from another member: start all members of the group, or set \
+                     skipDamagedRecords=true"
                 ),
             )
         })

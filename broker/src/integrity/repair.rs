@@ -87,8 +87,9 @@ pub(crate) async fn run(core: Arc<Core>) {
             reminded = Some(Instant::now());
             tracing::error!(
                 ranges = waiting,
-                "damaged parts of the log wait for a repair, and readers wait in front of them: start \
-                 all members of the group, or set skipDamagedRecords=true to let readers go on"
+                "damaged parts of the log are waiting for a repair and block consumers: start \
+                 all members of the group, or set skipDamagedRecords=true to let consumers skip \
+                 them"
             );
         }
         sleep(RETRY_AFTER).await;
@@ -116,7 +117,8 @@ pub(super) async fn round(core: &Arc<Core>, revisit: bool) -> usize {
             Attempt::Repaired => changed = true,
             Attempt::NoCopy if !was_lost => {
                 tracing::error!(start = %range.start, end = %range.end,
-                    "no member can supply a damaged part of the log; readers skip its messages");
+                    "no member can supply a damaged part of the log; consumers will skip its \
+                     messages");
                 core.store.skip_damage(range.start);
                 lock(lost).insert(range);
                 changed = true;
@@ -207,7 +209,7 @@ async fn fetch(
         .call(peer, request, ASK_MAX)
         .await
         .map_err(|error| {
-            tracing::debug!(peer, %error, "a member was not reached for a repair");
+            tracing::debug!(peer, %error, "cannot reach a member for a repair");
             silent.push(peer.to_owned());
             Attempt::Later
         })?;
@@ -223,7 +225,10 @@ async fn fetch(
     match spawn_blocking(move || store.repair(range.start, &answer.body)).await {
         Ok(Ok(())) => Ok(CommitLogOffset::new(range.start.get() + length)),
         Ok(Err(error)) => {
-            tracing::warn!(peer, start = %range.start, %error, "a repair failed");
+            tracing::warn!(
+                peer, start = %range.start, %error,
+                "cannot repair a damaged part of the log"
+            );
             let mismatch = matches!(error, RepairError::BadCopy(_));
             Err(if mismatch {
                 Attempt::NoCopy

@@ -51,7 +51,7 @@ fn verify(core: &Arc<Core>, call: &Call<'_>) -> Answer {
         let rate = header.bytes_per_second.unwrap_or(RATE_DEFAULT);
         if rate < RATE_MIN {
             return Err(Failure::parameter(format!(
-                "bytesPerSecond is below {RATE_MIN}"
+                "bytesPerSecond must be at least {RATE_MIN}"
             )));
         }
         let discard = header.discard_lost;
@@ -83,7 +83,9 @@ fn fetch_range(core: &Arc<Core>, call: &Call<'_>) -> Answer {
         && header.broker_name == core.identity.name.as_str();
     // Another broker may have got the address of the member that was meant.
     let Some(replication) = core.replication.as_ref().filter(|_| same_group) else {
-        return Err(Failure::system("this broker is not a member of that group"));
+        return Err(Failure::system(
+            "this broker is not a member of the requested group",
+        ));
     };
     let no_copy = |why: String| Failure::new(response_code::QUERY_NOT_FOUND, why);
     let log = core.store.log_bounds();
@@ -94,7 +96,7 @@ fn fetch_range(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     let own = replication.epoch_at(start, log.end);
     let Some((_, epoch_end)) = own.filter(|(epoch, _)| epoch.get() == header.epoch) else {
         return Err(no_copy(format!(
-            "this log has offset {start} in another epoch"
+            "offset {start} belongs to a different epoch in this log"
         )));
     };
     let end = end.min(epoch_end);

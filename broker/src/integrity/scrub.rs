@@ -183,7 +183,7 @@ async fn background_step(core: &Arc<Core>, progress: &mut Progress, rate: u64) -
             pace(step.bytes, rate)
         }
         Err(error) => {
-            tracing::warn!(offset = progress.next, %error, "the scrub cannot read the log");
+            tracing::warn!(offset = progress.next, %error, "the scrub cannot read the commit log");
             PAUSE_MAX
         }
     }

@@ -29,8 +29,8 @@ pub enum LoadError {
     },
     /// Neither the file nor its copy can be read.
     #[error(
-        "{path} is broken ({problem}) and so is its .bak: restore one of them, or remove both to \
-         start with an empty table"
+        "{path} is corrupt ({problem}) and so is its .bak file: restore one of them, or remove \
+         both to start with an empty table"
     )]
     Corrupt {
         /// The file.
@@ -100,12 +100,15 @@ pub(crate) fn read<T, E: std::fmt::Display>(
                     .iter()
                     .all(|byte| byte.is_ascii_whitespace() || *byte == 0) =>
             {
-                problem.get_or_insert_with(|| "it is empty".to_owned());
+                problem.get_or_insert_with(|| "the file is empty".to_owned());
             }
             Some(bytes) => match parse(&bytes) {
                 Ok(value) => {
                     if let Some(problem) = &problem {
-                        tracing::warn!(file = %path.display(), problem, "read the .bak instead");
+                        tracing::warn!(
+                            file = %path.display(), problem,
+                            "a metadata file is unusable; loaded its .bak file instead"
+                        );
                     }
                     return Ok(Some(value));
                 }

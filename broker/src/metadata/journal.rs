@@ -66,7 +66,8 @@ impl Journal {
         }
         if whole < text.len() as u64 {
             tracing::warn!(file = %path.display(), dropped = text.len() as u64 - whole,
-                "journal ends in a broken line that was never answered");
+                "dropping an incomplete last line of the journal; its change was never \
+                 acknowledged");
         }
         let file = OpenOptions::new()
             .create(true)

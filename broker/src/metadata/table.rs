@@ -178,10 +178,10 @@ pub(crate) struct ConfigTable<K: Kind> {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TakeOverError {
     /// It is no such table.
-    #[error("what the master sent cannot be read: {0}")]
+    #[error("cannot parse the table sent by the master: {0}")]
     Text(#[from] JsonError),
     /// It is no such change.
-    #[error("a change of the master cannot be read: {0}")]
+    #[error("cannot parse a metadata change from the master: {0}")]
     Change(#[from] serde_json::Error),
     /// It could not be written.
     #[error(transparent)]
@@ -295,7 +295,7 @@ impl<K: Kind> ConfigTable<K> {
     ) -> Result<(), PersistError> {
         // Of a request that was let in while this broker was master.
         if self.read().copy {
-            return Err(self.refusal("this broker is not master any more: try again"));
+            return Err(self.refusal("this broker is no longer master; try again"));
         }
         journal
             .append(&entry)
@@ -482,7 +482,7 @@ impl<K: Kind> ConfigTable<K> {
         let new = values.iter().filter(|value| !self.contains(K::name(value)));
         let more: usize = new.map(bytes_of::<K>).sum();
         if more > 0 && K::BYTES_MAX.is_some_and(|max| self.read().bytes + more > max) {
-            return Err(self.refusal("the table is full: delete what nobody uses"));
+            return Err(self.refusal("the table is full; delete unused entries"));
         }
         Ok(())
     }

@@ -9,10 +9,12 @@ use rmq_types::limits;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TopicProblem {
     /// Not a permission.
-    #[error("perm {0} is illegal: 2, 4 or 6, plus 1 to let other topics inherit")]
+    #[error(
+        "perm {0} is illegal: use 2, 4 or 6, and add 1 to let other topics inherit from this one"
+    )]
     Perm(i32),
     /// Too many or a negative number of queues.
-    #[error("{which} {count} is out of 0..={max}")]
+    #[error("{which} {count} must be between 0 and {max}")]
     Queues {
         /// Which of the two counts.
         which: &'static str,
@@ -28,7 +30,7 @@ pub(crate) enum TopicProblem {
     #[error("unsupported attribute: {0}")]
     UnknownAttribute(String),
     /// The value is none of the attribute's.
-    #[error("attribute {key} can not be {value:?}")]
+    #[error("attribute {key} cannot be {value:?}")]
     AttributeValue {
         /// The attribute.
         key: String,

@@ -12,52 +12,54 @@ pub(super) fn figures(page: &mut Page, core: &Core) {
     for (name, help, value) in [
         (
             "rocketmq_replication_master",
-            "Whether this broker is master of its group.",
+            "1 if this broker is the master of its group, otherwise 0.",
             u64::from(standing.role == "master"),
         ),
         (
             "rocketmq_replication_writable",
-            "Whether it takes messages.",
+            "1 if this broker accepts messages, otherwise 0.",
             u64::from(standing.writable),
         ),
         (
             "rocketmq_replication_epoch",
-            "Epoch of the master.",
+            "Current master epoch.",
             u64::from(standing.epoch.get().unsigned_abs()),
         ),
         (
             "rocketmq_replication_in_sync_brokers",
-            "Brokers that may be elected.",
+            "Number of brokers in the SyncStateSet, which may be elected.",
             set,
         ),
         (
             "rocketmq_replication_brokers",
-            "Brokers of the group.",
+            "Number of brokers in the group.",
             members,
         ),
         (
             "rocketmq_replication_behind_bytes",
-            "What a replica lacks of its master's log.",
+            "Bytes by which this replica is behind its master's log.",
             standing.behind,
         ),
         (
             "rocketmq_replication_log_end_bytes",
-            "The end of this broker's log.",
+            "End offset of this broker's commit log.",
             standing.end.get(),
         ),
         (
             "rocketmq_replication_trusted",
-            "Whether an election may rely on this broker's log without waiting for others.",
+            "1 if an election may rely on this broker's log without waiting for other members, \
+             otherwise 0.",
             u64::from(standing.trusted),
         ),
         (
             "rocketmq_replication_diverged",
-            "Whether this broker's log has diverged from its group's or belongs to another history.",
+            "1 if this broker's log has diverged from its group's or belongs to another history, \
+             otherwise 0.",
             u64::from(standing.excluded),
         ),
         (
             "rocketmq_replication_controllers_reachable",
-            "Whether the controllers' leader answers this broker.",
+            "1 if the controller leader responds to this broker, otherwise 0.",
             u64::from(standing.controllers_reachable),
         ),
     ] {
@@ -65,7 +67,7 @@ pub(super) fn figures(page: &mut Page, core: &Core) {
     }
     let about = gauge(
         "rocketmq_replication_lag_bytes",
-        "What each replica lacks of this master's log.",
+        "Bytes by which each replica is behind this master's log.",
     );
     page.family(about, |family| {
         for replica in &standing.replicas {

@@ -10,46 +10,49 @@ pub(super) fn figures(page: &mut Page, core: &Core) {
         (
             gauge(
                 "rocketmq_store_damaged_ranges",
-                "Damaged ranges of the log that are not repaired.",
+                "Number of damaged ranges in the commit log that have not been repaired.",
             ),
             damage.ranges.len() as u64,
         ),
         (
-            counter("rocketmq_store_damage_found_total", "Damaged ranges found."),
+            counter(
+                "rocketmq_store_damage_found_total",
+                "Number of damaged ranges found in the commit log.",
+            ),
             damage.found_total,
         ),
         (
             counter(
                 "rocketmq_store_damage_repaired_total",
-                "Damaged ranges repaired from another member.",
+                "Number of damaged ranges repaired from another member.",
             ),
             damage.repaired_total,
         ),
         (
             counter(
                 "rocketmq_store_damage_skipped_total",
-                "Times that a reader skipped a damaged message.",
+                "Number of times that a consumer skipped a damaged message.",
             ),
             core.integrity.skipped(),
         ),
         (
             counter(
                 "rocketmq_store_scrubbed_bytes_total",
-                "Bytes of the log that the scrub verified.",
+                "Bytes of the commit log that the scrub has verified.",
             ),
             core.integrity.scrubbed_bytes(),
         ),
         (
             gauge(
                 "rocketmq_store_io_fault",
-                "Whether the volume cannot be written or read.",
+                "1 if the volume cannot be written or read, otherwise 0.",
             ),
             u64::from(core.storage_fault().is_some()),
         ),
         (
             gauge(
                 "rocketmq_store_saved_tails",
-                "Log tails that were saved before a truncation.",
+                "Number of stored log tails that were saved before a truncation.",
             ),
             core.integrity.saved_tails(),
         ),

@@ -39,18 +39,21 @@ pub(crate) fn parse(text: &str) -> Result<Vec<(&str, &str)>, String> {
     {
         let wrong = |what: &str| Err(format!("metricsLabel: {item:?} {what}"));
         let Some((name, value)) = item.split_once(':') else {
-            return wrong("is no name:value");
+            return wrong("is not in the form name:value");
         };
         let (name, value) = (name.trim(), value.trim());
         let letters = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
         if name.is_empty() || name.as_bytes()[0].is_ascii_digit() || !name.bytes().all(letters) {
-            return wrong("has a name of other things than letters, digits and _");
+            return wrong(
+                "has an invalid name: use only letters, digits and _, and do not start with a \
+                 digit",
+            );
         }
         if name.starts_with("__") || OWN.contains(&name) {
-            return wrong("has a name that is in use already");
+            return wrong("uses a label name that is reserved or already in use");
         }
         if labels.iter().any(|(known, _)| *known == name) {
-            return wrong("names a label for the second time");
+            return wrong("names a label a second time");
         }
         labels.push((name, value));
     }
@@ -73,7 +76,7 @@ mod tests {
     #[test]
     fn labels_that_would_break_the_page_are_refused_by_name() {
         for (text, word) in [
-            ("zone", "no name:value"),
+            ("zone", "form name:value"),
             ("a b:c", "letters"),
             ("1a:c", "letters"),
             (":c", "letters"),

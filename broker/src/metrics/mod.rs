@@ -79,21 +79,29 @@ fn sizes(page: &mut Page, core: &Core) {
     };
     let permission = core.settings.get().broker_permission.get();
     page.family(
-        gauge("rocketmq_broker_permission", "Permission bits."),
+        gauge(
+            "rocketmq_broker_permission",
+            "Permission bits of the broker: 4 allows reads, 2 allows writes.",
+        ),
         |family| family.sample(&[], permission),
     );
-    plain(page, "rocketmq_topic_number", "Topics.", core.topics.len());
+    plain(
+        page,
+        "rocketmq_topic_number",
+        "Number of topics.",
+        core.topics.len(),
+    );
     plain(
         page,
         "rocketmq_consumer_group_number",
-        "Subscription groups.",
+        "Number of subscription groups.",
         core.groups.len(),
     );
     let queued = core.workers.queued();
     page.family(
         gauge(
             "rocketmq_processor_watermark",
-            "Requests that wait for a thread.",
+            "Number of requests waiting for a worker thread.",
         ),
         |family| {
             for processor in PROCESSORS {
@@ -105,13 +113,13 @@ fn sizes(page: &mut Page, core: &Core) {
     plain(
         page,
         "rocketmq_held_pulls",
-        "Pulls that wait for a message.",
+        "Number of long-polling pulls waiting for a message.",
         lock(&core.holds).len(),
     );
     plain(
         page,
         "rocketmq_parked_sends",
-        "Stored requests whose answer waits for the disk or for replicas.",
+        "Number of stored requests whose response is waiting for a flush or for replicas.",
         core.parked.len(),
     );
 }
@@ -119,7 +127,10 @@ fn sizes(page: &mut Page, core: &Core) {
 /// How long requests take.
 fn requests(page: &mut Page, core: &Core) {
     let views: Vec<rpc::View> = core.rpc.views().collect();
-    let about = histogram("rocketmq_rpc_latency", "Time from request to answer.");
+    let about = histogram(
+        "rocketmq_rpc_latency",
+        "Time from request to response, in milliseconds.",
+    );
     page.family(about.unit("milliseconds"), |family| {
         for view in &views {
             let labels = [
@@ -135,12 +146,12 @@ fn requests(page: &mut Page, core: &Core) {
     for (name, help, times) in [
         (
             "rocketmq_topic_create_execution_time",
-            "Time to create or change topics.",
+            "Time taken to create or update topics, in milliseconds.",
             &core.topic_creation,
         ),
         (
             "rocketmq_consumer_group_create_execution_time",
-            "Time to create or change groups.",
+            "Time taken to create or update subscription groups, in milliseconds.",
             &core.group_creation,
         ),
     ] {
@@ -162,7 +173,7 @@ fn incoming(page: &mut Page, stats: &Stats) {
         .flat_map(|of| of.views().map(|view| (of.topic(), view)))
         .collect();
     page.family(
-        counter("rocketmq_messages_in_total", "Messages stored."),
+        counter("rocketmq_messages_in_total", "Number of messages stored."),
         |family| {
             for (topic, view) in &rows {
                 family.sample(&topic_labels(topic, view.kind), view.messages);
@@ -170,7 +181,7 @@ fn incoming(page: &mut Page, stats: &Stats) {
         },
     );
     page.family(
-        counter("rocketmq_throughput_in_total", "Bytes stored."),
+        counter("rocketmq_throughput_in_total", "Bytes of messages stored."),
         |family| {
             for (topic, view) in &rows {
                 family.sample(&topic_labels(topic, view.kind), view.bytes);
@@ -178,7 +189,7 @@ fn incoming(page: &mut Page, stats: &Stats) {
         },
     );
     page.family(
-        histogram("rocketmq_message_size", "Bytes of a message."),
+        histogram("rocketmq_message_size", "Size of stored messages in bytes."),
         |family| {
             for (topic, view) in &rows {
                 family.distribution(&topic_labels(topic, view.kind), &view.sizes);
@@ -201,12 +212,12 @@ fn outgoing(page: &mut Page, stats: &Stats) {
         (
             Stat::GroupGetNums,
             "rocketmq_messages_out_total",
-            "Messages given out.",
+            "Number of messages delivered to consumers.",
         ),
         (
             Stat::GroupGetSize,
             "rocketmq_throughput_out_total",
-            "Bytes given out.",
+            "Bytes of messages delivered to consumers.",
         ),
     ] {
         let list = stats.list(stat);
@@ -221,7 +232,10 @@ fn outgoing(page: &mut Page, stats: &Stats) {
         });
     }
     let dead = stats.list(Stat::DlqPutNums);
-    let about = counter("rocketmq_send_to_dlq_messages_total", "Dead letters.");
+    let about = counter(
+        "rocketmq_send_to_dlq_messages_total",
+        "Number of messages moved to a dead-letter queue.",
+    );
     page.family(about, |family| {
         for (key, value) in &dead {
             if let Some((topic, group)) = key.split_once('@') {
@@ -239,7 +253,10 @@ fn outgoing(page: &mut Page, stats: &Stats) {
 /// Clients that are online.
 fn connections(page: &mut Page, core: &Core) {
     let producers = lock(&core.producers).kinds();
-    let about = gauge("rocketmq_producer_connections", "Producers online.");
+    let about = gauge(
+        "rocketmq_producer_connections",
+        "Number of connected producers.",
+    );
     page.family(about, |family| {
         for ((language, version), count) in &producers {
             let labels = [
@@ -251,7 +268,10 @@ fn connections(page: &mut Page, core: &Core) {
         }
     });
     let consumers = lock(&core.consumers).kinds();
-    let about = gauge("rocketmq_consumer_connections", "Consumers online.");
+    let about = gauge(
+        "rocketmq_consumer_connections",
+        "Number of connected consumers.",
+    );
     page.family(about, |family| {
         for (kind, count) in &consumers {
             let mode = match kind.consume_type {
@@ -279,19 +299,19 @@ fn storage(page: &mut Page, core: &Core) {
     let mut bytes = |about, value: u64| {
         page.family(about, |family| family.sample(&labels, value));
     };
-    let size = gauge("rocketmq_storage_size", "Bytes of the log.");
+    let size = gauge("rocketmq_storage_size", "Size of the commit log in bytes.");
     bytes(size.unit("bytes"), state.log_end - state.log_min);
     bytes(
         gauge(
             "rocketmq_storage_flush_behind_bytes",
-            "Bytes not yet on the disk.",
+            "Bytes of the commit log not yet flushed to disk.",
         ),
         state.log_end.saturating_sub(state.durable),
     );
     bytes(
         gauge(
             "rocketmq_storage_dispatch_behind_bytes",
-            "Bytes not yet indexed.",
+            "Bytes of the commit log not yet indexed.",
         ),
         state.index_behind,
     );
@@ -301,14 +321,14 @@ fn storage(page: &mut Page, core: &Core) {
         .map_or(0, |oldest| core.now().since(oldest));
     let about = gauge(
         "rocketmq_storage_message_reserve_time",
-        "Age of the oldest message.",
+        "Age of the oldest stored message, in milliseconds.",
     );
     page.family(about.unit("milliseconds"), |family| {
         family.sample(&labels, age);
     });
     let about = gauge(
         "rocketmq_storage_disk_used_percent",
-        "Use of the store's disk.",
+        "Usage of the store's volume in percent.",
     );
     page.family(about, |family| {
         family.sample(&labels, state.disk_used_percent);
@@ -328,14 +348,14 @@ fn lags(page: &mut Page, core: &Core) {
     figure(
         gauge(
             "rocketmq_consumer_lag_messages",
-            "Messages not yet consumed.",
+            "Number of messages not yet consumed.",
         ),
         |lag| lag.behind,
     );
     figure(
         gauge(
             "rocketmq_consumer_lag_latency",
-            "Age of the oldest message not yet consumed.",
+            "Age of the oldest message not yet consumed, in milliseconds.",
         )
         .unit("milliseconds"),
         |lag| lag.behind_millis,
@@ -343,14 +363,14 @@ fn lags(page: &mut Page, core: &Core) {
     figure(
         gauge(
             "rocketmq_consumer_inflight_messages",
-            "Messages given out and not yet consumed.",
+            "Number of messages delivered but not yet consumed.",
         ),
         |lag| lag.inflight,
     );
     figure(
         gauge(
             "rocketmq_consumer_queueing_latency",
-            "Age of the oldest message not yet given out.",
+            "Age of the oldest message not yet delivered, in milliseconds.",
         )
         .unit("milliseconds"),
         |lag| lag.ready_millis,
@@ -358,7 +378,7 @@ fn lags(page: &mut Page, core: &Core) {
     figure(
         gauge(
             "rocketmq_consumer_ready_messages",
-            "Messages not yet given out.",
+            "Number of messages not yet delivered.",
         ),
         |lag| lag.ready,
     );

@@ -36,22 +36,22 @@ pub(super) fn figures(page: &mut Page, core: &Core) {
     for (name, help, value) in [
         (
             "rocketmq_pop_checkpoint_buffer_size",
-            "Checkpoints that only memory holds.",
+            "Number of pop checkpoints held only in memory.",
             buffered,
         ),
         (
             "rocketmq_pop_inflight_messages",
-            "Popped messages neither acknowledged nor sent again.",
+            "Number of popped messages that are neither acknowledged nor redelivered.",
             in_flight,
         ),
         (
             "rocketmq_held_pops",
-            "Pops and notifications that wait for a message.",
+            "Number of pop and notification requests waiting for a message.",
             core.pops.waits.count(),
         ),
         (
             "rocketmq_pop_state_bytes",
-            "Memory that messages in flight take.",
+            "Bytes of memory used to track in-flight messages.",
             bytes,
         ),
     ] {
@@ -65,7 +65,7 @@ fn revived(page: &mut Page, core: &Core) {
     let lags = core.pops.revive_lags();
     let about = gauge(
         "rocketmq_pop_revive_lag",
-        "Checkpoints of the revive topic that are not done with.",
+        "Number of unfinished checkpoints in the revive topic.",
     );
     page.family(about, |family| {
         for (queue, lag) in &lags {
@@ -76,14 +76,15 @@ fn revived(page: &mut Page, core: &Core) {
     let latency = counters.revive_latency.0.snapshot();
     let about = histogram(
         "rocketmq_pop_redelivery_latency",
-        "Time from the end of a message's invisible time to its copy in a retry topic.",
+        "Time from the end of a message's invisible time until it is copied to a retry topic, in \
+         milliseconds.",
     );
     page.family(about.unit("milliseconds"), |family| {
         family.distribution(&[], &latency);
     });
     let about = counter(
         "rocketmq_pop_revive_in_message_total",
-        "Records written to the revive topic.",
+        "Number of records written to the revive topic.",
     );
     page.family(about, |family| {
         for (kind, total) in [
@@ -96,7 +97,7 @@ fn revived(page: &mut Page, core: &Core) {
     let retries = counters.retries();
     let about = counter(
         "rocketmq_pop_revive_retry_messages_total",
-        "Messages put into retry topics.",
+        "Number of messages written to pop retry topics.",
     );
     page.family(about, |family| {
         for (key, total) in &retries {

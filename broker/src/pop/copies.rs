@@ -190,7 +190,7 @@ fn own_topic(core: &Core, cell: &Cell, topic: &str, dead: bool) -> Option<Arc<To
             core.registrar.refresh();
         }
         Err(error) => {
-            tracing::warn!(topic, %error, "a topic of copies was not made and will be tried again");
+            tracing::warn!(topic, %error, "cannot create a retry or dead-letter topic; will retry");
             return None;
         }
     }
@@ -261,7 +261,10 @@ fn append(core: &Core, cell: &Cell, ready: &[Ready], outcomes: &mut Vec<(Copy, C
             Ok(_) => Copied::Failed,
             Err(error) => {
                 let (topic, from) = (&one.topic, &cell.place.stored);
-                tracing::warn!(topic, %from, %error, "a message was not sent again yet");
+                tracing::warn!(
+                    topic, %from, %error,
+                    "cannot redeliver a popped message yet; will retry"
+                );
                 Copied::Failed
             }
         };

@@ -167,8 +167,11 @@ impl Marks {
             && !self.failed.swap(true, Ordering::Relaxed)
         {
             let path = self.path.display();
-            tracing::error!(%path, %error, "marks of messages in flight cannot be written: after a \
-                kill such messages would come again at once");
+            tracing::error!(
+                %path, %error,
+                "cannot write the pop recovery marks; after a crash, in-flight messages would be \
+                 redelivered immediately"
+            );
         }
     }
 }

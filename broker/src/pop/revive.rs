@@ -114,7 +114,7 @@ pub(super) fn write_checkpoint(core: &Core, cell: &Arc<Cell>, write: &Checkpoint
         Err(error) => {
             let place = &cell.place;
             tracing::warn!(topic = %place.stored, group = %place.group, queue = place.queue, %error,
-                "a checkpoint was not written and will be tried again");
+                "cannot write a pop checkpoint; will retry");
             Recorded::Failed
         }
     }
@@ -177,7 +177,7 @@ pub(super) fn write_acks(core: &Core, cell: &Cell, write: &AckWrite) {
         Ok(_) => core.pops.counters.acks_written.add(1),
         Err(error) => {
             tracing::warn!(topic = %place.stored, group = %place.group, queue = place.queue, %error,
-                "an ack was not written: after a restart its message may come again");
+                "cannot write an ack; its message may be redelivered after a restart");
         }
     }
 }

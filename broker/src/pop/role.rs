@@ -33,10 +33,16 @@ pub(crate) fn forget_all(core: &Core) {
 pub(crate) fn forget_former(core: &Core) {
     drop(core.pops.marks.take_former());
     if let Err(error) = core.pops.marks.adopt() {
-        tracing::warn!(%error, "the marks of messages in flight are those of an earlier time");
+        tracing::warn!(
+            %error,
+            "cannot replace the pop recovery marks; the file on disk is outdated"
+        );
     }
     core.pops.note_order();
     if let Err(error) = core.pops.flush_orders() {
-        tracing::warn!(%error, "the batches of ordered groups are those of an earlier time");
+        tracing::warn!(
+            %error,
+            "cannot save the in-flight batches of ordered groups; the file on disk is outdated"
+        );
     }
 }

@@ -84,7 +84,10 @@ pub(crate) fn recover(core: &Core) -> Result<(), LoadError> {
     }
     finish(core, cells, &marks, orders);
     if let Err(error) = core.pops.marks.adopt() {
-        tracing::warn!(%error, "marks of messages in flight stay those of the last start");
+        tracing::warn!(
+            %error,
+            "cannot replace the pop recovery marks; those of the previous run remain on disk"
+        );
     }
     Ok(())
 }
@@ -148,7 +151,9 @@ fn recover_queue(
         if outcome.next <= at {
             return Err(LoadError::Io {
                 path: format!("consumequeue/{topic}/{number}").into(),
-                source: std::io::Error::other("its records cannot be read now; see the log"),
+                source: std::io::Error::other(
+                    "its records cannot be read at the moment; see the broker's log output",
+                ),
             });
         }
         at = outcome.next;
@@ -163,7 +168,10 @@ fn recover_record(
     cells: &mut Recovered,
 ) -> u32 {
     let Ok((record, _)) = Record::decode(slice) else {
-        tracing::error!(revive_queue = number, offset = %at.get(), "a revive record is torn");
+        tracing::error!(
+            revive_queue = number, offset = %at.get(),
+            "skipping a revive record that cannot be decoded"
+        );
         return 0;
     };
     let tag = properties::get_str(record.properties, names::TAGS).unwrap_or_default();
@@ -180,7 +188,10 @@ fn recover_record(
             0
         }
         Err(error) => {
-            tracing::error!(revive_queue = number, offset = %at.get(), %error, "a revive record is passed over");
+            tracing::error!(
+                revive_queue = number, offset = %at.get(), %error,
+                "skipping an invalid revive record"
+            );
             0
         }
     }
@@ -214,7 +225,7 @@ fn recover_checkpoint(
     let messages = match record.messages() {
         Ok(messages) => messages,
         Err(error) => {
-            tracing::error!(%error, "a checkpoint is passed over");
+            tracing::error!(%error, "skipping an invalid pop checkpoint");
             return 0;
         }
     };
@@ -331,7 +342,7 @@ fn finish(core: &Core, mut found: Recovered, marks: &[Former], orders: Vec<Saved
             queues = count,
             in_flight,
             bytes,
-            "messages in flight are back"
+            "restored in-flight messages"
         );
     }
 }
@@ -350,12 +361,12 @@ pub(crate) fn close(core: &Core) {
     }
     pops.note_order();
     if let Err(error) = pops.flush_orders() {
-        tracing::warn!(%error, "the batches of ordered groups were not written");
+        tracing::warn!(%error, "cannot save the in-flight batches of ordered groups");
         left += 1;
     }
     if left == 0
         && let Err(error) = pops.marks.remove()
     {
-        tracing::warn!(%error, "the file of marks was not removed");
+        tracing::warn!(%error, "cannot remove the file of pop recovery marks");
     }
 }

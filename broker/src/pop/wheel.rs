@@ -46,13 +46,19 @@ pub(super) fn deliver(core: &Core) {
             match deliver_one(core, slice, delivered_before) {
                 Ok(one) => copied += u64::from(one),
                 Err(error) => {
-                    tracing::error!(%error, "checkpoints of the Java broker's timer were not taken over");
+                    tracing::error!(
+                        %error,
+                        "cannot import pop checkpoints from the Java broker's timer"
+                    );
                     return;
                 }
             }
         }
         if outcome.status == ReadStatus::Damaged {
-            tracing::error!("checkpoints of the Java broker's timer wait for a repair of the log");
+            tracing::error!(
+                "pop checkpoints in the Java broker's timer cannot be imported until the commit \
+                 log is repaired"
+            );
             return;
         }
         if outcome.next <= at || outcome.status == ReadStatus::NoMatchedLogicQueue {
@@ -63,7 +69,7 @@ pub(super) fn deliver(core: &Core) {
     core.offsets.commit(TIMER_TOPIC, REVIVE_GROUP, 0, end);
     tracing::info!(
         records = copied,
-        "checkpoints and acks of the Java broker's timer are taken over"
+        "imported pop checkpoints and acks from the Java broker's timer"
     );
 }
 

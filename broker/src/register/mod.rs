@@ -61,7 +61,7 @@ impl Announcement {
     /// Waits for the NameServers' answers. Not on an io thread.
     pub(crate) fn wait(self) {
         if self.answered.recv_timeout(ANNOUNCE_WAIT) == Err(RecvTimeoutError::Timeout) {
-            tracing::warn!("NameServers did not answer a topic change in time");
+            tracing::warn!("the NameServers did not confirm a topic change in time");
         }
     }
 }
@@ -168,10 +168,10 @@ pub(crate) fn parse_addresses(text: &str) -> Result<Vec<String>, String> {
     {
         let (host, port) = part
             .rsplit_once(':')
-            .ok_or_else(|| format!("namesrvAddr {part:?}: no port, write host:9876"))?;
+            .ok_or_else(|| format!("namesrvAddr {part:?} has no port: write host:9876"))?;
         let port: u16 = port
             .parse()
-            .map_err(|_| format!("namesrvAddr {part:?}: {port:?} is no port"))?;
+            .map_err(|_| format!("namesrvAddr {part:?}: {port:?} is not a port number"))?;
         if host.is_empty() || port == 0 {
             return Err(format!("namesrvAddr {part:?}: write host:9876"));
         }

@@ -60,7 +60,7 @@ pub(crate) async fn run(core: Arc<Core>, client: Client, mut asks: mpsc::Receive
             () = tokio::time::sleep(nap) => {}
             Some(done) = state.calls.join_next() => match done {
                 Ok(done) => state.finish(&done),
-                Err(error) => tracing::error!(%error, "a registration panicked"),
+                Err(error) => tracing::error!(%error, "a NameServer registration panicked"),
             },
             ask = asks.recv() => match ask {
                 None => return,
@@ -192,7 +192,7 @@ impl Loop {
                     tracing::warn!(
                         server,
                         reason,
-                        "not registered with the NameServer, retrying"
+                        "not registered with the NameServer; retrying"
                     );
                 }
             }

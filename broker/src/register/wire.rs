@@ -103,7 +103,7 @@ pub(super) fn unregistration(core: &Core) -> Command {
 pub(super) async fn leave(client: &Client, server: &str, command: Command) {
     let outcome: Result<Command, CallError> = client.call(server, command, LEAVE_WAIT).await;
     if let Err(error) = outcome {
-        tracing::warn!(server, %error, "not unregistered");
+        tracing::warn!(server, %error, "cannot unregister from the NameServer");
     }
 }
 

@@ -22,7 +22,8 @@ pub(super) fn give_up_log(
         return Ok(false);
     }
     tracing::warn!(%end, %master_min,
-        "this log has expired and the master has deleted what follows it: copies the master's anew");
+        "this broker's log has expired and the master has deleted the data that follows it; \
+         copying the master's log from its start");
     core.store.set_lacking()?;
     replication.state().may_lack = true;
     replication.begin_anew();

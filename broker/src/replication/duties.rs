@@ -112,7 +112,8 @@ impl Core {
         let until = Instant::now() + longest;
         let lost = || {
             Failure::system(
-                "changed here, but not known on enough brokers of the group: it may be lost; try again",
+                "the change was applied on this broker, but too few members of the group \
+                 confirmed it, so it may be lost; try again",
             )
         };
         if !in_log {
@@ -134,7 +135,9 @@ impl Core {
             return Ok(());
         }
         self.store.flush().map_err(|error| {
-            Failure::system(format!("stored, but not known to be on the disk: {error}"))
+            Failure::system(format!(
+                "the message was stored, but flushing it to disk failed: {error}"
+            ))
         })
     }
 
@@ -212,7 +215,7 @@ impl Core {
         }
         Some(Failure::new(
             response_code::SLAVE_NOT_AVAILABLE,
-            "this broker is a replica and is not read from (slaveReadEnable=false)",
+            "this broker is a replica and does not serve reads (slaveReadEnable=false)",
         ))
     }
 }
@@ -224,7 +227,7 @@ fn excluded() -> Failure {
 fn nobody_yet() -> Failure {
     Failure::new(
         response_code::SLAVE_NOT_AVAILABLE,
-        "no controller has said yet what this broker is",
+        "the controllers have not assigned a role to this broker yet; try again",
     )
 }
 
@@ -235,8 +238,8 @@ fn not_writable(replication: &Replication, code: i32) -> Option<Failure> {
         reason.to_string()
     } else {
         replication.master_address().map_or_else(
-            || "the group has no master now, try again".to_owned(),
-            |master| format!("this broker is a replica, the master is {master}"),
+            || "the group has no master at the moment; try again".to_owned(),
+            |master| format!("this broker is a replica; the master is {master}"),
         )
     };
     let code = match reason {

@@ -18,7 +18,10 @@ use crate::{
 pub(super) fn load(path: &Path, address: &str) -> Result<Membership, LoadError> {
     let stored = match read_json(path, |text| serde_json::from_slice::<Record>(text)) {
         Err(error @ LoadError::Corrupt { .. }) => {
-            tracing::warn!(%error, "this broker joins its group as a new member");
+            tracing::warn!(
+                %error,
+                "the membership file is corrupt; this broker joins its group as a new member"
+            );
             None
         }
         other => other?,
@@ -40,7 +43,7 @@ impl Replication {
         state.membership_failed = written.is_err();
         drop(state);
         if let (Err(error), None) = (&written, *failure) {
-            tracing::error!(%error, "cannot store this broker's membership of its group");
+            tracing::error!(%error, "cannot save this broker's group membership");
         }
         *failure = written.is_err().then(|| self.now());
         written

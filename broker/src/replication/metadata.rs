@@ -159,13 +159,13 @@ enum AskError {
     Refused { code: i32, answer: i32 },
     #[error(transparent)]
     Text(#[from] JsonError),
-    #[error("the ends of queues cannot be read: {0}")]
+    #[error("cannot parse the end offsets of the queues: {0}")]
     Ends(#[from] serde_json::Error),
     #[error(transparent)]
     Table(#[from] TakeOverError),
     #[error(transparent)]
     Persist(#[from] PersistError),
-    #[error("changes in the log have not been applied yet")]
+    #[error("metadata changes in the log have not been applied yet")]
     Behind,
 }
 
@@ -209,7 +209,7 @@ fn pass_on(core: &Core, shared: &Shared) -> bool {
     let _one = lock(&shared.passing);
     while let Some(change) = shared.changes.first() {
         if let Err(error) = append(core, &shared.topic, &change) {
-            tracing::debug!(%error, "a change waits for the log");
+            tracing::debug!(%error, "cannot append a metadata change to the log yet");
             return false;
         }
         shared.changes.done();
@@ -291,13 +291,13 @@ pub(crate) async fn run(core: Arc<Core>) {
             && let Some((master, epoch)) = whom_to_ask(&replication)
             && let Err(error) = take_whole(&core, &replication, &master, epoch).await
         {
-            tracing::debug!(master, %error, "the master's tables were not taken over");
+            tracing::debug!(master, %error, "cannot copy the master's metadata tables");
         }
         if replication.metadata.is_incomplete() && replication.admits_progress() {
             rebuild::complete_from_peers(&core, &replication).await;
         }
         if let Err(error) = take_ends(&core, &replication).await {
-            tracing::debug!(%error, "the ends of old queues were not taken over");
+            tracing::debug!(%error, "cannot copy the end offsets of old queues from the master");
         }
         let (core, replication) = (Arc::clone(&core), Arc::clone(&replication));
         // Both wait for the disk.
@@ -312,7 +312,7 @@ pub(crate) async fn run(core: Arc<Core>) {
             }
         });
         if let Err(error) = work.await {
-            tracing::error!(%error, "the group's tables were not brought up to date");
+            tracing::error!(%error, "cannot update the group's metadata tables");
         }
     }
 }
@@ -378,7 +378,7 @@ async fn take_whole(
         replication.metadata.set_incomplete(false);
         if taking.whole_of.replace(epoch) != Some(epoch) {
             tracing::info!(%epoch, topics = core.topics.len(), groups = core.groups.len(),
-                "has the master's tables");
+                "copied the master's metadata tables");
         }
         Ok(())
     });
@@ -441,7 +441,7 @@ fn follow_changes(core: &Core, replication: &Replication) {
     if !replication.is_master()
         && let Err(error) = take_changes(core, &replication.metadata, &mut taking, OnDamage::Wait)
     {
-        tracing::error!(%error, "a change of the master was not taken over, trying again");
+        tracing::error!(%error, "cannot apply a metadata change from the master; will retry");
     }
 }
 
@@ -487,7 +487,11 @@ fn take_changes(
                 Ok(()) => {}
                 Err(TakeOverError::Persist(error)) => return Err(error),
                 Err(error @ (TakeOverError::Text(_) | TakeOverError::Change(_))) => {
-                    tracing::error!(%error, "a change is passed over, the master is asked for everything");
+                    tracing::error!(
+                        %error,
+                        "skipping an invalid metadata change and requesting the full tables from \
+                         the master"
+                    );
                     taking.missed(shared);
                 }
             }
@@ -530,13 +534,13 @@ fn take_record(
     taking: &mut Taking,
 ) -> Result<(), TakeOverError> {
     let Ok((record, _)) = Record::decode(record) else {
-        tracing::error!("a change of the master cannot be read and is passed over");
+        tracing::error!("skipping a metadata record that cannot be decoded");
         return Ok(());
     };
     let Some((table, index, count, text)) = head_of(record.body) else {
         tracing::error!(
             offset = record.queue_offset,
-            "no change of a table, passed over"
+            "skipping a metadata record with a malformed header"
         );
         return Ok(());
     };
@@ -592,7 +596,10 @@ fn take(core: &Core, (table, at): (&str, i64), text: &[u8]) -> Result<(), TakeOv
         _ if table == ConfigTable::<SubscriptionGroupConfig>::FILE => {
             core.groups.follow(text)?;
         }
-        other => tracing::warn!(table = other, "a change of an unknown table is passed over"),
+        other => tracing::warn!(
+            table = other,
+            "skipping a metadata change for an unknown table"
+        ),
     }
     Ok(())
 }
@@ -607,12 +614,15 @@ fn delete_queues(core: &Core, topic: &str, at: i64) {
             .old_queues
             .keep(|old, _, _| old != topic)
     {
-        tracing::warn!(topic, %error, "the ends of a deleted topic's queues are left");
+        tracing::warn!(
+            topic, %error,
+            "cannot remove the saved end offsets of a deleted topic's queues"
+        );
     }
     match core.store.delete_topic_below(topic, at) {
         Ok(true) => core.stats.forget(topic),
         Ok(false) => {}
-        Err(error) => tracing::warn!(topic, %error, "queues of a deleted topic are left"),
+        Err(error) => tracing::warn!(topic, %error, "cannot remove the queues of a deleted topic"),
     }
 }
 
@@ -631,8 +641,9 @@ pub(super) fn lead(
         shared.set_incomplete(false);
     } else if shared.is_incomplete() {
         tracing::error!(
-            "this master's tables lack changes; until the other members have supplied them, it creates \
-             no topic or group by itself and starts no new reader"
+            "this master's metadata tables are incomplete; until the other members supply the \
+             missing changes, it creates no topics or groups automatically and starts no new \
+             consumers"
         );
     }
     *lock(&shared.snapshot) = None;
@@ -664,7 +675,10 @@ fn begin_old_queues(core: &Core, old: &OldQueues) {
     };
     let begin = |topic: &str, queue: u32, place: i64| {
         if let Err(error) = store.begin_queue(topic, queue, place) {
-            tracing::warn!(topic, queue, place, %error, "a queue begins anew");
+            tracing::warn!(
+                topic, queue, place, %error,
+                "cannot start a queue at the master's offset"
+            );
         }
     };
     for (topic, queue, place) in core.offsets.furthest(known) {

@@ -31,7 +31,7 @@ pub(super) const LOG_MIN_FIELD: &str = "rmqLogMin";
 pub(crate) const QUEUE_ENDS: i32 = 10_905;
 
 pub(super) fn member(core: &Core) -> Result<&Arc<Replication>, Failure> {
-    let none = || Failure::system("this broker has no controllers and no replicas");
+    let none = || Failure::system("this broker is not in controller mode and has no replicas");
     core.replication.as_ref().ok_or_else(none)
 }
 
@@ -55,8 +55,12 @@ pub(crate) fn report_now(core: &Arc<Core>, call: &Call<'_>) -> Answer {
 pub(crate) fn fence(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     let header: FenceWrites<'_> = call.decode()?;
     let replication = member(core)?;
-    let millis = u64::try_from(header.millis)
-        .map_err(|_| Failure::parameter(format!("{} is no time", header.millis)))?;
+    let millis = u64::try_from(header.millis).map_err(|_| {
+        Failure::parameter(format!(
+            "{} is not a valid duration in milliseconds",
+            header.millis
+        ))
+    })?;
     let epoch = MasterEpoch::new(header.master_epoch);
     let fenced = replication.fence(core, &header.operation, epoch, millis);
     let fenced = fenced.ok_or_else(|| {
@@ -98,7 +102,9 @@ pub(crate) fn queue_ends(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     }
     let min = call.header.ext.get(LOG_MIN_FIELD);
     let min = min.and_then(|min| min.parse().ok());
-    let min = min.ok_or_else(|| Failure::parameter(format!("{LOG_MIN_FIELD} is no offset")))?;
+    let min = min.ok_or_else(|| {
+        Failure::parameter(format!("{LOG_MIN_FIELD} is missing or is not an offset"))
+    })?;
     let ends = old_queues::ends_at(&core.store, CommitLogOffset::new(min));
     Ok(success().with_body(serde_json::json!(ends).to_string()))
 }

@@ -24,9 +24,9 @@ enum RoleError {
     Seal(#[from] CutError),
     #[error(transparent)]
     Persist(#[from] PersistError),
-    #[error("the epoch does not follow those of the log: {0}")]
+    #[error("the new epoch does not follow the epochs of the log: {0}")]
     Order(#[from] rmq_replica::EpochOrderError),
-    #[error("the new epoch is not the last one of the list")]
+    #[error("the new epoch is not the last one in the epoch list")]
     NotLast,
     #[error(transparent)]
     Pops(#[from] crate::metadata::LoadError),
@@ -102,7 +102,8 @@ fn next_step(state: &mut State, view: &View, incarnation: u64) -> Step {
         _ if gone_by || outdated => {
             if state.declined.replace(view.epoch) != Some(view.epoch) {
                 tracing::warn!(epoch = %view.epoch,
-                    "declines to be master: it was started anew since, or may lack messages");
+                    "declining the master role: this broker has restarted since the election or \
+                     may be missing messages");
             }
             // Readers are served meanwhile.
             Step::Follow(None)
@@ -189,7 +190,10 @@ fn lead(
     replication.ask_members.notify_one();
     core.delays.arrived();
     Replication::answer_waiting(core);
-    tracing::info!(epoch = %view.epoch, %start, set = ?view.set, ?rule, "master of the group");
+    tracing::info!(
+        epoch = %view.epoch, %start, set = ?view.set, ?rule,
+        "this broker is now the master of its group"
+    );
     Ok(())
 }
 
@@ -258,6 +262,6 @@ fn follow(core: &Arc<Core>, replication: &Replication, master: Option<BrokerId>,
     }
     if before != view.epoch {
         replication.state().membership.set_contact(Contact::Unknown);
-        tracing::info!(%master, epoch = %view.epoch, "replica of the group");
+        tracing::info!(%master, epoch = %view.epoch, "this broker is now a replica in its group");
     }
 }

@@ -65,9 +65,12 @@ async fn run(core: Arc<Core>, replication: Arc<Replication>, listener: TcpListen
                         to_replica::serve(Arc::clone(&core), Arc::clone(&replication), (stream, peer), link);
                     replication.keep_link(link, tasks.spawn(serving));
                 }
-                Ok((_, peer)) => tracing::warn!(%peer, "closed: too many links of replicas"),
+                Ok((_, peer)) => tracing::warn!(
+                    %peer,
+                    "closed a replication connection: too many are open"
+                ),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept replicas");
+                    tracing::warn!(%error, "cannot accept a replication connection");
                     sleep(ACCEPT_REST).await;
                 }
             },
@@ -76,7 +79,7 @@ async fn run(core: Arc<Core>, replication: Arc<Replication>, listener: TcpListen
             () = sleep_until(pace.next), if Instant::now() < pace.next => {}
             Some(ended) = tasks.join_next() => {
                 if let Err(error) = ended && error.is_panic() {
-                    tracing::error!(%error, "a link panicked");
+                    tracing::error!(%error, "a replication connection panicked");
                 }
             }
         }
@@ -175,7 +178,7 @@ fn note_whole(core: &Core, replication: &Replication) {
                 replication.state().may_lack = false;
                 replication.beat.notify_one();
             }
-            Err(error) => tracing::warn!(%error, "cannot note that the log is whole again"),
+            Err(error) => tracing::warn!(%error, "cannot record that the log is complete again"),
         }
     }
 }

@@ -33,7 +33,8 @@ impl Class {
 
 fn dangers(standing: Option<&Standing>) -> Vec<(Class, String)> {
     let Some(standing) = standing else {
-        let alone = "no other broker has this one's messages: clients wait until it is back";
+        let alone =
+            "no other broker has this broker's messages: clients must wait until it is back";
         return vec![(Class::StructurallyUnsafe, alone.to_owned())];
     };
     let mut found = Vec::new();
@@ -55,7 +56,7 @@ fn dangers(standing: Option<&Standing>) -> Vec<(Class, String)> {
         };
         add(
             class,
-            format!("{left} of {least} brokers in sync would be left"),
+            format!("only {left} of the required {least} brokers would remain in sync"),
         );
     }
     match standing.role {
@@ -68,7 +69,7 @@ fn dangers(standing: Option<&Standing>) -> Vec<(Class, String)> {
             }
             if let Some(lag) = best.filter(|lag| *lag > 0 && standing.rule == AckRule::Async) {
                 let reason =
-                    format!("the nearest replica lacks {lag} bytes that were acknowledged");
+                    format!("the most up-to-date replica is missing {lag} acknowledged bytes");
                 add(Class::WouldLoseAckedData, reason);
             }
         }
@@ -76,13 +77,13 @@ fn dangers(standing: Option<&Standing>) -> Vec<(Class, String)> {
         "replica" => add(
             Class::Recovering,
             format!(
-                "this replica is not in sync, {} bytes behind",
+                "this replica is not in sync; it is {} bytes behind",
                 standing.behind
             ),
         ),
         _ => add(
             Class::Recovering,
-            "no controller has said yet what this broker is".to_owned(),
+            "the controllers have not assigned a role to this broker yet; try again".to_owned(),
         ),
     }
     found

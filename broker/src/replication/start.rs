@@ -126,7 +126,7 @@ impl Running {
         let leaving = Arc::clone(core);
         let handed = tokio::task::spawn_blocking(move || hand_over(&leaving)).await;
         if let Err(error) = handed {
-            tracing::error!(%error, "the group was not handed over in order");
+            tracing::error!(%error, "cannot hand over the master role before shutdown");
         }
         replication.stop();
         if replication.hears_controllers() {
@@ -152,7 +152,7 @@ fn hand_over(core: &Core) {
     let until = Instant::now() + HAND_OVER_MAX;
     while replication.acknowledged() < end && replication.admits() {
         if Instant::now() > until {
-            tracing::warn!("replicas do not have the whole log of the master that leaves");
+            tracing::warn!("shutting down before the replicas have copied this master's whole log");
             return;
         }
         std::thread::park_timeout(LOOK_EVERY);

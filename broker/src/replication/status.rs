@@ -175,11 +175,15 @@ impl Replication {
         let state = self.state();
         let now = self.now();
         match &state.role {
-            Role::Nobody => Err("no controller has said yet what this broker is".to_owned()),
+            Role::Nobody => Err(
+                "the controllers have not assigned a role to this broker yet; try again".to_owned(),
+            ),
             Role::Master(master) => master.admit(now).map_err(|reason| reason.to_string()),
             Role::Replica(replica) if replica.is_streaming() => Ok(()),
             Role::Replica(_) if self.is_excluded() => Err(EXCLUDED.to_owned()),
-            Role::Replica(_) => Err("this replica gets nothing from its master".to_owned()),
+            Role::Replica(_) => {
+                Err("this replica is not receiving data from its master".to_owned())
+            }
         }
     }
 

@@ -44,27 +44,27 @@ const READ_BYTES: usize = 256 * 1024;
 /// Why a link ended.
 #[derive(Debug, thiserror::Error)]
 enum End {
-    #[error("the master closed the link")]
+    #[error("the master closed the connection")]
     Closed,
-    #[error("the master does not answer")]
+    #[error("the master does not respond")]
     Silent,
-    #[error("another master is followed")]
+    #[error("this replica now follows another master")]
     Other,
-    #[error("the log was given up")]
+    #[error("the local log was discarded")]
     GivenUp,
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("the master cannot be asked for its port: {0}")]
+    #[error("cannot query the master's replication port: {0}")]
     Ask(#[from] CallError),
-    #[error("the master told no port for replicas")]
+    #[error("the master did not report a replication port")]
     NoPort,
-    #[error("not our protocol: {0}")]
+    #[error("replication protocol error: {0}")]
     Protocol(#[from] HaError),
     #[error(transparent)]
     Follow(#[from] FollowError),
     #[error("the master's epochs are out of order: {0}")]
     Order(#[from] EpochOrderError),
-    #[error("the master's log was not taken: {0}")]
+    #[error("cannot append the master's data: {0}")]
     Append(#[from] AppendPartError),
     #[error(transparent)]
     Cut(#[from] CutError),
@@ -97,12 +97,12 @@ pub(super) async fn follow(core: Arc<Core>, replication: Arc<Replication>, id: L
         | End::Io(_)
         | End::Ask(_)
         | End::NoPort => {
-            tracing::debug!(reason = %end, "link to the master ended");
+            tracing::debug!(reason = %end, "the replication connection to the master ended");
         }
         End::Follow(FollowError::NoCommonHistory) => {
             tracing::error!(
-                "this broker's log and the master's have nothing in common: it belongs to another \
-                 group. Empty the store's folder to copy the master's log"
+                "this broker's log and the master's have nothing in common, so the store belongs \
+                 to another group. Empty the store folder to copy the master's log"
             );
         }
         End::Follow(FollowError::Ahead { .. }) => {
@@ -113,14 +113,17 @@ pub(super) async fn follow(core: Arc<Core>, replication: Arc<Replication>, id: L
         }
         End::Append(_) | End::Cut(_) | End::Persist(_) => {
             // What the machine knows of the disk may be wrong now.
-            tracing::error!(reason = %end, "link to the master ended, begins anew");
+            tracing::error!(
+                reason = %end,
+                "the replication connection to the master failed; reconnecting"
+            );
             if let End::Persist(error) = &end {
                 core.write_health.note(error);
             }
             replication.begin_anew();
         }
         End::Protocol(_) | End::Follow(_) | End::Order(_) => {
-            tracing::warn!(reason = %end, "link to the master ended");
+            tracing::warn!(reason = %end, "the replication connection to the master ended");
         }
     }
 }
@@ -185,7 +188,7 @@ async fn run(core: &Core, replication: &Replication, id: LinkId) -> Result<Never
     if linked != Some(true) {
         return Err(End::Other);
     }
-    tracing::info!(master = %address, %epoch, "linked to the master");
+    tracing::info!(master = %address, %epoch, "connected to the master");
     let mut link = Link {
         core,
         replication,
@@ -408,7 +411,12 @@ impl Link<'_> {
             }
             Ok(_) => {}
             Err(error) if to < confirmed => return Err(CutError::Io(error).into()),
-            Err(error) => tracing::warn!(%error, "the unconfirmed end of the log was not saved"),
+            Err(error) => {
+                tracing::warn!(
+                    %error,
+                    "cannot save the unconfirmed end of the log before truncating it"
+                );
+            }
         }
         Ok(())
     }
@@ -440,7 +448,10 @@ impl Link<'_> {
                     in_doubt,
                 } => {
                     let end = store.log_bounds().end;
-                    tracing::info!(%to, %end, loses_confirmed, "cuts what the master does not have");
+                    tracing::info!(
+                        %to, %end, loses_confirmed,
+                        "truncating data that the master does not have"
+                    );
                     self.save_tail(to)?;
                     if in_doubt {
                         store.set_lacking().map_err(CutError::Io)?;

@@ -49,21 +49,21 @@ const COLD_BYTES: u64 = 256 << 20;
 /// Why a link ended.
 #[derive(Debug, thiserror::Error)]
 enum End {
-    #[error("the replica closed the link")]
+    #[error("the replica closed the connection")]
     Closed,
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("not our protocol: {0}")]
+    #[error("replication protocol error: {0}")]
     Protocol(#[from] HaError),
-    #[error("no greeting in time")]
+    #[error("timed out waiting for the handshake")]
     Silent,
-    #[error("a greeting of another kind or length")]
+    #[error("the handshake has an unexpected type or length")]
     Greeting,
-    #[error("it is of group {0}")]
+    #[error("the replica belongs to group {0}")]
     OtherGroup(String),
-    #[error("its log belongs to another history")]
+    #[error("the replica's log has a different history")]
     OtherHistory,
-    #[error("broker {0} does not call from its registered address")]
+    #[error("broker {0} did not connect from its registered address")]
     Address(BrokerId),
     #[error("this broker is not master")]
     NotMaster,
@@ -105,7 +105,7 @@ pub(super) async fn serve(
     };
     let ended = match link.greet(peer.ip()).await {
         Ok(broker) => {
-            tracing::info!(%broker, %peer, "replica linked");
+            tracing::info!(%broker, %peer, "replica connected");
             link.stream().await
         }
         Err(end) => Err(end),
@@ -113,25 +113,25 @@ pub(super) async fn serve(
     match ended {
         Ok(()) => {}
         Err(End::Closed | End::NotMaster | End::Refused(LinkRefused::OldEpoch(_))) => {
-            tracing::debug!(%peer, "replica unlinked");
+            tracing::debug!(%peer, "replica disconnected");
         }
         Err(end @ End::Refused(LinkRefused::Stranger(_))) => {
             // It may have registered a moment ago.
             link.replication.ask_members.notify_one();
-            tracing::warn!(%peer, reason = %end, "link of a replica refused");
+            tracing::warn!(%peer, reason = %end, "refused a replication connection");
         }
         Err(end @ End::Refused(LinkRefused::NewerEpoch(_))) => {
             link.replication.beat.notify_one();
-            tracing::warn!(%peer, reason = %end, "link of a replica closed");
+            tracing::warn!(%peer, reason = %end, "closed a replication connection");
         }
         Err(End::Refused(end @ LinkRefused::Deleted { .. })) => {
             tracing::error!(%peer, reason = %end,
-                "a replica is too far behind: it copies the log anew when its own has expired \
-                 (a Java broker does not), or when its store's folder is emptied");
+                "a replica is too far behind to catch up: it copies the whole log once its own \
+                 has expired (a Java broker does not) or its store folder is emptied");
             sleep(REST).await;
         }
         Err(end) => {
-            tracing::warn!(%peer, reason = %end, "link of a replica closed");
+            tracing::warn!(%peer, reason = %end, "closed a replication connection");
             sleep(REST).await;
         }
     }

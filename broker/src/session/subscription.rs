@@ -20,7 +20,10 @@ pub(crate) enum TagFilter {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TagExpressionError {
     /// Bars alone.
-    #[error("the consumer's subscription can not be parsed: no tag between the bars")]
+    #[error(
+        "the consumer's subscription cannot be parsed: the expression has no tag between the || \
+         separators"
+    )]
     NoTag,
     /// More than is kept for a reader.
     #[error("the consumer's subscription has more than {BYTES_MAX} bytes or {TAGS_MAX} tags")]

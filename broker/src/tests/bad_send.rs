@@ -206,7 +206,7 @@ async fn a_batch_whose_delay_levels_delay_nothing_is_taken() {
     let batch = batch_of(&[("a", "DELAY\u{1}0\u{2}"), ("b", "DELAY\u{1}-1\u{2}")]);
     ok(send_batch(&broker, "T", batch).await);
     let batch = batch_of(&[("c", ""), ("d", "DELAY\u{1}x\u{2}")]);
-    refused(&send_batch(&broker, "T", batch).await, 13, "no number");
+    refused(&send_batch(&broker, "T", batch).await, 13, "not a number");
     assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["a", "b"]);
 }
 

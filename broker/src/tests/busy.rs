@@ -93,7 +93,7 @@ async fn no_send_is_taken_before_the_configured_time() {
     let broker = TestBroker::start_with(&settings).await;
     broker.topic("T", 1).await;
     let answer = broker.send_as(&send_header(("T", 0)), "x").await;
-    refused(&answer, response_code::SYSTEM_ERROR, "configured time");
+    refused(&answer, response_code::SYSTEM_ERROR, "until the time set");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -48,7 +48,7 @@ async fn pops_outside_their_bounds_are_refused_by_name() {
         poll: 1000,
         ..ASK
     };
-    refused(&pop(old).await, 210, "on its way");
+    refused(&pop(old).await, 210, "had elapsed");
     let body = format!(r#"{{"groupName":"{GROUP}","consumeEnable":false}}"#);
     ok(broker
         .ask_body(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, body)
@@ -146,7 +146,7 @@ async fn forged_foreign_truncated_and_old_handles_ack_nothing() {
     let answer = broker
         .ack_as(message, |header| header.offset = wrapped)
         .await;
-    refused(&answer, 208, "not within");
+    refused(&answer, 208, "not between");
     for offset in [-1, i64::MIN, i64::MAX, 5] {
         let answer = broker
             .ack_as(message, |header| header.offset = offset)
@@ -263,7 +263,7 @@ async fn changes_of_what_is_not_in_flight_are_refused() {
     message.offset = 1;
     ok(broker.ack_of(&message).await);
     let (answer, _) = broker.change(&message, 10_000).await;
-    refused(&answer, 208, "not within");
+    refused(&answer, 208, "not between");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

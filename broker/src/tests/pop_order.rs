@@ -44,7 +44,7 @@ async fn nothing_behind_a_batch_comes_before_all_of_it_is_acked() {
     ok(broker.ack_of(&first.messages[2]).await);
     let mut strange = next.messages[0].clone();
     strange.offset = 4;
-    refused(&broker.ack_of(&strange).await, 13, "none of the messages");
+    refused(&broker.ack_of(&strange).await, 13, "not in flight");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

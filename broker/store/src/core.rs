@@ -245,7 +245,10 @@ impl Core {
     /// The log met a full disk: refuse until the preparer finds room.
     pub(crate) fn note_full(&self) {
         if self.set_refusal(NO_SPACE, true) {
-            tracing::warn!(root = %self.options.root.display(), "disk full: appends are refused");
+            tracing::warn!(
+                root = %self.options.root.display(),
+                "the disk is full; refusing new messages until space is available"
+            );
         }
     }
 
@@ -253,7 +256,7 @@ impl Core {
     pub(crate) fn poison(&self, reason: &str) {
         let _ = self.poison.set(reason.to_string());
         if self.set_refusal(POISONED, true) {
-            tracing::error!(reason, "store poisoned: appends are refused");
+            tracing::error!(reason, "the store has failed; refusing new messages");
             self.listener.poisoned(reason);
         }
     }
@@ -299,7 +302,7 @@ impl Core {
         };
         let writer = segment
             .writer()
-            .ok_or_else(|| io::Error::other("the next log file has a writer already"))?;
+            .ok_or_else(|| io::Error::other("the next log file already has a writer"))?;
         self.chain.push(Arc::clone(&segment));
         Ok((segment, writer))
     }
@@ -333,7 +336,7 @@ impl Core {
             return Ok(());
         }
         if self.refuses(POISONED) {
-            return Err(io::Error::other("the store is poisoned"));
+            return Err(io::Error::other("the store has failed"));
         }
         if let Err(error) = self.sync_range(from, target) {
             // After a failed sync the kernel may drop the pages: trying again would lie.

@@ -14,7 +14,10 @@ pub enum OpenError {
     #[error("the store folder {0} is in use by another process")]
     InUse(PathBuf),
     /// A log file does not have the configured size.
-    #[error("log file {path} has {found} bytes, mappedFileSizeCommitLog is {configured}")]
+    #[error(
+        "log file {path} has {found} bytes, but mappedFileSizeCommitLog is {configured}; set the \
+         key to the size of the existing files"
+    )]
     SegmentSize {
         /// The file.
         path: PathBuf,
@@ -24,7 +27,7 @@ pub enum OpenError {
         configured: u64,
     },
     /// Log files do not follow each other.
-    #[error("log file {path} starts at {found}, the one before ends at {expected}")]
+    #[error("log file {path} starts at offset {found}, but the previous file ends at {expected}")]
     Gap {
         /// The file.
         path: PathBuf,
@@ -82,13 +85,13 @@ pub enum ErrorClass {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// The topic's name does not fit a record or folder.
-    #[error("topic name is not storable: {0}")]
+    #[error("the topic name cannot be stored: {0}")]
     Topic(rmq_types::NameError),
     /// Queue ids end at 65,535.
     #[error("queue id {0} is out of range")]
     QueueId(u32),
     /// The body is longer than `maxMessageSize`.
-    #[error("message body of {bytes} bytes, at most {max} are taken")]
+    #[error("the message body has {bytes} bytes; the limit is {max}")]
     BodyTooLong {
         /// Its length.
         bytes: usize,
@@ -96,7 +99,7 @@ pub enum AppendError {
         max: usize,
     },
     /// The properties text is longer than 32,767 bytes.
-    #[error("message properties of {bytes} bytes, at most {max} are taken")]
+    #[error("the message properties have {bytes} bytes; the limit is {max}")]
     PropertiesTooLong {
         /// Its length.
         bytes: usize,
@@ -104,10 +107,10 @@ pub enum AppendError {
         max: usize,
     },
     /// The properties text ends in a zero byte, which would look like a torn write.
-    #[error("message properties end in a zero byte")]
+    #[error("the message properties end in a zero byte")]
     PropertiesTorn,
     /// The record does not fit a log file.
-    #[error("record of {bytes} bytes does not fit a log file of {segment}")]
+    #[error("a record of {bytes} bytes does not fit into a log file of {segment} bytes")]
     RecordTooLong {
         /// Its length.
         bytes: usize,
@@ -119,15 +122,15 @@ pub enum AppendError {
     TopicDeleted,
     /// The disk is full, or fuller than allowed.
     #[error(
-        "the store's disk is full, or fuller than diskSpaceWarningLevelRatio allows; sends are taken \
-         again once there is room"
+        "the store's disk is full, or fuller than diskSpaceWarningLevelRatio allows; sends are \
+         accepted again once space is available"
     )]
     DiskFull,
     /// The file system failed to give room for another reason.
     #[error("the store cannot allocate log space: {0}")]
     Allocate(String),
     /// A flush failed earlier: nothing is taken until the store is opened again.
-    #[error("the store is broken: {0}")]
+    #[error("the store has failed: {0}")]
     Poisoned(String),
     /// Another append took longer than the caller would wait.
     #[error("the store was busy with another append for {waited:?}")]
@@ -136,10 +139,10 @@ pub enum AppendError {
         waited: Duration,
     },
     /// The end of the log is being cut, to follow another master.
-    #[error("the end of the store's log is being cut")]
+    #[error("the commit log is being truncated; try again")]
     Cutting,
     /// Messages come from a master only.
-    #[error("the store takes messages from a master only")]
+    #[error("the store belongs to a replica and accepts data only from its master")]
     Closed,
     /// The store was shut down.
     #[error("the store is shut down")]
@@ -179,10 +182,10 @@ impl AppendError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadAtError {
     /// Below the first or above the last byte.
-    #[error("no record at {0}: outside the log")]
+    #[error("offset {0} is outside the commit log")]
     Outside(CommitLogOffset),
     /// The bytes there are no start of a record.
-    #[error("no record starts at {0}")]
+    #[error("no record starts at offset {0}")]
     NoRecord(CommitLogOffset),
     /// The record there fails its checksums.
     #[error("the commit log is damaged at {0}; `rocketmq admin verify` shows and repairs damage")]
@@ -193,10 +196,10 @@ pub enum ReadAtError {
 #[derive(Debug, thiserror::Error)]
 pub enum RepairError {
     /// No damaged range begins there: it was repaired, truncated or deleted meanwhile.
-    #[error("no damaged range begins at {0}")]
+    #[error("no damaged range starts at offset {0}")]
     NotDamaged(CommitLogOffset),
     /// The new bytes are not the record that stood there. Another member may have a better copy.
-    #[error("the copy has no sound record for offset {0}")]
+    #[error("the copy has no valid record at offset {0}")]
     BadCopy(CommitLogOffset),
     /// The store is poisoned or shut down.
     #[error(transparent)]
@@ -211,7 +214,7 @@ pub enum RepairError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendPartError {
     /// They do not follow the end of the log.
-    #[error("bytes at {at} do not follow the end of the log at {end}")]
+    #[error("data for offset {at} does not follow the end of the log at {end}")]
     NotAtEnd {
         /// Where they belong.
         at: CommitLogOffset,
@@ -220,7 +223,10 @@ pub enum AppendPartError {
     },
     /// There is no sound record: it was damaged at the master or on the way, or the master's log files
     /// have another length than ours.
-    #[error("the master's bytes at {0} are no record that fits here")]
+    #[error(
+        "the master's data at offset {0} is not a valid record for this log; it is damaged, or \
+         mappedFileSizeCommitLog differs"
+    )]
     NoRecord(CommitLogOffset),
     /// The store takes nothing now.
     #[error(transparent)]
@@ -231,7 +237,7 @@ pub enum AppendPartError {
 #[derive(Debug, thiserror::Error)]
 pub enum CutError {
     /// Below the first or behind the last byte.
-    #[error("the log cannot be cut to {to}: it reaches from {min} to {end}")]
+    #[error("cannot truncate the log to offset {to}: it spans {min} to {end}")]
     Outside {
         /// The wanted end.
         to: CommitLogOffset,
@@ -241,12 +247,12 @@ pub enum CutError {
         end: CommitLogOffset,
     },
     /// The log holds no readable record there, so it cannot be told where one ends.
-    #[error("the log is damaged before {0} and cannot be cut there")]
+    #[error("the log is damaged before offset {0} and cannot be truncated there")]
     Damaged(CommitLogOffset),
     /// The store is poisoned or shut down.
     #[error(transparent)]
     Store(#[from] AppendError),
     /// The file system refused. If anything was cut, the store is poisoned: the next start ends the cut.
-    #[error("cannot cut the log: {0}")]
+    #[error("cannot truncate the log: {0}")]
     Io(#[from] io::Error),
 }

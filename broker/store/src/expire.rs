@@ -64,14 +64,17 @@ pub(crate) fn run(core: &Core, manual: bool) -> Cleaned {
         if let Err(error) = prepare(core, &mut rounds, end)
             && !(at_once && is_full(&error))
         {
-            tracing::warn!(%error, "old log files stay until queues and checkpoint are written");
+            tracing::warn!(
+                %error,
+                "keeping old log files until the consume queues and the checkpoint can be written"
+            );
             break;
         }
         match core.chain.remove_first() {
             Ok(true) => cleaned.log_files += 1,
             Ok(false) => break,
             Err(error) => {
-                tracing::warn!(%error, path = %path.display(), "cannot delete log file");
+                tracing::warn!(%error, path = %path.display(), "cannot delete a log file");
                 break;
             }
         }
@@ -92,7 +95,7 @@ pub(crate) fn run(core: &Core, manual: bool) -> Cleaned {
         // The next start must not miss the files that are gone now. A failure is an I/O fault.
         let _ = upkeep::write_queues_in(core, &mut rounds);
         if let Err(error) = lock(&core.tombstones).forget_below(min) {
-            tracing::warn!(%error, "cannot shorten the list of deleted topics");
+            tracing::warn!(%error, "cannot prune the list of deleted topics");
         }
         upkeep::check_disk(core);
     }
@@ -142,7 +145,10 @@ fn trim_queues(core: &Core, log_min: u64) -> usize {
             match core.table.with_io(|| files.delete(queue.name(), *base)) {
                 Ok(()) => deleted += 1,
                 Err(error) => {
-                    tracing::warn!(%error, topic = %queue.topic, "cannot delete queue file");
+                    tracing::warn!(
+                        %error, topic = %queue.topic,
+                        "cannot delete a consume queue file"
+                    );
                 }
             }
         }

@@ -142,7 +142,7 @@ fn check_folder(core: &Core) -> io::Result<()> {
     let found = fs::metadata(&last.path).map_err(|error| named(&last.path, error))?;
     let open = last.region.metadata()?;
     if (found.dev(), found.ino()) != (open.dev(), open.ino()) {
-        let replaced = io::Error::other("replaced while in use; restart the broker");
+        let replaced = io::Error::other("the file was replaced while in use; restart the broker");
         return Err(named(&last.path, replaced));
     }
     Ok(())

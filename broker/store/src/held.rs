@@ -70,7 +70,7 @@ fn begin(core: &Core, to: u64) {
         Ok(boundary) => boundary.at,
         Err(error) => {
             // Without the nearest record, arrivals are told from the beginning of its file on.
-            tracing::warn!(%error, "queue unreadable");
+            tracing::warn!(%error, "cannot read a consume queue");
             core.chain.find(to).map_or(0, |segment| segment.base)
         }
     };

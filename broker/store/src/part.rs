@@ -238,7 +238,7 @@ impl Taking<'_> {
             let replayed = table.with_io(|| queue.replay(&table.files, index, unit, true));
             replayed.map_err(|error| {
                 // The record is in the log: only recovery can give it its entry now.
-                let reason = format!("cannot begin a consume queue: {error}");
+                let reason = format!("cannot start a consume queue: {error}");
                 self.core.poison(&reason);
                 AppendError::Poisoned(reason)
             })?;

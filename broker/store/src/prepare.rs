@@ -75,7 +75,7 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
         }
         core.health.clear(Source::Log);
         if core.set_refusal(NO_SPACE, false) {
-            tracing::info!("disk has room again: appends are taken");
+            tracing::info!("disk space is available again; accepting new messages");
         }
         released.advance(core);
         thread::park_timeout(Duration::from_secs(1));

@@ -228,7 +228,11 @@ fn save(core: &Core, from: u64, confirmed: u64) -> io::Result<Option<SavedTail>>
             )));
         }
         let from = range.start;
-        tracing::warn!(from, to = end, "no room to save these unconfirmed records");
+        tracing::warn!(
+            from,
+            to = end,
+            "not enough space to save these unconfirmed records"
+        );
         Ok(false)
     })?;
     if tail.messages == 0 {
@@ -260,7 +264,10 @@ fn evict(dir: &Path, tails: &[(SavedTail, u32)], bytes: u64) -> io::Result<()> {
         if used <= bytes && count < TAILS_MAX {
             break;
         }
-        tracing::warn!(id = old.id, "deleting an unconfirmed saved tail for room");
+        tracing::warn!(
+            id = old.id,
+            "deleting an unconfirmed saved tail to free space"
+        );
         fs::remove_file(dir.join(file_name(old.id)))?;
         (used, count) = (used - old.bytes, count - 1);
     }
@@ -295,7 +302,7 @@ fn read(file: &File, from: u64, max_bytes: usize) -> io::Result<Vec<u8>> {
                 records.extend(bytes);
             }
             None if records.is_empty() => {
-                let reason = format!("no sound record starts at byte {from} of the saved tail");
+                let reason = format!("no valid record starts at byte {from} of the saved tail");
                 return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
             }
             _ => break,

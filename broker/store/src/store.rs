@@ -471,7 +471,7 @@ impl MessageStore {
         threads.stop();
         if core.refuses(POISONED) {
             return Err(std::io::Error::other(
-                "the store is poisoned: left for recovery",
+                "the store has failed; it will be recovered at the next start",
             ));
         }
         core.flush_log()?;

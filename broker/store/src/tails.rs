@@ -70,7 +70,10 @@ impl Tails {
     pub(crate) fn save_if_room(&self, root: &Path) -> io::Result<()> {
         match self.save(root) {
             Err(error) if is_full(&error) => {
-                tracing::warn!(%error, "no room to note where queues end");
+                tracing::warn!(
+                    %error,
+                    "not enough disk space to record the end offsets of the queues"
+                );
                 Self::forget_behind(root, self.log_end)
             }
             saved => saved,

@@ -15,14 +15,14 @@ fn count(number: usize, noun: &str) -> String {
 impl fmt::Display for RecoveryReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let stopped = if self.clean {
-            "after an orderly stop"
+            "after a clean shutdown"
         } else {
             "after a crash"
         };
         write!(
             f,
             "{} and {} {stopped}, {} MiB of log from offset {} to {}; {} records ({} MiB) were \
-             checked and {} queue entries made again",
+             checked and {} queue entries rebuilt",
             count(self.topics, "topic"),
             count(self.queues, "queue"),
             self.log_end.saturating_sub(self.log_min) / MIB,
@@ -33,11 +33,14 @@ impl fmt::Display for RecoveryReport {
             self.rebuilt_entries,
         )?;
         if self.torn_tail {
-            f.write_str("; a record that was cut short at the end was removed")?;
+            f.write_str("; an incomplete record at the end was removed")?;
         }
         if !self.damaged.is_empty() {
             let damaged = count(self.damaged.len(), "damaged part");
-            write!(f, "; {damaged} of the log cannot be read and stay")?;
+            write!(
+                f,
+                "; {damaged} of the log cannot be read and will be left in place"
+            )?;
         }
         for (from, to) in &self.lost {
             write!(f, "; the log has lost its bytes from offset {from} to {to}")?;
@@ -72,14 +75,16 @@ mod tests {
         };
         assert_eq!(
             report.to_string(),
-            "1 topic and 8 queues after an orderly stop, 3 MiB of log from offset 0 to 3145728; \
-             1000 records (1 MiB) were checked and 2 queue entries made again"
+            "1 topic and 8 queues after a clean shutdown, 3 MiB of log from offset 0 to 3145728; \
+             1000 records (1 MiB) were checked and 2 queue entries rebuilt"
         );
         report.clean = false;
         report.torn_tail = true;
         report.damaged.push((0, 10));
         let said = report.to_string();
-        assert!(said.contains("after a crash") && said.contains("cut short"));
-        assert!(said.ends_with("1 damaged part of the log cannot be read and stay"));
+        assert!(said.contains("after a crash") && said.contains("incomplete record"));
+        assert!(
+            said.ends_with("1 damaged part of the log cannot be read and will be left in place")
+        );
     }
 }

@@ -165,7 +165,7 @@ pub(crate) fn set(
         check(name, *form, value)?;
         if key == RESTART_WAIT_KEY && !state.fencing {
             return Err(Refusal::ConfigInvalid(format!(
-                "{key} can be set once every controller is upgraded"
+                "{key} can be set only after every controller is upgraded"
             )));
         }
         wanted.insert(key.clone(), value.clone());

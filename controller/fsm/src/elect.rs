@@ -97,7 +97,7 @@ pub fn decide(group: &BrokerGroup, election: &Election) -> Result<Decision, Refu
     match election.trigger {
         Trigger::Leader if group.master.is_some() => Ok(Decision::Clear),
         _ => Err(Refusal::ElectionFailed(
-            "no living member of the SyncStateSet is known to hold every acknowledged message",
+            "no live member of the SyncStateSet is known to hold every acknowledged message",
         )),
     }
 }
@@ -127,7 +127,7 @@ fn master_stays(
         MasterStanding::Holding | MasterStanding::Released if wanted => Ok(Some(Decision::Stay)),
         MasterStanding::Lost | MasterStanding::Released => Ok(None),
         MasterStanding::Holding => Err(Refusal::ElectionFailed(
-            "the present master still holds its lease",
+            "the current master still holds its lease",
         )),
     }
 }
@@ -135,7 +135,9 @@ fn master_stays(
 /// The first election of a group: the broker that asks, unless another one is known to have more.
 fn first(group: &BrokerGroup, election: &Election) -> Result<Decision, Refusal> {
     let (Trigger::Broker(asker) | Trigger::Designated(asker)) = election.trigger else {
-        return Err(Refusal::ElectionFailed("no broker asked to be the first"));
+        return Err(Refusal::ElectionFailed(
+            "no broker has requested the group's first election",
+        ));
     };
     let living = living(group, election, |_, _| true);
     if let Some(guard) = election.guard
@@ -268,7 +270,7 @@ pub(crate) fn elect(state: &mut State, election: &Election) -> Result<Outcome, R
         Decision::Elect { winner, unclean } => (Some(winner), unclean),
         Decision::Clear => (None, false),
     };
-    let used_up = Refusal::ElectionFailed("no epoch is left");
+    let used_up = Refusal::ElectionFailed("the epoch counter is exhausted");
     let step = if unclean && group.log.rebuilding {
         EPOCHS_SKIPPED
     } else {

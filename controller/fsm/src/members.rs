@@ -104,7 +104,7 @@ pub(crate) fn clean(state: &mut State, command: &CleanBrokerData) -> Result<Outc
             }
         }
         Clean::Group if group.master.is_some() => {
-            return Err(Refusal::CleanInvalid("the group has a master"));
+            return Err(Refusal::CleanInvalid("the group still has a master"));
         }
         Clean::Group | Clean::GroupEvenAlive => {}
     }
@@ -123,10 +123,12 @@ fn clean_ids(
     alive: &BTreeSet<BrokerId>,
 ) -> Result<(), Refusal> {
     if ids.is_empty() {
-        return Err(Refusal::CleanInvalid("no ids"));
+        return Err(Refusal::CleanInvalid("no broker ids were given"));
     }
     if ids.iter().any(|id| alive.contains(id)) {
-        return Err(Refusal::CleanInvalid("a broker to be cleaned is alive"));
+        return Err(Refusal::CleanInvalid(
+            "a broker to be removed is still alive; stop it first",
+        ));
     }
     if group.replicas.keys().all(|id| ids.contains(id)) {
         // With its last broker the group goes.
@@ -135,7 +137,8 @@ fn clean_ids(
     }
     if group.master.is_some() && ids.iter().any(|id| group.set.contains(id)) {
         return Err(Refusal::CleanInvalid(
-            "a broker to be cleaned is in the SyncStateSet, which the master shrinks first",
+            "a broker to be removed is in the SyncStateSet; wait until the master has removed it \
+             from the set",
         ));
     }
     // Without a master: those who stay must still be able to prove that nothing is missing.
@@ -155,7 +158,7 @@ fn clean_ids(
     let too_few = |left: &Electorate| left.members.len() < left.needed;
     if empty || left.as_ref().is_some_and(too_few) {
         return Err(Refusal::CleanInvalid(
-            "those who stay could not prove that they hold every acknowledged message",
+            "the remaining brokers could not prove that they hold every acknowledged message",
         ));
     }
     group.unsettled = left;

@@ -142,13 +142,17 @@ impl Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotRegistered => f.write_str("the broker is not registered here"),
+            Self::NotRegistered => f.write_str("the broker is not registered with the controllers"),
             Self::BrokerIdInvalid { next } => {
-                write!(f, "the broker id cannot be taken, apply for {next}")
+                write!(f, "the broker id is not available; apply for id {next}")
             }
             Self::TooMany(what) => write!(f, "too many {what}"),
-            Self::FencedMasterEpoch { current } => write!(f, "the master epoch is {current}"),
-            Self::FencedSetEpoch { current } => write!(f, "the SyncStateSet epoch is {current}"),
+            Self::FencedMasterEpoch { current } => {
+                write!(f, "the current master epoch is {current}")
+            }
+            Self::FencedSetEpoch { current } => {
+                write!(f, "the current SyncStateSet epoch is {current}")
+            }
             Self::InvalidMaster => f.write_str("the sender is not the master"),
             Self::InvalidReplica(id) => write!(f, "broker {id} is not registered"),
             Self::NotAlive(id) => write!(f, "broker {id} is not alive"),

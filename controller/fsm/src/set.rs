@@ -16,7 +16,9 @@ pub(crate) fn alter(state: &mut State, command: &AlterSyncStateSet) -> Result<Ou
     let group = state.groups.get_mut(&command.group);
     let group = group.ok_or(Refusal::SetUnalterable("the group is not known"))?;
     if command.set == group.set && !command.renew {
-        return Err(Refusal::SetUnalterable("the set is the present one"));
+        return Err(Refusal::SetUnalterable(
+            "the proposed SyncStateSet equals the current one",
+        ));
     }
     in_force(
         group,
@@ -32,16 +34,22 @@ pub(crate) fn alter(state: &mut State, command: &AlterSyncStateSet) -> Result<Ou
         return Err(Refusal::NotAlive(*id));
     }
     if command.renew && command.set != group.set {
-        return Err(Refusal::SetUnalterable("a renewed set is the present one"));
+        return Err(Refusal::SetUnalterable(
+            "a renewal must not change the SyncStateSet",
+        ));
     }
     if command.renew && !command.alive.contains(&command.master) {
         return Err(Refusal::NotAlive(command.master));
     }
     if !command.set.contains(&command.master) {
-        return Err(Refusal::SetUnalterable("the master is not in the set"));
+        return Err(Refusal::SetUnalterable(
+            "the proposed SyncStateSet does not contain the master",
+        ));
     }
     let next = group.set_epoch.next();
-    let next = next.ok_or(Refusal::SetUnalterable("no set epoch is left"))?;
+    let next = next.ok_or(Refusal::SetUnalterable(
+        "the SyncStateSet epoch counter is exhausted",
+    ))?;
     group.set.clone_from(&command.set);
     group.set_epoch = next;
     Ok(Outcome::SetAltered {

@@ -52,9 +52,10 @@ impl fmt::Display for SnapshotError {
         match self {
             Self::Version(version) => write!(
                 f,
-                "the snapshot has version {version}, this program reads 1 to {SNAPSHOT_VERSION}"
+                "the snapshot has version {version}, but this binary reads only versions 1 to \
+                 {SNAPSHOT_VERSION}"
             ),
-            Self::Broken(what) => write!(f, "the snapshot's state is broken: {what}"),
+            Self::Broken(what) => write!(f, "the state in the snapshot is inconsistent: {what}"),
         }
     }
 }

@@ -211,7 +211,7 @@ impl State {
         for (name, group) in &self.groups {
             group.check().map_err(|what| format!("{name}: {what}"))?;
             if self.dropped.contains_key(name) {
-                return Err(format!("{name}: present and dropped"));
+                return Err(format!("{name}: the group is both present and dropped"));
             }
         }
         Ok(())
@@ -328,27 +328,27 @@ impl BrokerGroup {
     fn check(&self) -> Result<(), &'static str> {
         let registered = |id: &BrokerId| self.replicas.contains_key(id);
         if self.master.is_some_and(|id| !self.set.contains(&id)) {
-            return Err("the master is outside its set");
+            return Err("the master is not in the SyncStateSet");
         }
         if !self.set.iter().all(registered) {
-            return Err("the set holds a broker that is not registered");
+            return Err("the SyncStateSet contains a broker that is not registered");
         }
         if self.replicas.keys().any(|id| *id >= self.next_id) {
-            return Err("an id was given that is not below the next one");
+            return Err("an assigned broker id is not below the next free id");
         }
         if self.replicas.is_empty() {
-            return Err("a group without brokers");
+            return Err("the group has no brokers");
         }
         if let Some(unsettled) = &self.unsettled {
             if !unsettled.members.iter().all(registered) {
-                return Err("the electorate holds a broker that is not registered");
+                return Err("the electorate contains a broker that is not registered");
             }
             if unsettled.needed > unsettled.members.len() {
-                return Err("the electorate is smaller than what is needed of it");
+                return Err("the electorate is smaller than its required quorum");
             }
         }
         if self.replicas.len() > REPLICAS_MAX || self.history.len() > HISTORY_MAX {
-            return Err("a bound is passed");
+            return Err("the group exceeds the limit on brokers or history entries");
         }
         Ok(())
     }

@@ -42,10 +42,10 @@ pub enum DiskError {
         source: Box<redb::Error>,
     },
     /// Reading or writing failed.
-    #[error("the controller's file: {0}")]
+    #[error("cannot access the controller's data file: {0}")]
     Io(#[source] Box<redb::Error>),
     /// What stands there is not what was written: corruption, or a newer program's.
-    #[error("{what} in the controller's file cannot be read: {source}")]
+    #[error("cannot decode {what} in the controller's data file: {source}")]
     Decode {
         /// The key, or the index of an entry.
         what: String,
@@ -53,7 +53,7 @@ pub enum DiskError {
         source: serde_json::Error,
     },
     /// A value cannot be written: a defect.
-    #[error("{what} cannot be written: {source}")]
+    #[error("cannot encode {what}: {source}")]
     Encode {
         /// The key.
         what: String,

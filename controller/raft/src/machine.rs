@@ -27,7 +27,7 @@ use crate::{
 pub(crate) enum SnapshotUnusable {
     #[error(transparent)]
     Disk(#[from] DiskError),
-    #[error("the snapshot cannot be read: {0}")]
+    #[error("cannot decode the snapshot: {0}")]
     Syntax(#[from] serde_json::Error),
     #[error("{0}")]
     Content(#[from] rmq_controller_fsm::SnapshotError),
@@ -198,7 +198,11 @@ impl RaftSnapshotBuilder<Types> for Builder {
             StorageIOError::write_snapshot(Some(meta.signature()), error)
         })?;
         store(&self.disk, meta.clone(), bytes.clone()).await?;
-        tracing::debug!(id = meta.snapshot_id, bytes = bytes.len(), "snapshot made");
+        tracing::debug!(
+            id = meta.snapshot_id,
+            bytes = bytes.len(),
+            "created a snapshot"
+        );
         Ok(openraft::Snapshot {
             meta,
             snapshot: Box::new(Cursor::new(bytes)),

@@ -39,10 +39,13 @@ pub struct Member {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemberError {
     /// Another controller leads, or none.
-    #[error("this controller does not lead")]
+    #[error("this controller is not the leader")]
     NotLeader,
     /// Ask again: the new one is not ready to vote.
-    #[error("controller {id} has {has} of {end} entries: it votes once it has them, ask again")]
+    #[error(
+        "controller {id} has copied {has} of {end} entries and can vote once it has all of them; \
+         try again"
+    )]
     Copying {
         /// The new one.
         id: NodeId,
@@ -52,7 +55,7 @@ pub enum MemberError {
         end: u64,
     },
     /// The number is taken.
-    #[error("controller {id} is there already, at {address}")]
+    #[error("controller {id} is already a member, at {address}")]
     Taken {
         /// The number.
         id: NodeId,
@@ -60,13 +63,13 @@ pub enum MemberError {
         address: String,
     },
     /// Nobody would be left.
-    #[error("controller {0} is the only one that votes")]
+    #[error("controller {0} is the only voter and cannot be removed")]
     Last(NodeId),
     /// Another change is under way.
-    #[error("another change of the controllers is under way, ask again")]
+    #[error("another change of the controller membership is in progress; try again")]
     Busy,
     /// It may or may not take effect.
-    #[error("it is not known whether the controllers were changed, ask again: {0}")]
+    #[error("the controller membership may or may not have changed; try again: {0}")]
     Unknown(String),
 }
 
@@ -123,7 +126,7 @@ impl Node {
             }
             Some(_) => {}
             None => {
-                tracing::info!(id, address, "a new controller copies the log");
+                tracing::info!(id, address, "a new controller is copying the log");
                 let node = BasicNode::new(address);
                 raft.add_learner(id, node, false).await?;
             }
@@ -134,7 +137,7 @@ impl Node {
         self.await_copy(raft, id).await?;
         let change = ChangeMembers::AddVoterIds([id].into());
         raft.change_membership(change, false).await?;
-        tracing::info!(id, address, "a new controller votes");
+        tracing::info!(id, address, "a new controller became a voter");
         Ok(())
     }
 
@@ -157,7 +160,7 @@ impl Node {
             ChangeMembers::RemoveNodes([id].into())
         };
         raft.change_membership(change, false).await?;
-        tracing::info!(id, "a controller left the group");
+        tracing::info!(id, "a controller left the quorum");
         Ok(())
     }
 

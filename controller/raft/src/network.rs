@@ -38,7 +38,7 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 pub(crate) enum AskError {
     #[error(transparent)]
     Call(#[from] CallError),
-    #[error("controller {peer} refuses: {remark}")]
+    #[error("controller {peer} refused the request: {remark}")]
     Refused { peer: NodeId, remark: String },
     #[error(transparent)]
     Wire(#[from] WireError),
@@ -76,7 +76,9 @@ impl Network {
             match link.ask(RAFT_STANDING, Vec::new(), ANSWER_MAX).await {
                 Ok(standing) if wanted(&standing) => return (peer, standing),
                 Ok(_) => {}
-                Err(error) => tracing::debug!(peer, %error, "asks again how far it is"),
+                Err(error) => {
+                    tracing::debug!(peer, %error, "cannot query a peer's log position; retrying");
+                }
             }
             sleep(ASK_EVERY).await;
         }

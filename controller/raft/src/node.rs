@@ -100,7 +100,10 @@ pub enum OpenError {
         problem: String,
     },
     /// It is another controller's.
-    #[error("{path} belongs to controller {found} of {found_group}, this is {id} of {group}")]
+    #[error(
+        "{path} belongs to controller {found} of {found_group}, but this is controller {id} of \
+         {group}"
+    )]
     Foreign {
         /// The file.
         path: PathBuf,
@@ -128,10 +131,10 @@ pub enum StartError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The consensus stopped; the text is openraft's.
-    #[error("the consensus of the controllers stopped: {0}")]
+    #[error("Raft has stopped: {0}")]
     Fatal(String),
     /// It runs already, or did.
-    #[error("the controller runs already")]
+    #[error("the controller has already been started")]
     Twice,
 }
 
@@ -139,13 +142,13 @@ pub enum StartError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Another controller leads, or none.
-    #[error("this controller does not lead")]
+    #[error("this controller is not the leader")]
     NotLeader,
     /// It may or may not be applied.
-    #[error("it is not known whether the command was applied")]
+    #[error("the command may or may not have been applied")]
     Unknown,
     /// Too many commands are under way; this one was not proposed.
-    #[error("{PROPOSALS_MAX} commands are under way")]
+    #[error("{PROPOSALS_MAX} commands are already in progress; try again")]
     Busy,
 }
 
@@ -270,7 +273,7 @@ impl Node {
                 .collect();
             // An error says that it was done before.
             if let Err(error) = raft.initialize(members).await {
-                tracing::debug!(%error, "the group is there already");
+                tracing::debug!(%error, "the Raft group is already initialized");
             }
         }
         let raft = self.raft.get_or_init(|| raft);
@@ -330,7 +333,11 @@ impl Node {
         match beginning.rights {
             Rights::Full => self.votes.store(true, Ordering::Release),
             Rights::Following(target) => {
-                tracing::warn!(%target, "the disk is empty: no vote before this entry is here");
+                tracing::warn!(
+                    %target,
+                    "this controller's volume is empty; it will not vote until it has copied the \
+                     log up to the target entry"
+                );
             }
         }
         Ok((beginning.rights, beginning.founds))
@@ -401,7 +408,10 @@ impl Node {
                 self.disk.put(STANDING, &rights)?;
                 self.votes.store(true, Ordering::Release);
                 raft.runtime_config().elect(true);
-                tracing::info!(%target, "caught up after the loss of the disk: votes again");
+                tracing::info!(
+                    %target,
+                    "this controller has caught up after losing its data and votes again"
+                );
             }
             if metrics.changed().await.is_err() {
                 self.leadership.send_replace(None);
@@ -550,7 +560,7 @@ impl Node {
         if let Some(raft) = self.raft.get()
             && let Err(error) = raft.shutdown().await
         {
-            tracing::warn!(%error, "the consensus ended badly");
+            tracing::warn!(%error, "Raft did not shut down cleanly");
         }
     }
 }
@@ -573,8 +583,8 @@ enum ServeError {
     Disk(#[from] DiskError),
     #[error("the controller has not started")]
     NotStarted,
-    #[error("the controller lost its disk and does not vote yet")]
+    #[error("the controller lost its data and does not vote yet")]
     NoVote,
-    #[error("{0} is no message between controllers")]
+    #[error("{0} is not a request code used between controllers")]
     Code(i32),
 }

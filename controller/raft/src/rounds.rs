@@ -23,13 +23,13 @@ const ROUND_MAX: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotConfirmed {
     /// It does not lead, or not any more.
-    #[error("this controller does not lead")]
+    #[error("this controller is not the leader")]
     NotLeader,
     /// A majority did not answer in time.
-    #[error("no majority of the controllers answered")]
+    #[error("a majority of the controllers did not respond")]
     NoMajority,
     /// Too many wait.
-    #[error("too many requests wait for a majority")]
+    #[error("too many requests are waiting for a majority; try again")]
     Busy,
 }
 

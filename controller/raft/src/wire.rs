@@ -69,16 +69,19 @@ pub(crate) struct Standing {
 /// Why a message is not taken.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WireError {
-    #[error("the message is for controller {to} of {group}, this is {id} of {own_group}")]
+    #[error(
+        "the message is addressed to controller {to} of {group}, but this is controller {id} of \
+         {own_group}"
+    )]
     Misdirected {
         to: String,
         group: String,
         id: NodeId,
         own_group: String,
     },
-    #[error("the message cannot be read: {0}")]
+    #[error("cannot decode the message: {0}")]
     Body(#[from] serde_json::Error),
-    #[error("the part of a snapshot is cut short")]
+    #[error("the snapshot chunk is truncated")]
     Cut,
 }
 

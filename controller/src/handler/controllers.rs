@@ -59,6 +59,6 @@ pub(super) async fn remove(core: &Core, call: &Call) -> Handled {
 
 async fn within(change: impl Future<Output = Result<(), MemberError>>) -> Result<(), Refusal> {
     let changed = timeout(CHANGE_MAX, change).await;
-    let late = || MemberError::Unknown("no majority decided in time".to_owned());
+    let late = || MemberError::Unknown("a majority did not commit the change in time".to_owned());
     Ok(changed.unwrap_or_else(|_| Err(late()))?)
 }

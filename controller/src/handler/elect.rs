@@ -62,7 +62,9 @@ pub(super) async fn elect(core: &Arc<Core>, call: &Call) -> Handled {
     });
     if !begun {
         let _ = core.still_leading(leadership, |detector, _| detector.decided(&wanted.group));
-        return Err(Refusal::busy(&"too much is under way"));
+        return Err(Refusal::busy(
+            &"too many operations are in progress; try again",
+        ));
     }
     let outcome = match timeout_at(until + super::DECIDE_MAX, receiver).await {
         Ok(Ok(outcome)) => outcome?,
@@ -109,7 +111,7 @@ async fn ask(
             Ok(detector.ask(asking, state, wanted.trigger))
         })?;
         let asked = asked.map_err(|known| {
-            let remark = format!("the master epoch is {known}");
+            let remark = format!("the current master epoch is {known}");
             Refusal::new(response_code::CONTROLLER_FENCED_MASTER_EPOCH, remark)
         })?;
         let same = *first.get_or_insert(leadership) == leadership;
@@ -125,7 +127,8 @@ async fn ask(
             let _ = core.still_leading(leadership, |detector, _| detector.keep(&wanted.group));
             return Err(Refusal::new(
                 response_code::CONTROLLER_ELECT_MASTER_FAILED,
-                "the wanted broker did not become ready in time; the master keeps its right",
+                "the requested broker did not become ready in time; the current master keeps its \
+                 role",
             ));
         }
         core.due.notify_one();
@@ -138,11 +141,11 @@ fn answer(call: &Call, outcome: &Outcome) -> Handled {
         Outcome::Elected { view, .. } => Ok(full(call.success(), view)),
         Outcome::MasterStays(view) => {
             let stays = Command::response(call.opaque, outcome.code());
-            Ok(full(stays, view).with_remark("the present master stays"))
+            Ok(full(stays, view).with_remark("the current master keeps its role"))
         }
         Outcome::MasterCleared(_) => Err(Refusal::new(
             outcome.code(),
-            "nobody can be elected: the group has no master",
+            "no broker can be elected; the group has no master",
         )),
         Outcome::Refused(refusal) => Err(Refusal::from(refusal)),
         other => Err(unexpected(other)),

@@ -55,7 +55,7 @@ pub(super) async fn heartbeat(core: &Arc<Core>, call: &Call) -> Handled {
     let Some(view) = view else {
         return Err(Refusal::new(
             rmq_protocol::remoting::response_code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED,
-            "the broker is not registered here",
+            "the broker is not registered with the controllers",
         ));
     };
     let master = view.master.as_ref();

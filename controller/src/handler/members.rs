@@ -161,7 +161,7 @@ pub(super) async fn clean(core: &Arc<Core>, call: &Call) -> Handled {
         Clean::Group
     } else {
         let ids = broker_ids_to_clean(&text);
-        let ids = ids.ok_or_else(|| invalid("the ids are no list of numbers"))?;
+        let ids = ids.ok_or_else(|| invalid("the broker ids are not a list of numbers"))?;
         let ids: Result<BTreeSet<BrokerId>, Refusal> = ids.into_iter().map(broker_id).collect();
         Clean::Ids(ids?)
     };

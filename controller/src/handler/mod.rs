@@ -74,13 +74,17 @@ async fn within<T>(work: impl Future<Output = T>) -> Result<T, Refusal> {
     timeout(DECIDE_MAX, work).await.map_err(|_| {
         Refusal::new(
             response_code::SYSTEM_ERROR,
-            "no majority of the controllers decided in time; the request may still take effect",
+            "a majority of the controllers did not commit the request in time; it may still take \
+             effect",
         )
     })
 }
 
 /// An outcome that this command cannot have: a defect, told and not hidden.
 fn unexpected(outcome: &Outcome) -> Refusal {
-    tracing::error!(?outcome, "a command had the outcome of another one");
+    tracing::error!(
+        ?outcome,
+        "internal error: a command produced an outcome of the wrong type"
+    );
     Refusal::new(response_code::SYSTEM_ERROR, "unexpected outcome")
 }

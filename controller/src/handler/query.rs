@@ -73,11 +73,12 @@ pub(super) async fn replica_info(core: &Arc<Core>, call: &Call) -> Handled {
 }
 
 pub(super) async fn sync_state_data(core: &Arc<Core>, call: &Call) -> Handled {
-    let asked: Vec<String> = serde_json::from_slice(&call.body)
-        .map_err(|error| Refusal::invalid(format!("the body is no list of groups: {error}")))?;
+    let asked: Vec<String> = serde_json::from_slice(&call.body).map_err(|error| {
+        Refusal::invalid(format!("the request body is not a list of groups: {error}"))
+    })?;
     if asked.len() > GROUPS_ASKED_MAX {
         return Err(Refusal::invalid(format!(
-            "at most {GROUPS_ASKED_MAX} groups"
+            "a request may name at most {GROUPS_ASKED_MAX} groups"
         )));
     }
     core.confirm().await?;

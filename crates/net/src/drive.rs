@@ -43,9 +43,9 @@ thread_local! {
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
 enum End {
-    #[error("peer closed")]
+    #[error("the peer closed the connection")]
     Peer,
-    #[error("closed here")]
+    #[error("the connection was closed locally")]
     Here,
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -53,7 +53,7 @@ enum End {
     Frame(#[from] FrameError),
     #[error(transparent)]
     Header(#[from] HeaderError),
-    #[error("service panicked")]
+    #[error("the request handler panicked")]
     Panic,
 }
 
@@ -419,7 +419,10 @@ impl Io {
                     .broken
                     .fetch_add(1, Ordering::Relaxed);
                 if let Some(held_back) = self.endpoint.quiet.allow() {
-                    tracing::warn!(%peer, reason = %end, held_back, "closed: not our protocol");
+                    tracing::warn!(
+                        %peer, reason = %end, held_back,
+                        "closed a connection that sent invalid remoting data"
+                    );
                 }
             }
             End::Peer | End::Here | End::Io(_) | End::Panic => {

@@ -132,7 +132,7 @@ impl Endpoint {
             .cloned()
             .collect();
         for conn in silent {
-            tracing::debug!(peer = %conn.peer_addr(), "closed: idle");
+            tracing::debug!(peer = %conn.peer_addr(), "closed an idle connection");
             self.counters.idle.fetch_add(1, Ordering::Relaxed);
             conn.close();
         }
@@ -141,7 +141,10 @@ impl Endpoint {
         for conn in stalled.filter(|conn| conn.outbound.phase() == Phase::Open) {
             if let Some(held_back) = self.quiet.allow() {
                 let peer = conn.peer_addr();
-                tracing::warn!(%peer, held_back, "closed: others wait for the rest of its frame");
+                tracing::warn!(
+                    %peer, held_back,
+                    "closed a connection whose incomplete frame was holding up other connections"
+                );
             }
             self.counters.idle.fetch_add(1, Ordering::Relaxed);
             conn.close();
@@ -154,7 +157,10 @@ impl Endpoint {
             Ok(()) => true,
             Err(payload) => {
                 let reason = panic_text(payload.as_ref());
-                tracing::error!(%peer, reason, "panic while serving a connection; it is closed");
+                tracing::error!(
+                    %peer, reason,
+                    "closed a connection after a panic while serving it"
+                );
                 false
             }
         }
@@ -166,5 +172,5 @@ fn panic_text(payload: &(dyn Any + Send)) -> &str {
         .downcast_ref::<&str>()
         .copied()
         .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("no text")
+        .unwrap_or("the panic has no message")
 }

@@ -19,7 +19,7 @@ pub enum BindError {
         source: io::Error,
     },
     /// There is no thread to serve it.
-    #[error("cannot listen on {addr}: there are no io threads")]
+    #[error("cannot listen on {addr}: there are no I/O threads")]
     NoThreads {
         /// The address asked for.
         addr: SocketAddr,
@@ -33,13 +33,16 @@ pub enum SendError {
     #[error("connection is closed")]
     Closed,
     /// The peer does not read: its buffer is full, and the connection has been closed for it.
-    #[error("peer does not read: more than {bytes_max} bytes wait for it, connection closed")]
+    #[error(
+        "closed the connection because the peer is not reading: more than {bytes_max} bytes are \
+         queued for it"
+    )]
     Full {
         /// The bound of the buffer.
         bytes_max: usize,
     },
     /// The body of a call found no room behind what waits for the peer. The connection stays.
-    #[error("{waiting} bytes wait for the peer already")]
+    #[error("{waiting} bytes are already queued for the peer")]
     NoRoom {
         /// Bytes in the buffer.
         waiting: usize,
@@ -58,7 +61,7 @@ pub enum CallError {
         source: io::Error,
     },
     /// Connecting took too long.
-    #[error("cannot connect to {addr}: no answer within {after:?}")]
+    #[error("cannot connect to {addr}: no response within {after:?}")]
     ConnectTimeout {
         /// Where to.
         addr: String,
@@ -66,7 +69,7 @@ pub enum CallError {
         after: Duration,
     },
     /// The peer did not answer in time; whether it did the work is unknown.
-    #[error("no answer from {addr} to request {code} within {after:?}")]
+    #[error("no response from {addr} to request {code} within {after:?}")]
     Timeout {
         /// The peer.
         addr: String,
@@ -76,7 +79,7 @@ pub enum CallError {
         after: Duration,
     },
     /// The connection closed before the answer came; whether the work was done is unknown.
-    #[error("connection to {addr} closed before it answered request {code}")]
+    #[error("connection to {addr} closed before the response to request {code} arrived")]
     Closed {
         /// The peer.
         addr: String,
@@ -94,7 +97,7 @@ pub enum CallError {
         source: SendError,
     },
     /// Too many calls wait for this peer already.
-    #[error("{max} calls to {addr} already wait for an answer")]
+    #[error("{max} requests to {addr} are already waiting for a response")]
     TooManyPending {
         /// The peer.
         addr: String,

@@ -44,7 +44,7 @@ impl IoThreads {
         if count == 0 {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                "io threads must be at least 1",
+                "the number of I/O threads must be at least 1",
             ));
         }
         let mut threads = Self {
@@ -111,7 +111,7 @@ impl Drop for IoThreads {
         {
             // Dropped by a task of its own: a thread cannot wait for itself.
             if thread.thread().id() != thread::current().id() && thread.join().is_err() {
-                tracing::error!("an io thread ended with a panic");
+                tracing::error!("an I/O thread panicked");
             }
         }
     }

@@ -64,7 +64,10 @@ impl Name {
             if self.known.is_empty() {
                 return Err(error);
             }
-            tracing::debug!(%error, known = ?self.known, "a look-up failed, its last answer counts");
+            tracing::debug!(
+                %error, known = ?self.known,
+                "a DNS lookup failed; using the last known addresses"
+            );
         }
         Ok(self.known.clone())
     }

@@ -61,13 +61,14 @@ pub struct Changed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     /// The handle is old or forged, or its time is over: the caller's fault.
-    #[error("message {} is not in flight by this handle", offset.get())]
+    #[error("message {} is not in flight under this receipt handle; the handle is outdated or has \
+         expired", offset.get())]
     NotInFlight {
         /// The message.
         offset: QueueOffset,
     },
     /// The record of its last change is being written: transient.
-    #[error("message {} is being changed", offset.get())]
+    #[error("the invisible time of message {} is being changed; try again", offset.get())]
     Busy {
         /// The message.
         offset: QueueOffset,

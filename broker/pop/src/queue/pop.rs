@@ -160,7 +160,7 @@ pub enum Popped {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FinishError {
     /// The lock ended and another pop has it, or the queue was reset; transient.
-    #[error("the pop took longer than its lock of the queue")]
+    #[error("the pop request outlasted its lock on the queue; try again")]
     Stale,
 }
 

@@ -78,7 +78,10 @@ impl Cluster {
         let code = cmd.code;
         let answer = self.upstream.call(addr, cmd, within).await;
         if let Err(error) = &answer {
-            tracing::debug!(addr, request = code, %error, "no answer");
+            tracing::debug!(
+                addr, request = code, %error,
+                "a request to a broker or NameServer failed"
+            );
         }
         answer
     }
@@ -124,7 +127,7 @@ impl Cluster {
                 Err(error) => last = Refusal::of_call(&error),
             }
         }
-        let silence = || Refusal::internal(format!("no NameServer answers: {}", last.message));
+        let silence = || Refusal::internal(format!("no NameServer responds: {}", last.message));
         Err(refused.unwrap_or_else(silence))
     }
 
@@ -143,7 +146,7 @@ impl Cluster {
         let answer = self.ask_name_servers(&cmd).await?;
         let data = TopicRouteData::from_json(&answer.body).map_err(broken)?;
         if data.queue_datas.is_empty() {
-            let text = format!("topic {topic} has no queue");
+            let text = format!("topic {topic} has no queues");
             return Err(Refusal::new(Code::TopicNotFound, text));
         }
         Ok(Arc::new(Route::new(data)))
@@ -196,7 +199,7 @@ impl Cluster {
         let header = TopicHeader {
             topic: topic.into(),
         };
-        let mut last = Refusal::internal("the topic has no master");
+        let mut last = Refusal::internal("no broker group of the topic has a master; try again");
         for (_, addr) in route.masters() {
             let cmd = request(request_code::GET_TOPIC_CONFIG, &header);
             match self.ask(addr, cmd, REQUEST_TIMEOUT).await {
@@ -244,7 +247,9 @@ impl Cluster {
                 Err(refusal) if refusal.code == Code::ConsumerGroupNotFound => {}
                 Err(Refusal { message, .. }) => {
                     self.doubt_masters();
-                    outcome = Refusal::internal(format!("no settings of group {group}: {message}"));
+                    outcome = Refusal::internal(format!(
+                        "cannot read the settings of group {group}: {message}"
+                    ));
                 }
             }
         }
@@ -267,7 +272,9 @@ impl Cluster {
             .filter_map(|mut broker| broker.broker_addrs.remove(&0))
             .collect();
         if masters.is_empty() {
-            return Err(Refusal::internal("no broker is there"));
+            return Err(Refusal::internal(
+                "no master broker is registered with the NameServers",
+            ));
         }
         Ok(Masters {
             lacking: masters.len() < groups,
@@ -306,7 +313,7 @@ impl Cluster {
                 return Err(Refusal::no_master());
             }
         }
-        let text = format!("there is no broker {broker}");
+        let text = format!("broker {broker} is not registered with the NameServers");
         Err(failure.unwrap_or_else(|| Refusal::new(Code::BadRequest, text)))
     }
 }
@@ -330,5 +337,7 @@ pub(crate) fn fields<'a, T: DecodeHeader<'a>>(answer: &'a Command) -> Result<T, 
 }
 
 fn broken(error: impl std::fmt::Display) -> Refusal {
-    Refusal::internal(format!("an answer cannot be read: {error}"))
+    Refusal::internal(format!(
+        "cannot decode a response from a broker or NameServer: {error}"
+    ))
 }

@@ -36,7 +36,7 @@ impl Service for Questions {
             if self.open.len() >= QUESTIONS_MAX {
                 if wanted {
                     let busy = Command::response(opaque, response_code::SYSTEM_BUSY);
-                    out.send(&busy.with_remark("too many questions to this client"));
+                    out.send(&busy.with_remark("too many requests to this client are pending"));
                 }
                 continue;
             }
@@ -52,7 +52,7 @@ impl Service for Questions {
                 answer.opaque = opaque;
                 answer.flag |= FLAG_RESPONSE;
                 if let Err(error) = conn.send(&answer) {
-                    tracing::debug!(%error, "an answer found no broker");
+                    tracing::debug!(%error, "cannot forward a client's response to the broker");
                 }
             });
         }

@@ -22,7 +22,7 @@ pub enum ConfigError {
     #[error("no NameServer is configured: use -n host:9876, the key namesrvAddr, or NAMESRV_ADDR")]
     NoNameServer,
     /// An address that is none.
-    #[error("remotingAccessAddr={0} is neither host nor host:port")]
+    #[error("remotingAccessAddr={0} is not valid: write host or host:port")]
     AccessAddr(String),
     /// A gateway of its own that was to be part of a broker.
     #[error("proxyMode=LOCAL is a proxy inside a broker: start it with `broker --enable-proxy`")]

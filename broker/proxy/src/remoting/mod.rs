@@ -71,7 +71,11 @@ impl Port {
             }
             // An extra that nobody asked for is no reason not to start.
             Err(error) => {
-                tracing::warn!(%error, "no port for clients of the 4.x protocol: set remotingListenPort");
+                tracing::warn!(
+                    %error,
+                    "cannot open the port for remoting (4.x) clients; set remotingListenPort to \
+                     a free port"
+                );
                 Ok(None)
             }
         }
@@ -129,7 +133,7 @@ impl Service for Front {
         let tunnel = self.lock().get(&conn.id()).cloned();
         for request in requests {
             let why = match self.admit(request) {
-                None => "too many bytes of requests wait in the gateway already",
+                None => "the proxy's memory limit for pending requests is reached; try again later",
                 Some(admitted) => {
                     if tunnel
                         .as_ref()
@@ -137,7 +141,7 @@ impl Service for Front {
                     {
                         continue;
                     }
-                    "too many requests of this client wait already"
+                    "this client has too many pending requests; try again later"
                 }
             };
             if request.wants_reply() {

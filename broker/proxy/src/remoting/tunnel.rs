@@ -69,7 +69,7 @@ fn give(conn: &Connection, answer: Option<Command>) {
     if let Some(answer) = answer
         && let Err(error) = conn.send(&answer)
     {
-        tracing::debug!(peer = %conn.peer_addr(), %error, "an answer found no client");
+        tracing::debug!(peer = %conn.peer_addr(), %error, "cannot send a response to the client");
     }
 }
 
@@ -174,8 +174,8 @@ impl Tunnel {
             [only] => Ok(only.clone()),
             _ => Err(Refusal::new(
                 Code::BadRequest,
-                "the request does not say which broker it is for (bname): clients before 4.9.5 can \
-                 use a gateway only in front of one broker",
+                "the request does not name its broker (field bname): clients older than 4.9.5 \
+                 can use a proxy only in front of a single broker; upgrade the client",
             )),
         }
     }
@@ -191,12 +191,12 @@ impl Tunnel {
     async fn everywhere(&self, request: Command) -> Result<Command, Refusal> {
         let masters = self.gateway.cluster.masters().await?;
         let calls = masters.iter().map(|addr| self.ask(addr, &request));
-        let mut first = Err(Refusal::internal("no broker answers"));
+        let mut first = Err(Refusal::internal("no broker responds"));
         for answer in futures::future::join_all(calls).await {
             match answer {
                 Ok(answer) if answer.code == response_code::SUCCESS => return Ok(answer),
                 Ok(answer) => first = Ok(answer),
-                Err(error) => tracing::debug!(%error, "a broker was not told"),
+                Err(error) => tracing::debug!(%error, "cannot deliver a request to a broker"),
             }
         }
         first
@@ -204,7 +204,7 @@ impl Tunnel {
 
     async fn anywhere(&self, request: Command) -> Result<Command, Refusal> {
         let masters = self.gateway.cluster.masters().await?;
-        let mut last = Refusal::internal("no broker answers");
+        let mut last = Refusal::internal("no broker responds");
         for addr in masters.iter() {
             match self.ask(addr, &request).await {
                 Ok(answer) => return Ok(answer),

@@ -58,7 +58,8 @@ pub(super) async fn ack(
     };
     let count = asked.entries.len();
     if count == 0 || count > ENTRIES_MAX {
-        let text = format!("{count} entries, between 1 and {ENTRIES_MAX} are taken");
+        let text =
+            format!("the request has {count} entries; it must have between 1 and {ENTRIES_MAX}");
         return Err(Refusal::new(Code::BadRequest, text));
     }
     let acked = |entry| acked(&gateway, &owner, &topic, entry);
@@ -210,7 +211,7 @@ impl Gateway {
         let busy = |_| {
             Refusal::new(
                 Code::ProxyTimeout,
-                "a broker is still asked about the handle",
+                "timed out waiting for an earlier request with this receipt handle; try again",
             )
         };
         tokio::time::timeout(REQUEST_TIMEOUT, found)
@@ -246,7 +247,7 @@ impl Gateway {
             // Rare, and too large for the future of every ack.
             let asked = Box::pin(self.time_at(&handle.broker_name, group, topic)).await?;
             if asked.is_none_or(|now| handle::has_expired(&handle, now)) {
-                let text = "the handle has expired";
+                let text = "the receipt handle has expired";
                 return Err(Refusal::new(Code::InvalidReceiptHandle, text));
             }
         }
@@ -354,7 +355,7 @@ impl Gateway {
     ) -> Result<(), Refusal> {
         let handle = self.in_time((group, topic), text).await?;
         let Some(offset) = handle.commit_log_offset else {
-            let text = "the handle does not say where the message lies";
+            let text = "the receipt handle does not contain the message's commit log offset";
             return Err(Refusal::new(Code::InvalidReceiptHandle, text));
         };
         let addr = self.cluster.master(topic, &handle.broker_name).await?;
@@ -379,7 +380,10 @@ impl Gateway {
         let (gateway, owner, topic) = (Arc::clone(self), owner.clone(), topic.to_owned());
         self.tasks.spawn(async move {
             if let Err(refusal) = gateway.ack(&owner, &topic, &handle).await {
-                tracing::debug!(topic, group = owner.group, %refusal, "not acknowledged");
+                tracing::debug!(
+                    topic, group = owner.group, %refusal,
+                    "cannot acknowledge a message"
+                );
             }
         });
     }
@@ -392,7 +396,10 @@ impl Gateway {
                 .to_dead_letters(&owner.group, &topic, &handle, &id)
                 .await;
             if let Err(refusal) = outcome {
-                tracing::warn!(topic, group = owner.group, %refusal, "not moved to dead letters");
+                tracing::warn!(
+                    topic, group = owner.group, %refusal,
+                    "cannot move a message to the dead-letter queue"
+                );
             }
         });
     }
@@ -458,7 +465,10 @@ impl Gateway {
             .await;
         if let Err(refusal) = changed {
             // It comes again after its invisible time.
-            tracing::debug!(topic, group = owner.group, %refusal, "not given back");
+            tracing::debug!(
+                topic, group = owner.group, %refusal,
+                "cannot make a message visible again; it is redelivered after its invisible time"
+            );
         }
         // No client has it, so nobody tries again.
         claim.done();

@@ -33,7 +33,7 @@ impl Context {
         if client.is_empty() || client.len() > CLIENT_ID_BYTES_MAX {
             return Err(Refusal::new(
                 Code::ClientIdRequired,
-                "the header x-mq-client-id is missing, or too long",
+                "the header x-mq-client-id is missing or too long",
             ));
         }
         Ok(Self {

@@ -215,7 +215,7 @@ impl Delivery {
         state.moved_at = self.gateway.steady();
         let Some(parcel) = state.parcels.pop_front() else {
             self.due = 0;
-            let text = "the stream stood still, its messages were taken back";
+            let text = "the client stopped reading the stream; its messages will be redelivered";
             return Some(Err(tonic::Status::deadline_exceeded(text)));
         };
         drop(state);

@@ -100,9 +100,17 @@ impl Gateway {
                 Ok(answer) if answer.code == response_code::SUCCESS => {}
                 Ok(answer) => {
                     let remark = answer.remark.as_deref().unwrap_or_default();
-                    tracing::debug!(client, addr, code = answer.code, remark, "not registered");
+                    tracing::debug!(
+                        client,
+                        addr,
+                        code = answer.code,
+                        remark,
+                        "cannot register a client with a broker"
+                    );
                 }
-                Err(error) => tracing::debug!(client, addr, %error, "not registered"),
+                Err(error) => {
+                    tracing::debug!(client, addr, %error, "cannot register a client with a broker");
+                }
             }
         }
     }
@@ -158,7 +166,7 @@ impl Gateway {
                 .and_then(|it| it.command)
             {
                 Some(Told::ThreadStackTrace(trace)) => trace.thread_stack_trace,
-                _ => Some("the client did not tell its stack traces".to_owned()),
+                _ => Some("the client did not report its stack traces".to_owned()),
             }
         } else {
             None
@@ -169,7 +177,7 @@ impl Gateway {
     /// Has a client consume one message now (code 309).
     async fn verify(&self, client: &str, question: &Command) -> Command {
         let Some(message) = message_of(question) else {
-            let text = "the message cannot be read";
+            let text = "cannot decode the message";
             return Command::response(0, response_code::SYSTEM_ERROR).with_remark(text);
         };
         let began = self.now();
@@ -180,7 +188,7 @@ impl Gateway {
             })
         };
         let Some(answer) = self.question(client, command).await else {
-            let text = "the client did not say how it consumed the message";
+            let text = "the client did not report the result of consuming the message";
             return Command::response(0, response_code::CONSUME_MSG_TIMEOUT).with_remark(text);
         };
         let outcome = member::verified(answer.status.as_ref(), self.now().since(began));
@@ -192,7 +200,7 @@ impl Gateway {
         let field = |name: &str| question.ext.get(name).unwrap_or_default();
         let number = |name: &str| field(name).parse::<i64>().ok();
         let Some(message) = message_of(question) else {
-            return tracing::warn!(client, "the message of a check cannot be read");
+            return tracing::warn!(client, "cannot decode the message of a transaction check");
         };
         let id = match field("transactionId") {
             "" => field("msgId"),
@@ -204,7 +212,10 @@ impl Gateway {
             number("tranStateTableOffset"),
             number("commitLogOffset"),
         ) else {
-            return tracing::warn!(client, "a check of a transaction lacks its places");
+            return tracing::warn!(
+                client,
+                "ignoring a transaction check that lacks its topic or offsets"
+            );
         };
         let half = Half {
             broker: field("bname").to_owned(),
@@ -221,13 +232,18 @@ impl Gateway {
             client,
             telling(Told::RecoverOrphanedTransactionCommand(command)),
         ) {
-            tracing::debug!(client, topic, "nobody to ask about a transaction");
+            tracing::debug!(
+                client,
+                topic,
+                "cannot forward a transaction check to the client"
+            );
         }
     }
 }
 
 fn gone() -> Command {
-    Command::response(0, response_code::CONSUMER_NOT_ONLINE).with_remark("the client is gone")
+    Command::response(0, response_code::CONSUMER_NOT_ONLINE)
+        .with_remark("the client is no longer connected")
 }
 
 /// The message whose record a broker's question carries.
@@ -259,7 +275,11 @@ impl Peer for Asked {
         let (gateway, client) = (self.gateway.upgrade(), self.client.clone());
         Box::pin(async move {
             let gateway = gateway?;
-            tracing::debug!(client, code = question.code, "a broker asks a client");
+            tracing::debug!(
+                client,
+                code = question.code,
+                "forwarding a broker's request to a client"
+            );
             match question.code {
                 request_code::GET_CONSUMER_RUNNING_INFO => {
                     Some(gateway.running(&client, &question).await)
@@ -274,7 +294,7 @@ impl Peer for Asked {
                 // Members share by popping: nobody needs to know who else is there.
                 request_code::NOTIFY_CONSUMER_IDS_CHANGED => None,
                 code => {
-                    let text = format!("clients of gRPC do not answer requests of type {code}");
+                    let text = format!("gRPC clients do not support requests of type {code}");
                     let refused = Command::response(0, response_code::REQUEST_CODE_NOT_SUPPORTED);
                     Some(refused.with_remark(text))
                 }

@@ -108,7 +108,7 @@ impl Gateway {
             registered: Arc::new(Semaphore::new(limits.registered_max)),
             questions: members::Questions::default(),
             channels: AtomicU64::new(0),
-            reachable: Mutex::new(Err("no NameServer was asked yet".to_owned())),
+            reachable: Mutex::new(Err("no NameServer has been contacted yet".to_owned())),
             waiting: AtomicUsize::new(0),
             options,
         }
@@ -195,7 +195,7 @@ outcomes!(
 fn no_seat() -> Refusal {
     Refusal::new(
         Code::TooManyRequests,
-        "flow limit: too many calls at a time",
+        "flow limit: too many concurrent calls; try again later",
     )
 }
 
@@ -240,7 +240,7 @@ type Answered<T> = Result<Response<T>, tonic::Status>;
 
 fn nobody<T>(call: &str) -> Answered<T> {
     Err(tonic::Status::unimplemented(format!(
-        "{call} is not served, as in the Java gateway"
+        "{call} is not implemented, as in the Java proxy"
     )))
 }
 

@@ -113,10 +113,10 @@ async fn attempt(
     });
     tokio::select! {
         outcome = receiver => {
-            outcome.unwrap_or_else(|_| Err(Refusal::internal("the gateway is stopping")))
+            outcome.unwrap_or_else(|_| Err(Refusal::internal("the proxy is shutting down")))
         }
         _ = stopping.wait_for(|stop| *stop) => {
-            Err(Refusal::new(Code::MessageNotFound, "the gateway is stopping"))
+            Err(Refusal::new(Code::MessageNotFound, "the proxy is shutting down"))
         }
     }
 }
@@ -146,7 +146,10 @@ async fn plan(
     let topic = validate::topic(queue.topic.as_ref())?;
     let group = validate::group(request.group.as_ref())?;
     if request.batch_size < 1 {
-        return Err(Refusal::new(Code::BadRequest, "the batch size is below 1"));
+        return Err(Refusal::new(
+            Code::BadRequest,
+            "the batch size must be at least 1",
+        ));
     }
     let session = gateway.sessions.seen(&context.client, gateway.steady());
     // Nobody would notice that a client without settings is gone: what it has comes again by itself.
@@ -217,7 +220,7 @@ async fn pop(
     match answer.code {
         response_code::SUCCESS => {}
         response_code::POLLING_FULL => {
-            let text = "too many receives wait at the broker";
+            let text = "too many receive requests are waiting on the broker; try again later";
             return Err(Refusal::new(Code::TooManyRequests, text));
         }
         response_code::POLLING_TIMEOUT | response_code::PULL_NOT_FOUND => {
@@ -242,7 +245,7 @@ async fn pop(
 }
 
 fn no_room() -> Refusal {
-    let text = "flow limit: too many messages wait for clients that do not read";
+    let text = "flow limit: too many messages are buffered for clients that are not reading them";
     Refusal::new(Code::TooManyRequests, text)
 }
 
@@ -262,7 +265,11 @@ fn sorted(gateway: &Arc<Gateway>, plan: &Plan, answer: &Command) -> Result<Vec<P
             Ok(read) => read,
             Err(error) => {
                 // What was read is delivered; the rest comes again after its invisible time.
-                tracing::error!(broker = plan.broker, %error, "a popped record cannot be read");
+                tracing::error!(
+                    broker = plan.broker, %error,
+                    "cannot decode a popped message; the rest of the batch is redelivered after \
+                     its invisible time"
+                );
                 break;
             }
         };

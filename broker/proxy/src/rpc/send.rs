@@ -104,7 +104,7 @@ fn prepared(batch: Batch) -> Result<(SendMessageV2<'static>, Command), Refusal> 
     let born_timestamp = batch.messages.first().map_or(0, |one| one.born_at);
     let (body, properties, sys_flag, is_batch) = batch.into_request();
     let properties = String::from_utf8(properties)
-        .map_err(|_| Refusal::internal("the properties are no text"))?;
+        .map_err(|_| Refusal::internal("the message properties are not valid UTF-8"))?;
     let header = SendMessageV2 {
         // 5.x producers have no group: the topic stands for it.
         producer_group: topic.clone().into(),

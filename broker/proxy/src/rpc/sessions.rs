@@ -94,7 +94,10 @@ impl Sessions {
     ) -> Result<(), Refusal> {
         let mut table = self.lock();
         if !table.contains_key(client) && table.len() >= self.max {
-            return Err(Refusal::new(Code::TooManyRequests, "too many clients"));
+            return Err(Refusal::new(
+                Code::TooManyRequests,
+                "the proxy has reached its limit of gRPC clients",
+            ));
         }
         let settings = Arc::new(settings);
         let session = table.entry(client.to_owned()).or_insert_with(|| Session {

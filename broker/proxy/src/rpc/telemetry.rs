@@ -132,7 +132,10 @@ impl Telemetry {
                     command: Some(Command::Settings(merged)),
                 }))
             }
-            _ if !self.told => Err(Refusal::new(Code::BadRequest, "settings come first")),
+            _ if !self.told => Err(Refusal::new(
+                Code::BadRequest,
+                "the client must send its settings before any other telemetry command",
+            )),
             answer => {
                 self.gateway
                     .sessions
@@ -204,11 +207,11 @@ pub(super) async fn heartbeat(
         | ClientType::PullConsumer
         | ClientType::LitePushConsumer
         | ClientType::LiteSimpleConsumer => {
-            return Err(unrecognized("clients of this type are not served"));
+            return Err(unrecognized("this client type is not supported"));
         }
     }
     if known.is_none() {
-        return Err(unrecognized("the client has not told its settings"));
+        return Err(unrecognized("the client has not sent its settings"));
     }
     Ok(HeartbeatResponse {
         status: Some(refusal::ok()),
@@ -224,7 +227,7 @@ pub(super) async fn terminate(
         validate::group(request.group.as_ref())?;
     }
     if !gateway.sessions.leave(&context.client) {
-        return Err(unrecognized("the client has not told its settings"));
+        return Err(unrecognized("the client has not sent its settings"));
     }
     gateway.release(&context.client);
     Ok(NotifyClientTerminationResponse {

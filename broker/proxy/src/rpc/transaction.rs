@@ -26,7 +26,7 @@ pub(super) async fn end(
     let topic = validate::topic(request.topic.as_ref())?;
     let id = &request.transaction_id;
     if id.trim().is_empty() {
-        let text = "the transaction's id is blank";
+        let text = "the transaction id is blank";
         return Err(Refusal::new(Code::InvalidTransactionId, text));
     }
     let resolution = match request.resolution() {
@@ -37,7 +37,9 @@ pub(super) async fn end(
     let now = gateway.now();
     let half = gateway.transactions().end(&topic, id, now);
     let Some(half) = half else {
-        return Err(Refusal::internal("the transaction is not known here"));
+        return Err(Refusal::internal(
+            "this proxy does not know the transaction",
+        ));
     };
     let addr = gateway.cluster.master(&topic, &half.broker).await?;
     let from_check = request.source() == TransactionSource::SourceServerCheck;
@@ -55,7 +57,7 @@ pub(super) async fn recall(
     request: RecallMessageRequest,
 ) -> Result<RecallMessageResponse, Refusal> {
     validate::topic(request.topic.as_ref())?;
-    let text = "messages cannot be recalled: brokers have no timer yet";
+    let text = "recalling messages is not supported, because brokers do not support timer messages";
     Err(Refusal::new(Code::Unsupported, text))
 }
 
@@ -65,6 +67,6 @@ pub(super) async fn lite(
     request: SyncLiteSubscriptionRequest,
 ) -> Result<SyncLiteSubscriptionResponse, Refusal> {
     validate::topic(request.topic.as_ref())?;
-    let text = "light topics are not supported";
+    let text = "lite topics are not supported";
     Err(Refusal::new(Code::Unsupported, text))
 }

@@ -66,8 +66,11 @@ impl<'a> Handles<'a> {
         let given = properties::get_str(record.properties, names::POP_CK);
         let mut handle = match given {
             // Brokers give it to retried messages, which have their first topic again.
-            Some(given) => ReceiptHandle::parse_of_message(given)
-                .map_err(|e| Refusal::internal(format!("the broker's POP_CK: {e}")))?,
+            Some(given) => ReceiptHandle::parse_of_message(given).map_err(|e| {
+                Refusal::internal(format!(
+                    "the broker returned an invalid POP_CK property: {e}"
+                ))
+            })?,
             None => self.built(record),
         };
         handle.commit_log_offset = Some(record.physical_offset);

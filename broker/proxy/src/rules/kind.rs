@@ -65,7 +65,7 @@ impl TopicKind {
             Self::Only(only) => only,
         };
         let text = format!(
-            "topic {topic} takes {} messages, this one is {}",
+            "topic {topic} accepts only {} messages, but this message is {}",
             only.as_str_name(),
             kind.as_str_name()
         );

@@ -55,11 +55,13 @@ impl Batch {
     pub(crate) fn new(messages: Vec<Message>, bounds: Bounds) -> Result<Self, Refusal> {
         let corrupted = |text: &str| Refusal::new(Code::MessageCorrupted, text);
         let Some(first) = messages.first() else {
-            return Err(corrupted("there is no message to send"));
+            return Err(corrupted("the request contains no messages"));
         };
         let named = first.topic.clone();
         if messages.iter().any(|message| message.topic != named) {
-            return Err(corrupted("the messages are of different topics"));
+            return Err(corrupted(
+                "all messages of a batch must have the same topic",
+            ));
         }
         let topic = validate::topic_to_send(named.as_ref())?;
         let alone = messages.len() == 1;
@@ -69,7 +71,8 @@ impl Batch {
             .collect::<Result<_, _>>()?;
         let plain = |one: &Outgoing| matches!(one.kind, MessageType::Normal | MessageType::Fifo);
         if !alone && !messages.iter().all(plain) {
-            let text = "delayed and transactional messages are sent one by one";
+            let text =
+                "delayed and transactional messages cannot be batched; send them one at a time";
             return Err(Refusal::new(Code::BadRequest, text));
         }
         // A batch lies in one queue, and each message group has its own.
@@ -77,7 +80,7 @@ impl Batch {
             .windows(2)
             .any(|pair| pair[0].message_group != pair[1].message_group)
         {
-            let text = "the messages are of different message groups";
+            let text = "all messages of a batch must have the same message group";
             return Err(Refusal::new(Code::BadRequest, text));
         }
         // It has one flag too: consumers would unpack a plain body, or take a packed one for plain.
@@ -85,7 +88,7 @@ impl Batch {
             .windows(2)
             .any(|pair| pair[0].sys_flag != pair[1].sys_flag)
         {
-            let text = "the bodies are of different encodings";
+            let text = "all messages of a batch must have the same body encoding";
             return Err(Refusal::new(Code::BadRequest, text));
         }
         let body: usize = messages.iter().map(|one| one.body.len()).sum();
@@ -128,14 +131,17 @@ impl Batch {
 }
 
 fn too_large(bytes: usize, max: usize) -> Refusal {
-    let text = format!("a body of {bytes} bytes, at most {max} are taken");
+    let text = format!("the message body has {bytes} bytes; the limit is {max}");
     Refusal::new(Code::MessageBodyTooLarge, text)
 }
 
 fn outgoing(message: Message, topic: &str, bounds: Bounds) -> Result<Outgoing, Refusal> {
     let system = message.system_properties.unwrap_or_default();
     if message.body.is_empty() {
-        return Err(Refusal::new(Code::MessageBodyEmpty, "the body is empty"));
+        return Err(Refusal::new(
+            Code::MessageBodyEmpty,
+            "the message body is empty",
+        ));
     }
     if message.body.len() > bounds.body_bytes_max {
         return Err(too_large(message.body.len(), bounds.body_bytes_max));
@@ -149,7 +155,7 @@ fn outgoing(message: Message, topic: &str, bounds: Bounds) -> Result<Outgoing, R
     }
     push_system(&mut text, &system, topic, bounds.now)?;
     if text.len() > limits::PROPERTIES_BYTES_MAX {
-        let text = format!("the properties have {} bytes", text.len());
+        let text = format!("the message properties are too large: {} bytes", text.len());
         return Err(Refusal::new(Code::MessagePropertiesTooLarge, text));
     }
     let mut flag = 0;
@@ -181,7 +187,7 @@ fn check_user(
     let large = |text: String| Err(Refusal::new(Code::MessagePropertiesTooLarge, text));
     if users.len() > USER_PROPERTIES_MAX {
         return large(format!(
-            "{} properties, at most {USER_PROPERTIES_MAX} are taken",
+            "the message has {} properties; the limit is {USER_PROPERTIES_MAX}",
             users.len()
         ));
     }
@@ -190,17 +196,18 @@ fn check_user(
     for (name, value) in users {
         bytes += name.len() + value.len();
         if name.trim().is_empty() || is_reserved(name) {
-            let text = format!("a property may not be named {name:?}");
+            let text = format!("the property name {name:?} is blank or reserved");
             return Err(Refusal::new(Code::IllegalMessagePropertyKey, text));
         }
         if validate::has_control(name) || validate::has_control(value) {
-            let text = format!("property {name:?} holds a control character");
+            let text = format!("property {name:?} contains a control character");
             return Err(Refusal::new(Code::IllegalMessagePropertyKey, text));
         }
     }
     if bytes > USER_PROPERTIES_BYTES_MAX {
         return large(format!(
-            "properties, tag and keys have {bytes} bytes, at most {USER_PROPERTIES_BYTES_MAX} are taken"
+            "the properties, tag and keys have {bytes} bytes; the limit is \
+             {USER_PROPERTIES_BYTES_MAX}"
         ));
     }
     Ok(())
@@ -253,7 +260,7 @@ fn plain(text: Option<&str>) -> Result<Option<&str>, Refusal> {
     match text {
         Some(text) if validate::has_control(text) => Err(Refusal::new(
             Code::BadRequest,
-            "a system property holds a control character",
+            "a system property contains a control character",
         )),
         Some("") | None => Ok(None),
         Some(text) => Ok(Some(text)),
@@ -272,7 +279,7 @@ fn push_delivery(
     if at < 0 || at > now.plus_millis(DELAY_MAX_MILLIS).millis() {
         return Err(Refusal::new(
             Code::IllegalDeliveryTime,
-            "the time of delivery is more than a day ahead, or none",
+            "the delivery time is invalid or more than one day in the future",
         ));
     }
     push_number(text, names::TIMER_DELIVER_MS, at);
@@ -288,7 +295,10 @@ fn push_transaction(text: &mut Vec<u8>, system: &SystemProperties) -> Result<(),
         return Ok(());
     };
     if after.seconds < 0 || after.seconds > RECOVERY_MAX_SECONDS {
-        let text = format!("a recovery time of {} s is out of range", after.seconds);
+        let text = format!(
+            "the orphaned transaction recovery duration of {} s is out of range",
+            after.seconds
+        );
         return Err(Refusal::new(Code::BadRequest, text));
     }
     push_number(text, names::CHECK_IMMUNITY_TIME_IN_SECONDS, after.seconds);

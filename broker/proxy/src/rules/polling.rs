@@ -36,7 +36,8 @@ pub(crate) fn wait(
         Some(left) if left >= POLLING_MIN => Ok(left.saturating_sub(TRAVEL)),
         Some(left) => {
             let text = format!(
-                "a deadline in {} ms leaves no time to wait",
+                "the request's deadline in {} ms is too short for long polling; increase the \
+                 request timeout",
                 left.as_millis()
             );
             Err(Refusal::new(Code::IllegalPollingTime, text))
@@ -59,7 +60,7 @@ fn within(asked: Duration, min: Duration) -> Result<Duration, Refusal> {
         return Ok(asked);
     }
     let text = format!(
-        "an invisible time of {} ms is not within {} ms and {} ms",
+        "the invisible time of {} ms must be between {} ms and {} ms",
         asked.as_millis(),
         min.as_millis(),
         INVISIBLE_MAX.as_millis()

@@ -32,7 +32,7 @@ impl Refusal {
 
     /// It passes with the next election, and is no fault of the caller.
     pub(crate) fn no_master() -> Self {
-        Self::internal("a broker group has no master now, try again")
+        Self::internal("a broker group has no master at the moment; try again")
     }
 
     /// What a broker or NameServer answered, success excepted.
@@ -55,7 +55,7 @@ impl Refusal {
     pub(crate) fn of_call(error: &CallError) -> Self {
         match error {
             CallError::Timeout { .. } => {
-                Self::new(Code::ProxyTimeout, "the broker did not answer in time")
+                Self::new(Code::ProxyTimeout, "the broker did not respond in time")
             }
             CallError::TooManyPending { .. }
             | CallError::Send {
@@ -63,7 +63,7 @@ impl Refusal {
                 ..
             } => Self::new(
                 Code::TooManyRequests,
-                "too many requests wait for the broker already",
+                "too many requests to the broker are pending; try again later",
             ),
             CallError::Connect { .. }
             | CallError::ConnectTimeout { .. }
@@ -120,7 +120,7 @@ pub(crate) fn overall<'a>(outcomes: impl IntoIterator<Item = &'a Status>) -> Sta
     }
     Status {
         code: Code::MultipleResults.into(),
-        message: "the entries have different outcomes".to_owned(),
+        message: "the entries have different results; see the status of each entry".to_owned(),
     }
 }
 

@@ -95,7 +95,7 @@ impl Route {
         if self.lacks_master() {
             return Refusal::no_master();
         }
-        Refusal::new(Code::Forbidden, format!("no {wanted} queue"))
+        Refusal::new(Code::Forbidden, format!("the topic has no {wanted} queue"))
     }
 
     /// Addresses of all masters, by name.

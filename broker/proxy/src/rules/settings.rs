@@ -120,17 +120,19 @@ pub(crate) enum Role {
 pub(crate) fn check(settings: &Settings) -> Result<Role, Refusal> {
     let bad = |text: &str| Refusal::new(Code::BadRequest, text);
     match &settings.pub_sub {
-        None => Err(bad("the settings say neither publishing nor subscription")),
+        None => Err(bad(
+            "the client settings contain neither a publishing nor a subscription section",
+        )),
         Some(PubSub::Publishing(it)) => {
             if it.topics.len() > TOPICS_MAX {
-                return Err(bad("too many topics"));
+                return Err(bad("the client settings list too many topics"));
             }
             let topics = it.topics.iter().map(|one| validate::topic(Some(one)));
             Ok(Role::Producer(topics.collect::<Result<_, _>>()?))
         }
         Some(PubSub::Subscription(it)) => {
             if it.subscriptions.len() > TOPICS_MAX {
-                return Err(bad("too many subscriptions"));
+                return Err(bad("the client settings list too many subscriptions"));
             }
             for entry in &it.subscriptions {
                 validate::topic(entry.topic.as_ref())?;
@@ -138,7 +140,8 @@ pub(crate) fn check(settings: &Settings) -> Result<Role, Refusal> {
             let group = validate::group(it.group.as_ref())?;
             let kind = settings.client_type();
             if !matches!(kind, ClientType::PushConsumer | ClientType::SimpleConsumer) {
-                let text = "consumers of this type are not served";
+                let text =
+                    "this consumer type is not supported; use a push consumer or a simple consumer";
                 return Err(Refusal::new(Code::UnrecognizedClientType, text));
             }
             Ok(Role::Consumer { group, kind })

@@ -32,11 +32,13 @@ pub(crate) fn topic(resource: Option<&Resource>) -> Result<String, Refusal> {
     let illegal = |text: String| Refusal::new(Code::IllegalTopic, text);
     TopicName::check_for_client(&name).map_err(|e| illegal(e.to_string()))?;
     if name.len() > limits::TOPIC_BYTES_MAX && !name.starts_with(system::DLQ_PREFIX) {
-        return Err(illegal("the topic's name is too long".to_owned()));
+        return Err(illegal("the topic name is too long".to_owned()));
     }
     // Retried messages reach a group through its own topics; the retry topic is the broker's.
     if system::is_system_topic(&name) || name.starts_with(system::RETRY_PREFIX) {
-        return Err(illegal(format!("{name} is a topic of the system")));
+        return Err(illegal(format!(
+            "{name} is a system topic and cannot be used by clients"
+        )));
     }
     Ok(name)
 }
@@ -47,7 +49,7 @@ pub(crate) fn topic_to_send(resource: Option<&Resource>) -> Result<String, Refus
     if name.starts_with(system::DLQ_PREFIX) {
         return refuse(
             Code::IllegalTopic,
-            format!("{name} takes dead letters only"),
+            format!("{name} is a dead-letter topic; clients cannot send to it"),
         );
     }
     Ok(name)
@@ -59,10 +61,12 @@ pub(crate) fn group(resource: Option<&Resource>) -> Result<String, Refusal> {
     let illegal = |text: String| Refusal::new(Code::IllegalConsumerGroup, text);
     GroupName::check(&name).map_err(|e| illegal(e.to_string()))?;
     if name.len() > limits::GROUP_BYTES_MAX {
-        return Err(illegal("the group's name is too long".to_owned()));
+        return Err(illegal("the group name is too long".to_owned()));
     }
     if name.starts_with(system::SYSTEM_GROUP_PREFIX) {
-        return Err(illegal(format!("{name} is a group of the system")));
+        return Err(illegal(format!(
+            "{name} is a system group and cannot be used by clients"
+        )));
     }
     Ok(name)
 }
@@ -80,7 +84,7 @@ pub(crate) fn tag(tag: &str) -> Result<(), Refusal> {
     if tag.contains('|') || has_control(tag) {
         return refuse(
             Code::IllegalMessageTag,
-            "the tag holds '|' or a control character",
+            "the tag contains '|' or a control character",
         );
     }
     Ok(())
@@ -91,7 +95,7 @@ pub(crate) fn key(key: &str) -> Result<(), Refusal> {
     if key.trim().is_empty() || has_control(key) {
         return refuse(
             Code::IllegalMessageKey,
-            "a key is blank or holds a control character",
+            "a key is blank or contains a control character",
         );
     }
     Ok(())
@@ -102,11 +106,11 @@ pub(crate) fn message_group(group: &str) -> Result<(), Refusal> {
     if group.trim().is_empty() || has_control(group) {
         return refuse(
             Code::IllegalMessageGroup,
-            "the message group is blank or holds a control character",
+            "the message group is blank or contains a control character",
         );
     }
     if group.len() >= MESSAGE_GROUP_BYTES {
-        let text = format!("the message group has {MESSAGE_GROUP_BYTES} bytes or more");
+        let text = format!("the message group must be shorter than {MESSAGE_GROUP_BYTES} bytes");
         return refuse(Code::IllegalMessageGroup, text);
     }
     Ok(())
@@ -117,7 +121,7 @@ pub(crate) fn message_id(id: &str) -> Result<(), Refusal> {
     if id.trim().is_empty() || has_control(id) || id.len() > MESSAGE_ID_BYTES {
         return refuse(
             Code::IllegalMessageId,
-            "the message id is blank, too long or holds a control character",
+            "the message id is blank, is too long or contains a control character",
         );
     }
     Ok(())

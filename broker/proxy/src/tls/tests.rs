@@ -125,7 +125,7 @@ fn files_that_are_no_certificate_are_named() {
     assert!(said(&missing).contains("missing"));
     let (_, key) = self_signed::make("localhost").unwrap();
     write(&files.key, "PRIVATE KEY", key.secret_der());
-    assert!(said(&files).contains("cannot be used"));
+    assert!(said(&files).contains("cannot use the TLS certificate"));
 }
 
 #[tokio::test]

@@ -75,7 +75,7 @@ pub(super) fn query(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     ] {
         if value.trim().is_empty() {
             return Err(Failure::system(format!(
-                "the field {name} of the body is empty"
+                "the field {name} in the request body is empty"
             )));
         }
     }

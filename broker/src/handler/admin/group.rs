@@ -73,7 +73,7 @@ fn check(config: &SubscriptionGroupConfig) -> Result<(), Failure> {
     let queues = config.retry_queue_nums;
     if !u32::try_from(queues).is_ok_and(|count| count <= limits::QUEUES_MAX) {
         return Err(Failure::parameter(format!(
-            "retryQueueNums {queues} is out of 0..={}",
+            "retryQueueNums {queues} must be between 0 and {}",
             limits::QUEUES_MAX
         )));
     }

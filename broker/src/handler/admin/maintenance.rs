@@ -27,12 +27,10 @@ pub(super) fn clean_unused_topics(core: &Arc<Core>, _call: &Call<'_>) -> Answer 
             || topic.starts_with(system::LMQ_PREFIX)
     };
     let gone = core.store.retain_topics(is_wanted).map_err(|error| {
-        Failure::system(format!(
-            "data of unused topics could not be deleted: {error}"
-        ))
+        Failure::system(format!("cannot delete the data of unused topics: {error}"))
     })?;
     if !gone.is_empty() {
-        tracing::info!(topics = ?gone, "data of unused topics deleted");
+        tracing::info!(topics = ?gone, "deleted the data of unused topics");
     }
     Ok(success())
 }
@@ -42,7 +40,7 @@ pub(super) fn delete_expired_log(core: &Arc<Core>, _call: &Call<'_>) -> Answer {
     // Files stay while the tables on the disk lack changes that are in them.
     crate::upkeep::write_all(core);
     let cleaned = core.store.delete_expired(true);
-    tracing::info!(?cleaned, "expired files deleted on request");
+    tracing::info!(?cleaned, "deleted expired files on request");
     Ok(success())
 }
 
@@ -50,7 +48,7 @@ pub(super) fn delete_expired_log(core: &Arc<Core>, _call: &Call<'_>) -> Answer {
 pub(super) fn recall(_core: &Arc<Core>, call: &Call<'_>) -> Answer {
     call.decode::<RecallMessage<'_>>()?;
     Err(Failure::no_permission(
-        "recall failed: messages cannot be recalled, this is not supported yet",
+        "recall failed: recalling messages is not supported yet",
     ))
 }
 

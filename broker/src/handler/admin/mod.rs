@@ -85,7 +85,9 @@ pub(super) fn handler_of(request_code: i32) -> Option<Kind> {
 /// The body of a request that needs one; `what` names its fields.
 fn body_of<'a>(call: &Call<'a>, what: &str) -> Result<&'a [u8], Failure> {
     if call.body.is_empty() {
-        return Err(Failure::system(format!("the request has no body: {what}")));
+        return Err(Failure::system(format!(
+            "the request has no body; expected {what}"
+        )));
     }
     Ok(call.body)
 }

@@ -45,7 +45,7 @@ pub(super) fn page(
         None => None,
         Some(text) => Some(DataVersion::from_json(text.as_bytes()).map_err(|error| {
             Failure::system(format!(
-                "the custom field <dataVersion> is no version: {error}"
+                "the custom field <dataVersion> is not a valid version: {error}"
             ))
         })?),
     };

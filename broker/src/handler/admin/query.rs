@@ -35,7 +35,9 @@ pub(super) fn by_key(core: &Arc<Core>, call: &Call<'_>) -> Answer {
         .ok()
         .filter(|most| *most > 0)
         .ok_or_else(|| {
-            Failure::parameter(format!("the custom field <maxNum> is not above 0: {asked}"))
+            Failure::parameter(format!(
+                "the custom field <maxNum> must be greater than 0, but is {asked}"
+            ))
         })?;
     let found = core.store.query_by_key(
         &header.topic,

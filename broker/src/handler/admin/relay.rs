@@ -72,7 +72,9 @@ pub(super) fn consume_directly(core: &Arc<Core>, call: &Call<'_>) -> Answer {
 /// The record that an offset id names.
 fn record_of(core: &Core, id: &str) -> Result<Vec<u8>, Failure> {
     let id = OffsetId::parse(id).map_err(|error| {
-        Failure::parameter(format!("the custom field <msgId> is no offset id: {error}"))
+        Failure::parameter(format!(
+            "the custom field <msgId> is not an offset message id: {error}"
+        ))
     })?;
     let none = || Failure::system(format!("can not find message by the offset, {}", id.offset));
     let offset = u64::try_from(id.offset).map_err(|_| none())?;
@@ -154,10 +156,15 @@ pub(super) fn consumer_status(core: &Arc<Core>, call: &Call<'_>) -> Answer {
                     group,
                     client = member.client_id,
                     code = answer.code,
-                    "no status"
+                    "cannot get the consumer status from a client"
                 );
             }
-            Err(error) => tracing::warn!(group, client = member.client_id, %error, "no status"),
+            Err(error) => {
+                tracing::warn!(
+                    group, client = member.client_id, %error,
+                    "cannot get the consumer status from a client"
+                );
+            }
         }
     }
     Ok(success().with_body(body.to_json()))

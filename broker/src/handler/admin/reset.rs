@@ -29,7 +29,7 @@ pub(super) fn reset(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     namespace::join(&call.header.ext, &mut header.group);
     if !core.settings.get().use_server_side_reset_offset {
         return Err(Failure::system(
-            "resets by the clients are not supported: set useServerSideResetOffset=true",
+            "client-side offset resets are not supported: set useServerSideResetOffset=true",
         ));
     }
     let (topic, group) = (header.topic.as_ref(), header.group.as_ref());
@@ -40,7 +40,7 @@ pub(super) fn reset(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     let count = config.read_queue_nums;
     if header.queue_id >= count {
         return Err(Failure::parameter(format!(
-            "queueId {} is out of range, topic {topic} has {count} queues",
+            "queueId {} is out of range: topic {topic} has {count} queues",
             header.queue_id
         )));
     }

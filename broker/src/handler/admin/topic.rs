@@ -36,7 +36,7 @@ pub(super) fn create(core: &Arc<Core>, call: &Call<'_>) -> Answer {
 fn create_one(core: &Core, header: &CreateTopic<'_>) -> Answer {
     let filter = TopicFilterType::from_text(&header.topic_filter_type).ok_or_else(|| {
         Failure::system(format!(
-            "the custom field <topicFilterType> is no filter type: {:?}",
+            "the custom field <topicFilterType> is not a valid filter type: {:?}",
             header
                 .topic_filter_type
                 .chars()
@@ -106,7 +106,9 @@ fn merged(core: &Core, asked: TopicConfig, attributes: &str) -> Result<TopicConf
     let name = asked.topic_name.as_str();
     TopicName::check_for_client(name)?;
     if [system::RETRY_PREFIX, system::DLQ_PREFIX].contains(&name) {
-        return Err(Failure::parameter(format!("topic {name:?} names no group")));
+        return Err(Failure::parameter(format!(
+            "topic {name:?} lacks a group name after its prefix"
+        )));
     }
     check_not_system(core, name)?;
     check_settings(&asked)?;
@@ -188,9 +190,7 @@ fn delete_one(core: &Arc<Core>, topic: &str) -> Result<(), Failure> {
         arrival::answer_pull(core, &waiter.what);
     }
     let had_files = core.store.delete_topic(topic).map_err(|error| {
-        Failure::system(format!(
-            "the files of topic {topic} could not be deleted: {error}"
-        ))
+        Failure::system(format!("cannot delete the files of topic {topic}: {error}"))
     })?;
     // After a kill, old offsets would make groups skip the messages of a new topic of this name.
     core.offsets.flush(core.now())?;

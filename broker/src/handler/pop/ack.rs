@@ -39,7 +39,7 @@ impl From<HandleError> for Failure {
 
 /// The answer to what was let in a moment before this broker lost the right to write.
 pub(super) fn fenced() -> Failure {
-    Failure::system("this broker takes no writes now, try again")
+    Failure::system("this broker is not accepting writes at the moment; try again")
 }
 
 /// What a request says of one message, after its checks.
@@ -83,7 +83,7 @@ pub(super) fn named<'a>(
     if offset < min || offset > max + end {
         return Err(Failure::new(
             response_code::NO_MESSAGE,
-            format!("offset {offset} of {stored}@{queue} is not within {min} and {max}"),
+            format!("offset {offset} of {stored}@{queue} is not between {min} and {max}"),
         ));
     }
     let handle = Handle {
@@ -296,7 +296,7 @@ fn ack_order(core: &Core, cell: &Arc<Cell>, handle: Handle) -> Result<bool, Fail
         OrderAck::Illegal => Err(Failure::new(
             response_code::MESSAGE_ILLEGAL,
             format!(
-                "offset {} of {}@{} is none of the messages in flight",
+                "the message at offset {} of {}@{} is not in flight",
                 handle.offset.get(),
                 cell.place.stored,
                 cell.place.queue
@@ -307,7 +307,7 @@ fn ack_order(core: &Core, cell: &Arc<Cell>, handle: Handle) -> Result<bool, Fail
 
 /// Code 200151.
 pub(crate) fn batch_ack(core: &Arc<Core>, call: &Call<'_>) -> Answer {
-    let nothing = || Failure::new(response_code::NO_MESSAGE, "no ack is in the request");
+    let nothing = || Failure::new(response_code::NO_MESSAGE, "the request contains no acks");
     if call.body.is_empty() {
         return Err(nothing());
     }

@@ -144,7 +144,8 @@ fn check_late(core: &Core, born: i64, poll_millis: i64) -> Result<(), Failure> {
     if is_late(core.pops.now(core), born, poll_millis) {
         return Err(Failure::new(
             response_code::POLLING_TIMEOUT,
-            "the pop was on its way for longer than it waits",
+            "the pop request arrived after its polling time had elapsed; check the client's \
+             clock and the network",
         ));
     }
     Ok(())
@@ -161,7 +162,7 @@ fn check(
     check_broker(core)?;
     if !(1..=POP_MESSAGES_MAX as i32).contains(&messages) {
         return Err(Failure::parameter(format!(
-            "maxMsgNums {messages} is not within 1 to {POP_MESSAGES_MAX}"
+            "maxMsgNums {messages} must be between 1 and {POP_MESSAGES_MAX}"
         )));
     }
     let config = core.topic(topic)?;

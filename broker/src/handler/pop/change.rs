@@ -143,7 +143,7 @@ fn change_order(core: &Core, named: &Named<'_>, ask: ChangeAsk) -> Outcome {
 fn told(changed: &Changed, carried: &Carried) -> Outcome {
     if changed.record.is_some_and(|key| carried.has_failed(key)) {
         return Err(Failure::system(
-            "the new time could not be written: either may hold",
+            "cannot store the new invisible time; the old or the new one may apply",
         ));
     }
     let late = changed.record.and_then(|_| carried.late());

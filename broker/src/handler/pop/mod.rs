@@ -265,7 +265,10 @@ fn answer_nothing(core: &Core, asker: &Asker, wish: &Wish, out: &mut BytesMut) {
             response_code::SUCCESS
         }
         WishKind::Pop { .. } => {
-            let failure = Failure::new(response_code::POLLING_TIMEOUT, "no message came in time");
+            let failure = Failure::new(
+                response_code::POLLING_TIMEOUT,
+                "no message arrived within the polling time",
+            );
             write_failure(out, asker.opaque, &failure);
             failure.code
         }
@@ -400,6 +403,9 @@ fn look_again(core: &Core, asker: &Asker, mut wish: Wish, until: Option<Moment>)
     if !out.is_empty()
         && let Err(error) = asker.conn.send_frame(&out)
     {
-        tracing::debug!(peer = %asker.conn.peer_addr(), %error, "a woken pop was not answered");
+        tracing::debug!(
+            peer = %asker.conn.peer_addr(), %error,
+            "cannot send the response to a long-polling pop"
+        );
     }
 }

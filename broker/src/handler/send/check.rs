@@ -76,7 +76,7 @@ pub(crate) fn topic_for_send(
         .min(template.write_queue_nums);
     if queues < 1 {
         return Err(Failure::parameter(format!(
-            "topic[{topic}] is not made with {queues} queues: see defaultTopicQueueNums"
+            "cannot create topic[{topic}] with {queues} queues; check defaultTopicQueueNums"
         )));
     }
     let made = TopicConfig {
@@ -86,7 +86,7 @@ pub(crate) fn topic_for_send(
         topic_filter_type: template.topic_filter_type,
         ..TopicConfig::named(topic)
     };
-    tracing::info!(topic, queues, "topic made by a send");
+    tracing::info!(topic, queues, "creating a topic automatically for a send");
     core.add_topic(made)?;
     Ok(())
 }

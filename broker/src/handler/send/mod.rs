@@ -100,7 +100,9 @@ fn serve_off_thread(core: &Arc<Core>, call: &Call<'_>) {
         .and_then(|()| match group.add(call, 0) {
             Ok(()) => Ok(()),
             Err(Refusal::Failure(failure)) => Err(failure),
-            Err(Refusal::NeedsWork) => Err(Failure::system("the topic was deleted meanwhile")),
+            Err(Refusal::NeedsWork) => Err(Failure::system(
+                "the topic was deleted while the request was being processed",
+            )),
         })
         .err();
     if let Some(failure) = failure {
@@ -120,12 +122,12 @@ fn refusal(core: &Core, settings: &Settings, now: Timestamp) -> Option<Failure> 
     if core.is_stopping() {
         return Some(Failure::new(
             response_code::SERVICE_NOT_AVAILABLE,
-            "the broker is shutting down, retry another one",
+            "the broker is shutting down; retry on another broker",
         ));
     }
     if now.millis() < settings.start_accept_send_request_time_stamp.get() {
         return Some(Failure::system(
-            "broker unable to service, until the configured time",
+            "broker unable to service until the time set in startAcceptSendRequestTimeStamp",
         ));
     }
     if let Some(failure) = core.refuses_sends() {

@@ -309,7 +309,7 @@ impl<'a> Group<'a> {
         let max = self.settings.max_message_size.get() as usize;
         if call.body.len() > max {
             return Err(illegal(format!(
-                "the batch of {} bytes is larger than {max}",
+                "the batch has {} bytes; the limit (maxMessageSize) is {max}",
                 call.body.len()
             )));
         }
@@ -318,13 +318,13 @@ impl<'a> Group<'a> {
         for item in batch::iter(call.body) {
             let item = item.map_err(|error| illegal(error.to_string()))?;
             if item.body.is_empty() {
-                return Err(illegal("a message of the batch has no body"));
+                return Err(illegal("a message in the batch has an empty body"));
             }
             let source = Source::new(item.body, item.properties, item.flag, Origin::Batch);
             let found = &source.found;
             if delay_level(found)? > 0 || found.timer || found.transaction {
                 return Err(illegal(
-                    "a batch can not hold delayed or transaction messages",
+                    "a batch cannot contain delayed or transactional messages",
                 ));
             }
             wait &= !found.no_wait;
@@ -335,7 +335,7 @@ impl<'a> Group<'a> {
             self.add_message(&header, call, target, source, 0)?;
         }
         if self.messages.len() == start {
-            return Err(illegal("the batch holds no message"));
+            return Err(illegal("the batch contains no messages"));
         }
         self.prepared.push(Prepared {
             conn: call.conn,
@@ -372,7 +372,7 @@ impl<'a> Group<'a> {
         let max = self.settings.max_message_size.get() as usize;
         if body.len() > max {
             return Err(illegal(format!(
-                "the message body size {} is over max value {max}",
+                "the message body has {} bytes; the limit (maxMessageSize) is {max}",
                 body.len()
             )));
         }
@@ -532,7 +532,7 @@ fn delay_level(found: &scan::Scan<'_>) -> Result<i32, Refusal> {
         .and_then(|text| text.trim().parse().ok());
     match level {
         Some(level) => Ok(level.max(0)),
-        None => Err(illegal("the delay level is no number")),
+        None => Err(illegal("the delay level is not a number")),
     }
 }
 

@@ -67,7 +67,8 @@ impl Core {
         };
         if !behind.is_empty() && self.store.max_offset().get() > 0 {
             tracing::error!(files = ?behind,
-            "tables are missing or older than the log; rebuilding them from the log and the other members");
+            "metadata tables are missing or older than the log; rebuilding them from the log and \
+             the other members");
         }
         shared.set_incomplete(!behind.is_empty() || earlier.is_some_and(|it| it.incomplete));
         keep_log(self, shared, taking.next);
@@ -79,8 +80,8 @@ impl Core {
             Some(member) if member.metadata.is_incomplete() && member.is_master() => {
                 Err(Failure::new(
                     response_code::SERVICE_NOT_AVAILABLE,
-                    "this master has lost topics, groups or offsets and waits for the tables of the \
-                     other members: start them, then try again",
+                    "this master has lost topics, groups or offsets and is waiting for the \
+                     tables of the other members: start them, then try again",
                 ))
             }
             _ => Ok(()),
@@ -148,7 +149,7 @@ pub(super) async fn complete_from_peers(core: &Arc<Core>, replication: &Arc<Repl
             Ok(true) => return finish(core, replication, term, false).await,
             Ok(false) => {}
             Err(error) => {
-                tracing::debug!(peer, %error, "a member's tables were not merged");
+                tracing::debug!(peer, %error, "cannot merge a member's metadata tables");
                 all_answered = false;
             }
         }
@@ -207,21 +208,23 @@ async fn finish(core: &Arc<Core>, replication: &Arc<Replication>, term: u64, gue
         if guess {
             let (since, now) = (Timestamp::default(), core.now());
             if let Err(error) = restore_topics(&core.topics, &core.store, since, now) {
-                tracing::warn!(%error, "topics were not restored from their queues");
+                tracing::warn!(%error, "cannot restore topics from their queues");
                 return;
             }
-            tracing::error!("no member has complete tables: check topics, groups and offsets");
+            tracing::error!(
+                "no member has complete metadata tables: check topics, groups and offsets"
+            );
             replicate(&core);
             core.registrar.refresh();
         }
         replication.metadata.set_incomplete(false);
         tracing::info!(
             topics = core.topics.len(),
-            "the tables are merged with those of the other members"
+            "merged the metadata tables with those of the other members"
         );
     });
     if let Err(error) = finished.await {
-        tracing::error!(%error, "completing the tables panicked");
+        tracing::error!(%error, "completing the metadata tables panicked");
     }
 }
 

@@ -86,7 +86,7 @@ impl Replication {
             self.publish(&mut self.state());
             core.store.take_appends(true);
             self.fenced.store(false, Ordering::Release);
-            tracing::info!("the fence is over, writes are taken again");
+            tracing::info!("the fence has ended; accepting writes again");
         }
     }
 

@@ -135,8 +135,9 @@ impl Replication {
         }
         if state.membership.is_foreign() && !was_foreign {
             tracing::error!(
-                "this broker's log belongs to another history than its group's, so it stays out of the group. \
-                 Attach the right volume, or empty this one to copy the master's log"
+                "this broker's log has a different history than its group's, so the broker stays \
+                 out of the group. Attach the right volume, or empty this one to copy the \
+                 master's log"
             );
         }
         self.publish_exclusion(&state);

@@ -153,12 +153,12 @@ async fn a_master_whose_log_cannot_supply_its_tables_takes_them_from_a_replica_a
     let offset = master
         .ask_with(code::QUERY_CONSUMER_OFFSET, &OFFSET_OF_G)
         .await;
-    refused(&offset, unavailable, "waits for the tables");
+    refused(&offset, unavailable, "waiting for the tables");
     // A send would create the topic with four queues instead of seven.
     refused(
         &master.send_to(("T", 0), "x", &[]).await,
         unavailable,
-        "waits for the tables",
+        "waiting for the tables",
     );
     group.brokers[1].start_again().await;
     until_it_has_tables(&group, 0).await;

@@ -80,7 +80,7 @@ async fn readers_wait_in_front_of_damage_until_the_member_with_the_good_copy_is_
     refused(
         &master.pull("G", ("T", 0), 2).await.answer,
         unavailable,
-        "waits for a repair",
+        "waiting for a repair",
     );
     assert_eq!(master.pop(&ASK).await.bodies(), ["message-0", "message-1"]);
     assert!(master.pop(&ASK).await.messages.is_empty());
@@ -186,6 +186,6 @@ async fn a_member_supplies_a_range_only_to_one_that_has_it_in_the_same_epoch() {
     refused(
         &fetch(epoch + 1).await,
         response_code::QUERY_NOT_FOUND,
-        "another epoch",
+        "different epoch",
     );
 }

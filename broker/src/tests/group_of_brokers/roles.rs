@@ -107,7 +107,7 @@ async fn a_former_master_that_starts_without_controllers_is_nobody_until_they_sa
     let pulled = group.brokers[0]
         .pull_as(&pull_header("G", ("T", 0), 0))
         .await;
-    refused(&pulled.answer, 11, "no controller has said yet");
+    refused(&pulled.answer, 11, "have not assigned a role");
     group.start_controller().await;
     assert_eq!(group.master().await, 0);
     group.has_all(0, "T", 0..5).await;

@@ -79,7 +79,10 @@ impl Index {
         let mut from = if complete { known } else { Some(log.start) };
         let synced = known.unwrap_or(0);
         if !clean && let Some(newest) = files.pop_if(|newest| !newest.is_consistent(synced)) {
-            tracing::warn!(path = %newest.path().display(), "index file is torn: building it again");
+            tracing::warn!(
+                path = %newest.path().display(),
+                "an index file is incomplete; rebuilding it"
+            );
             // The file before it was synced before this one was made.
             let begin = match files.last() {
                 _ if !newest.is_empty() => newest.begin_offset(),
@@ -129,7 +132,7 @@ impl Index {
         if synced.at.elapsed() >= SYNC_EVERY
             && let Err(error) = self.sync(&mut synced)
         {
-            tracing::warn!(%error, "index is not on the disk");
+            tracing::warn!(%error, "cannot flush the key index to disk");
         }
         checkpoint.index_below = Some(synced.below);
         checkpoint.index_time = synced.time;
@@ -232,7 +235,10 @@ impl Index {
             let first = files.remove(0);
             synced.entries = synced.entries.saturating_sub(first.entries());
             if let Err(error) = fs::remove_file(first.path()) {
-                tracing::warn!(%error, path = %first.path().display(), "cannot delete index file");
+                tracing::warn!(
+                    %error, path = %first.path().display(),
+                    "cannot delete an index file"
+                );
                 break;
             }
             deleted += 1;
@@ -327,7 +333,10 @@ fn open_files(
         if fs::metadata(&path)?.len() == shape.bytes() as u64 {
             files.push(IndexFile::open(&path, shape)?);
         } else {
-            tracing::warn!(path = %path.display(), "index file of another size is dropped");
+            tracing::warn!(
+                path = %path.display(),
+                "deleting an index file whose size does not match the configuration"
+            );
             fs::remove_file(&path)?;
             complete = false;
         }

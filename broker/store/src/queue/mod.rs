@@ -133,7 +133,10 @@ impl Queue {
     /// say so cannot be read.
     pub(crate) fn visible(&self, files: &Files, limit: u64) -> u64 {
         self.end_below(files, limit).unwrap_or_else(|error| {
-            tracing::warn!(topic = %self.topic, queue = self.id, %error, "queue unreadable");
+            tracing::warn!(
+                topic = %self.topic, queue = self.id, %error,
+                "cannot read a consume queue"
+            );
             lock(&self.state).min
         })
     }
@@ -360,7 +363,8 @@ impl Queue {
                 queue = self.id,
                 at = unit.offset,
                 ended = state.next,
-                "a record begins its queue anew: earlier messages count as those of a deleted topic"
+                "a record restarts its queue; treating earlier messages as those of a deleted \
+                 topic"
             );
             drop(state);
             self.restart(files, 0)?;
@@ -374,7 +378,10 @@ impl Queue {
             } else if !force {
                 return Ok(Replayed::Gap);
             } else if missing > BLANKS_MAX {
-                tracing::error!(topic = %self.topic, queue = self.id, index, "record out of reach");
+                tracing::error!(
+                    topic = %self.topic, queue = self.id, index,
+                    "skipping a record whose queue offset is too far beyond the end of its queue"
+                );
                 return Ok(Replayed::Known);
             }
             while state.next < index {

@@ -405,14 +405,14 @@ impl Watch {
             .unsettled()
             .is_some_and(|set| set.members.contains(&wanted));
         if clean && !earlier && !group.set.contains(&wanted) {
-            return refuse("the wanted broker is not in the SyncStateSet");
+            return refuse("the requested broker is not in the SyncStateSet");
         }
         if !self.members.contains_key(&wanted) {
             // This leader may be too new to have heard it.
             return Some(wait);
         }
         let Some(facts) = self.alive(asking.now, group).remove(&wanted) else {
-            return refuse("the wanted broker is not alive");
+            return refuse("the requested broker is not alive");
         };
         // One that has just caught up says so with its next heartbeat.
         let lacks = facts.may_lack && group.ack() != AckPolicy::Async;

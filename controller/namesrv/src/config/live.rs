@@ -23,7 +23,7 @@ pub enum UpdateError {
     #[error(transparent)]
     Syntax(#[from] PropertiesError),
     /// The text is too long for a change of settings.
-    #[error("the text has {bytes} bytes, more than {TEXT_BYTES_MAX}")]
+    #[error("the configuration update has {bytes} bytes; the limit is {TEXT_BYTES_MAX}")]
     TooLong {
         /// Its length.
         bytes: usize,
@@ -37,7 +37,7 @@ pub enum UpdateError {
         nearest: Option<&'static str>,
     },
     /// The key is read at the start only.
-    #[error("{key} cannot be changed while the server runs")]
+    #[error("{key} cannot be changed while the server is running")]
     NotLive {
         /// The key.
         key: &'static str,

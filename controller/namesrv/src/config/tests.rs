@@ -145,13 +145,13 @@ fn a_change_that_cannot_be_made_is_refused_with_the_reason() {
     let cases = [
         (
             "listenPort=1",
-            "listenPort cannot be changed while the server runs",
+            "listenPort cannot be changed while the server is running",
         ),
         ("unknownKey=1", "unknown key unknownKey"),
         ("a\\n\u{1b}=1", "unknown key a\\n\\u{1b}"),
         (
             "defaultThreadPoolQueueCapacity=0",
-            "cannot be changed while the server runs",
+            "cannot be changed while the server is running",
         ),
         (
             "scanNotActiveBrokerInterval=-5",

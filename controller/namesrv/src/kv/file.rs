@@ -29,7 +29,7 @@ pub enum LoadError {
         source: io::Error,
     },
     /// Neither the file nor its backup holds a table.
-    #[error("the KV configuration {path} is broken and has no whole backup: {problem}")]
+    #[error("the KV configuration {path} is corrupt and has no usable backup: {problem}")]
     Broken {
         /// The file.
         path: PathBuf,
@@ -57,9 +57,12 @@ pub(super) fn load(path: &Path) -> Result<KvTable, LoadError> {
         (problem, Some(Ok(table))) => {
             let problem = match problem {
                 Some(Err(problem)) => problem,
-                _ => "it is not there".to_owned(),
+                _ => "the file is missing".to_owned(),
             };
-            tracing::warn!(path = %path.display(), problem, "KV configuration read from its backup");
+            tracing::warn!(
+                path = %path.display(), problem,
+                "loaded the KV configuration from its backup"
+            );
             Ok(table)
         }
         (Some(Err(problem)), _) => Err(LoadError::Broken {
@@ -82,7 +85,10 @@ fn read(path: &Path) -> Result<Option<Result<KvTable, String>>, LoadError> {
     };
     match fs::metadata(path) {
         Ok(metadata) if metadata.len() > FILE_BYTES_MAX => {
-            return Ok(Some(Err(format!("it has {} bytes", metadata.len()))));
+            return Ok(Some(Err(format!(
+                "the file is too large: {} bytes",
+                metadata.len()
+            ))));
         }
         Ok(_) => {}
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -91,7 +97,9 @@ fn read(path: &Path) -> Result<Option<Result<KvTable, String>>, LoadError> {
     let text = fs::read(path).map_err(failed)?;
     // serde would also take a list for a table.
     if !text.trim_ascii_start().starts_with(b"{") {
-        return Ok(Some(Err("it holds no JSON object".to_owned())));
+        return Ok(Some(Err(
+            "the file does not contain a JSON object".to_owned()
+        )));
     }
     let file = KvConfigFile::from_json(&text).map_err(|error| error.to_string());
     Ok(Some(file.map(KvTable::from_file)))

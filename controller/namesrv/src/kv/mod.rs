@@ -28,7 +28,7 @@ pub enum ChangeError {
     #[error(transparent)]
     Refused(#[from] PutError),
     /// The disk's.
-    #[error("not changed, because it could not be kept: {0}")]
+    #[error("the change could not be saved and was not applied: {0}")]
     NotSaved(#[from] SaveError),
 }
 

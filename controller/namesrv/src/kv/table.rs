@@ -18,7 +18,7 @@ pub enum PutError {
     #[error("namespace or key is null: the {0} is empty")]
     Blank(&'static str),
     /// The name is longer than any sensible one.
-    #[error("the {part} has {bytes} bytes, more than {NAME_BYTES_MAX}")]
+    #[error("the {part} has {bytes} bytes; the limit is {NAME_BYTES_MAX}")]
     NameTooLong {
         /// Which name.
         part: &'static str,
@@ -26,7 +26,7 @@ pub enum PutError {
         bytes: usize,
     },
     /// The table would grow beyond its bound.
-    #[error("the KV configuration would have {bytes} bytes, more than {TABLE_BYTES_MAX}")]
+    #[error("the KV configuration would have {bytes} bytes; the limit is {TABLE_BYTES_MAX}")]
     TableFull {
         /// What it would have.
         bytes: usize,

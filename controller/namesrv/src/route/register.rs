@@ -57,7 +57,8 @@ pub enum RegisterError {
     /// A broker that is not in the table came with one topic: that is an increment to a
     /// registration that has not been.
     #[error(
-        "register broker failed: broker {broker} id {id} has not registered its whole topic table yet"
+        "register broker failed: broker {broker} id {id} has not registered its full topic table \
+         yet"
     )]
     NotYetRegistered {
         /// The group.

@@ -34,11 +34,14 @@ pub(super) fn register(core: &Core, call: &Call<'_>) -> Handled {
     let accepted = match outcome {
         Ok(Registered::Accepted(accepted)) => accepted,
         Ok(Registered::Superseded { holder }) => {
-            tracing::warn!(%cluster, %broker, %id, addr, holder, "registration ignored: older state");
+            tracing::warn!(
+                %cluster, %broker, %id, addr, holder,
+                "ignoring a registration whose state is older than the registered one"
+            );
             Accepted::default()
         }
         Err(error) => {
-            tracing::warn!(addr, %error, "registration refused");
+            tracing::warn!(addr, %error, "refused a broker registration");
             return Err(Refusal::error(error.to_string()));
         }
     };
@@ -80,7 +83,7 @@ pub(super) fn unregister(core: &Core, call: &Call<'_>) -> Handled {
     } else {
         tracing::debug!(
             broker = echo(&header.broker_name),
-            "unregister without effect"
+            "ignoring a request to unregister a broker that is not registered"
         );
     }
     Ok(call.success())
@@ -123,7 +126,10 @@ pub(super) fn heartbeat(core: &Core, call: &Call<'_>) -> Handled {
         &header.broker_addr,
     );
     if !core.write().table.heartbeat(now, cluster, broker, addr) {
-        tracing::debug!(%broker, %addr, "heartbeat of a broker that is not registered");
+        tracing::debug!(
+            %broker, %addr,
+            "received a heartbeat from a broker that is not registered"
+        );
     }
     Ok(call.success())
 }

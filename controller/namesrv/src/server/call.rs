@@ -82,11 +82,11 @@ impl Refusal {
 
     /// A field whose text is of the right type and still wrong.
     pub(super) fn field(field: &str, problem: impl std::fmt::Display) -> Self {
-        Self::error(format!("the custom field <{field}> is refused: {problem}"))
+        Self::error(format!("the custom field <{field}> is invalid: {problem}"))
     }
 
     pub(super) fn body(error: &JsonError) -> Self {
-        Self::error(format!("the body cannot be read: {error}"))
+        Self::error(format!("cannot parse the request body: {error}"))
     }
 
     pub(super) fn unsupported(code: i32) -> Self {

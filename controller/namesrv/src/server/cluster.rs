@@ -20,7 +20,7 @@ pub(super) fn wipe_write_perm(core: &Core, call: &Call<'_>) -> Handled {
     tracing::info!(
         broker = echo(&header.broker_name),
         topics,
-        "write permission wiped"
+        "removed a broker's write permission"
     );
     Ok(call.success().with_header(&WipeWritePermResponse {
         wipe_topic_count: topics as i32,
@@ -33,7 +33,7 @@ pub(super) fn add_write_perm(core: &Core, call: &Call<'_>) -> Handled {
     tracing::info!(
         broker = echo(&header.broker_name),
         topics,
-        "write permission given"
+        "restored a broker's write permission"
     );
     Ok(call.success().with_header(&AddWritePermResponse {
         add_topic_count: topics as i32,

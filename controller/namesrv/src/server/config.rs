@@ -22,13 +22,13 @@ pub(super) fn update(core: &Core, call: &Call<'_>) -> Handled {
     let peer = call.conn.peer_addr();
     match updated {
         Ok(()) => {
-            tracing::info!(%peer, "options changed over the wire");
+            tracing::info!(%peer, "configuration changed at run time");
             // A full queue is looked at soon enough: the thread reads the interval on every job.
             let _ = core.jobs.push(Job::Rescan);
             Ok(call.success())
         }
         Err(error) => {
-            tracing::warn!(%peer, %error, "change of options refused");
+            tracing::warn!(%peer, %error, "refused a configuration change");
             let code = if error.is_forbidden() {
                 response_code::NO_PERMISSION
             } else {

@@ -127,7 +127,7 @@ impl Core {
             tracing::info!(
                 connection = token.0,
                 brokers = left,
-                "brokers left: connection closed"
+                "removed brokers from the routes because their connection closed"
             );
         }
         self.perform(actions);
@@ -145,7 +145,10 @@ impl Core {
                 }
                 Action::Notify(change) => {
                     if self.jobs.push(Job::Notify(change)).is_err() {
-                        tracing::warn!("a change of a smallest broker id was not told: queue full");
+                        tracing::warn!(
+                            "cannot notify a group that its smallest broker id changed: the \
+                             queue is full"
+                        );
                     }
                 }
             }

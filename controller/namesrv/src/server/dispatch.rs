@@ -180,7 +180,7 @@ impl Dispatch {
             Ok(()) => None,
             Err(_) => Some(Err(Refusal::new(
                 response_code::SYSTEM_BUSY,
-                "[OVERLOAD]system busy, too much waits for the housekeeping thread",
+                "[OVERLOAD]system busy, too many requests are queued for the housekeeping thread",
             ))),
         }
     }

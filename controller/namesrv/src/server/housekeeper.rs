@@ -174,7 +174,7 @@ impl Drop for Housekeeper {
             .take()
             .is_some_and(|thread| thread.join().is_err())
         {
-            tracing::error!("the housekeeping thread ended with a panic");
+            tracing::error!("the housekeeping thread panicked");
         }
     }
 }
@@ -228,7 +228,7 @@ impl Work {
         if left > 0 {
             tracing::warn!(
                 brokers = left,
-                "brokers were silent for too long and left the routes"
+                "removed brokers from the routes because their heartbeats timed out"
             );
         }
         self.core.perform(actions);
@@ -242,14 +242,14 @@ impl Work {
         };
         let handled = catch_unwind(AssertUnwindSafe(|| (owned.handler)(&self.core, &call)));
         let handled = handled.unwrap_or_else(|_| {
-            tracing::error!(code = owned.header.code, "a handler panicked");
+            tracing::error!(code = owned.header.code, "a request handler panicked");
             Err(Refusal::error("internal error"))
         });
         let answer = call.finish(handled);
         if owned.wants_reply
             && let Err(error) = owned.conn.send(&answer)
         {
-            tracing::debug!(peer = %owned.conn.peer_addr(), %error, "answer not sent");
+            tracing::debug!(peer = %owned.conn.peer_addr(), %error, "cannot send a response");
         }
     }
 
@@ -257,7 +257,10 @@ impl Work {
         tracing::info!(broker = %change.broker, min_id = %change.min_id, "smallest broker id changed");
         for addr in &change.receivers {
             if self.notices.len() >= NOTICES_MAX {
-                tracing::warn!(broker = %change.broker, "too many notices under way, rest dropped");
+                tracing::warn!(
+                    broker = %change.broker,
+                    "too many notifications are in progress; dropping the rest"
+                );
                 return;
             }
             let (client, addr) = (self.client.clone(), addr.clone());
@@ -265,7 +268,7 @@ impl Work {
             self.notices.spawn(async move {
                 let sent = timeout(NOTICE_TIMEOUT, client.notify(&addr, notice)).await;
                 if !matches!(sent, Ok(Ok(()))) {
-                    tracing::debug!(addr, "a broker was not told of a new smallest id");
+                    tracing::debug!(addr, "cannot notify a broker of the new smallest broker id");
                 }
             });
         }

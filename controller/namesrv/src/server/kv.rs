@@ -40,7 +40,10 @@ fn finish(
         }
         Err(error) => {
             if let ChangeError::NotSaved(error) = &error {
-                tracing::error!(%error, "KV configuration not changed");
+                tracing::error!(
+                    %error,
+                    "cannot save the KV configuration; the change was not applied"
+                );
             }
             Err(Refusal::error(error.to_string()))
         }

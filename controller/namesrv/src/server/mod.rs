@@ -75,7 +75,7 @@ impl NameServer {
         core.bound(listener.local_addr());
         let housekeeper =
             Housekeeper::start(Arc::clone(&core), queue).map_err(StartError::Thread)?;
-        tracing::info!(addr = %listener.local_addr(), "name server listens");
+        tracing::info!(addr = %listener.local_addr(), "NameServer is listening");
         Ok(Self {
             core,
             listener,
@@ -125,6 +125,6 @@ impl NameServer {
         self.listener.pause();
         self.housekeeper.stop().await;
         self.listener.shutdown().await;
-        tracing::info!("name server stopped");
+        tracing::info!("NameServer stopped");
     }
 }

@@ -39,7 +39,10 @@ pub(super) fn read(call: &Call<'_>) -> Result<Registration, Refusal> {
     let topics = topics(&wrapper);
     let topics_skipped = named - topics.len();
     if topics_skipped > 0 {
-        tracing::warn!(%broker, addr, topics_skipped, "topics left out: bad name or queue numbers");
+        tracing::warn!(
+            %broker, addr, topics_skipped,
+            "skipping topics with an invalid name or invalid queue counts"
+        );
     }
     Ok(Registration {
         cluster,

@@ -82,7 +82,9 @@ pub(super) fn register(core: &Core, call: &Call<'_>) -> Handled {
     let header: TopicHeader<'_> = call.fields()?;
     let topic = TopicName::parse(&header.topic).map_err(|error| Refusal::field("topic", error))?;
     if call.body.is_empty() {
-        return Err(Refusal::error("the body holds no queues of the topic"));
+        return Err(Refusal::error(
+            "the request body contains no queues for the topic",
+        ));
     }
     let route = TopicRouteData::from_json(call.body).map_err(|error| Refusal::body(&error))?;
     let mut queues = Vec::with_capacity(route.queue_datas.len());
@@ -96,7 +98,7 @@ pub(super) fn register(core: &Core, call: &Call<'_>) -> Handled {
         if !settings.is_sane() {
             let broker = echo(&data.broker_name);
             return Err(Refusal::error(format!(
-                "bad queue numbers for broker {broker}"
+                "invalid queue counts for broker {broker}"
             )));
         }
         queues.push((data.broker_name, settings));

@@ -80,7 +80,10 @@ async fn what_cannot_be_applied_is_refused_with_a_reason_and_nothing_is_half_app
     let rig = Rig::start();
     let before = read(&rig).await;
     for (line, reason) in [
-        ("listenPort=1", "cannot be changed while the server runs"),
+        (
+            "listenPort=1",
+            "cannot be changed while the server is running",
+        ),
         ("scanNotActiveBrokerInterval=-5", "it must be a number"),
         ("unknownKey=1", "unknown key unknownKey"),
         (

@@ -79,7 +79,7 @@ async fn a_value_that_cannot_be_kept_is_an_error_and_not_there() {
     for request in [put("n", "k", "new"), key(code::DELETE_KV_CONFIG, "n", "k")] {
         let answer = rig.call(request).await;
         assert_eq!(answer.code, 1);
-        assert!(answer.remark.unwrap().contains("could not be kept"));
+        assert!(answer.remark.unwrap().contains("could not be saved"));
     }
     assert_eq!(rig.done(get("n", "k")).await.ext.get("value"), Some("old"));
     std::fs::remove_dir(blocker).unwrap();

@@ -49,7 +49,11 @@ async fn an_empty_disk_gives_no_vote_while_a_peer_is_away() {
     rig.start(lost);
     let ext = ExtFields::new().into_owned();
     let misdirected = rig.node(lost).serve(RAFT_VOTE, &ext, b"{}").await;
-    assert!(misdirected.unwrap_err().contains("is for controller"));
+    assert!(
+        misdirected
+            .unwrap_err()
+            .contains("is addressed to controller")
+    );
     // It asks its peers and does not take part: nobody can make a majority with it.
     assert!(!rig.node(lost).votes());
     assert!(rig.node(leader).confirm().await.is_err());

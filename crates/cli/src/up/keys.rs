@@ -197,7 +197,7 @@ mod tests {
         assert_said(
             &said.problems,
             &[
-                ("spec.brokers.config.deleteWhen: \"25\" is no hour", ""),
+                ("spec.brokers.config.deleteWhen: \"25\" is not an hour", ""),
                 ("spec.brokers.config.messageDelayLevel: ", "2x"),
                 (
                     "spec.brokers.groupOverrides[0].config.deleteWhen: \"noon\"",

@@ -65,8 +65,8 @@ fn a_replica_with_a_gateway_starts_and_follows_its_master() {
         &ports,
     ];
     let (mut master, _) = start("broker", "first", &own);
-    master.said("master of the group");
+    master.said("master of its group");
     let (mut replica, _) = start("broker", "second", &own);
-    replica.said("has the master's tables");
+    replica.said("copied the master's metadata tables");
     assert!(replica.terminate().success());
 }

@@ -727,7 +727,7 @@ fn a_value_that_only_a_role_would_refuse_is_told_before_anything_is_made() {
         "{said}"
     );
     assert!(
-        said.contains("spec.brokers.config.deleteWhen: \"25\" is no hour"),
+        said.contains("spec.brokers.config.deleteWhen: \"25\" is not an hour"),
         "{said}"
     );
     let in_file = "spec.configFiles[broker.conf], line 1, maxMessageSize: ";

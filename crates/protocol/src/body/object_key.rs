@@ -53,8 +53,9 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for QueueMap<V> {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut table = BTreeMap::new();
         while let Some(key) = map.next_key::<String>()? {
-            let queue = serde_json::from_str(&key)
-                .map_err(|fault| A::Error::custom(format_args!("key is no queue: {fault}")))?;
+            let queue = serde_json::from_str(&key).map_err(|fault| {
+                A::Error::custom(format_args!("the key is not a message queue: {fault}"))
+            })?;
             table.insert(queue, map.next_value()?);
         }
         Ok(table)

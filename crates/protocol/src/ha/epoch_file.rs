@@ -26,16 +26,16 @@ pub const EPOCH_FILE_BYTES_MAX: usize = EPOCHS_MAX * 32;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EpochFileError {
     /// Longer than [`EPOCH_FILE_BYTES_MAX`].
-    #[error("an epoch file of {0} bytes")]
+    #[error("the epoch file is too large: {0} bytes")]
     TooLong(usize),
     /// No number in one of the first two lines.
-    #[error("line {0} of the epoch file is no number")]
+    #[error("line {0} of the epoch file is not a number")]
     Head(usize),
     /// A line that is no entry.
-    #[error("line {0} of the epoch file is no entry")]
+    #[error("line {0} of the epoch file is not a valid entry")]
     Entry(usize),
     /// Another number of entries than line 1 says.
-    #[error("the epoch file says {said} entries and has {found}")]
+    #[error("the epoch file declares {said} entries but has {found}")]
     Count {
         /// Line 1.
         said: usize,
@@ -43,7 +43,7 @@ pub enum EpochFileError {
         found: usize,
     },
     /// The checksum is another one.
-    #[error("the epoch file says checksum {said}, its entries have {found}")]
+    #[error("the epoch file declares checksum {said}, but its entries have checksum {found}")]
     Checksum {
         /// Line 2.
         said: i32,

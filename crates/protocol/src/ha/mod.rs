@@ -56,7 +56,7 @@ pub enum Taken<T> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HaError {
     /// The first word is no state that may be sent.
-    #[error("{0:#010x} is no state of a replication frame")]
+    #[error("{0:#010x} is not a valid replication frame state")]
     State(i32),
     /// A number is outside of its range.
     #[error("{field} is {value}")]
@@ -77,7 +77,7 @@ pub enum HaError {
         after: i32,
     },
     /// An introduction whose group is no name.
-    #[error("the group of an introduction is no name")]
+    #[error("the handshake contains an invalid group name")]
     Group,
 }
 

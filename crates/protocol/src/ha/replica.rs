@@ -150,7 +150,7 @@ fn take_hello(buf: &[u8]) -> Result<Taken<ReplicaFrame>, HaError> {
     };
     if version != HELLO_VERSION && version != HELLO_VERSION_2 {
         return Err(HaError::Range {
-            field: "the version of an introduction",
+            field: "the handshake version",
             value: i64::from(version),
         });
     }

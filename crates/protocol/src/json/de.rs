@@ -42,13 +42,13 @@ impl<T: FromStr + TryFrom<i64>> Visitor<'_> for NumberVisitor<T> {
         if value.fract() == 0.0 && value.abs() <= 9_007_199_254_740_992.0 {
             return self.visit_i64(value as i64);
         }
-        Err(E::custom(format_args!("{value} is no whole number")))
+        Err(E::custom(format_args!("{value} is not a whole number")))
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {
         text.trim()
             .parse()
-            .map_err(|_| E::custom("text is no whole number"))
+            .map_err(|_| E::custom("the text is not a whole number"))
     }
 }
 
@@ -101,7 +101,7 @@ pub fn switch<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Err
             } else if text.eq_ignore_ascii_case("false") || text == "0" || text.is_empty() {
                 Ok(false)
             } else {
-                Err(E::custom("text is neither true nor false"))
+                Err(E::custom("the text is neither true nor false"))
             }
         }
     }
@@ -181,7 +181,7 @@ pub(crate) fn constant<'de, D: Deserializer<'de>, T>(
         fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {
             (self.1)(text).ok_or_else(|| {
                 let shown: String = text.chars().take(40).collect();
-                E::custom(format_args!("{shown:?} is no {}", self.0))
+                E::custom(format_args!("{shown:?} is not a valid {}", self.0))
             })
         }
     }

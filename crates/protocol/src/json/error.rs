@@ -35,7 +35,7 @@ pub enum SyntaxFault {
 #[derive(Debug, Error)]
 pub enum JsonError {
     /// Longer than [`super::BYTES_MAX`].
-    #[error("json text of {bytes} bytes is longer than {max}")]
+    #[error("the JSON text has {bytes} bytes; the limit is {max}")]
     TooLong {
         /// Length of the text.
         bytes: usize,
@@ -43,7 +43,7 @@ pub enum JsonError {
         max: usize,
     },
     /// Nested deeper than `limits::JSON_DEPTH_MAX`.
-    #[error("json nested deeper than {max} at byte {at}")]
+    #[error("the JSON is nested deeper than {max} levels at byte {at}")]
     TooDeep {
         /// Where.
         at: usize,
@@ -51,7 +51,7 @@ pub enum JsonError {
         max: usize,
     },
     /// More objects and arrays than a text of this length may hold.
-    #[error("json of {bytes} bytes holds more than {max} objects and arrays")]
+    #[error("the JSON text of {bytes} bytes contains more than {max} objects and arrays")]
     TooMany {
         /// Length of the text.
         bytes: usize,
@@ -59,7 +59,7 @@ pub enum JsonError {
         max: usize,
     },
     /// A number or word longer than [`super::WORD_BYTES_MAX`].
-    #[error("json number or word longer than {max} bytes at byte {at}")]
+    #[error("a JSON number or word is longer than {max} bytes at byte {at}")]
     WordTooLong {
         /// Where it begins.
         at: usize,
@@ -68,13 +68,13 @@ pub enum JsonError {
     },
     /// A reference (`{"$ref":"$.x"}`) to nothing, to something around itself, inside a key, or one
     /// of too many.
-    #[error("json reference ($ref) that cannot be followed; the first stands at byte {at}")]
+    #[error("cannot resolve a JSON reference ($ref); the first one is at byte {at}")]
     Reference {
         /// Where the first reference of the text stands.
         at: usize,
     },
     /// The text is no JSON.
-    #[error("bad json at byte {at}: {fault}")]
+    #[error("invalid JSON at byte {at}: {fault}")]
     Syntax {
         /// Where.
         at: usize,
@@ -82,6 +82,6 @@ pub enum JsonError {
         fault: SyntaxFault,
     },
     /// JSON, but not of the form that the body has.
-    #[error("json does not fit: {0}")]
+    #[error("the JSON does not have the expected structure: {0}")]
     Shape(#[source] serde_json::Error),
 }

@@ -19,7 +19,7 @@ pub struct BatchItem<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// The body ends inside an item.
-    #[error("batch item {item} needs {needed} bytes, {have} are left")]
+    #[error("batch item {item} needs {needed} bytes, but only {have} remain")]
     Truncated {
         /// Index of the item.
         item: usize,
@@ -39,7 +39,7 @@ pub enum BatchError {
         value: i64,
     },
     /// The parts do not fill the stated total.
-    #[error("batch item {item} states {stated} bytes, its parts have {counted}")]
+    #[error("batch item {item} declares {stated} bytes, but its parts have {counted}")]
     SizeMismatch {
         /// Index of the item.
         item: usize,

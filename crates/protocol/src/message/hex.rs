@@ -6,7 +6,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HexError {
     /// The text has a length no id of this kind has.
-    #[error("an id of {length} characters: expected {expected}")]
+    #[error("the id has {length} characters; expected {expected}")]
     Length {
         /// Length found.
         length: usize,
@@ -14,7 +14,7 @@ pub enum HexError {
         expected: &'static str,
     },
     /// A character outside 0-9, a-f, A-F.
-    #[error("no hexadecimal digit at character {at}")]
+    #[error("character {at} is not a hexadecimal digit")]
     Digit {
         /// Index of the byte.
         at: usize,

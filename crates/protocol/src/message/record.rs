@@ -84,25 +84,25 @@ pub struct Record<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodeError {
     /// The topic has more bytes than any record can hold.
-    #[error("topic of {bytes} bytes does not fit a record")]
+    #[error("a topic name of {bytes} bytes does not fit into a record")]
     TopicTooLong {
         /// Its length.
         bytes: usize,
     },
     /// Properties of more than 32,767 bytes.
-    #[error("properties of {bytes} bytes do not fit a record")]
+    #[error("properties of {bytes} bytes do not fit into a record")]
     PropertiesTooLong {
         /// Their length.
         bytes: usize,
     },
     /// The whole record would pass the 31 bits of its size.
-    #[error("body of {bytes} bytes does not fit a record")]
+    #[error("a body of {bytes} bytes does not fit into a record")]
     BodyTooLong {
         /// Its length.
         bytes: usize,
     },
     /// The given buffer is too small.
-    #[error("buffer of {have} bytes for a record of {needed}")]
+    #[error("a buffer of {have} bytes is too small for a record of {needed} bytes")]
     Buffer {
         /// Bytes the record takes.
         needed: usize,
@@ -115,7 +115,7 @@ pub enum EncodeError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// Fewer bytes than the record needs.
-    #[error("record of {needed} bytes, only {have} are there")]
+    #[error("the record needs {needed} bytes, but only {have} are available")]
     Truncated {
         /// Bytes needed.
         needed: usize,
@@ -123,7 +123,7 @@ pub enum RecordError {
         have: usize,
     },
     /// An unknown magic.
-    #[error("magic {0:#010x} is none of a record")]
+    #[error("{0:#010x} is not the magic number of a record")]
     Magic(i32),
     /// A length that cannot be.
     #[error("{field} length {value} is out of range")]
@@ -134,7 +134,7 @@ pub enum RecordError {
         value: i64,
     },
     /// The parts do not fill the stated size.
-    #[error("record states {stated} bytes, its parts have {counted}")]
+    #[error("the record declares {stated} bytes, but its parts have {counted}")]
     SizeMismatch {
         /// Stated total.
         stated: usize,
@@ -145,7 +145,7 @@ pub enum RecordError {
     #[error("topic is not UTF-8")]
     Topic,
     /// The body does not have its stated CRC.
-    #[error("body has CRC {computed}, the record states {stated}")]
+    #[error("the body has CRC {computed}, but the record declares {stated}")]
     Crc {
         /// Stated value.
         stated: i32,

@@ -103,7 +103,7 @@ pub struct BitSet(Vec<u8>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BitSetError {
     /// No Base64.
-    #[error("the bit set is no Base64")]
+    #[error("the bit set is not valid Base64")]
     Base64,
     /// Too many bits.
     #[error("the bit set has more than {BIT_BYTES_MAX} bytes")]
@@ -186,6 +186,6 @@ mod sign {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<PopTopic, D::Error> {
         let text = std::borrow::Cow::<str>::deserialize(from)?;
-        PopTopic::from_sign(&text).ok_or_else(|| D::Error::custom("r is none of 0, 1, 2"))
+        PopTopic::from_sign(&text).ok_or_else(|| D::Error::custom("the field r must be 0, 1 or 2"))
     }
 }

@@ -38,13 +38,13 @@ pub struct ReceiptHandle<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HandleError {
     /// More bytes than a handle can have.
-    #[error("the handle has {bytes} bytes, more than {HANDLE_BYTES_MAX}")]
+    #[error("the receipt handle has {bytes} bytes; the limit is {HANDLE_BYTES_MAX}")]
     TooLong {
         /// How many.
         bytes: usize,
     },
     /// Cut short.
-    #[error("the handle has {fields} fields, less than {needed}")]
+    #[error("the receipt handle has {fields} fields; at least {needed} are required")]
     TooShort {
         /// Fields found.
         fields: usize,
@@ -52,7 +52,7 @@ pub enum HandleError {
         needed: usize,
     },
     /// A field is no number of its range.
-    #[error("field {field} of the handle is no number: {found:?}")]
+    #[error("field {field} of the receipt handle is not a number: {found:?}")]
     Number {
         /// Name of the field.
         field: &'static str,
@@ -60,13 +60,13 @@ pub enum HandleError {
         found: String,
     },
     /// `t` is neither 0, 1 nor 2.
-    #[error("the handle names no kind of topic: {found:?}")]
+    #[error("the receipt handle has an invalid topic kind: {found:?}")]
     Topic {
         /// What stood there.
         found: String,
     },
     /// Offsets and queues are never negative, and time runs forward.
-    #[error("field {field} of the handle is below zero: {found}")]
+    #[error("field {field} of the receipt handle is negative: {found}")]
     Negative {
         /// Name of the field.
         field: &'static str,
@@ -74,7 +74,7 @@ pub enum HandleError {
         found: i64,
     },
     /// Given by another broker.
-    #[error("the handle is of broker {found:?}")]
+    #[error("the receipt handle belongs to broker {found:?}")]
     Foreign {
         /// The broker in the handle.
         found: String,

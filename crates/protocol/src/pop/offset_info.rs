@@ -46,13 +46,13 @@ pub struct OrderCount {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OffsetInfoError {
     /// An entry has not its three fields or a field that is no number.
-    #[error("entry {entry:?} of the pop's offsets cannot be read")]
+    #[error("cannot parse entry {entry:?} of the pop offsets")]
     Entry {
         /// Its first characters.
         entry: String,
     },
     /// The same queue or message again.
-    #[error("entry {entry:?} of the pop's offsets is there twice")]
+    #[error("entry {entry:?} appears twice in the pop offsets")]
     Twice {
         /// Its first characters.
         entry: String,

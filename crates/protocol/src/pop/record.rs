@@ -35,13 +35,13 @@ pub const CHECKPOINT_LEAD_MILLIS: i64 = 1000;
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
     /// No tag of the revive topic.
-    #[error("a message of the revive topic has the tag {tag:?}")]
+    #[error("a message in the revive topic has the unknown tag {tag:?}")]
     Tag {
         /// Its first characters.
         tag: String,
     },
     /// No JSON of the record.
-    #[error("a {tag} record of the revive topic is unreadable")]
+    #[error("cannot parse a {tag} record in the revive topic")]
     Json {
         /// Its tag.
         tag: &'static str,
@@ -50,7 +50,7 @@ pub enum RecordError {
         source: JsonError,
     },
     /// Numbers that contradict each other or leave their range.
-    #[error("a checkpoint of {topic} {queue_id} at {start} has no sound offsets")]
+    #[error("the checkpoint of {topic} queue {queue_id} at offset {start} has invalid offsets")]
     Offsets {
         /// Its topic.
         topic: String,

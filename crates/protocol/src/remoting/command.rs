@@ -150,7 +150,10 @@ impl Command {
             too_long(self.opaque, bytes)
         } else {
             // The real code could do harm without its fields.
-            let remark = format!("request {} has a header of {header_bytes} bytes", self.code);
+            let remark = format!(
+                "the header of request {} is too large: {header_bytes} bytes",
+                self.code
+            );
             Self::new(-1, self.flag, self.opaque).with_remark(remark)
         };
         instead.encode(serializer, out);

@@ -40,7 +40,7 @@ pub enum FrameError {
     #[error("frame length {0} is less than its fixed part")]
     TooShort(i32),
     /// The length word is beyond the limit.
-    #[error("frame length {length} is beyond the limit {max}")]
+    #[error("frame length {length} exceeds the limit of {max}")]
     TooLong {
         /// What the peer claims.
         length: u32,

@@ -15,7 +15,7 @@ pub const FLAG_ONEWAY: i32 = 2;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
     /// The JSON text is broken at a byte.
-    #[error("header is no JSON object: {problem} at byte {at}")]
+    #[error("the header is not a JSON object: {problem} at byte {at}")]
     Json {
         /// What was wrong.
         problem: &'static str,
@@ -23,7 +23,7 @@ pub enum HeaderError {
         at: usize,
     },
     /// A part of the binary header claims more bytes than there are.
-    #[error("binary header is cut short in its {part}")]
+    #[error("the binary header is truncated in its {part}")]
     Truncated {
         /// The part.
         part: &'static str,

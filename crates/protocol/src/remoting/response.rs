@@ -156,7 +156,8 @@ pub(super) fn fits(out: &BytesMut, start: usize, header_bytes: usize) -> bool {
 
 /// What a client hears instead of an answer that it could not read.
 pub(super) fn too_long(opaque: i32, bytes: usize) -> Command {
-    let remark = format!("the answer has {bytes} bytes, more than a frame may have: ask for less");
+    let remark =
+        format!("the response has {bytes} bytes, which exceeds the frame limit; request less data");
     Command::response(opaque, response_code::SYSTEM_ERROR).with_remark(remark)
 }
 

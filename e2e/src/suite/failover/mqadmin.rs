@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The one refusal that is asked for; mqadmin prints those to standard error.
-const REFUSED: &str = "a broker to be cleaned is alive";
+const REFUSED: &str = "a broker to be removed is still alive";
 const GONE: Duration = Duration::from_mins(1);
 const ANSWERED: Duration = Duration::from_mins(1);
 const MAIN: &str = "org.apache.rocketmq.tools.command.MQAdminStartup";

@@ -116,7 +116,7 @@ impl<'a> Scanner<'a> {
         if self.eat(b'{') {
             return Ok(());
         }
-        Err(self.error("no opening brace"))
+        Err(self.error("expected an opening brace"))
     }
 
     /// Steps over the closing brace of an empty object.
@@ -151,7 +151,7 @@ impl<'a> Scanner<'a> {
         if self.eat(b'}') {
             return Ok(false);
         }
-        Err(self.error("no comma or closing brace"))
+        Err(self.error("expected a comma or a closing brace"))
     }
 
     /// Nothing but space may be left.
@@ -160,7 +160,7 @@ impl<'a> Scanner<'a> {
         if self.at == self.text.len() {
             return Ok(());
         }
-        Err(self.error("text behind the object"))
+        Err(self.error("unexpected text after the object"))
     }
 
     /// Takes members for as long as they are texts with a plain key right before them: nearly all fields that
@@ -198,7 +198,7 @@ impl<'a> Scanner<'a> {
         if self.eat(b':') {
             return Ok(key);
         }
-        Err(self.error("no colon"))
+        Err(self.error("expected a colon"))
     }
 
     /// Steps over a null that is a whole value.
@@ -235,7 +235,7 @@ impl<'a> Scanner<'a> {
         let start = self.at;
         let value = self.value()?.unwrap_or(Cow::Borrowed("0"));
         value.parse().map_err(|_| HeaderError::Json {
-            problem: "no 32-bit number",
+            problem: "expected a 32-bit number",
             at: start,
         })
     }
@@ -261,7 +261,7 @@ impl<'a> Scanner<'a> {
                     Some(Cow::Borrowed(word))
                 })
             }
-            _ => Err(self.error("no value")),
+            _ => Err(self.error("expected a value")),
         }
     }
 
@@ -274,7 +274,7 @@ impl<'a> Scanner<'a> {
                 Some(b'{' | b'[') => {
                     depth += 1;
                     if depth > JSON_DEPTH_MAX {
-                        return Err(self.error("nested too deep"));
+                        return Err(self.error("nested too deeply"));
                     }
                     self.at += 1;
                 }
@@ -287,7 +287,7 @@ impl<'a> Scanner<'a> {
                 }
                 Some(b'"') => drop(self.string()?),
                 Some(_) => self.at += 1,
-                None => return Err(self.error("no closing bracket")),
+                None => return Err(self.error("expected a closing bracket")),
             }
         }
     }
@@ -295,10 +295,10 @@ impl<'a> Scanner<'a> {
     /// The text that begins right here.
     fn string(&mut self) -> Result<Cow<'a, str>, HeaderError> {
         if !self.eat(b'"') {
-            return Err(self.error("no opening quote"));
+            return Err(self.error("expected an opening quote"));
         }
         let Some((plain, _)) = plain_from(self.text, self.at) else {
-            return Err(self.error("no closing quote"));
+            return Err(self.error("expected a closing quote"));
         };
         self.at += plain.len();
         self.rest_of_string(plain)
@@ -335,7 +335,7 @@ impl<'a> Scanner<'a> {
             };
             let Some((plain, further)) = plain_from(text, behind) else {
                 self.at = behind;
-                return Err(self.error("no closing quote"));
+                return Err(self.error("expected a closing quote"));
             };
             out.push_str(plain);
             rest = further;
@@ -344,7 +344,7 @@ impl<'a> Scanner<'a> {
 
     fn other_escape(&mut self) -> Result<char, HeaderError> {
         let Some(byte) = self.peek() else {
-            return Err(self.error("no escaped character"));
+            return Err(self.error("expected an escaped character"));
         };
         self.at += 1;
         Ok(match byte {
@@ -382,8 +382,8 @@ impl<'a> Scanner<'a> {
             .text
             .get(self.at..self.at + 4)
             .filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
-            .ok_or_else(|| self.error("no four hex digits"))?;
+            .ok_or_else(|| self.error("expected four hexadecimal digits"))?;
         self.at += 4;
-        u32::from_str_radix(digits, 16).map_err(|_| self.error("no four hex digits"))
+        u32::from_str_radix(digits, 16).map_err(|_| self.error("expected four hexadecimal digits"))
     }
 }

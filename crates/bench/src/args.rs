@@ -54,6 +54,10 @@ pub enum BenchCommand {
     /// query
     Floor(FloorArgs),
     /// Run one workload against two servers alternately and compare the results
+    ///
+    /// Each run against the measured server is compared with the reference runs before and after
+    /// it. The output shows medians and the ratio of the measured server to the reference. CPU time
+    /// is measured if the server runs on this host.
     Compare(CompareArgs),
 }
 

@@ -232,7 +232,7 @@ mod tests {
         let lines = judged(&[other, found("broker-1-0", Role::Broker)], ALONE).unwrap();
         assert_eq!(lines.len(), 2, "{lines:?}");
         assert!(lines[0].contains("data of broker-1-0, which the manifest"));
-        assert!(lines[1].contains("another cluster, mq-0-0:"), "{lines:?}");
+        assert!(lines[1].contains("another cluster (mq-0-0)"), "{lines:?}");
     }
 
     #[test]

@@ -28,12 +28,7 @@ pub enum Workload {
     GrpcReceive,
 }
 
-/// Run one workload against two servers alternately and compare the results.
-///
-/// The same load runs alternately against the reference server and the measured server. Each
-/// measured run is compared with the reference runs before and after it. The output shows medians
-/// and the ratio of the measured server to the reference. CPU time is measured if the server runs
-/// on this host.
+/// Options of `bench compare`.
 #[derive(Clone, Debug, Args)]
 pub struct CompareArgs {
     /// Workload to run

@@ -226,6 +226,6 @@ mod tests {
             queues: Vec::new(),
             failures: Vec::new(),
         };
-        assert!(text(&view).ends_with("lag 0, 0.00 messages/s, nobody online"));
+        assert!(text(&view).ends_with("lag 0, 0.00 messages/s, no members online"));
     }
 }

@@ -154,8 +154,8 @@ mod tests {
         preview.removed = vec!["broker-2".to_owned()];
         assert_eq!(
             text(&preview),
-            "make    Service a\nchange  StatefulSet b (spec.replicas)\ndelete  Deployment c\n\
-             tell    broker-0: fileReservedTime\nrestart b-1\nremove  broker-2, once it is empty"
+            "create  Service a\nchange  StatefulSet b (spec.replicas)\ndelete  Deployment c\n\
+             set     broker-0: fileReservedTime\nrestart b-1\nremove  broker-2, once it is empty"
         );
     }
 }

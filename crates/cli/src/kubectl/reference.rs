@@ -16,6 +16,17 @@ installed in the `PATH` under the name `kubectl-rmq`.
 
 Every command accepts `--help` and `--version`. An argument marked *global* also applies to all subcommands. The exit code
 is 0 on success, 1 on failure and 2 for invalid arguments.
+
+## Server defaults
+
+Arguments override the [configuration file](config-keys.md). If neither sets a value, servers listen on all addresses and use:
+
+| Command | `--listen` port | `--http` port | `--data` |
+|---|---|---|---|
+| `namesrv` | 9876 | 9976 | `~/namesrv` |
+| `broker` | 10911 | 5557 | `~/store` |
+| `controller` | that of its own entry in `--peers` | 9978 | `~/DledgerController` |
+| `proxy` | 8081 | 5557 | `~/proxy` |
 ";
 
 /// Variables that the parsers do not read: name, commands, meaning.

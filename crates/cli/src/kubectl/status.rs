@@ -288,8 +288,8 @@ shop: Ready, version 0.1.0
 
 PART         READY  WHERE
 NameServers  2/2    a:9876;b:9876
-controllers  3/3    shop-controller-1 leads
-groups       2/2    2 take sends
+controllers  3/3    leader: shop-controller-1
+groups       2/2    2 writable
 proxies      1/1    shop-proxy.mq.svc:8081
 
 GROUP     MASTER           EPOCH  INSYNC  READABLE  WRITABLE  LAG  STEP
@@ -328,7 +328,7 @@ gRPC          10.0.0.1:30909";
         });
         status.members = vec![serde_json::from_value(member).unwrap()];
         let screen = screen(&cluster(&json!({"phase": "Degraded"})), &[&group]);
-        assert!(screen.contains("\nbroker-0  nobody  4 "), "{screen}");
+        assert!(screen.contains("\nbroker-0  none    4 "), "{screen}");
         let wanted = "\nshop-broker-0-0 is out of service (rocketmq.rs/fence)";
         assert!(screen.ends_with(wanted), "{screen}");
     }
@@ -362,8 +362,8 @@ gRPC          10.0.0.1:30909";
             [
                 "broker-0 does not accept sends: nobody leads",
                 "Degraded PodCrashLoop: pod p: ended",
-                "last move: broker-0 to q in epoch 4 at 2026-01-01T00:00:00Z after 700 ms: the master was lost",
-                "waits on p: it is slow (since 2026-01-01T00:00:00Z)",
+                "last master change: broker-0 to q in epoch 4 at 2026-01-01T00:00:00Z after 700 ms: the master was lost",
+                "waiting on p: it is slow (since 2026-01-01T00:00:00Z)",
             ]
         );
     }

@@ -201,7 +201,7 @@ mod tests {
                 ("spec.brokers.config.messageDelayLevel: ", "2x"),
                 (
                     "spec.brokers.groupOverrides[0].config.deleteWhen: \"noon\"",
-                    "no hour",
+                    "not an hour",
                 ),
             ],
         );
@@ -217,7 +217,7 @@ mod tests {
             &said.problems,
             &[
                 (
-                    "spec.nameServer.config.needWaitForService: \"maybe\" is refused",
+                    "spec.nameServer.config.needWaitForService: \"maybe\" is invalid",
                     "true or false",
                 ),
                 (
@@ -237,10 +237,11 @@ mod tests {
         let mut count = 0;
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
+            if path.extension().is_none_or(|end| end != "yaml") {
+                continue;
+            }
             let text = std::fs::read_to_string(&path).unwrap();
-            if path.extension().is_none_or(|end| end != "yaml")
-                || !text.contains("kind: RocketMQCluster\n")
-            {
+            if !text.contains("kind: RocketMQCluster\n") {
                 continue;
             }
             let manifest = parse_manifest(&text).unwrap();

@@ -38,10 +38,10 @@ pub(crate) struct UpArgs {
     /// standard input [default: one NameServer, one broker and a proxy]
     #[arg(value_name = "FILE")]
     manifest: Option<PathBuf>,
-    /// Data directory of the cluster [default: ./data/NAME, after metadata.name]
+    /// Data directory of the cluster [default: `./data/<metadata.name>`]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Whether to use the standard ports (NameServer 9876, broker 10911, …) or free ports
+    /// Ports to listen on
     #[arg(long, value_enum, default_value_t = Ports::Usual)]
     ports: Ports,
     /// IP address of this host that all servers listen on and advertise to clients
@@ -54,20 +54,24 @@ pub(crate) struct UpArgs {
         value_parser = clap::value_parser!(u64).range(..=86_400)
     )]
     restart_wait_max: u64,
-    /// Output format: tables, or one JSON line once the cluster is ready
+    /// Output format
     #[arg(short = 'o', long, value_enum, default_value_t = Output::Table)]
     output: Output,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Ports {
+    /// The standard ports (NameServer 9876, broker 10911, …)
     Usual,
+    /// Free ports chosen by the kernel
     Free,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Output {
+    /// Human-readable tables
     Table,
+    /// One JSON line once the cluster is ready
     Json,
 }
 

@@ -124,7 +124,7 @@ impl Broker {
         check(&mut settings)?;
         let io = IoThreads::start(io_threads(&settings), "broker-io").map_err(|source| {
             StartError::Io {
-                action: "start io threads".into(),
+                action: "start the I/O threads".into(),
                 source,
             }
         })?;
@@ -146,7 +146,13 @@ impl Broker {
         // The fast channel is an extra: a taken port below is no reason not to start.
         match fast_port(reserved).map(|addr| listen(&io, &core, addr, true)) {
             Some(Ok(listener)) => listeners.push(listener),
-            Some(Err(error)) => tracing::warn!(%error, "no fast channel on the port two below"),
+            Some(Err(error)) => {
+                tracing::warn!(
+                    %error,
+                    "cannot open the VIP channel on listenPort - 2; clients that enable it \
+                     cannot connect"
+                );
+            }
             None => {}
         }
         let endpoints = Endpoints {
@@ -246,7 +252,7 @@ impl Broker {
         let core = Arc::clone(&self.core);
         let flushed = tokio::task::spawn_blocking(move || core.store.flush()).await;
         if let Ok(Err(error)) = flushed {
-            tracing::error!(%error, "the last flush failed");
+            tracing::error!(%error, "the final flush before shutdown failed");
         }
         upkeep::answer_everybody(&self.core);
         for listener in std::mem::take(&mut self.listeners) {
@@ -262,7 +268,7 @@ impl Broker {
             }),
             Ok(Ok(())) => Ok(()),
             Err(error) => Err(StartError::Setting(format!(
-                "the store's close panicked: {error}"
+                "closing the store panicked: {error}"
             ))),
         }
     }
@@ -320,7 +326,7 @@ fn ready(core: &Core) -> Result<(), String> {
     if !core.registrar.is_registered() {
         let (reached, known) = core.registrar.reach();
         return Err(format!(
-            "registered with {reached} of {known} NameServers, a majority is needed"
+            "registered with only {reached} of {known} NameServers; a majority is required"
         ));
     }
     Ok(())
@@ -339,14 +345,14 @@ fn is_alone_above_disk_limit(core: &Core) -> bool {
 
 fn live(core: &Core) -> Result<(), String> {
     if let Some(reason) = core.store.poison() {
-        return Err(format!("the store is broken: {reason}"));
+        return Err(format!("the store has failed: {reason}"));
     }
     check_appends(core, STALL_DEAD_SECONDS)?;
     // The loop takes the locks of waiting pulls and sends: one that nobody gives back stops it. While
     // the broker stops it has ended on purpose.
     match core.pulse.silence(Instant::now()) {
         Some(silent) if !core.is_stopping() => Err(format!(
-            "waiting requests have not been looked at for {} s",
+            "the housekeeping loop has not run for {} s",
             silent.as_secs()
         )),
         _ => Ok(()),
@@ -357,7 +363,9 @@ fn live(core: &Core) -> Result<(), String> {
 fn check_appends(core: &Core, seconds_max: i64) -> Result<(), String> {
     let seconds = core.store.appending_for(core.now()) / 1000;
     if seconds >= seconds_max {
-        return Err(format!("an append to the log has hung for {seconds} s"));
+        return Err(format!(
+            "an append to the commit log has been blocked for {seconds} s"
+        ));
     }
     Ok(())
 }
@@ -389,7 +397,7 @@ fn check(settings: &mut Settings) -> Result<(), StartError> {
     }
     if settings.store_path_root_dir.is_empty() {
         return wrong(
-            "storePathRootDir is not set: give it in the configuration, or use --data".into(),
+            "storePathRootDir is not set: set it in the configuration or use --data".into(),
         );
     }
     Ok(())
@@ -417,14 +425,14 @@ pub(crate) fn delete_hours(text: &str) -> Result<Vec<u8>, String> {
         .filter(|hour| !hour.is_empty())
         .map(|hour| match hour.parse::<u8>() {
             Ok(number) if number < 24 => Ok(number),
-            _ => Err(format!("deleteWhen: {hour:?} is no hour of the day")),
+            _ => Err(format!("deleteWhen: {hour:?} is not an hour from 0 to 23")),
         })
         .collect()
 }
 
 fn host_name() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    match BrokerName::parse(name.trim()) {
+    let system = rustix::system::uname();
+    match BrokerName::parse(system.nodename().to_string_lossy().trim()) {
         Ok(name) => name.to_string(),
         Err(_) => "DEFAULT_BROKER".to_owned(),
     }
@@ -448,7 +456,7 @@ fn reserve_port(settings: &Settings) -> Result<ReservedPort, StartError> {
 fn wanted_address(settings: &Settings) -> Result<SocketAddr, StartError> {
     let ip: IpAddr = settings.bind_address.parse().map_err(|_| {
         StartError::Setting(format!(
-            "bindAddress {:?} is no address",
+            "bindAddress {:?} is not an IP address",
             settings.bind_address
         ))
     })?;
@@ -463,7 +471,7 @@ fn fast_port(main: SocketAddr) -> Option<SocketAddr> {
 fn identity(settings: &Settings, listening: SocketAddr) -> Result<Identity, StartError> {
     let named = |text: &str, key: &str| -> Result<IpAddr, StartError> {
         text.parse()
-            .map_err(|_| StartError::Setting(format!("{key}={text:?} is no IP address")))
+            .map_err(|_| StartError::Setting(format!("{key}={text:?} is not an IP address")))
     };
     let told = settings.broker_ip1.as_str();
     let host = is_host_name(told).then(|| told.to_owned());
@@ -587,7 +595,7 @@ fn open(
         (&settings, arrivals.waiting_pops()),
     );
     let pops = pops.map_err(|source| StartError::Io {
-        action: format!("open the marks in {}", folder.display()),
+        action: format!("open the pop recovery marks in {}", folder.display()),
         source,
     })?;
     let core = Arc::new(Core {
@@ -682,14 +690,14 @@ fn take_progress_back(core: &Core) {
     // Before any message comes: after another crash the queues may be longer again.
     let offsets = core.offsets.flush(core.now());
     if let Err(error) = offsets.and_then(|()| core.delays.flush(&core.store)) {
-        tracing::warn!(%error, "progress that was taken back is not on the disk yet");
+        tracing::warn!(%error, "cannot save the consumer and delay offsets that were rolled back");
     }
 }
 
 fn config_folder(settings: &Settings) -> Result<PathBuf, StartError> {
     let folder = Path::new(&settings.store_path_root_dir).join("config");
     std::fs::create_dir_all(&folder).map_err(|source| StartError::Io {
-        action: format!("make {}", folder.display()),
+        action: format!("create {}", folder.display()),
         source,
     })?;
     Ok(folder)

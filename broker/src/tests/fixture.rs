@@ -273,6 +273,7 @@ impl TestBroker {
         for entry in std::fs::read_dir(self.folder().join("commitlog")).unwrap() {
             let file = std::fs::File::open(entry.unwrap().path()).unwrap();
             file.sync_all().unwrap();
+            #[cfg(target_os = "linux")]
             rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
         }
         self.start_again().await;

@@ -8,11 +8,9 @@
 
 use std::{fs, io, os::unix::fs::FileExt, path::Path};
 
-use crate::{folder, options::FlushMode, storage::is_full};
+use crate::{folder, options::FlushMode, platform, storage::is_full};
 
 const NAME: &str = "boot";
-/// A number that the kernel makes at each start of the computer.
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 /// How the last owner of a folder ended.
 #[derive(Clone, Copy, Debug)]
@@ -26,8 +24,8 @@ pub(crate) struct LastRun {
 /// Reads it, before [`note`] replaces the file. `crashed` as there.
 pub(crate) fn last_run(root: &Path, crashed: bool) -> LastRun {
     let before = fs::read_to_string(root.join(NAME)).unwrap_or_default();
-    let now = fs::read_to_string(BOOT_ID).unwrap_or_default();
-    last_run_of(&before, now.trim(), crashed)
+    let now = platform::boot_id();
+    last_run_of(&before, &now, crashed)
 }
 
 fn last_run_of(before: &str, boot: &str, crashed: bool) -> LastRun {
@@ -44,16 +42,16 @@ fn last_run_of(before: &str, boot: &str, crashed: bool) -> LastRun {
 /// in order. Gives whether acknowledged messages may be missing.
 pub(crate) fn note(root: &Path, crashed: bool, flush: FlushMode) -> io::Result<bool> {
     let before = fs::read_to_string(root.join(NAME)).unwrap_or_default();
-    let now = fs::read_to_string(BOOT_ID).unwrap_or_default();
-    let lacking = may_lack(&before, now.trim(), crashed);
-    write(root, now.trim(), flush, lacking)?;
+    let now = platform::boot_id();
+    let lacking = may_lack(&before, &now, crashed);
+    write(root, &now, flush, lacking)?;
     Ok(lacking)
 }
 
 /// Whether anything may be missing from now on.
 pub(crate) fn set_lacking(root: &Path, flush: FlushMode, lacking: bool) -> io::Result<()> {
-    let now = fs::read_to_string(BOOT_ID).unwrap_or_default();
-    write(root, now.trim(), flush, lacking)
+    let now = platform::boot_id();
+    write(root, &now, flush, lacking)
 }
 
 fn write(root: &Path, boot: &str, flush: FlushMode, lacking: bool) -> io::Result<()> {

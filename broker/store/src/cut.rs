@@ -113,8 +113,9 @@ pub(crate) fn cut(core: &Core, to: u64) -> Result<(), CutError> {
             let begun = segment.region.slice(from, (to - boundary.at) as usize);
             torn = begun.map(|begun| begun.to_vec()).unwrap_or_default();
         }
-        take_away(core, &mut rounds.checkpoint, boundary, torn)
-            .inspect_err(|error| core.poison(&format!("a cut of the log failed: {error}")))?;
+        take_away(core, &mut rounds.checkpoint, boundary, torn).inspect_err(|error| {
+            core.poison(&format!("truncating the commit log failed: {error}"));
+        })?;
         core.received.store(to, Ordering::Release);
         core.wake_preparer();
         return Ok(());
@@ -182,7 +183,7 @@ fn cut_queues(core: &Core, end: u64) -> io::Result<()> {
     }
     core.disk.before(DiskAction::SyncQueue)?;
     if changed.len() > SYNC_FILES_MAX {
-        rustix::fs::syncfs(fs::File::open(core.table.files.dir())?)?;
+        crate::platform::sync_tree(core.table.files.dir())?;
         core.disk.all_synced();
         return Ok(());
     }
@@ -220,7 +221,7 @@ fn cut_files(core: &Core, end: u64) -> io::Result<Segment> {
     let old = core
         .chain
         .last()
-        .ok_or_else(|| io::Error::other("no log file"))?;
+        .ok_or_else(|| io::Error::other("the commit log has no files"))?;
     old.retire();
     let kept = end - old.base;
     // Removed at once: the mapping keeps it.
@@ -248,7 +249,7 @@ fn go_on(
 ) -> io::Result<()> {
     let writer = segment
         .writer()
-        .ok_or_else(|| io::Error::other("the log file has a writer already"))?;
+        .ok_or_else(|| io::Error::other("the log file already has a writer"))?;
     let mut appender = core.appender.lock();
     let stored_at = stored_at.unwrap_or(appender.last_stored_at);
     core.last_stored_at.store(stored_at, Ordering::Relaxed);
@@ -267,7 +268,7 @@ pub(crate) fn begin_at(core: &Core, start: u64) -> Result<(), AppendPartError> {
     let _refusing = Refusing::begin(core);
     let begun = begin_file(core, &mut rounds.checkpoint, start);
     begun.map_err(|error| {
-        let reason = format!("cannot begin the log at {start}: {error}");
+        let reason = format!("cannot start the commit log at offset {start}: {error}");
         core.poison(&reason);
         crate::error::AppendError::Poisoned(reason).into()
     })
@@ -318,7 +319,7 @@ pub(crate) fn clear(core: &Core) -> Result<(), CutError> {
     let _flushes = core.hold_flushes();
     let _refusing = Refusing::begin(core);
     forget_all(core, &mut rounds.checkpoint)
-        .inspect_err(|error| core.poison(&format!("the log was not cleared: {error}")))?;
+        .inspect_err(|error| core.poison(&format!("cannot clear the commit log: {error}")))?;
     Ok(())
 }
 

@@ -12,7 +12,7 @@ use std::{
 use rustc_hash::FxHashMap;
 use rustix::fs::FlockOperation;
 
-use crate::{error::OpenError, storage::is_full};
+use crate::{error::OpenError, platform, storage::is_full};
 
 /// The locked folder.
 #[derive(Debug)]
@@ -37,10 +37,7 @@ impl Folder {
             .truncate(false)
             .open(&path)
             .map_err(OpenError::io("open", &path))?;
-        let exclusive = FlockOperation::NonBlockingLockExclusive;
-        let locked = rustix::fs::flock(&file, exclusive)
-            .and_then(|()| rustix::fs::fcntl_lock(&file, exclusive));
-        match locked {
+        match platform::lock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}
             Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS) => {
                 return Err(OpenError::InUse(root.to_path_buf()));

@@ -24,6 +24,7 @@ mod log;
 mod mmap;
 mod options;
 mod part;
+mod platform;
 mod prepare;
 mod queue;
 mod read;

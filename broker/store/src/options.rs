@@ -157,9 +157,7 @@ const CONTAINER_LIMITS: [&str; 2] = [
 
 /// Memory of the computer, or of the container if that may use less.
 fn physical_memory() -> u64 {
-    let info = rustix::system::sysinfo();
-    let installed = u64::from(info.mem_unit).saturating_mul(info.totalram);
-    installed.min(container_memory())
+    crate::platform::installed_memory().min(container_memory())
 }
 
 /// Bytes of memory that this process's container may use; `u64::MAX` without a limit.

@@ -9,12 +9,7 @@
 //! records that are in the log, and everything is on the disk, except queue entries for which it has no
 //! room: those wait in memory, and the checkpoint with them.
 
-use std::{
-    fs::{self, File},
-    io,
-    ops::Range,
-    sync::Arc,
-};
+use std::{fs, io, ops::Range, sync::Arc};
 
 use rmq_protocol::message::{Record, record::RECORD_BYTES_MIN};
 use rmq_types::{CommitLogOffset, TopicName};
@@ -169,7 +164,7 @@ fn map_log(
     let mut found = log::list(&folder.log, bytes)?;
     if let Some(to) = cut_to {
         cut::finish(&folder.log, &mut found, to, bytes)
-            .map_err(OpenError::io("cut the log in", &folder.log))?;
+            .map_err(OpenError::io("truncate the log in", &folder.log))?;
     }
     let mut segments = Vec::with_capacity(found.len());
     for file in &found {
@@ -612,7 +607,7 @@ impl Recovery<'_> {
         let may_wait = checkpoint.queues_below == Some(self.trusted) && self.trusted <= end;
         match self.write_queues() {
             Err(error) if may_wait && is_full(&error) => {
-                tracing::warn!(%error, "queue entries stay in memory");
+                tracing::warn!(%error, "the disk is full; keeping consume queue entries in memory");
                 Ok(false)
             }
             written => written.map(|()| true),
@@ -660,7 +655,7 @@ impl Recovery<'_> {
         let current = segments
             .last()
             .cloned()
-            .ok_or_else(|| io(io::Error::other("no log file")))?;
+            .ok_or_else(|| io(io::Error::other("the commit log has no files")))?;
         let writer = current
             .writer()
             .ok_or_else(|| io(io::Error::other("the last log file is in use")))?;
@@ -736,7 +731,7 @@ impl Recovery<'_> {
         // After a crash, entries that the walk found in files may never have come to the disk either.
         let doubtful = !self.report.clean && self.report.records > 0;
         if doubtful || self.report.rebuilt_entries > 0 || self.cut_queues {
-            rustix::fs::syncfs(File::open(&folder.root)?)?;
+            crate::platform::sync_tree(&folder.root)?;
             disk.all_synced();
         }
         Ok(())

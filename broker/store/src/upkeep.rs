@@ -290,9 +290,13 @@ pub(crate) fn check_disk(core: &Core) {
     let full = percent > limit;
     if core.set_refusal(OVER_LIMIT, full) {
         if full {
-            tracing::warn!(percent, limit, "the disk is too full: appends are refused");
+            tracing::warn!(
+                percent,
+                limit,
+                "disk usage exceeds diskSpaceWarningLevelRatio; refusing new messages"
+            );
         } else {
-            tracing::info!(percent, limit, "the disk has room again");
+            tracing::info!(percent, limit, "disk usage is within the limit again");
         }
     }
 }
@@ -416,7 +420,8 @@ fn write_dirty(
     }
     if *unsynced == Unsynced::Lost {
         return Err(io::Error::other(
-            "a sync of queue files failed earlier: the checkpoint stays until the next start",
+            "an earlier sync of the queue files failed; the checkpoint will not advance until \
+             the broker restarts",
         ));
     }
     *unsynced = Unsynced::Nothing;
@@ -426,7 +431,7 @@ fn write_dirty(
 fn sync_queues(core: &Core, files: &[std::fs::File], all: bool) -> io::Result<()> {
     core.disk.before(DiskAction::SyncQueue)?;
     if all {
-        rustix::fs::syncfs(std::fs::File::open(core.table.files.dir())?)?;
+        crate::platform::sync_tree(core.table.files.dir())?;
         core.disk.all_synced();
         return Ok(());
     }

@@ -432,6 +432,7 @@ fn under_async_flush_everything_reaches_the_disk_by_itself_however_fast_it_comes
 }
 
 /// Takes a log that nobody has open out of memory.
+#[cfg(target_os = "linux")]
 fn forget_log(root: &std::path::Path) {
     for entry in std::fs::read_dir(root.join("commitlog")).unwrap() {
         let file = std::fs::File::open(entry.unwrap().path()).unwrap();
@@ -441,6 +442,7 @@ fn forget_log(root: &std::path::Path) {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_reader_that_does_not_wait_is_told_that_a_message_is_on_the_disk_only() {
     // Beside the program: a folder for temporary files may live in memory as a whole.
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();

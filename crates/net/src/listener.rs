@@ -204,11 +204,12 @@ fn listen(addr: SocketAddr) -> io::Result<StdListener> {
 ///
 /// The port is bound, without listening, until the value is dropped, so the kernel gives it to no
 /// other process; a [`Listener`] of this process binds it as well, since both ask for
-/// `SO_REUSEADDR`. Keep it until the listener is bound.
+/// `SO_REUSEADDR`. Keep it until the listener is bound. Only Linux allows that second bind, so other
+/// systems check the port and release it at once.
 #[derive(Debug)]
 pub struct ReservedPort {
     addr: SocketAddr,
-    _held: Socket,
+    _held: Option<Socket>,
 }
 
 impl ReservedPort {
@@ -218,7 +219,7 @@ impl ReservedPort {
         let taken = socket.local_addr()?.as_socket();
         Ok(Self {
             addr: taken.ok_or(io::ErrorKind::Unsupported)?,
-            _held: socket,
+            _held: cfg!(target_os = "linux").then_some(socket),
         })
     }
 
@@ -276,13 +277,16 @@ impl Acceptor {
             counters.refused.fetch_add(1, Ordering::Relaxed);
             if let Some(held_back) = self.endpoint.quiet.allow() {
                 let max = self.options.connections_max;
-                tracing::warn!(%peer, max, held_back, "closed: too many connections");
+                tracing::warn!(
+                    %peer, max, held_back,
+                    "closed a new connection: the connection limit is reached"
+                );
             }
             return;
         }
         counters.accepted.fetch_add(1, Ordering::Relaxed);
         if let Err(error) = self.hand_over(stream, peer) {
-            tracing::debug!(%peer, %error, "connection lost before it was used");
+            tracing::debug!(%peer, %error, "a connection was lost before it was used");
         }
     }
 
@@ -311,7 +315,10 @@ impl Acceptor {
 
     fn complain(&self, error: &io::Error) {
         if let Some(held_back) = self.endpoint.quiet.allow() {
-            tracing::warn!(addr = %self.options.addr, %error, held_back, "cannot accept");
+            tracing::warn!(
+                addr = %self.options.addr, %error, held_back,
+                "cannot accept a connection"
+            );
         }
     }
 
@@ -319,7 +326,10 @@ impl Acceptor {
         self.endpoint.advance_all(Phase::Draining);
         let all = async { while self.tasks.join_next().await.is_some() {} };
         if timeout(DRAIN_MAX, all).await.is_err() {
-            tracing::debug!(left = self.tasks.len(), "connections cut off on shutdown");
+            tracing::debug!(
+                left = self.tasks.len(),
+                "closing the remaining connections at shutdown"
+            );
         }
         self.tasks.shutdown().await;
     }

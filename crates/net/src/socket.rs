@@ -17,6 +17,12 @@ use crate::Connection;
 use crate::inbound::Source;
 use crate::turn::Peer;
 
+#[cfg(target_os = "linux")]
+const SEND_FLAGS: SendFlags = SendFlags::NOSIGNAL;
+/// macOS has no `MSG_NOSIGNAL`. A Rust binary ignores `SIGPIPE`, so a broken socket is an error there too.
+#[cfg(not(target_os = "linux"))]
+const SEND_FLAGS: SendFlags = SendFlags::empty();
+
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Socket {
@@ -62,7 +68,7 @@ impl Socket {
 
     #[inline]
     fn send(&self, bytes: &[u8]) -> io::Result<usize> {
-        Ok(rustix::net::send(&self.stream, bytes, SendFlags::NOSIGNAL)?)
+        Ok(rustix::net::send(&self.stream, bytes, SEND_FLAGS)?)
     }
 
     /// Makes a call that moves up to `most` bytes; `None` if it would have to wait. One that moves fewer has

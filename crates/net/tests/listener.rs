@@ -517,6 +517,7 @@ proptest! {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_reserved_port_is_given_to_nobody_else_and_can_be_listened_on() {
     let reserved = ReservedPort::take("127.0.0.1:0".parse().unwrap()).unwrap();
     let addr = reserved.addr();

@@ -34,7 +34,7 @@ pub(crate) fn reserve(plan: &ProcessPlan) -> io::Result<Option<Reserved>> {
         return Ok(None);
     }
     let ip = plan.listen.ip();
-    if !cfg!(target_os = "linux") {
+    if !can_hold_ports() {
         return chosen(plan);
     }
     match plan.role {
@@ -59,6 +59,12 @@ pub(crate) fn reserve(plan: &ProcessPlan) -> io::Result<Option<Reserved>> {
         }
         Role::Broker => broker(ip).map(Some),
     }
+}
+
+/// Tests on Linux set the variable to run a debug build as it runs on other systems.
+fn can_hold_ports() -> bool {
+    let portable = cfg!(debug_assertions) && std::env::var_os("ROCKETMQ_TEST_PORTABLE").is_some();
+    cfg!(target_os = "linux") && !portable
 }
 
 /// Where ports cannot be kept: controllers must know each other's before they start, so theirs are

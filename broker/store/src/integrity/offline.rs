@@ -146,8 +146,7 @@ fn lock_shared(root: &Path) -> Result<Option<File>, OpenError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         file => file.map_err(OpenError::io("open", &path))?,
     };
-    let shared = FlockOperation::NonBlockingLockShared;
-    match rustix::fs::flock(&file, shared).and_then(|()| rustix::fs::fcntl_lock(&file, shared)) {
+    match crate::platform::lock(&file, FlockOperation::NonBlockingLockShared) {
         Ok(()) => Ok(Some(file)),
         Err(Errno::AGAIN | Errno::ACCESS) => Err(OpenError::InUse(root.to_path_buf())),
         Err(error) => Err(OpenError::io("lock", &path)(error.into())),

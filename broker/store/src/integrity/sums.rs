@@ -14,7 +14,6 @@ use std::{
 };
 
 use rmq_protocol::message::{Record, record::RECORD_BYTES_MIN};
-use rustix::io::{Errno, ReadWriteFlags};
 
 use crate::{
     lock::lock,
@@ -296,10 +295,7 @@ impl<'a> Slots<'a> {
         let Ok(Some(file)) = self.sums.reader(base) else {
             return true;
         };
-        let mut byte = [0];
-        let mut room = [io::IoSliceMut::new(&mut byte)];
-        rustix::io::preadv2(&*file, &mut room, wanted.1, ReadWriteFlags::NOWAIT)
-            != Err(Errno::AGAIN)
+        crate::platform::is_cached(&file, wanted.1)
     }
 
     /// Compares `sum` with the slot of the record at `offset` of the log file that starts at `base`.

@@ -8,14 +8,12 @@ pub(crate) mod walk;
 
 use std::{
     fs, io,
-    os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::{Arc, RwLock, RwLockReadGuard},
 };
 
 use rmq_protocol::message::record;
 use rmq_types::CommitLogOffset;
-use rustix::fs::FallocateFlags;
 pub(crate) use segment::{Segment, file_name};
 
 use crate::{
@@ -190,21 +188,7 @@ pub(crate) fn zero_from(path: &Path, from: u64, len: u64) -> io::Result<()> {
         return Ok(());
     }
     let file = fs::OpenOptions::new().read(true).write(true).open(path)?;
-    let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-    match rustix::fs::fallocate(&file, flags, from, len - from) {
-        Ok(()) => Ok(()),
-        Err(rustix::io::Errno::OPNOTSUPP) => {
-            let zeros = vec![0u8; 64 * 1024];
-            let mut at = from;
-            while at < len {
-                let part = (len - at).min(zeros.len() as u64);
-                file.write_all_at(&zeros[..part as usize], at)?;
-                at += part;
-            }
-            Ok(())
-        }
-        Err(error) => Err(error.into()),
-    }
+    crate::platform::zero(&file, from, len - from)
 }
 
 /// The record that starts at `offset` of a segment that holds it.

@@ -12,6 +12,7 @@
 //! Knows nothing of records.
 #![expect(unsafe_code, reason = "the one place that maps files")]
 
+#[cfg(target_os = "linux")]
 mod hole;
 
 use std::{
@@ -26,11 +27,9 @@ use std::{
 };
 
 use memmap2::{Advice, MmapMut, MmapOptions, MmapRaw, UncheckedAdvice};
-use rustix::{
-    fs::FallocateFlags,
-    io::ReadWriteFlags,
-    mm::{MapFlags, ProtFlags},
-};
+use rustix::mm::{MapFlags, ProtFlags};
+
+use crate::platform;
 
 /// Granularity of sync and advice calls.
 pub(crate) const PAGE: usize = 4096;
@@ -74,10 +73,11 @@ impl Region {
         if file.metadata()?.len() < len as u64 || published > len {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                "file is shorter than its mapping",
+                "the file is shorter than its memory mapping",
             ));
         }
         let map = MmapOptions::new().len(len).map_raw(&file)?;
+        #[cfg(target_os = "linux")]
         if published == len {
             hole::cover_last(&map, &file)?;
         }
@@ -92,6 +92,7 @@ impl Region {
     /// Maps all `len` bytes of a file that is open for reading only. The region has no writer.
     pub(crate) fn open_read_only(file: File, len: usize) -> io::Result<Arc<Self>> {
         let map = MmapOptions::new().len(len).map_raw_read_only(&file)?;
+        #[cfg(target_os = "linux")]
         hole::cover_last(&map, &file)?;
         Ok(Arc::new(Self {
             map,
@@ -125,11 +126,7 @@ impl Region {
 
     /// Lets the page cache drop a range that nobody has mapped.
     pub(crate) fn evict(&self, start: usize, len: usize) {
-        let len = std::num::NonZeroU64::new(len as u64);
-        if len.is_some() {
-            let _ =
-                rustix::fs::fadvise(&self.file, start as u64, len, rustix::fs::Advice::DontNeed);
-        }
+        platform::evict(&self.file, start, len);
     }
 
     /// The writer, which starts at the watermark; `None` if there was one already.
@@ -177,16 +174,9 @@ impl Region {
 
     /// Allocates the blocks of a range.
     pub(crate) fn allocate(&self, start: usize, len: usize) -> io::Result<()> {
-        match rustix::fs::fallocate(
-            &self.file,
-            FallocateFlags::empty(),
-            start as u64,
-            len as u64,
-        ) {
-            Ok(()) => Ok(()),
-            Err(rustix::io::Errno::OPNOTSUPP) => self.allocate_by_writing(start, len),
-            Err(error) => Err(error.into()),
-        }
+        platform::allocate(&self.file, start, len, || {
+            self.allocate_by_writing(start, len)
+        })
     }
 
     /// For file systems without `fallocate`: writing each page's own bytes back would race with the
@@ -215,42 +205,31 @@ impl Region {
         let first = start / PAGE * PAGE;
         let end = (start + len).min(self.map.len());
         if end > first {
-            let _ = self
-                .map
-                .advise_range(Advice::PopulateWrite, first, end - first);
+            platform::populate(&self.map, first, end - first);
         }
     }
 
     /// Whether the page cache has the page of a position: a reader of it then waits for no disk. True
     /// as well where the system cannot say.
     pub(crate) fn is_cached(&self, at: usize) -> bool {
-        let mut byte = [0];
-        let mut room = [io::IoSliceMut::new(&mut byte)];
-        let read = rustix::io::preadv2(&self.file, &mut room, at as u64, ReadWriteFlags::NOWAIT);
-        read != Err(rustix::io::Errno::AGAIN)
+        platform::is_cached(&self.file, at as u64)
     }
 
     /// Reads a range into the page cache, and waits for it. Without the advice (old kernels) the next
     /// reader does. An error means that touching the range would kill the process.
     pub(crate) fn fetch(&self, start: usize, len: usize) -> io::Result<()> {
-        use rustix::io::Errno;
         let first = start / PAGE * PAGE;
         let end = (start + len).min(self.map.len());
         if end <= first {
             return Ok(());
         }
-        let read = self
-            .map
-            .advise_range(Advice::PopulateRead, first, end - first);
-        match read.as_ref().err().and_then(Errno::from_io_error) {
-            Some(Errno::FAULT | Errno::IO | Errno::HWPOISON) => Err(Errno::IO.into()),
-            _ => Ok(()),
-        }
+        platform::fetch(&self.map, &self.file, first, end - first)
     }
 
     /// Forces a range to the disk.
     pub(crate) fn sync(&self, start: usize, len: usize) -> io::Result<()> {
-        self.map.flush_range(start, len)
+        self.map.flush_range(start, len)?;
+        platform::finish_msync(&self.file)
     }
 
     /// Puts `copy`, an empty file, in the place of this mapping's published bytes from `from` on and
@@ -427,7 +406,7 @@ impl Pages {
         if file.metadata()?.len() < len as u64 {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                "file is shorter than its mapping",
+                "the file is shorter than its memory mapping",
             ));
         }
         // SAFETY: the folder lock keeps other processes from changing or cutting the file, and this
@@ -449,19 +428,16 @@ impl Pages {
     }
 
     /// Allocates the blocks of a range; bytes that are there stay.
-    pub(crate) fn allocate(&self, start: usize, len: usize) -> io::Result<()> {
-        rustix::fs::fallocate(
-            &self.file,
-            FallocateFlags::empty(),
-            start as u64,
-            len as u64,
-        )?;
-        Ok(())
+    pub(crate) fn allocate(&mut self, start: usize, len: usize) -> io::Result<()> {
+        platform::allocate(&self.file, start, len, || {
+            platform::fill_holes(&self.file, start, len)
+        })
     }
 
     /// Forces everything to the disk.
     pub(crate) fn sync(&self) -> io::Result<()> {
-        self.map.flush()
+        self.map.flush()?;
+        platform::finish_msync(&self.file)
     }
 
     /// Takes all pages out of this process's page tables.

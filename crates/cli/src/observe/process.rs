@@ -21,7 +21,8 @@ pub(crate) fn metrics(role: &str, out: &mut String) {
         out,
         "# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total {seconds}"
     );
-    if let Ok(files) = std::fs::read_dir("/proc/self/fd") {
+    if let Ok(files) = std::fs::read_dir("/proc/self/fd").or_else(|_| std::fs::read_dir("/dev/fd"))
+    {
         gauge(out, "process_open_fds", files.count() as u64);
     }
 }
@@ -72,6 +73,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn the_figures_of_this_process_are_there() {
         let mut out = String::new();
         metrics("test", &mut out);

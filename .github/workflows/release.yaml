@@ -1,15 +1,15 @@
-# A tag vVERSION publishes the image and then the charts; CONTRIBUTING.md says what is checked.
+# A tag vVERSION publishes the image, the charts and the release archives; CONTRIBUTING.md says what is checked.
 name: release
 on:
   push:
     tags: ["v*"]
 permissions:
-  contents: read
+  contents: write
   packages: write
 concurrency: release-${{ github.ref }}
 jobs:
   release:
-    # It has rustup, docker, skopeo and helm.
+    # It has rustup, docker, skopeo, helm and gh.
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     env:
@@ -30,6 +30,8 @@ jobs:
           cargo xtask image --arch amd64,arm64
           target/x86_64-unknown-linux-gnu/image/rocketmq --version
           qemu-aarch64 target/aarch64-unknown-linux-gnu/image/rocketmq --version
+      - name: Pack the release archives
+        run: cargo xtask dist --arch amd64,arm64
       - name: Log in
         env:
           TOKEN: ${{ github.token }}
@@ -38,3 +40,10 @@ jobs:
           helm registry login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
       - name: Publish
         run: cargo xtask release "$REGISTRY/${GITHUB_REPOSITORY,,}" --tag "$GITHUB_REF_NAME" --public
+      - name: Attach the archives to the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          gh release view "$GITHUB_REF_NAME" >/dev/null 2>&1 ||
+            gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md."
+          gh release upload "$GITHUB_REF_NAME" target/dist/* --clobber

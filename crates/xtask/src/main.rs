@@ -1,12 +1,14 @@
 //! Project chores: `cargo xtask tidy` checks what the compiler does not, `cargo xtask test` runs
 //! the tests, `cargo xtask image` makes the container image, `cargo xtask release` publishes it
-//! with the charts.
+//! with the charts, and `cargo xtask dist` makes the release archives.
 //!
 //! **Invariant:** a chore that finds something says what to do about it, and exits with 1. The last
 //! line of `test` is `N passed, N failed`.
 #![forbid(unsafe_code)]
 
+mod archive;
 mod charts;
+mod dist;
 mod image;
 // Not by way of its crate, which every chore would then have to wait for.
 #[path = "../../../e2e/src/lanes.rs"]
@@ -20,10 +22,11 @@ use std::process::ExitCode;
 
 const USAGE: &str = "\
 usage: cargo xtask tidy
-       cargo xtask test [--only unit|kill|failover|durability|upgrade|java|go|mqadmin|admin-java|swap|clients|charts|kubernetes|kubernetes-soak|all]
+       cargo xtask test [--only unit|kill|failover|durability|upgrade|java|go|mqadmin|admin-java|swap|clients|first-run|portable|charts|kubernetes|kubernetes-soak|all]
        cargo xtask test --full
        cargo xtask charts
        cargo xtask image [--profile image-dev] [--arch amd64,arm64] [--program FILE,FILE] [--name NAME:TAG] [--out FILE]
+       cargo xtask dist [--arch amd64,arm64] [--program FILE] [--out DIR]
        cargo xtask release HOST/PATH [--tag vVERSION] [--public] [--profile image-dev] [--program AMD64,ARM64]
 
 tidy   layers, sizes, headers, names, ignored tests, generated files, machine paths
@@ -36,9 +39,12 @@ test   unit and property tests, then kills under load (25 times in each way to f
        for the next run, E2E_KIND=NAME or E2E_KUBECONFIG=FILE with E2E_IMAGE=NAME:TAG take another).
        kubernetes-soak takes more than half an hour and runs only when it is named. upgrade
        builds an earlier commit (E2E_EARLIER_BIN=FILE names a ready binary instead)
-charts copies crds/ into their chart and makes the schema of the cluster chart's values
+charts copies crds/ into their chart, and generates the schema of the cluster chart's values and the
+       CRD and chart value references in docs/reference/
 image  one static program as an OCI archive [target/image/rocketmq.tar] that docker load,
        kind load image-archive and ctr images import take; no daemon is needed
+dist   the static binary with its examples, docs and shell completions, as
+       rocketmq-VERSION-TARGET.tar.gz with a checksum file [target/dist]
 release pushes the image for both processors to that registry, and the charts once every image that
        they and the examples name can be pulled (with --public: by anybody); needs skopeo and helm";
 
@@ -52,6 +58,7 @@ fn main() -> ExitCode {
         ["test", "--only", what] => test::run(what),
         ["charts"] => charts::run(),
         ["image", options @ ..] => image::Options::parse(options).and_then(|o| image::run(&o)),
+        ["dist", options @ ..] => dist::run(options),
         ["release", registry, options @ ..] if !registry.starts_with('-') => {
             release::run(registry, options)
         }

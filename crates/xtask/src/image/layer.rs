@@ -3,20 +3,12 @@
 //! **Invariant:** the bytes depend on the program alone: names in a fixed order, owner root, no time
 //! of day. There is no shell, no library and nothing that the user may write to but `/tmp`.
 
-use anyhow::Context as _;
-use tar::{Builder, EntryType, Header};
+use crate::archive::{self, Content, Entry};
 
 /// Who runs the program: no account of the node has this id.
 pub(super) const USER: u32 = 65532;
 /// Where the program stands.
 pub(super) const PROGRAM: &str = "usr/bin/rocketmq";
-
-/// One entry.
-struct Entry<'a> {
-    path: &'a str,
-    mode: u32,
-    content: Option<&'a [u8]>,
-}
 
 /// The layer, not compressed.
 pub(super) fn tar(program: &[u8]) -> anyhow::Result<Vec<u8>> {
@@ -27,12 +19,12 @@ pub(super) fn tar(program: &[u8]) -> anyhow::Result<Vec<u8>> {
     let folder = |path, mode| Entry {
         path,
         mode,
-        content: None,
+        content: Content::Directory,
     };
     let file = |path, mode, content| Entry {
         path,
         mode,
-        content: Some(content),
+        content: Content::File(content),
     };
     let entries = [
         folder("etc/", 0o755),
@@ -43,28 +35,7 @@ pub(super) fn tar(program: &[u8]) -> anyhow::Result<Vec<u8>> {
         folder("usr/bin/", 0o755),
         file(PROGRAM, 0o755, program),
     ];
-    let mut builder = Builder::new(Vec::with_capacity(program.len() + 8192));
-    for entry in entries {
-        append(&mut builder, &entry).with_context(|| entry.path.to_owned())?;
-    }
-    Ok(builder.into_inner()?)
-}
-
-fn append(builder: &mut Builder<Vec<u8>>, entry: &Entry<'_>) -> anyhow::Result<()> {
-    let content = entry.content.unwrap_or_default();
-    let mut header = Header::new_ustar();
-    header.set_entry_type(if entry.content.is_some() {
-        EntryType::Regular
-    } else {
-        EntryType::Directory
-    });
-    header.set_mode(entry.mode);
-    header.set_uid(0);
-    header.set_gid(0);
-    header.set_mtime(0);
-    header.set_size(u64::try_from(content.len())?);
-    builder.append_data(&mut header, entry.path, content)?;
-    Ok(())
+    archive::tar(&entries)
 }
 
 #[cfg(test)]

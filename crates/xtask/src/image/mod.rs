@@ -12,12 +12,11 @@ mod processor;
 use crate::workspace::{self, root, say};
 use anyhow::Context as _;
 use oci::Description;
-use processor::Processor;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Instant;
 
-pub(crate) use processor::PROCESSORS;
+pub(crate) use processor::{PROCESSORS, Processor};
 
 /// What a node may have to pull.
 const PULLED_BYTES_MAX: usize = 25 << 20;
@@ -140,8 +139,8 @@ fn programs(options: &Options) -> anyhow::Result<Vec<(&'static str, Vec<u8>)>> {
 }
 
 /// A static program of its own target folder's place, so that other builds keep what they built.
-fn build(profile: &str, processor: Processor) -> anyhow::Result<PathBuf> {
-    let target = format!("{}-unknown-linux-gnu", processor.rust);
+pub(crate) fn build(profile: &str, processor: Processor) -> anyhow::Result<PathBuf> {
+    let target = processor.target();
     let mut cargo = workspace::command(env!("CARGO"));
     let linker = format!("CARGO_TARGET_{target}_LINKER")
         .replace('-', "_")

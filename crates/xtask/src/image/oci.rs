@@ -6,15 +6,11 @@
 //! Formats: OCI image-spec 1.1 (image layout, manifest, configuration, annotations).
 
 use super::layer::{self, USER};
+use crate::archive::{gzip, sha256};
 use anyhow::Context as _;
-use flate2::{Compression, GzBuilder};
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::io::Write as _;
 
-const GZIP_LEVEL: u32 = 6;
 const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
@@ -183,23 +179,6 @@ fn labels(description: &Description) -> anyhow::Result<Value> {
 fn blob_path(descriptor: &Value) -> anyhow::Result<String> {
     let digest = descriptor["digest"].as_str().context("no digest")?;
     Ok(format!("blobs/{}", digest.replace(':', "/")))
-}
-
-fn sha256(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(64);
-    for byte in Sha256::digest(bytes) {
-        // Writing to a String does not fail.
-        let _ = write!(text, "{byte:02x}");
-    }
-    text
-}
-
-fn gzip(bytes: &[u8]) -> anyhow::Result<Vec<u8>> {
-    let mut encoder = GzBuilder::new()
-        .mtime(0)
-        .write(Vec::new(), Compression::new(GZIP_LEVEL));
-    encoder.write_all(bytes)?;
-    Ok(encoder.finish()?)
 }
 
 fn tar(files: &[(String, Vec<u8>)]) -> anyhow::Result<Vec<u8>> {

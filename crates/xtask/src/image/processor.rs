@@ -39,15 +39,20 @@ pub(crate) const PROCESSORS: [Processor; 2] = [
 
 impl Processor {
     /// By its name in images or in Rust.
-    pub(super) fn named(name: &str) -> anyhow::Result<Self> {
+    pub(crate) fn named(name: &str) -> anyhow::Result<Self> {
         let found = PROCESSORS
             .into_iter()
             .find(|it| [it.oci, it.rust].contains(&name));
         found.with_context(|| format!("no image for {name}: there are amd64 and arm64"))
     }
 
+    /// Its Rust target.
+    pub(crate) fn target(self) -> String {
+        format!("{}-unknown-linux-gnu", self.rust)
+    }
+
     /// An error unless this ELF program runs on it.
-    pub(super) fn check(self, program: &[u8]) -> anyhow::Result<()> {
+    pub(crate) fn check(self, program: &[u8]) -> anyhow::Result<()> {
         let machine = program.get(MACHINE_AT..).unwrap_or_default();
         anyhow::ensure!(
             machine.starts_with(&self.elf.to_le_bytes()),

@@ -1,0 +1,170 @@
+//! `cargo xtask dist`: the release archives for Linux, each with a checksum file.
+//!
+//! **Invariant:** the same binary and sources give the same bytes. The binary is the image's static one,
+//! unless `--program` names another. Nothing is published.
+
+use crate::archive::{self, Content, Entry};
+use crate::image::{self, Processor};
+use crate::workspace::{self, root, say};
+use anyhow::Context as _;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// Files and directories of the repository that users get. The README links to `docs`.
+const SHIPPED: [&str; 4] = ["LICENSE", "README.md", "docs", "examples"];
+/// Each shell, and the file name under which it looks for a command's completions.
+const COMPLETIONS: [(&str, &str); 3] = [
+    ("bash", "rocketmq.bash"),
+    ("fish", "rocketmq.fish"),
+    ("zsh", "_rocketmq"),
+];
+
+/// Contents by path inside the archive's directory.
+type Files = BTreeMap<String, Vec<u8>>;
+
+#[derive(Debug)]
+struct Options {
+    processors: Vec<Processor>,
+    /// A binary for this host that is packed as it is.
+    program: Option<PathBuf>,
+    out: PathBuf,
+}
+
+impl Options {
+    fn parse(words: &[&str], host: Processor) -> anyhow::Result<Self> {
+        let mut options = Self {
+            processors: vec![host],
+            program: None,
+            out: workspace::target().join("dist"),
+        };
+        for pair in words.chunks(2) {
+            match *pair {
+                ["--arch", names] => {
+                    let processors = names.split(',').map(Processor::named);
+                    options.processors = processors.collect::<anyhow::Result<_>>()?;
+                }
+                ["--program", file] => options.program = Some(std::path::absolute(file)?),
+                ["--out", directory] => options.out = directory.into(),
+                _ => anyhow::bail!(
+                    "dist {}: the options are --arch A,B, --program FILE and --out DIR",
+                    pair.join(" ")
+                ),
+            }
+        }
+        anyhow::ensure!(
+            options.program.is_none() || options.processors == [host],
+            "--program takes a binary for this host, which is run to generate the completions: remove --arch"
+        );
+        Ok(options)
+    }
+}
+
+/// Writes one archive for each processor.
+pub(crate) fn run(words: &[&str]) -> anyhow::Result<bool> {
+    let host = Processor::named(std::env::consts::ARCH)?;
+    let options = Options::parse(words, host)?;
+    anyhow::ensure!(
+        cfg!(target_os = "linux"),
+        "release archives are built on Linux; on this system use `cargo install --locked --path crates/cli`"
+    );
+    let binary_for = |processor| match &options.program {
+        Some(program) => Ok(program.clone()),
+        None => image::build("image", processor),
+    };
+    let mut files = sources()?;
+    // A binary for another processor cannot run here, and the scripts are the same for all.
+    files.extend(completions(&binary_for(host)?)?);
+    for &processor in &options.processors {
+        let path = binary_for(processor)?;
+        let binary = read(&path)?;
+        let checked = processor.check(&binary);
+        checked.with_context(|| path.display().to_string())?;
+        let version = env!("CARGO_PKG_VERSION");
+        let name = format!("rocketmq-{version}-{}", processor.target());
+        let packed = pack(&name, &binary, &files)?;
+        let file = format!("{name}.tar.gz");
+        let checksum = format!("{}  {file}\n", archive::sha256(&packed));
+        let out = options.out.join(file);
+        workspace::write(&out, &packed)?;
+        workspace::write(&out.with_added_extension("sha256"), checksum.as_bytes())?;
+        say(&out.display().to_string());
+    }
+    Ok(true)
+}
+
+fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
+    std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))
+}
+
+fn sources() -> anyhow::Result<Files> {
+    workspace::files()?
+        .into_iter()
+        .filter(|path| SHIPPED.iter().any(|shipped| path.starts_with(shipped)))
+        .map(|path| Ok((path.display().to_string(), read(&root().join(path))?)))
+        .collect()
+}
+
+fn completions(binary: &Path) -> anyhow::Result<Files> {
+    let scripts = COMPLETIONS.iter().map(|(shell, file)| {
+        let script = workspace::output(binary, &["completions", shell])?;
+        Ok((format!("completions/{file}"), script.into_bytes()))
+    });
+    scripts.collect()
+}
+
+/// A compressed tar that unpacks into the directory `name`.
+fn pack(name: &str, binary: &[u8], files: &Files) -> anyhow::Result<Vec<u8>> {
+    let inside = |path: &str| format!("{name}/{path}");
+    let mut entries = vec![
+        (inside("rocketmq"), 0o755, Content::File(binary)),
+        // Under this name the binary is the kubectl plugin.
+        (inside("kubectl-rmq"), 0o777, Content::Link("rocketmq")),
+    ];
+    for (path, bytes) in files {
+        entries.push((inside(path), 0o644, Content::File(bytes)));
+    }
+    let entries = entries.iter().map(|(path, mode, content)| Entry {
+        path,
+        mode: *mode,
+        content: *content,
+    });
+    archive::gzip(&archive::tar(&entries.collect::<Vec<_>>())?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use flate2::read::GzDecoder;
+
+    #[test]
+    fn an_archive_has_one_directory_and_no_trace_of_time_or_user() {
+        let files = Files::from([("examples/ha.yaml".to_owned(), b"kind".to_vec())]);
+        let packed = pack("release", b"binary", &files).unwrap();
+        assert_eq!(packed, pack("release", b"binary", &files).unwrap());
+        let decoder = GzDecoder::new(packed.as_slice());
+        assert_eq!(decoder.header().unwrap().mtime(), 0);
+        let mut seen = Vec::new();
+        for entry in tar::Archive::new(decoder).entries().unwrap() {
+            let header = entry.unwrap().header().clone();
+            assert_eq!((header.mtime().unwrap(), header.uid().unwrap()), (0, 0));
+            let path = header.path().unwrap();
+            seen.push(format!("{:o} {}", header.mode().unwrap(), path.display()));
+        }
+        let expected = [
+            "755 release/rocketmq",
+            "777 release/kubectl-rmq",
+            "644 release/examples/ha.yaml",
+        ];
+        assert_eq!(seen, expected);
+    }
+
+    #[test]
+    fn unknown_incomplete_and_contradictory_options_are_refused() {
+        let parse = |words| Options::parse(words, Processor::named("amd64").unwrap());
+        let both = parse(&["--arch", "amd64,arm64"]).unwrap();
+        assert_eq!(both.processors, image::PROCESSORS);
+        assert!(parse(&["--push", "yes"]).is_err());
+        assert!(parse(&["--out"]).is_err());
+        assert!(parse(&["--arch", "arm64", "--program", "rocketmq"]).is_err());
+    }
+}

@@ -85,7 +85,7 @@ impl Stream for Incoming {
                 continue;
             };
             if let Err(error) = stream.set_nodelay(true) {
-                tracing::debug!(%peer, %error, "closed");
+                tracing::debug!(%peer, %error, "closed a new connection: cannot set TCP_NODELAY");
                 continue;
             }
             let info = TcpConnectInfo {

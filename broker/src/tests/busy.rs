@@ -232,7 +232,11 @@ async fn clients_fill_neither_the_table_of_topics_nor_that_of_groups() {
     room_for_one(code::GET_ALL_TOPIC_CONFIG, "totalTopicNum", topics).await;
     broker.send("first", "x").await;
     let answer = broker.send_to(("second", 0), "x", &[]).await;
-    refused(&answer, response_code::TOPIC_NOT_EXIST, "already");
+    refused(
+        &answer,
+        response_code::TOPIC_NOT_EXIST,
+        "automatic creation",
+    );
     broker.topic("second", 1).await;
     broker.send("second", "x").await;
     room_for_one(
@@ -243,7 +247,7 @@ async fn clients_fill_neither_the_table_of_topics_nor_that_of_groups() {
     .await;
     let pull = async |group| broker.pull(group, ("first", 0), 0).await.answer;
     ok(pull("g1").await);
-    refused(&pull("g2").await, 26, "already");
+    refused(&pull("g2").await, 26, "automatic creation");
     broker.group("g2").await;
     ok(pull("g2").await);
     // A retry topic comes with its group, never by itself.

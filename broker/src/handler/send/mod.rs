@@ -127,7 +127,7 @@ fn refusal(core: &Core, settings: &Settings, now: Timestamp) -> Option<Failure> 
     }
     if now.millis() < settings.start_accept_send_request_time_stamp.get() {
         return Some(Failure::system(
-            "broker unable to service until the time set in startAcceptSendRequestTimeStamp",
+            "broker unable to service, until the time set in startAcceptSendRequestTimeStamp",
         ));
     }
     if let Some(failure) = core.refuses_sends() {

@@ -59,7 +59,7 @@ pub enum HaError {
     #[error("{0:#010x} is not a valid replication frame state")]
     State(i32),
     /// A number is outside of its range.
-    #[error("{field} is {value}")]
+    #[error("{field} is out of range: {value}")]
     Range {
         /// The field.
         field: &'static str,

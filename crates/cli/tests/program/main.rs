@@ -13,6 +13,8 @@ mod integrity;
 #[cfg(test)]
 mod memory;
 #[cfg(test)]
+mod metrics_reference;
+#[cfg(test)]
 mod program;
 #[cfg(test)]
 mod start_failures;

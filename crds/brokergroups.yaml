@@ -59,11 +59,11 @@ spec:
         properties:
           spec:
             description: >-
-              What a broker group shall be. Written by the operator; edit the
+              Desired state of a broker group. The operator writes it; edit the
               `RocketMQCluster` instead.
             properties:
               brokerName:
-                description: Its name in routes.
+                description: Broker name of the group, as it appears in routes.
                 maxLength: 24
                 minLength: 1
                 type: string
@@ -74,28 +74,28 @@ spec:
                 type: string
               drain:
                 default: false
-                description: Whether it is drained and then removed.
+                description: Whether the group is to be drained and then removed.
                 type: boolean
               index:
-                description: Which group, counted from 0.
+                description: Zero-based index of the group.
                 format: int32
                 maximum: 127.0
                 minimum: 0.0
                 type: integer
               members:
-                description: Members, the master counted.
+                description: Number of members, including the master.
                 format: int32
                 maximum: 9.0
                 minimum: 1.0
                 type: integer
               minInSync:
-                description: Fewest members in sync with which it takes sends.
+                description: Minimum number of in-sync members that the group needs to accept sends.
                 format: int32
                 maximum: 9.0
                 minimum: 1.0
                 type: integer
               storageSize:
-                description: Size of each member's disk.
+                description: Size of each member's volume.
                 maxLength: 24
                 pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                 type: string
@@ -108,11 +108,11 @@ spec:
             - storageSize
             type: object
           status:
-            description: What a broker group is.
+            description: Observed state of a broker group.
             nullable: true
             properties:
               conditions:
-                description: Conditions in the sense of the Kubernetes API conventions.
+                description: Standard Kubernetes conditions.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -163,21 +163,21 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               currentMaster:
-                description: Who takes sends; absent while nobody is master.
+                description: The current master. Absent while the group has none.
                 nullable: true
                 properties:
                   address:
-                    description: Its address as registered.
+                    description: Address that the master has registered.
                     type: string
                   brokerId:
-                    description: Its broker id.
+                    description: Broker ID.
                     format: int64
                     type: integer
                   pod:
-                    description: Its pod.
+                    description: Name of the pod.
                     type: string
                   since:
-                    description: Since when.
+                    description: When this member became master.
                     format: date-time
                     type: string
                 required:
@@ -188,24 +188,27 @@ spec:
                 type: object
               diverged:
                 description: |-
-                  Ordinals whose volumes hold confirmed messages that the master lacks, also while their pods are
-                  away. The operator deletes such a volume only if the loss is acknowledged.
+                  Ordinals of the members whose volumes hold confirmed messages that the master lacks, even if
+                  their pods are down. The operator deletes such a volume only if the loss is acknowledged.
                 items:
                   format: int32
                   type: integer
                 maxItems: 17
                 type: array
               drain:
-                description: How far its removal has come.
+                description: Progress of the group's removal.
                 nullable: true
                 properties:
                   closedAt:
-                    description: Since when routes offer it for no sends.
+                    description: When the routes stopped offering the group for sends.
                     format: date-time
                     nullable: true
                     type: string
                   phase:
-                    description: How far.
+                    description: |-
+                      Phase of the removal. `Cordoned`: the group accepts no sends. `Draining`: unconsumed
+                      messages remain. `Drained`: none remain. `Unregistered`: no NameServer lists the group.
+                      `Removed`: its pods are gone.
                     enum:
                     - Cordoned
                     - Draining
@@ -214,18 +217,18 @@ spec:
                     - Removed
                     type: string
                   remainingMessages:
-                    description: >-
-                      Messages that consumers have left, rounded up to two digits. Never 0 while
-                      producers may send more.
+                    description: |-
+                      Unconsumed messages, rounded up to two significant digits. Never 0 while producers may still
+                      send.
                     format: int64
                     nullable: true
                     type: integer
                   since:
-                    description: Since when it is being removed.
+                    description: When the removal started.
                     format: date-time
                     type: string
                   slowestGroup:
-                    description: The consumer group with the most left.
+                    description: The consumer group with the most unconsumed messages.
                     nullable: true
                     type: string
                 required:
@@ -234,21 +237,21 @@ spec:
                 type: object
               epoch:
                 default: 0
-                description: Epoch of the master; 0 without a controller.
+                description: Epoch of the current master, or 0 without controllers.
                 format: int64
                 type: integer
               failoverCount:
                 default: 0
-                description: How often mastership moved because a master was lost.
+                description: Number of failovers caused by the loss of a master.
                 format: int64
                 type: integer
               history:
-                description: The last moves of mastership, newest first, at most 10.
+                description: The most recent master changes, newest first, at most 10.
                 items:
-                  description: One move of mastership.
+                  description: One change of master.
                   properties:
                     detectedAt:
-                      description: When the loss was seen.
+                      description: When the loss of the master was detected.
                       format: date-time
                       type: string
                     epoch:
@@ -256,28 +259,28 @@ spec:
                       format: int64
                       type: integer
                     from:
-                      description: Pod that was master.
+                      description: Pod of the previous master.
                       nullable: true
                       type: string
                     group:
                       description: Broker name of the group.
                       type: string
                     planned:
-                      description: Whether somebody asked for it.
+                      description: Whether the change was a planned switchover.
                       type: boolean
                     reason:
-                      description: Why.
+                      description: Reason for the change.
                       type: string
                     rtoMillis:
-                      description: Milliseconds between the two.
+                      description: Milliseconds from `detectedAt` to `writableAt`.
                       format: int64
                       nullable: true
                       type: integer
                     to:
-                      description: Pod that is master.
+                      description: Pod of the new master.
                       type: string
                     writableAt:
-                      description: When the group took sends again.
+                      description: When the group accepted sends again.
                       format: date-time
                       nullable: true
                       type: string
@@ -292,20 +295,20 @@ spec:
                 maxItems: 10
                 type: array
               inSync:
-                description: Broker ids of the members in sync.
+                description: Broker IDs of the in-sync members.
                 items:
                   format: int64
                   type: integer
                 maxItems: 9
                 type: array
               lastMaster:
-                description: Pod that was master last, while nobody is.
+                description: Pod of the previous master, while the group has none.
                 nullable: true
                 type: string
               logEndsAt:
-                description: >-
-                  When the log ends in `members` were read. Traffic alone updates them every five
-                  minutes.
+                description: |-
+                  When the log end offsets in `members` were read. If nothing else changes, they are updated
+                  every five minutes.
                 format: date-time
                 nullable: true
                 type: string
@@ -317,35 +320,37 @@ spec:
                 nullable: true
                 type: integer
               managedKeys:
-                description: Live configuration keys that the operator has set, so that removed ones go back.
+                description: |-
+                  Live configuration keys that the operator has set. It resets them when they are removed from
+                  the manifest.
                 items:
                   type: string
                 maxItems: 256
                 type: array
               members:
-                description: Each member.
+                description: Status of each member.
                 items:
                   description: A member of a group.
                   properties:
                     brokerId:
-                      description: Its broker id; absent when nobody could ask it.
+                      description: Broker ID. Absent if the broker could not be queried.
                       format: int64
                       nullable: true
                       type: integer
                     inSync:
-                      description: Whether it has what the master has.
+                      description: Whether the member is in sync with the master.
                       type: boolean
                     lagBytes:
-                      description: Bytes it is behind its master, rounded.
+                      description: Lag behind the master in bytes, rounded.
                       format: int64
                       type: integer
                     lagMillis:
-                      description: Milliseconds it is behind its master, rounded, as the master says.
+                      description: Lag behind the master in milliseconds, rounded, as reported by the master.
                       format: int64
                       nullable: true
                       type: integer
                     log:
-                      description: Its log and volume; absent when nothing is known of them.
+                      description: State of the member's log and volume. Absent if unknown.
                       nullable: true
                       properties:
                         damageFound:
@@ -364,7 +369,7 @@ spec:
                           format: int64
                           type: integer
                         end:
-                          description: The end of the log in bytes, at `logEndsAt`.
+                          description: End offset of the log in bytes, as of `logEndsAt`.
                           format: int64
                           nullable: true
                           type: integer
@@ -384,7 +389,12 @@ spec:
                           nullable: true
                           type: string
                         trust:
-                          description: Whether an election may rely on a member's log.
+                          description: |-
+                            Whether an election may rely on the member's log. `Trusted`: it has been master or caught up
+                            with one since it started. `Restarted`: it has not caught up since a restart. `LostBytes`:
+                            it may have lost data to a power failure or missing files. `Behind`: its log ends before a
+                            confirmed offset. `Diverged`: it holds confirmed messages that the master lacks. `Foreign`:
+                            its log belongs to another history.
                           enum:
                           - Trusted
                           - Restarted
@@ -396,33 +406,36 @@ spec:
                           type: string
                       type: object
                     node:
-                      description: Its node.
+                      description: Node that the pod runs on.
                       nullable: true
                       type: string
                     ordinal:
-                      description: The pod's number.
+                      description: Ordinal of the pod in its StatefulSet.
                       format: int32
                       type: integer
                     pod:
-                      description: Its pod.
+                      description: Name of the pod.
                       type: string
                     pvc:
-                      description: Its disk.
+                      description: Name of the member's PVC.
                       nullable: true
                       type: string
                     readable:
-                      description: Whether it answers pulls.
+                      description: Whether the member serves pulls.
                       type: boolean
                     restarts:
-                      description: How often its container was started again.
+                      description: Number of container restarts.
                       format: int32
                       type: integer
                     revision:
-                      description: Revision of its template.
+                      description: Revision of the pod's template.
                       nullable: true
                       type: string
                     role:
-                      description: What it does.
+                      description: |-
+                        Role of the member. A `Learner` replicates but is never in sync or elected. `Joining`: it is
+                        catching up for the first time. `Fenced`: it replicates but was taken out of service.
+                        `Unknown`: it could not be queried.
                       enum:
                       - Master
                       - Replica
@@ -432,21 +445,21 @@ spec:
                       - Unknown
                       type: string
                     safety:
-                      description: Whether it may be restarted now.
+                      description: Whether the member can be restarted safely now.
                       properties:
                         risks:
-                          description: Why not, or what to know.
+                          description: Reasons why a restart is unsafe, and other warnings.
                           items:
                             type: string
                           maxItems: 16
                           type: array
                         safe:
                           default: false
-                          description: Yes.
+                          description: Whether a restart is safe.
                           type: boolean
                       type: object
                     version:
-                      description: Version it runs.
+                      description: Version that the member runs.
                       nullable: true
                       type: string
                   required:
@@ -466,58 +479,60 @@ spec:
                 x-kubernetes-list-type: map
               minInSync:
                 default: 0
-                description: Fewest members in sync with which it takes sends.
+                description: Minimum number of in-sync members that the group needs to accept sends.
                 format: int32
                 type: integer
               observedGeneration:
-                description: "`metadata.generation` that this status speaks of."
+                description: The `metadata.generation` that this status describes.
                 format: int64
                 nullable: true
                 type: integer
               opened:
                 default: false
-                description: "Whether it may have taken sends: written when its metadata is complete, before it is opened."
+                description: |-
+                  Whether the group may ever have accepted sends. It is set once the group's metadata is
+                  complete, before the group is opened for sends.
                 type: boolean
               readRouting:
-                description: Where slow consumers read.
+                description: Where slow consumers are directed to read.
                 nullable: true
                 properties:
                   candidates:
-                    description: Replicas that may be read from, the nearest to the master first.
+                    description: Replicas that consumers may read from, least lag first.
                     items:
-                      description: A replica that may be read from.
+                      description: A replica that consumers may read from.
                       properties:
                         brokerId:
                           default: 0
-                          description: Its broker id.
+                          description: Broker ID.
                           format: int64
                           type: integer
                         lagBytes:
                           default: 0
-                          description: Bytes it is behind its master, rounded.
+                          description: Lag behind the master in bytes, rounded.
                           format: int64
                           type: integer
                         pod:
                           default: ""
-                          description: Its pod.
+                          description: Name of the pod.
                           type: string
                       type: object
                     maxItems: 8
                     type: array
                   fallbackToMaster:
                     default: false
-                    description: Whether they are sent back to the master.
+                    description: Whether consumers are directed back to the master.
                     type: boolean
                   mode:
                     default: ""
-                    description: "`Off`, `OnSlowConsume` or `PreferReplica`."
+                    description: "The read mode in effect: `Off`, `OnSlowConsume` or `PreferReplica`."
                     type: string
                   reason:
                     default: ""
-                    description: Why.
+                    description: Reason for the current routing.
                     type: string
                   suggestedBrokerId:
-                    description: The broker id that consumers are told.
+                    description: Broker ID that is suggested to consumers.
                     format: int64
                     nullable: true
                     type: integer
@@ -528,18 +543,18 @@ spec:
                 nullable: true
                 type: string
               routes:
-                description: Whether NameServers agree about the group.
+                description: Whether the NameServers agree on the group's routes.
                 nullable: true
                 properties:
                   missingOn:
-                    description: NameServers that lack it, or a member of it that another one has.
+                    description: NameServers that lack the group, or lack a member that another NameServer has.
                     items:
                       type: string
                     maxItems: 9
                     type: array
                   nameServersAgree:
                     default: false
-                    description: All that answer have the same.
+                    description: Whether all reachable NameServers have the same registrations for the group.
                     type: boolean
                 type: object
               summary:
@@ -548,57 +563,57 @@ spec:
                   lag: ""
                   readable: ""
                   step: ""
-                description: Texts of the columns.
+                description: Values for the columns of `kubectl get`.
                 properties:
                   inSync:
                     default: ""
-                    description: Members in sync of members, `2/3`.
+                    description: Number of in-sync members out of all, such as `2/3`.
                     type: string
                   lag:
                     default: ""
-                    description: How far the slowest replica is behind, `0` or `12Mi`.
+                    description: Lag of the slowest replica, such as `0` or `12Mi`.
                     type: string
                   readable:
                     default: ""
-                    description: Members that answer pulls of members, `3/3`.
+                    description: Number of members that serve pulls out of all, such as `3/3`.
                     type: string
                   step:
                     default: ""
-                    description: What is being done, `Idle` when nothing is.
+                    description: The step in progress, or `Idle`.
                     type: string
                 type: object
               syncStateSetEpoch:
                 default: 0
-                description: Epoch of the set of members in sync; 0 without a controller.
+                description: Epoch of the in-sync set, or 0 without controllers.
                 format: int64
                 type: integer
               targetMaster:
-                description: Pod that shall become master.
+                description: Pod that is about to become master.
                 nullable: true
                 type: string
               transition:
-                description: What is being done to the group.
+                description: The change that is in progress on the group.
                 nullable: true
                 properties:
                   deadline:
-                    description: When it is late.
+                    description: Time after which the change is overdue.
                     format: date-time
                     nullable: true
                     type: string
                   op:
                     description: |-
-                      What: `RollingUpdate`, `Switchover`, `ScaleOut`, `ScaleIn`, `ExpandVolume`, `ReplaceVolume`,
-                      `Fence`.
+                      Type of change: `RollingUpdate`, `Switchover`, `ScaleOut`, `ScaleIn`, `ExpandVolume`,
+                      `ReplaceVolume` or `Fence`.
                     type: string
                   reason:
-                    description: Why.
+                    description: Reason for the change.
                     type: string
                   startedAt:
-                    description: Since when.
+                    description: When the change started.
                     format: date-time
                     type: string
                   step:
-                    description: How far.
+                    description: Current step of the change.
                     type: string
                 required:
                 - op
@@ -607,18 +622,18 @@ spec:
                 - step
                 type: object
               unwritableReason:
-                description: Why it does not.
+                description: Why the group does not accept sends.
                 nullable: true
                 type: string
               waiting:
-                description: Why the controllers elect no master, and how to end the wait.
+                description: Why the controllers have not elected a master, and how to resolve it.
                 nullable: true
                 properties:
                   cause:
                     default: ""
                     description: |-
-                      `FirstElection`, `Rebuilding`, `RestartedMembers`, `MembersDown`, `UntrustedMembers`,
-                      `ConflictingLogs` or `Electing`.
+                      Cause of the wait: `FirstElection`, `Rebuilding`, `RestartedMembers`, `MembersDown`,
+                      `UntrustedMembers`, `ConflictingLogs` or `Electing`.
                     type: string
                   command:
                     description: |-
@@ -628,16 +643,18 @@ spec:
                     type: string
                   endsByItself:
                     default: false
-                    description: Whether the wait ends by itself with the members that are running.
+                    description: >-
+                      Whether the wait will end without intervention, given the members that are
+                      running.
                     type: boolean
                   message:
                     default: ""
-                    description: The cause in words, with the next step.
+                    description: Explanation of the cause, with the next step to take.
                     type: string
                 type: object
               writable:
                 default: false
-                description: Whether it takes sends.
+                description: Whether the group accepts sends.
                 type: boolean
             type: object
         required:

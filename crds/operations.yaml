@@ -41,14 +41,14 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Something done once to a RocketMQCluster.
+        description: A one-time operation on a RocketMQCluster.
         properties:
           spec:
-            description: What shall be done.
+            description: The requested operation.
             properties:
               acknowledgeDataLoss:
                 default: false
-                description: That messages may be lost is understood.
+                description: Confirms that you accept that the operation may lose messages.
                 type: boolean
               cluster:
                 description: Name of the `RocketMQCluster`, in the same namespace.
@@ -56,38 +56,40 @@ spec:
                 minLength: 1
                 type: string
               consumerGroup:
-                description: Name of a consumer group, for `ResetOffsets`.
+                description: "For `ResetOffsets`: name of the consumer group."
                 maxLength: 120
                 minLength: 1
                 nullable: true
                 pattern: ^[%|a-zA-Z0-9_-]+$
                 type: string
               group:
-                description: To which broker group, counted from 0; to all when absent.
+                description: |-
+                  Zero-based index of the target broker group. If omitted, the operation applies to all
+                  groups.
                 format: int32
                 maximum: 127.0
                 minimum: 0.0
                 nullable: true
                 type: integer
               pod:
-                description: To which pod.
+                description: Name of the target pod.
                 maxLength: 63
                 minLength: 1
                 nullable: true
                 type: string
               time:
-                description: "With `to: Time`: at the first message stored then or later."
+                description: "With `to: Time`: consumption resumes at the first message stored at or after this time."
                 format: date-time
                 nullable: true
                 type: string
               timeout:
                 default: 10m
-                description: After this long it fails.
+                description: The operation fails if it has not finished within this time.
                 maxLength: 24
                 pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                 type: string
               to:
-                description: Where a consumer group goes on.
+                description: Where a consumer group resumes after its offsets are reset.
                 enum:
                 - First
                 - Last
@@ -95,7 +97,7 @@ spec:
                 nullable: true
                 type: string
               topic:
-                description: The topic on which it goes on elsewhere.
+                description: "For `ResetOffsets`: the topic whose offsets are reset."
                 maxLength: 127
                 minLength: 1
                 nullable: true
@@ -103,12 +105,18 @@ spec:
                 type: string
               ttlAfterFinished:
                 default: 24h
-                description: How long the object stays after its end.
+                description: How long the object is kept after the operation has finished.
                 maxLength: 24
                 pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                 type: string
               type:
-                description: What shall be done.
+                description: |-
+                  Type of operation. `Switchover` makes `pod`, or the best candidate, master. `Restart`
+                  restarts all pods, those of `group`, or `pod` in a safe order. `DrainGroup` closes a group
+                  for sends, until `kubectl rmq uncordon`, and waits until its messages are consumed.
+                  `Rebalance` spreads masters evenly over nodes. `ResetOffsets` moves a consumer group's
+                  offsets. `ReplaceReplica` gives a member an empty volume. `ForceElect` elects a member that
+                  may lack messages.
                 enum:
                 - Switchover
                 - Restart
@@ -123,34 +131,36 @@ spec:
             - type
             type: object
             x-kubernetes-validations:
-            - message: a Switchover needs group
+            - message: a Switchover requires spec.group
               rule: self.type != 'Switchover' || has(self.group)
-            - message: a DrainGroup needs group
+            - message: a DrainGroup requires spec.group
               rule: self.type != 'DrainGroup' || has(self.group)
-            - message: a ReplaceReplica needs pod
+            - message: a ReplaceReplica requires spec.pod
               rule: self.type != 'ReplaceReplica' || has(self.pod)
-            - message: "a ForceElect needs group, pod and acknowledgeDataLoss: true: messages may be lost"
+            - message: "a ForceElect requires spec.group, spec.pod and acknowledgeDataLoss: true, because messages may be lost"
               rule: >-
                 self.type != 'ForceElect' || (has(self.group) && has(self.pod) &&
                 self.acknowledgeDataLoss)
-            - message: "a ResetOffsets needs consumerGroup, topic and to, and time with to: Time alone"
+            - message: >-
+                a ResetOffsets requires spec.consumerGroup, spec.topic and spec.to; set
+                spec.time if and only if spec.to is Time
               rule: >-
                 self.type != 'ResetOffsets' || (has(self.consumerGroup) && has(self.topic) &&
                 has(self.to) && has(self.time) == (self.to == 'Time'))
           status:
-            description: How an operation goes.
+            description: Observed state of an operation.
             nullable: true
             properties:
               applied:
-                description: >-
-                  Broker names of the groups on which it is done already, so that it is not done
-                  there again.
+                description: |-
+                  Names of the broker groups on which the operation is complete, so that it is not repeated
+                  there.
                 items:
                   type: string
                 maxItems: 128
                 type: array
               conditions:
-                description: Conditions in the sense of the Kubernetes API conventions.
+                description: Standard Kubernetes conditions.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -201,21 +211,23 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               epoch:
-                description: "Epoch of the group's master when it was asked to move: it is done only in that epoch."
+                description: |-
+                  Epoch of the group's master when the change was requested. The change is made only in that
+                  epoch.
                 format: int64
                 nullable: true
                 type: integer
               finishedAt:
-                description: When it ended.
+                description: When the operation finished.
                 format: date-time
                 nullable: true
                 type: string
               message:
-                description: What happened, in one sentence.
+                description: One-sentence description of the progress or result.
                 nullable: true
                 type: string
               phase:
-                description: How far an operation is.
+                description: Phase of the operation. If it is `Failed`, `message` gives the reason.
                 enum:
                 - Pending
                 - Running
@@ -228,12 +240,12 @@ spec:
                 nullable: true
                 type: string
               startedAt:
-                description: When it began.
+                description: When the operation started.
                 format: date-time
                 nullable: true
                 type: string
               step:
-                description: What is being done.
+                description: The step in progress.
                 nullable: true
                 type: string
             type: object
@@ -242,7 +254,7 @@ spec:
         title: Operation
         type: object
         x-kubernetes-validations:
-        - message: "an Operation cannot be changed: delete it and make another"
+        - message: "an Operation cannot be changed: delete it and create a new one"
           rule: self.spec == oldSelf.spec
     served: true
     storage: true

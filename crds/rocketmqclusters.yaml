@@ -55,7 +55,7 @@ spec:
         description: "A RocketMQ cluster: NameServers and broker groups."
         properties:
           spec:
-            description: What a RocketMQ cluster shall be.
+            description: Desired state of a RocketMQ cluster.
             properties:
               brokers:
                 default:
@@ -79,34 +79,36 @@ spec:
                     retainPolicy: Retain
                     size: 20Gi
                   terminationGracePeriod: 120s
-                description: "The broker groups: where messages are."
+                description: The broker groups, which store the messages.
                 properties:
                   config:
                     additionalProperties:
                       type: string
-                    description: Keys of `broker.conf`; unknown keys are refused.
+                    description: Keys of `broker.conf`. Unknown keys are rejected.
                     maxProperties: 256
                     type: object
                   flush:
                     default: Async
-                    description: "When a send is answered: after the write (`Async`) or after the flush to disk (`Sync`)."
+                    description: |-
+                      When a send is acknowledged: after the write to the page cache (`Async`) or after the flush
+                      to disk (`Sync`).
                     enum:
                     - Async
                     - Sync
                     type: string
                   groupOverrides:
-                    description: What is different in some groups; a group may be named once.
+                    description: Settings that differ for specific groups. Each group may be listed only once.
                     items:
-                      description: What is different in some groups.
+                      description: Settings that differ for specific groups.
                       properties:
                         config:
                           additionalProperties:
                             type: string
-                          description: Keys of `broker.conf` besides and instead of `brokers.config`.
+                          description: Keys of `broker.conf` that extend and override `brokers.config`.
                           maxProperties: 256
                           type: object
                         groups:
-                          description: Which groups, counted from 0.
+                          description: Zero-based indexes of the groups that this override applies to.
                           items:
                             format: int32
                             maximum: 127.0
@@ -117,22 +119,22 @@ spec:
                           type: array
                         resources:
                           description: >-
-                            What a broker of these groups asks for and may use, instead of
+                            Resource requests and limits of these groups' brokers. Replaces
                             `brokers.resources`.
                           nullable: true
                           properties:
                             limits:
-                              description: What is never exceeded.
+                              description: Maximum resources that the container may use.
                               nullable: true
                               properties:
                                 cpu:
-                                  description: Processor, such as `2` or `500m`.
+                                  description: CPU, such as `2` or `500m`.
                                   maxLength: 12
                                   nullable: true
                                   pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                                   x-kubernetes-int-or-string: true
                                 ephemeral-storage:
-                                  description: Disk of the node, such as `1Gi`.
+                                  description: Ephemeral storage on the node, such as `1Gi`.
                                   maxLength: 24
                                   nullable: true
                                   pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -145,17 +147,17 @@ spec:
                                   type: string
                               type: object
                             requests:
-                              description: What the scheduler sets aside.
+                              description: Resources that the scheduler reserves for the container.
                               nullable: true
                               properties:
                                 cpu:
-                                  description: Processor, such as `2` or `500m`.
+                                  description: CPU, such as `2` or `500m`.
                                   maxLength: 12
                                   nullable: true
                                   pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                                   x-kubernetes-int-or-string: true
                                 ephemeral-storage:
-                                  description: Disk of the node, such as `1Gi`.
+                                  description: Ephemeral storage on the node, such as `1Gi`.
                                   maxLength: 24
                                   nullable: true
                                   pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -172,13 +174,15 @@ spec:
                           - message: resources.limits.memory must be at least resources.requests.memory
                             rule: "!has(self.requests) || !has(self.requests.memory) || !has(self.limits) || !has(self.limits.memory) || quantity(self.limits.memory).compareTo(quantity(self.requests.memory)) >= 0"
                         storageSize:
-                          description: Size of its disk, instead of `brokers.storage.size`. May only grow.
+                          description: |-
+                            Volume size of these groups' brokers. Replaces `brokers.storage.size`. It can only be
+                            increased.
                           maxLength: 24
                           nullable: true
                           pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                           type: string
                         zone:
-                          description: Zone in which it runs (`topology.kubernetes.io/zone`).
+                          description: Zone that these groups run in (`topology.kubernetes.io/zone`).
                           maxLength: 63
                           minLength: 1
                           nullable: true
@@ -190,23 +194,25 @@ spec:
                     type: array
                   groups:
                     default: 2
-                    description: "How many broker groups there are. May shrink by one at a time: a group drains first."
+                    description: |-
+                      Number of broker groups. It can decrease by only one at a time, because each group is
+                      drained before it is removed.
                     format: int32
                     maximum: 128.0
                     minimum: 1.0
                     type: integer
                   learnersPerGroup:
                     default: 0
-                    description: >-
-                      More replicas of each group, which consumers may read from and which never
-                      become master.
+                    description: |-
+                      Number of learners in each group. A learner is an extra replica that consumers can read from
+                      but that never becomes master.
                     format: int32
                     maximum: 8.0
                     minimum: 0.0
                     type: integer
                   namePrefix:
                     default: broker
-                    description: Group `g` has the broker name `<namePrefix>-<g>`. Immutable.
+                    description: "Prefix of the broker names: group `g` is named `<namePrefix>-<g>`. Immutable."
                     maxLength: 16
                     minLength: 1
                     pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
@@ -219,32 +225,36 @@ spec:
                       antiAffinity: Required
                       spreadZones: true
                       topologyKey: kubernetes.io/hostname
-                    description: On which nodes brokers run.
+                    description: How brokers are spread over nodes and zones.
                     properties:
                       antiAffinity:
                         default: Required
-                        description: Whether two members of a group may share a node.
+                        description: |-
+                          Whether two members of a group may share a node. `Required`: never, so a pod stays pending
+                          until it has its own node. `Preferred`: only if no other node is available.
                         enum:
                         - Required
                         - Preferred
                         type: string
                       spreadZones:
                         default: true
-                        description: Whether members are spread over zones as far as there are some.
+                        description: Whether the members of a group are spread over the available zones.
                         type: boolean
                       topologyKey:
                         default: kubernetes.io/hostname
-                        description: What counts as one node.
+                        description: >-
+                          Node label for `antiAffinity`. Nodes with the same value of this label count as
+                          one node.
                         maxLength: 317
                         minLength: 1
                         type: string
                     type: object
                   podTemplate:
-                    description: Additions to the pods of brokers.
+                    description: Customization of the broker pods.
                     nullable: true
                     properties:
                       affinity:
-                        description: As in a Pod; it adds to what follows from `placement`.
+                        description: Affinity, as in a Pod. It is added to the rules derived from `placement`.
                         nullable: true
                         properties:
                           nodeAffinity:
@@ -633,16 +643,16 @@ spec:
                         type: object
                       allowHostAccess:
                         default: false
-                        description: Whether `hostNetwork` and `hostPath` volumes are meant.
+                        description: Must be true to use `hostNetwork` or `hostPath` volumes.
                         type: boolean
                       annotations:
                         additionalProperties:
                           type: string
-                        description: More annotations. Annotations of the operator win.
+                        description: Additional pod annotations. The operator's own annotations take precedence.
                         maxProperties: 64
                         type: object
                       env:
-                        description: More environment of the container, as in a Pod.
+                        description: Additional environment variables of the server container, as in a Pod.
                         items:
                           properties:
                             name:
@@ -704,20 +714,22 @@ spec:
                         type: array
                       hostNetwork:
                         default: false
-                        description: Whether the pods use the network of their node. Needs `allowHostAccess`.
+                        description: Whether the pods use the host network. Requires `allowHostAccess`.
                         type: boolean
                       identity:
-                        description: "User, group and owner of files. Kept from 1: nothing runs as root."
+                        description: |-
+                          User and group that the processes run as and that own the files. Both must be at least 1, so
+                          nothing runs as root.
                         nullable: true
                         properties:
                           group:
-                            description: Group, also the owner of files on volumes.
+                            description: Group ID, which also owns the files on volumes.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
                             type: integer
                           user:
-                            description: User.
+                            description: User ID.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
@@ -727,30 +739,30 @@ spec:
                         - user
                         type: object
                       initContainers:
-                        description: >-
-                          Containers that run to their end first, one after the other; in the pod
-                          `init-NAME`.
+                        description: |-
+                          Init containers, which run to completion in order before the server starts. Each is named
+                          `init-NAME` in the pod.
                         items:
-                          description: >-
-                            One more container. It is as restricted as the server's, and has `volumes` but
-                            not the server's data.
+                          description: |-
+                            An additional container. It has the same security restrictions as the server container, and
+                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: As in a Pod.
+                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: As in a Pod.
+                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: As in a Pod.
+                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -812,19 +824,19 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Its name.
+                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Requests and limits, as those of the server.
+                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -880,13 +892,13 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: More labels. Labels of the operator win.
+                        description: Additional pod labels. The operator's own labels take precedence.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels a node must have.
+                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
@@ -905,17 +917,17 @@ spec:
                         nullable: true
                         type: string
                       securityContext:
-                        description: What a Pod's `securityContext` may have beside `identity`.
+                        description: Settings of the pod's `securityContext` in addition to `identity`.
                         nullable: true
                         properties:
                           seLinuxLevel:
-                            description: As `seLinuxOptions.level` in a Pod.
+                            description: SELinux level, as `seLinuxOptions.level` in a Pod.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                           supplementalGroups:
-                            description: More groups of the processes.
+                            description: Additional group IDs of the processes.
                             items:
                               format: int64
                               maximum: 2147483647.0
@@ -925,7 +937,7 @@ spec:
                             nullable: true
                             type: array
                           sysctls:
-                            description: As in a Pod; nodes refuse those that they take for unsafe.
+                            description: Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
                             items:
                               properties:
                                 name:
@@ -941,35 +953,37 @@ spec:
                             type: array
                         type: object
                       serviceAccountName:
-                        description: A ServiceAccount of your own; the operator's has no right at all.
+                        description: >-
+                          Name of your own ServiceAccount. The one that the operator creates has no
+                          permissions.
                         maxLength: 253
                         nullable: true
                         type: string
                       sidecars:
-                        description: >-
-                          Containers that start before the server and stop after it; in the pod
-                          `sidecar-NAME`.
+                        description: |-
+                          Sidecar containers, which start before the server and stop after it. Each is named
+                          `sidecar-NAME` in the pod.
                         items:
-                          description: >-
-                            One more container. It is as restricted as the server's, and has `volumes` but
-                            not the server's data.
+                          description: |-
+                            An additional container. It has the same security restrictions as the server container, and
+                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: As in a Pod.
+                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: As in a Pod.
+                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: As in a Pod.
+                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -1031,19 +1045,19 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Its name.
+                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Requests and limits, as those of the server.
+                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -1097,7 +1111,7 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       tolerations:
-                        description: Taints the pods bear, as in a Pod.
+                        description: Tolerations, as in a Pod.
                         items:
                           properties:
                             effect:
@@ -1115,7 +1129,9 @@ spec:
                         maxItems: 64
                         type: array
                       topologySpreadConstraints:
-                        description: As in a Pod; they replace what follows from `placement`.
+                        description: >-
+                          Topology spread constraints, as in a Pod. They replace those derived from
+                          `placement`.
                         items:
                           properties:
                             labelSelector:
@@ -1167,46 +1183,46 @@ spec:
                         maxItems: 16
                         type: array
                       volumes:
-                        description: More volumes of the container.
+                        description: Additional volumes to mount in the server container.
                         items:
-                          description: One more volume and where it stands.
+                          description: An additional volume and its mount point.
                           properties:
                             configMap:
-                              description: Name of a ConfigMap.
+                              description: Name of the ConfigMap to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             emptyDirSize:
-                              description: Size of an empty folder that lives as long as the pod.
+                              description: Size of an `emptyDir` volume, which lasts as long as the pod.
                               maxLength: 24
                               nullable: true
                               pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                               type: string
                             hostPath:
-                              description: A folder of the node. Needs `allowHostAccess`.
+                              description: Directory on the node to mount. Requires `allowHostAccess`.
                               maxLength: 1024
                               minLength: 1
                               nullable: true
                               type: string
                             mountPath:
-                              description: Where it stands in the container.
+                              description: Path at which the volume is mounted in the container.
                               maxLength: 255
                               minLength: 2
                               pattern: ^/[^:]*$
                               type: string
                             name:
-                              description: Its name in the pod.
+                              description: Name of the volume in the pod.
                               maxLength: 63
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             readOnly:
                               default: true
-                              description: Whether it can be written.
+                              description: Whether the volume is mounted read-only.
                               type: boolean
                             secret:
-                              description: Name of a Secret.
+                              description: Name of the Secret to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -1216,7 +1232,7 @@ spec:
                           - name
                           type: object
                           x-kubernetes-validations:
-                          - message: give exactly one of configMap, secret, emptyDirSize and hostPath
+                          - message: set exactly one of configMap, secret, emptyDirSize and hostPath
                             rule: "[has(self.configMap), has(self.secret), has(self.emptyDirSize), has(self.hostPath)].filter(given, given).size() == 1"
                         maxItems: 16
                         type: array
@@ -1236,13 +1252,17 @@ spec:
                     properties:
                       maxLag:
                         default: 256Mi
-                        description: A replica further behind is not read from.
+                        description: Consumers are not directed to a replica that lags by more than this.
                         maxLength: 24
                         pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         type: string
                       mode:
                         default: OnSlowConsume
-                        description: When.
+                        description: |-
+                          When consumers read from a replica. `Never`: they always read from the master.
+                          `OnSlowConsume`: when their messages are no longer in the master's memory. `PreferReplica`:
+                          whenever a replica is within `maxLag`. `Off` is the same as `Never`, but needs quotes in
+                          YAML.
                         enum:
                         - Never
                         - "Off"
@@ -1252,7 +1272,9 @@ spec:
                     type: object
                   replicasPerGroup:
                     default: 1
-                    description: Replicas of each group besides its master. They need a controller.
+                    description: |-
+                      Number of replicas in each group, not counting the master. Replicas need controllers; see
+                      `spec.controller`.
                     format: int32
                     maximum: 8.0
                     minimum: 0.0
@@ -1262,11 +1284,14 @@ spec:
                       ack: Quorum
                       maxLagTime: 2500ms
                       minInSync: 1
-                    description: When a send to a group with replicas is answered.
+                    description: When a group with replicas acknowledges a send.
                     properties:
                       ack:
                         default: Quorum
-                        description: Who must have the message.
+                        description: |-
+                          Which members must have a message before it is acknowledged. `Async`: the master. `Quorum`:
+                          more than half of the group, including the master, and at least `minInSync`. `AllInSync`:
+                          every in-sync member.
                         enum:
                         - Async
                         - Quorum
@@ -1275,35 +1300,37 @@ spec:
                       maxLagTime:
                         default: 2500ms
                         description: |-
-                          A replica this far behind leaves the set of members in sync. Sends that need a hung replica
-                          wait this long.
+                          A replica that lags for this long is removed from the in-sync set. Sends that depend on an
+                          unresponsive replica wait this long.
                         maxLength: 24
                         pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                         type: string
                       minInSync:
                         default: 1
-                        description: Fewest members in sync, the master counted, with which the group takes sends.
+                        description: |-
+                          Minimum number of in-sync members, including the master, that the group needs to accept
+                          sends.
                         format: int32
                         maximum: 9.0
                         minimum: 1.0
                         type: integer
                     type: object
                   resources:
-                    description: What a broker asks for and may use.
+                    description: Resource requests and limits of each broker.
                     nullable: true
                     properties:
                       limits:
-                        description: What is never exceeded.
+                        description: Maximum resources that the container may use.
                         nullable: true
                         properties:
                           cpu:
-                            description: Processor, such as `2` or `500m`.
+                            description: CPU, such as `2` or `500m`.
                             maxLength: 12
                             nullable: true
                             pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                             x-kubernetes-int-or-string: true
                           ephemeral-storage:
-                            description: Disk of the node, such as `1Gi`.
+                            description: Ephemeral storage on the node, such as `1Gi`.
                             maxLength: 24
                             nullable: true
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -1316,17 +1343,17 @@ spec:
                             type: string
                         type: object
                       requests:
-                        description: What the scheduler sets aside.
+                        description: Resources that the scheduler reserves for the container.
                         nullable: true
                         properties:
                           cpu:
-                            description: Processor, such as `2` or `500m`.
+                            description: CPU, such as `2` or `500m`.
                             maxLength: 12
                             nullable: true
                             pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                             x-kubernetes-int-or-string: true
                           ephemeral-storage:
-                            description: Disk of the node, such as `1Gi`.
+                            description: Ephemeral storage on the node, such as `1Gi`.
                             maxLength: 24
                             nullable: true
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -1346,26 +1373,28 @@ spec:
                     default:
                       retainPolicy: Retain
                       size: 20Gi
-                    description: The disk of each broker.
+                    description: The volume of each broker.
                     properties:
                       autoExpand:
-                        description: Growing by itself. Without this section disks grow when `size` does.
+                        description: >-
+                          Automatic volume expansion. If omitted, volumes grow only when `size` is
+                          increased.
                         nullable: true
                         properties:
                           limit:
-                            description: Up to which size.
+                            description: Maximum size that a volume is expanded to.
                             maxLength: 24
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                             type: string
                           step:
                             default: 10Gi
-                            description: By how much it grows at a time.
+                            description: Amount added by each expansion.
                             maxLength: 24
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                             type: string
                           thresholdPercent:
                             default: 80
-                            description: Percent of the disk in use at which it grows.
+                            description: Volume usage, in percent, that triggers an expansion.
                             format: int32
                             maximum: 95.0
                             minimum: 50.0
@@ -1374,28 +1403,28 @@ spec:
                         - limit
                         type: object
                       class:
-                        description: Name of a StorageClass; the default one when absent. Immutable.
+                        description: Name of the StorageClass. If omitted, the default class is used. Immutable.
                         maxLength: 253
                         minLength: 1
                         nullable: true
                         type: string
                       retainPolicy:
                         default: Retain
-                        description: What becomes of the disk of a broker that is removed.
+                        description: Whether the volume of a removed broker is kept (`Retain`) or deleted (`Delete`).
                         enum:
                         - Retain
                         - Delete
                         type: string
                       size:
                         default: 20Gi
-                        description: Its size. May only grow.
+                        description: Size of the volume. It can only be increased.
                         maxLength: 24
                         pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         type: string
                         x-kubernetes-validations:
                         - message: storage.size may only grow
                           rule: quantity(self).compareTo(quantity(oldSelf)) >= 0
-                        - message: storage.size must be more than nothing
+                        - message: storage.size must be greater than zero
                           rule: quantity(self).compareTo(quantity('0')) > 0
                     type: object
                     x-kubernetes-validations:
@@ -1407,7 +1436,7 @@ spec:
                       rule: "!has(self.autoExpand) || quantity(self.autoExpand.limit).compareTo(quantity(self.size)) >= 0"
                   terminationGracePeriod:
                     default: 120s
-                    description: How long a broker may take to stop in order.
+                    description: How long a broker may take to shut down gracefully.
                     maxLength: 24
                     pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                     type: string
@@ -1416,18 +1445,18 @@ spec:
                       rule: duration(self) >= duration('5s') && duration(self) <= duration('1h')
                 type: object
                 x-kubernetes-validations:
-                - message: "replication.minInSync must be at most replicasPerGroup + 1: a group has no more members"
+                - message: >-
+                    replication.minInSync must be at most replicasPerGroup + 1, the number of
+                    members in a group
                   rule: self.replication.minInSync <= self.replicasPerGroup + 1
                 - message: replication.maxLagTime must be from 2s to 10m
                   rule: >-
                     duration(self.replication.maxLagTime) >= duration('2s') &&
                     duration(self.replication.maxLagTime) <= duration('10m')
-                - message: "memory of a broker must be at least 128Mi: with less it is killed at its start"
+                - message: "broker memory must be at least 128Mi: with less, a broker is OOM-killed at startup"
                   rule: "!has(self.resources) || [has(self.resources.limits) && has(self.resources.limits.memory) ? self.resources.limits.memory : '128Mi', has(self.resources.requests) && has(self.resources.requests.memory) ? self.resources.requests.memory : '128Mi'].all(m, quantity(m).compareTo(quantity('128Mi')) >= 0)"
               clusterName:
-                description: >-
-                  Name under which clients and tools know the cluster; `metadata.name` when
-                  absent. Immutable.
+                description: Cluster name that clients and tools see. Defaults to `metadata.name`. Immutable.
                 maxLength: 127
                 minLength: 1
                 nullable: true
@@ -1435,25 +1464,25 @@ spec:
                 type: string
               configFiles:
                 description: |-
-                  Whole files in the form of the Java servers. Their keys count as if they stood in `brokers.config` and
-                  `nameServer.config`, unless they stand there too.
+                  Complete configuration files in the format of the Java servers. Their keys are merged into
+                  `brokers.config` and `nameServer.config`, which take precedence.
                 nullable: true
                 properties:
                   broker.conf:
-                    description: For every broker.
+                    description: Contents of a `broker.conf` file, applied to every broker.
                     maxLength: 65536
                     nullable: true
                     type: string
                   namesrv.conf:
-                    description: For every NameServer.
+                    description: Contents of a `namesrv.conf` file, applied to every NameServer.
                     maxLength: 65536
                     nullable: true
                     type: string
                 type: object
               controller:
                 description: |-
-                  The controllers, which decide who is master of a group. Without this section no group has
-                  automated failover.
+                  The controllers, which elect the master of each broker group. If omitted, a cluster with
+                  replicas gets three controllers, and one without replicas gets none.
                 nullable: true
                 properties:
                   failover:
@@ -1461,27 +1490,27 @@ spec:
                       detectTimeout: 5s
                       electUncleanMaster: false
                       masterLease: 3s
-                    description: When a master is held for lost, and who may follow it.
+                    description: When a master is considered lost, and which members may replace it.
                     properties:
                       detectTimeout:
                         default: 5s
                         description: |-
-                          Silence after which the controllers elect another master. One whose process ended is replaced
-                          at once.
+                          How long the controllers wait for a heartbeat before they elect another master. A master
+                          whose process has exited is replaced immediately.
                         maxLength: 24
                         pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                         type: string
                       electUncleanMaster:
                         default: false
                         description: |-
-                          Whether a master that somebody names may be elected although it lacks acknowledged messages.
-                          Nobody is ever elected so without being named.
+                          Whether a member that lacks acknowledged messages may be elected when an administrator names
+                          it. Such a member is never elected automatically.
                         type: boolean
                       masterLease:
                         default: 3s
                         description: |-
-                          How long a master takes writes after a heartbeat that the controllers confirmed. It stops by
-                          itself then.
+                          How long a master accepts writes after its last heartbeat that the controllers confirmed.
+                          When the lease expires, the master stops accepting writes.
                         maxLength: 24
                         pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                         type: string
@@ -1492,17 +1521,17 @@ spec:
                         duration(self.masterLease) >= duration('1s') && duration(self.masterLease) <=
                         duration('60s')
                     - message: >-
-                        failover.detectTimeout must be at least masterLease + 1s, so that no two
-                        masters take writes, and at most 120s
+                        failover.detectTimeout must be at least masterLease + 1s, so that two masters
+                        never accept writes at once, and at most 120s
                       rule: >-
                         duration(self.detectTimeout) >= duration(self.masterLease) + duration('1s') &&
                         duration(self.detectTimeout) <= duration('120s')
                   podTemplate:
-                    description: Additions to the pods of controllers.
+                    description: Customization of the controller pods.
                     nullable: true
                     properties:
                       affinity:
-                        description: As in a Pod; it adds to what follows from `placement`.
+                        description: Affinity, as in a Pod. It is added to the rules derived from `placement`.
                         nullable: true
                         properties:
                           nodeAffinity:
@@ -1891,16 +1920,16 @@ spec:
                         type: object
                       allowHostAccess:
                         default: false
-                        description: Whether `hostNetwork` and `hostPath` volumes are meant.
+                        description: Must be true to use `hostNetwork` or `hostPath` volumes.
                         type: boolean
                       annotations:
                         additionalProperties:
                           type: string
-                        description: More annotations. Annotations of the operator win.
+                        description: Additional pod annotations. The operator's own annotations take precedence.
                         maxProperties: 64
                         type: object
                       env:
-                        description: More environment of the container, as in a Pod.
+                        description: Additional environment variables of the server container, as in a Pod.
                         items:
                           properties:
                             name:
@@ -1962,20 +1991,22 @@ spec:
                         type: array
                       hostNetwork:
                         default: false
-                        description: Whether the pods use the network of their node. Needs `allowHostAccess`.
+                        description: Whether the pods use the host network. Requires `allowHostAccess`.
                         type: boolean
                       identity:
-                        description: "User, group and owner of files. Kept from 1: nothing runs as root."
+                        description: |-
+                          User and group that the processes run as and that own the files. Both must be at least 1, so
+                          nothing runs as root.
                         nullable: true
                         properties:
                           group:
-                            description: Group, also the owner of files on volumes.
+                            description: Group ID, which also owns the files on volumes.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
                             type: integer
                           user:
-                            description: User.
+                            description: User ID.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
@@ -1985,30 +2016,30 @@ spec:
                         - user
                         type: object
                       initContainers:
-                        description: >-
-                          Containers that run to their end first, one after the other; in the pod
-                          `init-NAME`.
+                        description: |-
+                          Init containers, which run to completion in order before the server starts. Each is named
+                          `init-NAME` in the pod.
                         items:
-                          description: >-
-                            One more container. It is as restricted as the server's, and has `volumes` but
-                            not the server's data.
+                          description: |-
+                            An additional container. It has the same security restrictions as the server container, and
+                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: As in a Pod.
+                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: As in a Pod.
+                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: As in a Pod.
+                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -2070,19 +2101,19 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Its name.
+                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Requests and limits, as those of the server.
+                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -2138,13 +2169,13 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: More labels. Labels of the operator win.
+                        description: Additional pod labels. The operator's own labels take precedence.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels a node must have.
+                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
@@ -2163,17 +2194,17 @@ spec:
                         nullable: true
                         type: string
                       securityContext:
-                        description: What a Pod's `securityContext` may have beside `identity`.
+                        description: Settings of the pod's `securityContext` in addition to `identity`.
                         nullable: true
                         properties:
                           seLinuxLevel:
-                            description: As `seLinuxOptions.level` in a Pod.
+                            description: SELinux level, as `seLinuxOptions.level` in a Pod.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                           supplementalGroups:
-                            description: More groups of the processes.
+                            description: Additional group IDs of the processes.
                             items:
                               format: int64
                               maximum: 2147483647.0
@@ -2183,7 +2214,7 @@ spec:
                             nullable: true
                             type: array
                           sysctls:
-                            description: As in a Pod; nodes refuse those that they take for unsafe.
+                            description: Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
                             items:
                               properties:
                                 name:
@@ -2199,35 +2230,37 @@ spec:
                             type: array
                         type: object
                       serviceAccountName:
-                        description: A ServiceAccount of your own; the operator's has no right at all.
+                        description: >-
+                          Name of your own ServiceAccount. The one that the operator creates has no
+                          permissions.
                         maxLength: 253
                         nullable: true
                         type: string
                       sidecars:
-                        description: >-
-                          Containers that start before the server and stop after it; in the pod
-                          `sidecar-NAME`.
+                        description: |-
+                          Sidecar containers, which start before the server and stop after it. Each is named
+                          `sidecar-NAME` in the pod.
                         items:
-                          description: >-
-                            One more container. It is as restricted as the server's, and has `volumes` but
-                            not the server's data.
+                          description: |-
+                            An additional container. It has the same security restrictions as the server container, and
+                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: As in a Pod.
+                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: As in a Pod.
+                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: As in a Pod.
+                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -2289,19 +2322,19 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Its name.
+                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Requests and limits, as those of the server.
+                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -2355,7 +2388,7 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       tolerations:
-                        description: Taints the pods bear, as in a Pod.
+                        description: Tolerations, as in a Pod.
                         items:
                           properties:
                             effect:
@@ -2373,7 +2406,9 @@ spec:
                         maxItems: 64
                         type: array
                       topologySpreadConstraints:
-                        description: As in a Pod; they replace what follows from `placement`.
+                        description: >-
+                          Topology spread constraints, as in a Pod. They replace those derived from
+                          `placement`.
                         items:
                           properties:
                             labelSelector:
@@ -2425,46 +2460,46 @@ spec:
                         maxItems: 16
                         type: array
                       volumes:
-                        description: More volumes of the container.
+                        description: Additional volumes to mount in the server container.
                         items:
-                          description: One more volume and where it stands.
+                          description: An additional volume and its mount point.
                           properties:
                             configMap:
-                              description: Name of a ConfigMap.
+                              description: Name of the ConfigMap to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             emptyDirSize:
-                              description: Size of an empty folder that lives as long as the pod.
+                              description: Size of an `emptyDir` volume, which lasts as long as the pod.
                               maxLength: 24
                               nullable: true
                               pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                               type: string
                             hostPath:
-                              description: A folder of the node. Needs `allowHostAccess`.
+                              description: Directory on the node to mount. Requires `allowHostAccess`.
                               maxLength: 1024
                               minLength: 1
                               nullable: true
                               type: string
                             mountPath:
-                              description: Where it stands in the container.
+                              description: Path at which the volume is mounted in the container.
                               maxLength: 255
                               minLength: 2
                               pattern: ^/[^:]*$
                               type: string
                             name:
-                              description: Its name in the pod.
+                              description: Name of the volume in the pod.
                               maxLength: 63
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             readOnly:
                               default: true
-                              description: Whether it can be written.
+                              description: Whether the volume is mounted read-only.
                               type: boolean
                             secret:
-                              description: Name of a Secret.
+                              description: Name of the Secret to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -2474,7 +2509,7 @@ spec:
                           - name
                           type: object
                           x-kubernetes-validations:
-                          - message: give exactly one of configMap, secret, emptyDirSize and hostPath
+                          - message: set exactly one of configMap, secret, emptyDirSize and hostPath
                             rule: "[has(self.configMap), has(self.secret), has(self.emptyDirSize), has(self.hostPath)].filter(given, given).size() == 1"
                         maxItems: 16
                         type: array
@@ -2488,7 +2523,9 @@ spec:
                         !has(v.hostPath))
                   replicas:
                     default: 3
-                    description: "How many controllers run: 1, 3 or 5. They come and go while the others serve."
+                    description: |-
+                      Number of controllers: 1, 3 or 5. Controllers are added and removed while the others keep
+                      serving.
                     format: int32
                     maximum: 5.0
                     minimum: 1.0
@@ -2497,21 +2534,21 @@ spec:
                     - message: controller.replicas must be odd
                       rule: self % 2 == 1
                   resources:
-                    description: What a controller asks for and may use.
+                    description: Resource requests and limits of each controller.
                     nullable: true
                     properties:
                       limits:
-                        description: What is never exceeded.
+                        description: Maximum resources that the container may use.
                         nullable: true
                         properties:
                           cpu:
-                            description: Processor, such as `2` or `500m`.
+                            description: CPU, such as `2` or `500m`.
                             maxLength: 12
                             nullable: true
                             pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                             x-kubernetes-int-or-string: true
                           ephemeral-storage:
-                            description: Disk of the node, such as `1Gi`.
+                            description: Ephemeral storage on the node, such as `1Gi`.
                             maxLength: 24
                             nullable: true
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -2524,17 +2561,17 @@ spec:
                             type: string
                         type: object
                       requests:
-                        description: What the scheduler sets aside.
+                        description: Resources that the scheduler reserves for the container.
                         nullable: true
                         properties:
                           cpu:
-                            description: Processor, such as `2` or `500m`.
+                            description: CPU, such as `2` or `500m`.
                             maxLength: 12
                             nullable: true
                             pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                             x-kubernetes-int-or-string: true
                           ephemeral-storage:
-                            description: Disk of the node, such as `1Gi`.
+                            description: Ephemeral storage on the node, such as `1Gi`.
                             maxLength: 24
                             nullable: true
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -2553,17 +2590,17 @@ spec:
                   storage:
                     default:
                       size: 1Gi
-                    description: "The disk of each controller: its part of the log that all of them agree on. Immutable."
+                    description: Volume for each controller's copy of the Raft log. Immutable.
                     properties:
                       class:
-                        description: Name of a StorageClass; the default one when absent.
+                        description: Name of the StorageClass. If omitted, the default class is used.
                         maxLength: 253
                         minLength: 1
                         nullable: true
                         type: string
                       size:
                         default: 1Gi
-                        description: Its size.
+                        description: Size of the volume.
                         maxLength: 24
                         pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         type: string
@@ -2573,52 +2610,52 @@ spec:
                       rule: self == oldSelf
                 type: object
               dashboard:
-                description: Apache RocketMQ's dashboard. Without this section there is none.
+                description: The Apache RocketMQ dashboard. If omitted, no dashboard runs.
                 nullable: true
                 properties:
                   allowFrom:
-                    description: >-
-                      Who may connect, if `networkPolicy.enabled`; nobody when absent, but for
-                      `kubectl port-forward`.
+                    description: |-
+                      Peers that may connect when `networkPolicy.enabled` is true. If omitted, the dashboard is
+                      reachable only through `kubectl port-forward`.
                     items:
-                      description: Someone on the network.
+                      description: A network peer, selected by labels or by address range.
                       properties:
                         cidr:
-                          description: Its addresses, such as `10.0.0.0/8`.
+                          description: Address range of the peer, such as `10.0.0.0/8`.
                           nullable: true
                           pattern: ^[0-9a-fA-F.:]{2,45}/[0-9]{1,3}$
                           type: string
                         namespaces:
                           additionalProperties:
                             type: string
-                          description: Labels of its namespace.
+                          description: Labels of the peer's namespace.
                           maxProperties: 16
                           type: object
                         pods:
                           additionalProperties:
                             type: string
-                          description: Labels of its pod.
+                          description: Labels of the peer's pod.
                           maxProperties: 16
                           type: object
                       type: object
                       x-kubernetes-validations:
-                      - message: give cidr or labels (namespaces, pods), not both and not neither
+                      - message: set either cidr or labels (namespaces, pods), but not both
                         rule: has(self.cidr) != (has(self.namespaces) || has(self.pods))
                     maxItems: 32
                     type: array
                   image:
                     description: >-
-                      Its image, with a tag or digest, such as
+                      Dashboard image with a tag or digest, such as
                       `apacherocketmq/rocketmq-dashboard:2.1.0`.
                     maxLength: 512
                     minLength: 1
                     type: string
                   podTemplate:
-                    description: Additions to its pod.
+                    description: Customization of the dashboard pod.
                     nullable: true
                     properties:
                       affinity:
-                        description: As in a Pod; it adds to what follows from `placement`.
+                        description: Affinity, as in a Pod. It is added to the rules derived from `placement`.
                         nullable: true
                         properties:
                           nodeAffinity:
@@ -3007,16 +3044,16 @@ spec:
                         type: object
                       allowHostAccess:
                         default: false
-                        description: Whether `hostNetwork` and `hostPath` volumes are meant.
+                        description: Must be true to use `hostNetwork` or `hostPath` volumes.
                         type: boolean
                       annotations:
                         additionalProperties:
                           type: string
-                        description: More annotations. Annotations of the operator win.
+                        description: Additional pod annotations. The operator's own annotations take precedence.
                         maxProperties: 64
                         type: object
                       env:
-                        description: More environment of the container, as in a Pod.
+                        description: Additional environment variables of the server container, as in a Pod.
                         items:
                           properties:
                             name:
@@ -3078,20 +3115,22 @@ spec:
                         type: array
                       hostNetwork:
                         default: false
-                        description: Whether the pods use the network of their node. Needs `allowHostAccess`.
+                        description: Whether the pods use the host network. Requires `allowHostAccess`.
                         type: boolean
                       identity:
-                        description: "User, group and owner of files. Kept from 1: nothing runs as root."
+                        description: |-
+                          User and group that the processes run as and that own the files. Both must be at least 1, so
+                          nothing runs as root.
                         nullable: true
                         properties:
                           group:
-                            description: Group, also the owner of files on volumes.
+                            description: Group ID, which also owns the files on volumes.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
                             type: integer
                           user:
-                            description: User.
+                            description: User ID.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
@@ -3101,30 +3140,30 @@ spec:
                         - user
                         type: object
                       initContainers:
-                        description: >-
-                          Containers that run to their end first, one after the other; in the pod
-                          `init-NAME`.
+                        description: |-
+                          Init containers, which run to completion in order before the server starts. Each is named
+                          `init-NAME` in the pod.
                         items:
-                          description: >-
-                            One more container. It is as restricted as the server's, and has `volumes` but
-                            not the server's data.
+                          description: |-
+                            An additional container. It has the same security restrictions as the server container, and
+                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: As in a Pod.
+                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: As in a Pod.
+                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: As in a Pod.
+                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -3186,19 +3225,19 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Its name.
+                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Requests and limits, as those of the server.
+                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -3254,13 +3293,13 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: More labels. Labels of the operator win.
+                        description: Additional pod labels. The operator's own labels take precedence.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels a node must have.
+                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
@@ -3279,17 +3318,17 @@ spec:
                         nullable: true
                         type: string
                       securityContext:
-                        description: What a Pod's `securityContext` may have beside `identity`.
+                        description: Settings of the pod's `securityContext` in addition to `identity`.
                         nullable: true
                         properties:
                           seLinuxLevel:
-                            description: As `seLinuxOptions.level` in a Pod.
+                            description: SELinux level, as `seLinuxOptions.level` in a Pod.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                           supplementalGroups:
-                            description: More groups of the processes.
+                            description: Additional group IDs of the processes.
                             items:
                               format: int64
                               maximum: 2147483647.0
@@ -3299,7 +3338,7 @@ spec:
                             nullable: true
                             type: array
                           sysctls:
-                            description: As in a Pod; nodes refuse those that they take for unsafe.
+                            description: Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
                             items:
                               properties:
                                 name:
@@ -3315,35 +3354,37 @@ spec:
                             type: array
                         type: object
                       serviceAccountName:
-                        description: A ServiceAccount of your own; the operator's has no right at all.
+                        description: >-
+                          Name of your own ServiceAccount. The one that the operator creates has no
+                          permissions.
                         maxLength: 253
                         nullable: true
                         type: string
                       sidecars:
-                        description: >-
-                          Containers that start before the server and stop after it; in the pod
-                          `sidecar-NAME`.
+                        description: |-
+                          Sidecar containers, which start before the server and stop after it. Each is named
+                          `sidecar-NAME` in the pod.
                         items:
-                          description: >-
-                            One more container. It is as restricted as the server's, and has `volumes` but
-                            not the server's data.
+                          description: |-
+                            An additional container. It has the same security restrictions as the server container, and
+                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: As in a Pod.
+                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: As in a Pod.
+                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: As in a Pod.
+                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -3405,19 +3446,19 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Its name.
+                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Requests and limits, as those of the server.
+                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -3471,7 +3512,7 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       tolerations:
-                        description: Taints the pods bear, as in a Pod.
+                        description: Tolerations, as in a Pod.
                         items:
                           properties:
                             effect:
@@ -3489,7 +3530,9 @@ spec:
                         maxItems: 64
                         type: array
                       topologySpreadConstraints:
-                        description: As in a Pod; they replace what follows from `placement`.
+                        description: >-
+                          Topology spread constraints, as in a Pod. They replace those derived from
+                          `placement`.
                         items:
                           properties:
                             labelSelector:
@@ -3541,46 +3584,46 @@ spec:
                         maxItems: 16
                         type: array
                       volumes:
-                        description: More volumes of the container.
+                        description: Additional volumes to mount in the server container.
                         items:
-                          description: One more volume and where it stands.
+                          description: An additional volume and its mount point.
                           properties:
                             configMap:
-                              description: Name of a ConfigMap.
+                              description: Name of the ConfigMap to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             emptyDirSize:
-                              description: Size of an empty folder that lives as long as the pod.
+                              description: Size of an `emptyDir` volume, which lasts as long as the pod.
                               maxLength: 24
                               nullable: true
                               pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                               type: string
                             hostPath:
-                              description: A folder of the node. Needs `allowHostAccess`.
+                              description: Directory on the node to mount. Requires `allowHostAccess`.
                               maxLength: 1024
                               minLength: 1
                               nullable: true
                               type: string
                             mountPath:
-                              description: Where it stands in the container.
+                              description: Path at which the volume is mounted in the container.
                               maxLength: 255
                               minLength: 2
                               pattern: ^/[^:]*$
                               type: string
                             name:
-                              description: Its name in the pod.
+                              description: Name of the volume in the pod.
                               maxLength: 63
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             readOnly:
                               default: true
-                              description: Whether it can be written.
+                              description: Whether the volume is mounted read-only.
                               type: boolean
                             secret:
-                              description: Name of a Secret.
+                              description: Name of the Secret to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -3590,7 +3633,7 @@ spec:
                           - name
                           type: object
                           x-kubernetes-validations:
-                          - message: give exactly one of configMap, secret, emptyDirSize and hostPath
+                          - message: set exactly one of configMap, secret, emptyDirSize and hostPath
                             rule: "[has(self.configMap), has(self.secret), has(self.emptyDirSize), has(self.hostPath)].filter(given, given).size() == 1"
                         maxItems: 16
                         type: array
@@ -3603,21 +3646,21 @@ spec:
                         self.allowHostAccess || !has(self.volumes) || self.volumes.all(v,
                         !has(v.hostPath))
                   resources:
-                    description: What it asks for and may use.
+                    description: Resource requests and limits of the dashboard.
                     nullable: true
                     properties:
                       limits:
-                        description: What is never exceeded.
+                        description: Maximum resources that the container may use.
                         nullable: true
                         properties:
                           cpu:
-                            description: Processor, such as `2` or `500m`.
+                            description: CPU, such as `2` or `500m`.
                             maxLength: 12
                             nullable: true
                             pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                             x-kubernetes-int-or-string: true
                           ephemeral-storage:
-                            description: Disk of the node, such as `1Gi`.
+                            description: Ephemeral storage on the node, such as `1Gi`.
                             maxLength: 24
                             nullable: true
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -3630,17 +3673,17 @@ spec:
                             type: string
                         type: object
                       requests:
-                        description: What the scheduler sets aside.
+                        description: Resources that the scheduler reserves for the container.
                         nullable: true
                         properties:
                           cpu:
-                            description: Processor, such as `2` or `500m`.
+                            description: CPU, such as `2` or `500m`.
                             maxLength: 12
                             nullable: true
                             pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                             x-kubernetes-int-or-string: true
                           ephemeral-storage:
-                            description: Disk of the node, such as `1Gi`.
+                            description: Ephemeral storage on the node, such as `1Gi`.
                             maxLength: 24
                             nullable: true
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -3663,67 +3706,71 @@ spec:
                 default:
                   protect: true
                   pvc: Retain
-                description: What deleting the object does.
+                description: What happens when the `RocketMQCluster` is deleted.
                 properties:
                   protect:
                     default: true
                     description: |-
-                      Whether a deletion waits until this is false, or until the annotation
-                      `rocketmq.rs/allow-deletion` holds the cluster's name.
+                      If true, deletion is blocked until this field is set to false or the
+                      `rocketmq.rs/allow-deletion` annotation is set to the cluster's name.
                     type: boolean
                   pvc:
                     default: Retain
-                    description: What becomes of the disks.
+                    description: Whether the cluster's PVCs are kept (`Retain`) or deleted (`Delete`).
                     enum:
                     - Retain
                     - Delete
                     type: string
                 type: object
               image:
-                description: The container image; what is not given follows from the operator and `version`.
+                description: >-
+                  Container image. Omitted parts are derived from the operator's settings and
+                  `version`.
                 nullable: true
                 properties:
                   digest:
-                    description: Digest, `sha256:` and 64 hexadecimal digits.
+                    description: "Image digest: `sha256:` followed by 64 hexadecimal digits."
                     nullable: true
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   pullPolicy:
                     default: IfNotPresent
-                    description: When a node asks the registry.
+                    description: Image pull policy.
                     enum:
                     - IfNotPresent
                     - Always
                     - Never
                     type: string
                   pullSecrets:
-                    description: Names of Secrets with the registry's credentials.
+                    description: Names of the Secrets that hold registry credentials.
                     items:
                       type: string
                     maxItems: 16
                     type: array
                   repository:
-                    description: Registry and name, such as `registry.example.com/rocketmq`.
+                    description: Image repository, such as `registry.example.com/rocketmq`.
                     maxLength: 255
                     minLength: 1
                     nullable: true
                     pattern: ^[a-z0-9]([-a-z0-9._/:]*[a-z0-9])?$
                     type: string
                   tag:
-                    description: Tag; `version` when neither tag nor digest is given.
+                    description: Image tag. Defaults to `version` if neither a tag nor a digest is set.
                     nullable: true
                     pattern: ^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: give image.tag or image.digest, not both
+                - message: set image.tag or image.digest, not both
                   rule: "!(has(self.tag) && has(self.digest))"
               imageCatalogRef:
-                description: Where the image of `version` is looked up instead.
+                description: |-
+                  A ConfigMap that maps each version to an image. If set, the image for `version` is read from
+                  it.
                 nullable: true
                 properties:
                   name:
-                    description: Its name, in the same namespace.
+                    description: Name of the ConfigMap, in the same namespace.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -3731,22 +3778,29 @@ spec:
                 - name
                 type: object
               listeners:
-                description: Where clients reach the brokers; inside the cluster when absent. At most one.
+                description: |-
+                  How clients reach the brokers. At most one listener is allowed. If omitted, brokers are
+                  reachable only inside Kubernetes.
                 items:
-                  description: One way to the brokers.
+                  description: A way for clients to reach the brokers.
                   properties:
                     advertised:
-                      description: Which address clients are told; the type's own when absent.
+                      description: |-
+                        Address that brokers advertise to clients. Defaults to `HostIP` for `NodePort` and
+                        `HostPort` listeners, and to `Service` for the others.
                       nullable: true
                       properties:
                         annotation:
-                          description: The annotation of the pod that holds the address.
+                          description: Name of the pod annotation that holds the address.
                           maxLength: 317
                           minLength: 1
                           nullable: true
                           type: string
                         from:
-                          description: Where the address comes from.
+                          description: |-
+                            Source of the address. `Service`: the ClusterIP or load balancer address of the broker's
+                            Service. `PodIP`: the pod's address. `HostIP`: the node's address. `Annotation`: the pod
+                            annotation named in `annotation`. `Template`: the value of `template`.
                           enum:
                           - Service
                           - PodIP
@@ -3755,7 +3809,9 @@ spec:
                           - Template
                           type: string
                         template:
-                          description: The address with `{group}`, `{pod}`, `{cluster}` and `{namespace}` filled in.
+                          description: |-
+                            Address template, in which `{group}`, `{pod}`, `{cluster}` and `{namespace}` are
+                            substituted.
                           maxLength: 253
                           minLength: 1
                           nullable: true
@@ -3765,18 +3821,20 @@ spec:
                       - from
                       type: object
                       x-kubernetes-validations:
-                      - message: "advertised.template must be given with from: Template, and only then"
+                      - message: "advertised.template is required with from: Template, and not allowed otherwise"
                         rule: has(self.template) == (self.from == 'Template')
-                      - message: "advertised.annotation must be given with from: Annotation, and only then"
+                      - message: "advertised.annotation is required with from: Annotation, and not allowed otherwise"
                         rule: has(self.annotation) == (self.from == 'Annotation')
                     annotations:
                       additionalProperties:
                         type: string
-                      description: Annotations of the Services, for the cloud that makes load balancers.
+                      description: >-
+                        Annotations for the Services, such as settings for a cloud provider's load
+                        balancers.
                       maxProperties: 64
                       type: object
                     name:
-                      description: A name for people and for the names of Services.
+                      description: Name of the listener, also used in the names of Services.
                       maxLength: 12
                       minLength: 1
                       pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
@@ -3784,15 +3842,18 @@ spec:
                     port:
                       default: 10911
                       description: |-
-                        Port of the brokers. NodePort and HostPort count up from here: group `g` has `port + g`,
-                        and the NodePort of its member `m` is `port + g + 100 m`.
+                        Port of the brokers. For `NodePort` and `HostPort` this is the base port: group `g` uses
+                        `port + g`, and the NodePort of its member `m` is `port + g + 100 * m`.
                       format: int32
                       maximum: 65535.0
                       minimum: 1024.0
                       type: integer
                     type:
                       default: Internal
-                      description: What carries clients to the brokers.
+                      description: |-
+                        How each broker is exposed. `Internal`: a ClusterIP Service, for clients inside Kubernetes.
+                        `NodePort`: a port on every node. `LoadBalancer`: its own load balancer. `HostPort`: a port
+                        on its own node, which the pods must be permitted to use.
                       enum:
                       - Internal
                       - NodePort
@@ -3803,7 +3864,7 @@ spec:
                   - name
                   type: object
                   x-kubernetes-validations:
-                  - message: port of a NodePort listener must be from 30000 to 32767
+                  - message: the port of a NodePort listener must be from 30000 to 32767
                     rule: self.type != 'NodePort' || (self.port >= 30000 && self.port <= 32767)
                 maxItems: 4
                 type: array
@@ -3811,39 +3872,41 @@ spec:
                 default:
                   podMonitor: false
                   rules: false
-                description: What Prometheus finds.
+                description: Integration with the Prometheus Operator.
                 properties:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels of both, by which a Prometheus chooses.
+                    description: >-
+                      Labels for the PodMonitor and the PrometheusRule, by which Prometheus selects
+                      them.
                     maxProperties: 64
                     type: object
                   podMonitor:
                     default: false
-                    description: "Whether a PodMonitor is made: Prometheus' own operator then reads every pod."
+                    description: Whether to create a PodMonitor, so that Prometheus scrapes every pod.
                     type: boolean
                   rules:
                     default: false
-                    description: "Whether a PrometheusRule is made: alerts for what a person must look at."
+                    description: Whether to create a PrometheusRule with alerts for problems that need attention.
                     type: boolean
                 type: object
               nameServer:
                 default:
                   port: 9876
                   replicas: 3
-                description: "The NameServers: where clients ask which broker has a topic."
+                description: The NameServers, which tell clients which brokers host a topic.
                 properties:
                   config:
                     additionalProperties:
                       type: string
-                    description: Keys of `namesrv.conf`; unknown keys are refused.
+                    description: Keys of `namesrv.conf`. Unknown keys are rejected.
                     maxProperties: 256
                     type: object
                   externalRef:
-                    description: >-
-                      NameServers that somebody else runs, each `host:port`. With these none is run
-                      here.
+                    description: |-
+                      Addresses (`host:port`) of externally managed NameServers. If set, the operator runs no
+                      NameServers.
                     items:
                       maxLength: 261
                       minLength: 3
@@ -3852,11 +3915,11 @@ spec:
                     maxItems: 9
                     type: array
                   podTemplate:
-                    description: Additions to the pods of NameServers.
+                    description: Customization of the NameServer pods.
                     nullable: true
                     properties:
                       affinity:
-                        description: As in a Pod; it adds to what follows from `placement`.
+                        description: Affinity, as in a Pod. It is added to the rules derived from `placement`.
                         nullable: true
                         properties:
                           nodeAffinity:
@@ -4245,16 +4308,16 @@ spec:
                         type: object
                       allowHostAccess:
                         default: false
-                        description: Whether `hostNetwork` and `hostPath` volumes are meant.
+                        description: Must be true to use `hostNetwork` or `hostPath` volumes.
                         type: boolean
                       annotations:
                         additionalProperties:
                           type: string
-                        description: More annotations. Annotations of the operator win.
+                        description: Additional pod annotations. The operator's own annotations take precedence.
                         maxProperties: 64
                         type: object
                       env:
-                        description: More environment of the container, as in a Pod.
+                        description: Additional environment variables of the server container, as in a Pod.
                         items:
                           properties:
                             name:
@@ -4316,20 +4379,22 @@ spec:
                         type: array
                       hostNetwork:
                         default: false
-                        description: Whether the pods use the network of their node. Needs `allowHostAccess`.
+                        description: Whether the pods use the host network. Requires `allowHostAccess`.
                         type: boolean
                       identity:
-                        description: "User, group and owner of files. Kept from 1: nothing runs as root."
+                        description: |-
+                          User and group that the processes run as and that own the files. Both must be at least 1, so
+                          nothing runs as root.
                         nullable: true
                         properties:
                           group:
-                            description: Group, also the owner of files on volumes.
+                            description: Group ID, which also owns the files on volumes.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
                             type: integer
                           user:
-                            description: User.
+                            description: User ID.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
@@ -4339,30 +4404,30 @@ spec:
                         - user
                         type: object
                       initContainers:
-                        description: >-
-                          Containers that run to their end first, one after the other; in the pod
-                          `init-NAME`.
+                        description: |-
+                          Init containers, which run to completion in order before the server starts. Each is named
+                          `init-NAME` in the pod.
                         items:
-                          description: >-
-                            One more container. It is as restricted as the server's, and has `volumes` but
-                            not the server's data.
+                          description: |-
+                            An additional container. It has the same security restrictions as the server container, and
+                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: As in a Pod.
+                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: As in a Pod.
+                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: As in a Pod.
+                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -4424,19 +4489,19 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Its name.
+                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Requests and limits, as those of the server.
+                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -4492,13 +4557,13 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: More labels. Labels of the operator win.
+                        description: Additional pod labels. The operator's own labels take precedence.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels a node must have.
+                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
@@ -4517,17 +4582,17 @@ spec:
                         nullable: true
                         type: string
                       securityContext:
-                        description: What a Pod's `securityContext` may have beside `identity`.
+                        description: Settings of the pod's `securityContext` in addition to `identity`.
                         nullable: true
                         properties:
                           seLinuxLevel:
-                            description: As `seLinuxOptions.level` in a Pod.
+                            description: SELinux level, as `seLinuxOptions.level` in a Pod.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                           supplementalGroups:
-                            description: More groups of the processes.
+                            description: Additional group IDs of the processes.
                             items:
                               format: int64
                               maximum: 2147483647.0
@@ -4537,7 +4602,7 @@ spec:
                             nullable: true
                             type: array
                           sysctls:
-                            description: As in a Pod; nodes refuse those that they take for unsafe.
+                            description: Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
                             items:
                               properties:
                                 name:
@@ -4553,35 +4618,37 @@ spec:
                             type: array
                         type: object
                       serviceAccountName:
-                        description: A ServiceAccount of your own; the operator's has no right at all.
+                        description: >-
+                          Name of your own ServiceAccount. The one that the operator creates has no
+                          permissions.
                         maxLength: 253
                         nullable: true
                         type: string
                       sidecars:
-                        description: >-
-                          Containers that start before the server and stop after it; in the pod
-                          `sidecar-NAME`.
+                        description: |-
+                          Sidecar containers, which start before the server and stop after it. Each is named
+                          `sidecar-NAME` in the pod.
                         items:
-                          description: >-
-                            One more container. It is as restricted as the server's, and has `volumes` but
-                            not the server's data.
+                          description: |-
+                            An additional container. It has the same security restrictions as the server container, and
+                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: As in a Pod.
+                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: As in a Pod.
+                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: As in a Pod.
+                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -4643,19 +4710,19 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Its name.
+                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Requests and limits, as those of the server.
+                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -4709,7 +4776,7 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       tolerations:
-                        description: Taints the pods bear, as in a Pod.
+                        description: Tolerations, as in a Pod.
                         items:
                           properties:
                             effect:
@@ -4727,7 +4794,9 @@ spec:
                         maxItems: 64
                         type: array
                       topologySpreadConstraints:
-                        description: As in a Pod; they replace what follows from `placement`.
+                        description: >-
+                          Topology spread constraints, as in a Pod. They replace those derived from
+                          `placement`.
                         items:
                           properties:
                             labelSelector:
@@ -4779,46 +4848,46 @@ spec:
                         maxItems: 16
                         type: array
                       volumes:
-                        description: More volumes of the container.
+                        description: Additional volumes to mount in the server container.
                         items:
-                          description: One more volume and where it stands.
+                          description: An additional volume and its mount point.
                           properties:
                             configMap:
-                              description: Name of a ConfigMap.
+                              description: Name of the ConfigMap to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             emptyDirSize:
-                              description: Size of an empty folder that lives as long as the pod.
+                              description: Size of an `emptyDir` volume, which lasts as long as the pod.
                               maxLength: 24
                               nullable: true
                               pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                               type: string
                             hostPath:
-                              description: A folder of the node. Needs `allowHostAccess`.
+                              description: Directory on the node to mount. Requires `allowHostAccess`.
                               maxLength: 1024
                               minLength: 1
                               nullable: true
                               type: string
                             mountPath:
-                              description: Where it stands in the container.
+                              description: Path at which the volume is mounted in the container.
                               maxLength: 255
                               minLength: 2
                               pattern: ^/[^:]*$
                               type: string
                             name:
-                              description: Its name in the pod.
+                              description: Name of the volume in the pod.
                               maxLength: 63
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             readOnly:
                               default: true
-                              description: Whether it can be written.
+                              description: Whether the volume is mounted read-only.
                               type: boolean
                             secret:
-                              description: Name of a Secret.
+                              description: Name of the Secret to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -4828,7 +4897,7 @@ spec:
                           - name
                           type: object
                           x-kubernetes-validations:
-                          - message: give exactly one of configMap, secret, emptyDirSize and hostPath
+                          - message: set exactly one of configMap, secret, emptyDirSize and hostPath
                             rule: "[has(self.configMap), has(self.secret), has(self.emptyDirSize), has(self.hostPath)].filter(given, given).size() == 1"
                         maxItems: 16
                         type: array
@@ -4842,34 +4911,36 @@ spec:
                         !has(v.hostPath))
                   port:
                     default: 9876
-                    description: "Where they listen. It changes only while the cluster hibernates: clients begin there."
+                    description: |-
+                      Port that the NameServers listen on. Clients connect here first, so it can be changed only
+                      while the cluster is hibernated.
                     format: int32
                     maximum: 65535.0
                     minimum: 1024.0
                     type: integer
                   replicas:
                     default: 3
-                    description: How many NameServers run.
+                    description: Number of NameServers.
                     format: int32
                     maximum: 9.0
                     minimum: 1.0
                     type: integer
                   resources:
-                    description: What a NameServer asks for and may use.
+                    description: Resource requests and limits of each NameServer.
                     nullable: true
                     properties:
                       limits:
-                        description: What is never exceeded.
+                        description: Maximum resources that the container may use.
                         nullable: true
                         properties:
                           cpu:
-                            description: Processor, such as `2` or `500m`.
+                            description: CPU, such as `2` or `500m`.
                             maxLength: 12
                             nullable: true
                             pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                             x-kubernetes-int-or-string: true
                           ephemeral-storage:
-                            description: Disk of the node, such as `1Gi`.
+                            description: Ephemeral storage on the node, such as `1Gi`.
                             maxLength: 24
                             nullable: true
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -4882,17 +4953,17 @@ spec:
                             type: string
                         type: object
                       requests:
-                        description: What the scheduler sets aside.
+                        description: Resources that the scheduler reserves for the container.
                         nullable: true
                         properties:
                           cpu:
-                            description: Processor, such as `2` or `500m`.
+                            description: CPU, such as `2` or `500m`.
                             maxLength: 12
                             nullable: true
                             pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                             x-kubernetes-int-or-string: true
                           ephemeral-storage:
-                            description: Disk of the node, such as `1Gi`.
+                            description: Ephemeral storage on the node, such as `1Gi`.
                             maxLength: 24
                             nullable: true
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -4910,88 +4981,90 @@ spec:
                       rule: "!has(self.requests) || !has(self.requests.memory) || !has(self.limits) || !has(self.limits.memory) || quantity(self.limits.memory).compareTo(quantity(self.requests.memory)) >= 0"
                   storage:
                     description: |-
-                      A disk of each NameServer, for what tools set in it over the wire (its KV configuration). Without
-                      this section that goes with the pod. Immutable.
+                      Volume for each NameServer's KV configuration, which admin tools set at run time. If
+                      omitted, that configuration is lost with the pod. Immutable.
                     nullable: true
                     properties:
                       class:
-                        description: Name of a StorageClass; the default one when absent.
+                        description: Name of the StorageClass. If omitted, the default class is used.
                         maxLength: 253
                         minLength: 1
                         nullable: true
                         type: string
                       size:
                         default: 1Gi
-                        description: Its size.
+                        description: Size of the volume.
                         maxLength: 24
                         pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         type: string
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: "memory of a NameServer must be at least 32Mi: with less it is killed at its start"
+                - message: "NameServer memory must be at least 32Mi: with less, a NameServer is OOM-killed at startup"
                   rule: "!has(self.resources) || [has(self.resources.limits) && has(self.resources.limits.memory) ? self.resources.limits.memory : '32Mi', has(self.resources.requests) && has(self.resources.requests.memory) ? self.resources.requests.memory : '32Mi'].all(m, quantity(m).compareTo(quantity('32Mi')) >= 0)"
-                - message: "nameServer.storage is immutable: pods keep the disks they have"
+                - message: "nameServer.storage is immutable: existing pods keep their volumes"
                   rule: >-
                     has(self.storage) == has(oldSelf.storage) && (!has(self.storage) ||
                     self.storage == oldSelf.storage)
               networkPolicy:
                 default:
                   enabled: true
-                description: NetworkPolicies.
+                description: Settings for the NetworkPolicies.
                 properties:
                   allowFrom:
-                    description: Who may reach the ports of clients; everyone when empty.
+                    description: Peers that may connect to the client ports. If empty, all sources are allowed.
                     items:
-                      description: Someone on the network.
+                      description: A network peer, selected by labels or by address range.
                       properties:
                         cidr:
-                          description: Its addresses, such as `10.0.0.0/8`.
+                          description: Address range of the peer, such as `10.0.0.0/8`.
                           nullable: true
                           pattern: ^[0-9a-fA-F.:]{2,45}/[0-9]{1,3}$
                           type: string
                         namespaces:
                           additionalProperties:
                             type: string
-                          description: Labels of its namespace.
+                          description: Labels of the peer's namespace.
                           maxProperties: 16
                           type: object
                         pods:
                           additionalProperties:
                             type: string
-                          description: Labels of its pod.
+                          description: Labels of the peer's pod.
                           maxProperties: 16
                           type: object
                       type: object
                       x-kubernetes-validations:
-                      - message: give cidr or labels (namespaces, pods), not both and not neither
+                      - message: set either cidr or labels (namespaces, pods), but not both
                         rule: has(self.cidr) != (has(self.namespaces) || has(self.pods))
                     maxItems: 64
                     type: array
                   enabled:
                     default: true
-                    description: "Whether they are made: the ports of peers and of administration for those who need them."
+                    description: |-
+                      Whether the operator creates NetworkPolicies, which restrict the peer and admin ports to the
+                      pods that need them.
                     type: boolean
                 type: object
               operation:
                 default:
                   hibernated: false
                   paused: false
-                description: Whether the cluster runs and is looked after.
+                description: Pausing, hibernation and maintenance windows.
                 properties:
                   hibernated:
                     default: false
-                    description: All pods are stopped; disks, Services and objects stay.
+                    description: If true, all pods are stopped. Volumes, Services and other objects are kept.
                     type: boolean
                   maintenanceWindows:
                     description: |-
-                      When working pods may be replaced because their template changed; any time when empty. Pods
-                      that cannot run, and restarts that somebody asked for, do not wait.
+                      Times at which healthy pods may be replaced after a template change. If empty, they may be
+                      replaced at any time. Pods that cannot run and requested restarts do not wait for a window.
                     items:
-                      description: A time of the week, in UTC.
+                      description: A weekly time window, in UTC.
                       properties:
                         days:
-                          description: On which days it begins; every day when empty.
+                          description: Days on which the window opens. If empty, it opens every day.
                           items:
                             description: A day of the week.
                             enum:
@@ -5006,12 +5079,12 @@ spec:
                           maxItems: 7
                           type: array
                         duration:
-                          description: How long it is open.
+                          description: How long the window stays open.
                           maxLength: 24
                           pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                           type: string
                         start:
-                          description: When it begins, such as `02:30`.
+                          description: Time in UTC at which the window opens, such as `02:30`.
                           maxLength: 5
                           pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
                           type: string
@@ -5020,7 +5093,7 @@ spec:
                       - start
                       type: object
                       x-kubernetes-validations:
-                      - message: duration of a maintenance window must be from 10m to 24h
+                      - message: the duration of a maintenance window must be from 10m to 24h
                         rule: >-
                           duration(self.duration) >= duration('10m') && duration(self.duration) <=
                           duration('24h')
@@ -5028,40 +5101,40 @@ spec:
                     type: array
                   paused:
                     default: false
-                    description: The operator looks and reports, and writes nothing but the status.
+                    description: If true, the operator keeps updating the status but changes nothing else.
                     type: boolean
                 type: object
               pdb:
                 default:
                   enabled: true
-                description: PodDisruptionBudgets.
+                description: Settings for the PodDisruptionBudgets.
                 properties:
                   enabled:
                     default: true
-                    description: Whether they are made.
+                    description: Whether the operator creates PodDisruptionBudgets.
                     type: boolean
                 type: object
               proxy:
-                description: The gRPC gateway. Without this section there is none.
+                description: The proxy for gRPC clients. If omitted, no proxy runs.
                 nullable: true
                 properties:
                   autoscaling:
                     description: >-
-                      More proxies while they are busy. Without this section there are always
+                      Scales the proxies with their CPU usage. If omitted, the number is fixed at
                       `replicas`.
                     nullable: true
                     properties:
                       cpuPercent:
                         default: 70
                         description: >-
-                          Percent of the processor that each asks for (`resources.requests.cpu`) at which
-                          another comes.
+                          CPU usage, as a percentage of `resources.requests.cpu`, above which proxies are
+                          added.
                         format: int32
                         maximum: 1000.0
                         minimum: 10.0
                         type: integer
                       maxReplicas:
-                        description: How many run at most.
+                        description: Maximum number of proxies.
                         format: int32
                         maximum: 64.0
                         minimum: 1.0
@@ -5071,17 +5144,17 @@ spec:
                     type: object
                   mode:
                     default: Cluster
-                    description: Where the gateway runs.
+                    description: "Where the proxy runs: in its own pods (`Cluster`) or inside every broker process (`Local`)."
                     enum:
                     - Cluster
                     - Local
                     type: string
                   podTemplate:
-                    description: Additions to the pods of proxies.
+                    description: Customization of the proxy pods.
                     nullable: true
                     properties:
                       affinity:
-                        description: As in a Pod; it adds to what follows from `placement`.
+                        description: Affinity, as in a Pod. It is added to the rules derived from `placement`.
                         nullable: true
                         properties:
                           nodeAffinity:
@@ -5470,16 +5543,16 @@ spec:
                         type: object
                       allowHostAccess:
                         default: false
-                        description: Whether `hostNetwork` and `hostPath` volumes are meant.
+                        description: Must be true to use `hostNetwork` or `hostPath` volumes.
                         type: boolean
                       annotations:
                         additionalProperties:
                           type: string
-                        description: More annotations. Annotations of the operator win.
+                        description: Additional pod annotations. The operator's own annotations take precedence.
                         maxProperties: 64
                         type: object
                       env:
-                        description: More environment of the container, as in a Pod.
+                        description: Additional environment variables of the server container, as in a Pod.
                         items:
                           properties:
                             name:
@@ -5541,20 +5614,22 @@ spec:
                         type: array
                       hostNetwork:
                         default: false
-                        description: Whether the pods use the network of their node. Needs `allowHostAccess`.
+                        description: Whether the pods use the host network. Requires `allowHostAccess`.
                         type: boolean
                       identity:
-                        description: "User, group and owner of files. Kept from 1: nothing runs as root."
+                        description: |-
+                          User and group that the processes run as and that own the files. Both must be at least 1, so
+                          nothing runs as root.
                         nullable: true
                         properties:
                           group:
-                            description: Group, also the owner of files on volumes.
+                            description: Group ID, which also owns the files on volumes.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
                             type: integer
                           user:
-                            description: User.
+                            description: User ID.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
@@ -5564,30 +5639,30 @@ spec:
                         - user
                         type: object
                       initContainers:
-                        description: >-
-                          Containers that run to their end first, one after the other; in the pod
-                          `init-NAME`.
+                        description: |-
+                          Init containers, which run to completion in order before the server starts. Each is named
+                          `init-NAME` in the pod.
                         items:
-                          description: >-
-                            One more container. It is as restricted as the server's, and has `volumes` but
-                            not the server's data.
+                          description: |-
+                            An additional container. It has the same security restrictions as the server container, and
+                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: As in a Pod.
+                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: As in a Pod.
+                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: As in a Pod.
+                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -5649,19 +5724,19 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Its name.
+                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Requests and limits, as those of the server.
+                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -5717,13 +5792,13 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: More labels. Labels of the operator win.
+                        description: Additional pod labels. The operator's own labels take precedence.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels a node must have.
+                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
@@ -5742,17 +5817,17 @@ spec:
                         nullable: true
                         type: string
                       securityContext:
-                        description: What a Pod's `securityContext` may have beside `identity`.
+                        description: Settings of the pod's `securityContext` in addition to `identity`.
                         nullable: true
                         properties:
                           seLinuxLevel:
-                            description: As `seLinuxOptions.level` in a Pod.
+                            description: SELinux level, as `seLinuxOptions.level` in a Pod.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                           supplementalGroups:
-                            description: More groups of the processes.
+                            description: Additional group IDs of the processes.
                             items:
                               format: int64
                               maximum: 2147483647.0
@@ -5762,7 +5837,7 @@ spec:
                             nullable: true
                             type: array
                           sysctls:
-                            description: As in a Pod; nodes refuse those that they take for unsafe.
+                            description: Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
                             items:
                               properties:
                                 name:
@@ -5778,35 +5853,37 @@ spec:
                             type: array
                         type: object
                       serviceAccountName:
-                        description: A ServiceAccount of your own; the operator's has no right at all.
+                        description: >-
+                          Name of your own ServiceAccount. The one that the operator creates has no
+                          permissions.
                         maxLength: 253
                         nullable: true
                         type: string
                       sidecars:
-                        description: >-
-                          Containers that start before the server and stop after it; in the pod
-                          `sidecar-NAME`.
+                        description: |-
+                          Sidecar containers, which start before the server and stop after it. Each is named
+                          `sidecar-NAME` in the pod.
                         items:
-                          description: >-
-                            One more container. It is as restricted as the server's, and has `volumes` but
-                            not the server's data.
+                          description: |-
+                            An additional container. It has the same security restrictions as the server container, and
+                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: As in a Pod.
+                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: As in a Pod.
+                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: As in a Pod.
+                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -5868,19 +5945,19 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Its image, with tag or digest; the cluster's own if none is given.
+                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Its name.
+                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Requests and limits, as those of the server.
+                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -5934,7 +6011,7 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       tolerations:
-                        description: Taints the pods bear, as in a Pod.
+                        description: Tolerations, as in a Pod.
                         items:
                           properties:
                             effect:
@@ -5952,7 +6029,9 @@ spec:
                         maxItems: 64
                         type: array
                       topologySpreadConstraints:
-                        description: As in a Pod; they replace what follows from `placement`.
+                        description: >-
+                          Topology spread constraints, as in a Pod. They replace those derived from
+                          `placement`.
                         items:
                           properties:
                             labelSelector:
@@ -6004,46 +6083,46 @@ spec:
                         maxItems: 16
                         type: array
                       volumes:
-                        description: More volumes of the container.
+                        description: Additional volumes to mount in the server container.
                         items:
-                          description: One more volume and where it stands.
+                          description: An additional volume and its mount point.
                           properties:
                             configMap:
-                              description: Name of a ConfigMap.
+                              description: Name of the ConfigMap to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             emptyDirSize:
-                              description: Size of an empty folder that lives as long as the pod.
+                              description: Size of an `emptyDir` volume, which lasts as long as the pod.
                               maxLength: 24
                               nullable: true
                               pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                               type: string
                             hostPath:
-                              description: A folder of the node. Needs `allowHostAccess`.
+                              description: Directory on the node to mount. Requires `allowHostAccess`.
                               maxLength: 1024
                               minLength: 1
                               nullable: true
                               type: string
                             mountPath:
-                              description: Where it stands in the container.
+                              description: Path at which the volume is mounted in the container.
                               maxLength: 255
                               minLength: 2
                               pattern: ^/[^:]*$
                               type: string
                             name:
-                              description: Its name in the pod.
+                              description: Name of the volume in the pod.
                               maxLength: 63
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             readOnly:
                               default: true
-                              description: Whether it can be written.
+                              description: Whether the volume is mounted read-only.
                               type: boolean
                             secret:
-                              description: Name of a Secret.
+                              description: Name of the Secret to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -6053,7 +6132,7 @@ spec:
                           - name
                           type: object
                           x-kubernetes-validations:
-                          - message: give exactly one of configMap, secret, emptyDirSize and hostPath
+                          - message: set exactly one of configMap, secret, emptyDirSize and hostPath
                             rule: "[has(self.configMap), has(self.secret), has(self.emptyDirSize), has(self.hostPath)].filter(given, given).size() == 1"
                         maxItems: 16
                         type: array
@@ -6068,28 +6147,28 @@ spec:
                   replicas:
                     default: 2
                     description: |-
-                      How many proxies run; with `autoscaling` at least. With `mode: Local` there is one in every broker,
-                      whatever stands here.
+                      Number of proxies, or the minimum number with `autoscaling`. Ignored with `mode: Local`,
+                      where every broker runs one.
                     format: int32
                     maximum: 64.0
                     minimum: 1.0
                     type: integer
                   resources:
-                    description: What a proxy asks for and may use.
+                    description: Resource requests and limits of each proxy.
                     nullable: true
                     properties:
                       limits:
-                        description: What is never exceeded.
+                        description: Maximum resources that the container may use.
                         nullable: true
                         properties:
                           cpu:
-                            description: Processor, such as `2` or `500m`.
+                            description: CPU, such as `2` or `500m`.
                             maxLength: 12
                             nullable: true
                             pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                             x-kubernetes-int-or-string: true
                           ephemeral-storage:
-                            description: Disk of the node, such as `1Gi`.
+                            description: Ephemeral storage on the node, such as `1Gi`.
                             maxLength: 24
                             nullable: true
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -6102,17 +6181,17 @@ spec:
                             type: string
                         type: object
                       requests:
-                        description: What the scheduler sets aside.
+                        description: Resources that the scheduler reserves for the container.
                         nullable: true
                         properties:
                           cpu:
-                            description: Processor, such as `2` or `500m`.
+                            description: CPU, such as `2` or `500m`.
                             maxLength: 12
                             nullable: true
                             pattern: ^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$
                             x-kubernetes-int-or-string: true
                           ephemeral-storage:
-                            description: Disk of the node, such as `1Gi`.
+                            description: Ephemeral storage on the node, such as `1Gi`.
                             maxLength: 24
                             nullable: true
                             pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -6130,13 +6209,15 @@ spec:
                       rule: "!has(self.requests) || !has(self.requests.memory) || !has(self.limits) || !has(self.limits.memory) || quantity(self.limits.memory).compareTo(quantity(self.requests.memory)) >= 0"
                   tls:
                     description: |-
-                      How clients of gRPC are spoken to. Without this section each speaks TLS or not, as it likes, with a
-                      certificate that proves nothing.
+                      TLS for gRPC clients. If omitted, clients may connect with or without TLS, and the
+                      certificate is self-signed.
                     nullable: true
                     properties:
                       mode:
                         default: Permissive
-                        description: Who speaks TLS.
+                        description: |-
+                          Whether clients use TLS. `Disabled`: plaintext only. `Permissive`: TLS and plaintext on the
+                          same port. `Required`: TLS only.
                         enum:
                         - Disabled
                         - Permissive
@@ -6144,12 +6225,12 @@ spec:
                         type: string
                       secretRef:
                         description: |-
-                          The Secret with the certificate; without it the gateway makes one that proves nothing. A new
-                          certificate in the same Secret is taken up without a restart.
+                          Secret that holds the certificate. If omitted, the proxy generates a self-signed one. A
+                          renewed certificate in the same Secret is loaded without a restart.
                         nullable: true
                         properties:
                           name:
-                            description: Its name, in the same namespace.
+                            description: Name of the Secret, in the same namespace.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -6161,7 +6242,7 @@ spec:
                 x-kubernetes-validations:
                 - message: proxy.autoscaling.maxReplicas must be at least proxy.replicas
                   rule: "!has(self.autoscaling) || self.autoscaling.maxReplicas >= self.replicas"
-                - message: "proxy.mode: Local has no pods of its own: give no autoscaling, resources or podTemplate"
+                - message: "proxy.mode: Local runs no proxy pods: remove autoscaling, resources and podTemplate"
                   rule: >-
                     self.mode != 'Local' || !(has(self.autoscaling) || has(self.resources) ||
                     has(self.podTemplate))
@@ -6170,11 +6251,14 @@ spec:
                   policy: WaitConsumed
                   quietPeriod: 40s
                   timeout: 24h
-                description: What must hold before a removed group goes.
+                description: Conditions that a broker group must meet before it is removed.
                 properties:
                   policy:
                     default: WaitConsumed
-                    description: What is waited for.
+                    description: |-
+                      What to wait for. `WaitConsumed`: every consumer group has consumed every message, including
+                      delayed and retried ones. `WaitRetention`: the newest message is older than
+                      `fileReservedTime`. `Force`: nothing, so unconsumed messages are not delivered.
                     enum:
                     - WaitConsumed
                     - WaitRetention
@@ -6183,17 +6267,17 @@ spec:
                   quietPeriod:
                     default: 40s
                     description: |-
-                      How long no message must have come to a group that drains, or to a topic that leaves one, since it was
-                      closed. Producers send until they ask for routes again: choose more than the time between two of
-                      their questions.
+                      How long a draining group, or a topic that is leaving a group, must receive no messages
+                      after it is closed for sends. Producers keep sending until they refresh their routes, so set
+                      this higher than their refresh interval.
                     maxLength: 24
                     pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                     type: string
                   timeout:
                     default: 24h
-                    description: >-
-                      After this long the status says that draining is late. It never removes by
-                      itself.
+                    description: |-
+                      After this time the status reports that draining is overdue. The timeout never causes a
+                      group to be removed.
                     maxLength: 24
                     pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                     type: string
@@ -6213,37 +6297,43 @@ spec:
                 properties:
                   autoPauseOnDegraded:
                     default: true
-                    description: Whether a roll stops when an updated pod does not become healthy.
+                    description: Whether a rolling update halts when an updated pod does not become healthy.
                     type: boolean
                   canary:
                     default:
                       soak: 60s
-                    description: What the first pod must show before the others follow.
+                    description: Check that the first updated pod must pass before the others are updated.
                     properties:
                       soak:
                         default: 60s
-                        description: How long it must be healthy.
+                        description: How long the first updated pod must stay healthy.
                         maxLength: 24
                         pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                         type: string
                     type: object
                   masterUpdate:
                     default: Switchover
-                    description: How a master is updated. Without replicas it is always in place.
+                    description: |-
+                      How a master is updated. `Switchover`: an updated replica becomes master first. `InPlace`:
+                      the master restarts, and its group accepts no sends meanwhile. A master without replicas is
+                      always updated in place.
                     enum:
                     - Switchover
                     - InPlace
                     type: string
                   maxUnavailableGroups:
                     default: 1
-                    description: How many broker groups may be disturbed at the same time.
+                    description: Maximum number of broker groups that may be disrupted at the same time.
                     format: int32
                     maximum: 128.0
                     minimum: 1.0
                     type: integer
                   type:
                     default: RoleAware
-                    description: Who replaces pods.
+                    description: |-
+                      How outdated pods are replaced. `RoleAware`: the operator replaces one pod of a group at a
+                      time, replicas first and masters last. `Supervised`: the operator waits until the cluster's
+                      `rocketmq.rs/restart` annotation changes. `OnDelete`: you delete the pods yourself.
                     enum:
                     - RoleAware
                     - Supervised
@@ -6254,7 +6344,7 @@ spec:
                 - message: updateStrategy.canary.soak must be at most 24h
                   rule: duration(self.canary.soak) <= duration('24h')
               version:
-                description: Version of the programs to run, such as `0.1.0`.
+                description: Version of the servers to run, such as `0.1.0`.
                 maxLength: 64
                 pattern: ^[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.-]+)?$
                 type: string
@@ -6266,26 +6356,28 @@ spec:
               rule: >-
                 has(self.clusterName) == has(oldSelf.clusterName) && (!has(self.clusterName) ||
                 self.clusterName == oldSelf.clusterName)
-            - message: "groups may shrink by one at a time: a group drains first (scaleIn.policy Force lifts this)"
+            - message: >-
+                brokers.groups can only decrease by one at a time, because each group is
+                drained first (unless scaleIn.policy is Force)
               rule: >-
                 self.scaleIn.policy == 'Force' || self.brokers.groups >= oldSelf.brokers.groups
                 - 1
-            - message: "imageCatalogRef names the image: give no image.repository, tag or digest beside it"
+            - message: "imageCatalogRef selects the image: remove image.repository, image.tag and image.digest"
               rule: "!has(self.imageCatalogRef) || !has(self.image) || !(has(self.image.repository) || has(self.image.tag) || has(self.image.digest))"
-            - message: "give one listener: a broker registers one address, which every client gets"
+            - message: "only one listener is allowed: a broker registers one address, which all clients use"
               rule: "!has(self.listeners) || self.listeners.size() <= 1"
-            - message: "nameServer.port cannot be 5557: metrics and health are there"
+            - message: nameServer.port cannot be 5557, which is the port for metrics and health checks
               rule: self.nameServer.port != 5557
-            - message: "nameServer.port changes only while nothing runs: set operation.hibernated and wait until the pods have stopped"
+            - message: "nameServer.port can change only while the cluster is stopped: set operation.hibernated and wait until the pods have stopped"
               rule: self.nameServer.port == oldSelf.nameServer.port || oldSelf.operation.hibernated
-            - message: "while replicas run, a listener's type or advertised.from changes only together with its port, and not to LoadBalancer: give another port, or set operation.hibernated and wait until the pods have stopped"
+            - message: "while replicas are running, a listener's type or advertised.from can change only together with its port, and not to LoadBalancer: choose another port, or set operation.hibernated and wait until the pods have stopped"
               rule: "oldSelf.operation.hibernated || oldSelf.brokers.replicasPerGroup + oldSelf.brokers.learnersPerGroup == 0 || ((has(self.listeners) && self.listeners.size() > 0 ? self.listeners[0].port : 10911) == (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 ? oldSelf.listeners[0].port : 10911) ? (has(self.listeners) && self.listeners.size() > 0 ? self.listeners[0].type : 'Internal') == (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 ? oldSelf.listeners[0].type : 'Internal') && (has(self.listeners) && self.listeners.size() > 0 && has(self.listeners[0].advertised) ? self.listeners[0].advertised.from : '') == (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 && has(oldSelf.listeners[0].advertised) ? oldSelf.listeners[0].advertised.from : '') : (has(self.listeners) && self.listeners.size() > 0 ? self.listeners[0].type : 'Internal') != 'LoadBalancer' || (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 ? oldSelf.listeners[0].type : 'Internal') == 'LoadBalancer')"
           status:
-            description: What a cluster is.
+            description: Observed state of a cluster.
             nullable: true
             properties:
               conditions:
-                description: Conditions in the sense of the Kubernetes API conventions.
+                description: Standard Kubernetes conditions.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -6336,128 +6428,128 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               controllers:
-                description: Controllers; absent without any.
+                description: Status of the controllers. Absent if there are none.
                 nullable: true
                 properties:
                   desired:
                     default: 0
-                    description: Wanted.
+                    description: Desired number of pods.
                     format: int32
                     type: integer
                   leader:
-                    description: The pod that leads.
+                    description: Pod of the Raft leader.
                     nullable: true
                     type: string
                   ready:
                     default: 0
-                    description: Ready.
+                    description: Number of ready pods.
                     format: int32
                     type: integer
                   rebuiltAt:
-                    description: >-
-                      When they last rebuilt their record of a group from its members, after losing
+                    description: |-
+                      When the controllers last rebuilt their record of a group from its members, after losing
                       their state.
                     format: date-time
                     nullable: true
                     type: string
                   term:
-                    description: The term in which it leads.
+                    description: Raft term of the leader.
                     format: int64
                     nullable: true
                     type: integer
                 type: object
               endpoints:
-                description: Where clients connect.
+                description: Addresses that clients connect to.
                 nullable: true
                 properties:
                   brokers:
                     description: |-
-                      Brokers as they are registered, for people: `broker-0 10.0.0.7:10911`. All clients are told these
-                      addresses, those outside Kubernetes too.
+                      Registered broker addresses, for display: `broker-0 10.0.0.7:10911`. All clients receive
+                      these addresses, including those outside Kubernetes.
                     items:
                       type: string
                     maxItems: 128
                     type: array
                   nameServer:
                     default: ""
-                    description: "NameServer addresses in the form clients take: `a:9876;b:9876`."
+                    description: "NameServer addresses in the format that clients expect: `a:9876;b:9876`."
                     type: string
                   outside:
-                    description: Where clients outside Kubernetes begin; absent when nothing is given out there.
+                    description: Addresses for clients outside Kubernetes. Absent if the cluster is not exposed.
                     nullable: true
                     properties:
                       nameServer:
-                        description: NameServers.
+                        description: NameServer addresses.
                         nullable: true
                         type: string
                       proxyGrpc:
-                        description: Gateways, for gRPC clients.
+                        description: Proxy address for gRPC clients.
                         nullable: true
                         type: string
                       proxyRemoting:
-                        description: Gateways, for clients of the 4.x protocol.
+                        description: Proxy address for remoting (4.x) clients.
                         nullable: true
                         type: string
                     type: object
                   proxyGrpc:
-                    description: Where gRPC clients connect; absent without gateways.
+                    description: Proxy address for gRPC clients. Absent without proxies.
                     nullable: true
                     type: string
                   proxyRemoting:
-                    description: >-
-                      Where clients of the 4.x protocol connect as if to a NameServer; absent without
-                      gateways.
+                    description: |-
+                      Proxy address for remoting (4.x) clients, which use it as their NameServer address. Absent
+                      without proxies.
                     nullable: true
                     type: string
                 type: object
               failoverCount:
                 default: 0
                 description: >-
-                  How often mastership moved because a master was lost, in the groups that are
-                  there.
+                  Number of failovers caused by the loss of a master, summed over the existing
+                  groups.
                 format: int64
                 type: integer
               groups:
-                description: Broker groups wanted, ready, readable and writable.
+                description: Numbers of desired, ready, readable and writable broker groups.
                 nullable: true
                 properties:
                   degraded:
-                    description: Names of groups with a fault, at most 20.
+                    description: Names of the degraded groups, at most 20.
                     items:
                       type: string
                     maxItems: 20
                     type: array
                   desired:
                     default: 0
-                    description: Wanted.
+                    description: Desired number of groups.
                     format: int32
                     type: integer
                   readable:
                     default: 0
-                    description: Groups that answer pulls.
+                    description: Number of groups that serve pulls.
                     format: int32
                     type: integer
                   ready:
                     default: 0
-                    description: Every member ready.
+                    description: Number of groups whose members are all ready.
                     format: int32
                     type: integer
                   summary:
                     default: ""
-                    description: "`ready/desired`, for the column."
+                    description: "`ready/desired`, for `kubectl get`."
                     type: string
                   writable:
                     default: 0
-                    description: Groups that take sends.
+                    description: Number of groups that accept sends.
                     format: int32
                     type: integer
                 type: object
               lastFailover:
-                description: The last time mastership moved.
+                description: The most recent master change.
                 nullable: true
                 properties:
                   detectedAt:
-                    description: When the loss was seen.
+                    description: When the loss of the master was detected.
                     format: date-time
                     type: string
                   epoch:
@@ -6465,28 +6557,28 @@ spec:
                     format: int64
                     type: integer
                   from:
-                    description: Pod that was master.
+                    description: Pod of the previous master.
                     nullable: true
                     type: string
                   group:
                     description: Broker name of the group.
                     type: string
                   planned:
-                    description: Whether somebody asked for it.
+                    description: Whether the change was a planned switchover.
                     type: boolean
                   reason:
-                    description: Why.
+                    description: Reason for the change.
                     type: string
                   rtoMillis:
-                    description: Milliseconds between the two.
+                    description: Milliseconds from `detectedAt` to `writableAt`.
                     format: int64
                     nullable: true
                     type: integer
                   to:
-                    description: Pod that is master.
+                    description: Pod of the new master.
                     type: string
                   writableAt:
-                    description: When the group took sends again.
+                    description: When the group accepted sends again.
                     format: date-time
                     nullable: true
                     type: string
@@ -6499,33 +6591,35 @@ spec:
                 - to
                 type: object
               nameServers:
-                description: NameServers wanted and ready.
+                description: Status of the NameServers.
                 nullable: true
                 properties:
                   desired:
                     default: 0
-                    description: Wanted.
+                    description: Desired number of pods.
                     format: int32
                     type: integer
                   managedKeys:
-                    description: >-
-                      Live keys that the operator has set, and takes back when they leave the
-                      manifest.
+                    description: |-
+                      Live configuration keys that the operator has set. It resets them when they are removed from
+                      the manifest.
                     items:
                       type: string
                     maxItems: 256
                     type: array
                   pods:
-                    description: Each of them.
+                    description: Status of each NameServer.
                     items:
                       description: One NameServer.
                       properties:
                         name:
                           default: ""
-                          description: Its pod, or its address when somebody else runs it.
+                          description: Name of the pod, or the address of an external NameServer.
                           type: string
                         registeredBrokers:
-                          description: Broker groups registered at it; absent when it does not answer.
+                          description: >-
+                            Number of broker groups registered with this NameServer. Absent if it does not
+                            respond.
                           format: int32
                           nullable: true
                           type: integer
@@ -6534,26 +6628,26 @@ spec:
                     type: array
                   ready:
                     default: 0
-                    description: Ready.
+                    description: Number of ready pods.
                     format: int32
                     type: integer
                   routeSkew:
                     default: 0
-                    description: Broker registrations that are on some NameServers and not on others.
+                    description: Number of broker registrations that some NameServers have and others lack.
                     format: int32
                     type: integer
                 type: object
               observedGeneration:
-                description: "`metadata.generation` that this status speaks of."
+                description: The `metadata.generation` that this status describes.
                 format: int64
                 nullable: true
                 type: integer
               operatorVersion:
-                description: Version of the operator that wrote this.
+                description: Version of the operator that wrote this status.
                 nullable: true
                 type: string
               phase:
-                description: One word for people; a function of the conditions.
+                description: One-word summary of the conditions, for display.
                 enum:
                 - Pending
                 - Invalid
@@ -6569,66 +6663,66 @@ spec:
                 nullable: true
                 type: string
               proxies:
-                description: Gateways of gRPC clients; absent without any.
+                description: Status of the proxies. Absent if there are none.
                 nullable: true
                 properties:
                   desired:
                     default: 0
-                    description: Wanted.
+                    description: Desired number of pods.
                     format: int32
                     type: integer
                   ready:
                     default: 0
-                    description: Ready.
+                    description: Number of ready pods.
                     format: int32
                     type: integer
                 type: object
               rollout:
-                description: The roll that is going on or was the last one.
+                description: The current or most recent rolling update.
                 nullable: true
                 properties:
                   component:
-                    description: "The part that is being rolled: `namesrv` or a broker name."
+                    description: "Component being updated: `namesrv` or a broker name."
                     nullable: true
                     type: string
                   halted:
                     default: false
-                    description: Whether it was stopped because an updated pod did not become healthy.
+                    description: Whether the update was halted because an updated pod did not become healthy.
                     type: boolean
                   id:
                     default: ""
-                    description: "What it rolls out: the revision of the first part that is not updated everywhere."
+                    description: "Revision being rolled out: that of the first component that is not fully updated."
                     type: string
                   summary:
                     default: ""
-                    description: "`updated/total` and what is waited for, for the column."
+                    description: "`updated/total` and what the update is waiting for, for `kubectl get`."
                     type: string
                   total:
                     default: 0
-                    description: All pods.
+                    description: Total number of pods.
                     format: int32
                     type: integer
                   updated:
                     default: 0
-                    description: Pods that have the new template.
+                    description: Number of pods that have the new template.
                     format: int32
                     type: integer
                   waitingOn:
-                    description: What it waits for.
+                    description: What the update is waiting for.
                     nullable: true
                     properties:
                       late:
                         default: false
-                        description: Whether it takes longer than it should.
+                        description: Whether the wait is taking longer than expected.
                         type: boolean
                       pod:
-                        description: The pod, or the part of the cluster.
+                        description: The pod or component that the operator is waiting for.
                         type: string
                       reason:
-                        description: Why, in one sentence.
+                        description: One-sentence reason for the wait.
                         type: string
                       since:
-                        description: Since when.
+                        description: When the wait started.
                         format: date-time
                         type: string
                     required:
@@ -6638,38 +6732,38 @@ spec:
                     type: object
                 type: object
               selector:
-                description: Label selector of the brokers' pods, for autoscalers.
+                description: Label selector of the broker pods, for autoscalers.
                 nullable: true
                 type: string
               version:
-                description: Versions of the programs.
+                description: Current and target versions of the servers.
                 nullable: true
                 properties:
                   current:
-                    description: What runs everywhere.
+                    description: Version that all pods run.
                     nullable: true
                     type: string
                   target:
-                    description: What shall run.
+                    description: Version that the cluster should run.
                     nullable: true
                     type: string
                 type: object
               waitingOn:
-                description: What the operator waits for before it goes on.
+                description: What the operator is waiting for before it continues.
                 nullable: true
                 properties:
                   late:
                     default: false
-                    description: Whether it takes longer than it should.
+                    description: Whether the wait is taking longer than expected.
                     type: boolean
                   pod:
-                    description: The pod, or the part of the cluster.
+                    description: The pod or component that the operator is waiting for.
                     type: string
                   reason:
-                    description: Why, in one sentence.
+                    description: One-sentence reason for the wait.
                     type: string
                   since:
-                    description: Since when.
+                    description: When the wait started.
                     format: date-time
                     type: string
                 required:
@@ -6683,13 +6777,17 @@ spec:
         title: RocketMQCluster
         type: object
         x-kubernetes-validations:
-        - message: "metadata.name must be at most 40 characters: names of pods are made from it"
+        - message: >-
+            metadata.name must be at most 40 characters, because pod names are derived from
+            it
           rule: self.metadata.name.size() <= 40
         - message: >-
             metadata.name must be lower-case letters, digits and '-', beginning with a
             letter
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: "metadata.name and brokers.namePrefix must be at most 47 characters together: names of StatefulSets are made from both"
+        - message: >-
+            metadata.name and brokers.namePrefix must be at most 47 characters together,
+            because StatefulSet names are derived from both
           rule: self.metadata.name.size() + self.spec.brokers.namePrefix.size() <= 47
     served: true
     storage: true

@@ -1,10 +1,10 @@
-# A cluster for production use: no single part whose loss stops it.
+# A cluster for production use, with no single point of failure.
 #
 #   kubectl apply -f examples/production.yaml
-#   rocketmq up examples/production.yaml      # on this computer; says in notes what it leaves out
+#   rocketmq up examples/production.yaml      # on this host; prints a note for each setting it ignores
 #
-# Left out on one computer: the second proxy and the size of disks. NameServers, controllers and all
-# members of each broker group run, with the same configuration: 16 processes.
+# On a single host, the second proxy and the volume sizes are ignored. The NameServers, controllers
+# and all members of each broker group run with the same configuration: 16 processes in total.
 apiVersion: rocketmq.rs/v1alpha1
 kind: RocketMQCluster
 metadata:
@@ -13,19 +13,19 @@ metadata:
     environment: production
 spec:
   version: 0.1.0
-  # Name that clients and tools see. It cannot be changed later.
+  # The name that clients and tools see. It cannot be changed later.
   clusterName: production
 
-  # Clients ask these which broker has a topic. They do not know each other: any one is enough.
+  # Clients ask the NameServers which brokers host a topic. They are independent: any one is enough.
   nameServer:
     replicas: 3
 
   brokers:
-    # Topics are spread over the groups: more groups, more throughput.
+    # Topics are spread over the groups, so more groups give more throughput.
     groups: 3
-    # Group 0 is called mq-0. It cannot be changed later.
+    # Group 0 is named mq-0. The prefix cannot be changed later.
     namePrefix: mq
-    # Copies of each group besides its master: three members in all.
+    # Replicas in each group, not counting the master: three members in total.
     replicasPerGroup: 2
     replication:
       # A send is acknowledged once two of the three members have it, so the group survives the loss
@@ -33,29 +33,29 @@ spec:
       ack: Quorum
       minInSync: 2
     storage:
-      # Of each broker. It may grow later, and never shrink.
+      # Volume size of each broker. It can be increased later, but not decreased.
       size: 200Gi
-    # Async answers a send once the operating system has the message: what a crash of the process
-    # leaves. Sync answers once the disk has it: what a power cut leaves, at a lower rate.
+    # Async acknowledges a send once the message is in the page cache, where it survives a process
+    # crash. Sync waits until it is on disk, where it survives a power failure, at a lower rate.
     flush: Sync
     config:
-      # Topics are made by people, not by a misspelt name in a program.
+      # Create topics and groups explicitly, so that a typo in a client does not create one.
       autoCreateTopicEnable: "false"
       autoCreateSubscriptionGroup: "false"
-      # Hours that messages are kept, and the hour of the day at which older ones are deleted.
+      # Retention in hours, and the hour of the day at which expired messages are deleted.
       fileReservedTime: "72"
       deleteWhen: "04"
-      # Percent of the disk at which deletion starts early.
+      # Volume usage, in percent, at which deletion starts early.
       diskMaxUsedSpaceRatio: "75"
-      # Bytes of the largest message, 4 MiB.
+      # Maximum message size in bytes (4 MiB).
       maxMessageSize: "4194304"
-      # Milliseconds between writes of what groups have consumed: what a crash may repeat.
+      # Milliseconds between flushes of consumer offsets. A crash may redeliver that much.
       flushConsumerOffsetInterval: "1000"
 
-  # Three controllers decide who is master of a group when one is lost.
+  # Three controllers elect a new master when a group loses its master.
   controller:
     replicas: 3
 
-  # The gateway for clients that speak gRPC.
+  # The proxy for gRPC clients.
   proxy:
     replicas: 2

@@ -1,4 +1,4 @@
-# A whole cluster on this computer:   rocketmq up examples/quickstart.yaml
+# A complete cluster on this host:    rocketmq up examples/quickstart.yaml
 # The same manifest in Kubernetes:    kubectl apply -f examples/quickstart.yaml
 apiVersion: rocketmq.rs/v1alpha1
 kind: RocketMQCluster
@@ -6,7 +6,7 @@ metadata:
   name: quickstart
 spec:
   version: 0.1.0
-  # The name that Java's tools use when none is given.
+  # The default cluster name of the Java tools.
   clusterName: DefaultCluster
   nameServer:
     replicas: 1

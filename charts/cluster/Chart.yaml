@@ -1,6 +1,6 @@
 apiVersion: v2
 name: rocketmq-cluster
-description: One RocketMQCluster with its topics and consumer groups
+description: A RocketMQCluster with its topics and consumer groups
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

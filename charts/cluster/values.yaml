@@ -1,27 +1,31 @@
-# The RocketMQCluster, as `kubectl explain rocketmqcluster.spec` describes it. values.schema.json is
-# made from the same types, so a wrong value is told before anything is sent to the cluster.
-# What is set in a NameServer over the wire (its KV configuration) lives as long as its pod, unless
-# spec.nameServer.storage gives it a disk.
+# The spec of the RocketMQCluster; see `kubectl explain rocketmqcluster.spec`. The chart's schema is
+# generated from the CRDs, so Helm rejects an invalid value before it sends anything to Kubernetes.
+# A NameServer's KV configuration is lost with its pod unless `spec.nameServer.storage` is set.
 spec:
   version: 0.1.0
 
-# Name of the RocketMQCluster; the release's when empty. At most 40 characters.
+# Name of the RocketMQCluster. If empty, the release name is used.
 name: ""
+# Additional labels for the objects that the chart creates.
 labels: {}
+# Annotations for the RocketMQCluster.
 annotations: {}
 
-# Topics by their names, for example
-#   orders: {type: Fifo, writeQueues: 16, readQueues: 16}
+# Topics to create, by name. Each value is a Topic spec without `cluster` and `topic`, for example
+# `orders: {type: Fifo, writeQueues: 16, readQueues: 16}`.
 topics: {}
 
-# Consumer groups by their names, for example
-#   billing: {orderly: true}
+# Consumer groups to create, by name. Each value is a ConsumerGroup spec without `cluster` and
+# `group`, for example `billing: {orderly: true}`.
 consumerGroups: {}
 
-# What `helm test` runs: the operator's image has the tools. An empty tag is the chart's appVersion.
 test:
   image:
+    # Repository of the image that `helm test` runs. The operator's image contains the tools.
     repository: localhost/rocketmq
+    # Image tag. If empty, the chart's `appVersion` is used.
     tag: ""
+    # Image pull policy.
     pullPolicy: IfNotPresent
+    # Names of image pull Secrets in the release's namespace.
     pullSecrets: []

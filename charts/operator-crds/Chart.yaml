@@ -1,6 +1,6 @@
 apiVersion: v2
 name: rocketmq-operator-crds
-description: The kinds of rocketmq.rs; upgraded by helm upgrade, kept by helm uninstall
+description: The rocketmq.rs CRDs, which helm upgrade updates and helm uninstall keeps
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

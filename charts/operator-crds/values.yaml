@@ -1,3 +1,3 @@
-# Uninstalling this chart would delete every cluster object of every namespace; so the kinds are
-# kept. false lets helm uninstall delete them.
+# Whether `helm uninstall` keeps the CRDs. Deleting them also deletes every RocketMQCluster and all
+# other objects of these kinds, in every namespace.
 keep: true

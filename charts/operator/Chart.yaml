@@ -1,6 +1,6 @@
 apiVersion: v2
 name: rocketmq-operator
-description: Runs and repairs RocketMQ clusters that RocketMQCluster objects describe
+description: The operator that runs and repairs the clusters described by RocketMQCluster objects
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

@@ -1,53 +1,61 @@
-# The operator's own image. An empty tag is the chart's appVersion.
 image:
+  # Repository of the operator's image.
   repository: localhost/rocketmq
+  # Image tag; `latest` is not allowed. If empty, the chart's `appVersion` is used.
   tag: ""
-  # sha256:…; wins over the tag.
+  # Image digest (`sha256:…`). It takes precedence over the tag.
   digest: ""
+  # Image pull policy.
   pullPolicy: IfNotPresent
-  # Names of Secrets in the release's namespace.
+  # Names of image pull Secrets in the release's namespace.
   pullSecrets: []
 
-# Where the images of clusters come from that name none; their tag is the cluster's version.
-# An empty repository is the operator's own.
 operandImage:
+  # Image repository for clusters that do not set their own; the tag is the cluster's version.
+  # If empty, the operator's repository is used.
   repository: ""
 
-# Which namespaces are watched:
-#   own         the release's namespace; needs no cluster-wide right
-#   namespaces  those of the list; a Role in each, and no cluster-wide right
-#   all         every namespace; a ClusterRole
 watch:
+  # Which namespaces the operator watches.
+  # `own`: the release's namespace, with a Role.
+  # `namespaces`: those in `watch.namespaces`, with a Role in each.
+  # `all`: every namespace, with a ClusterRole.
   mode: own
+  # Namespaces to watch when `watch.mode` is `namespaces`.
   namespaces: []
 
-# One works, the others wait for its Lease.
+# Number of operator pods. One holds the Lease and reconciles; the others are on standby.
 replicas: 2
 
 rbac:
+  # Whether to create the roles and their bindings. In the modes `own` and `namespaces`, the only
+  # cluster-wide permissions are `rbac.readStorageClasses` and `rbac.readNodes`.
   create: true
-  # The only cluster-wide rights of the modes own and namespaces, both to read. StorageClasses tell
-  # whether disks can grow before it is tried. Nodes tell which are being drained, so that another
-  # broker is master before a pod goes; without that a drained node waits for its master until somebody
-  # moves it (kubectl rmq switchover).
+  # Whether the operator may read StorageClasses, to check that a volume can be expanded before it
+  # tries.
   readStorageClasses: true
+  # Whether the operator may read Nodes, to move masters off a node that is being drained. Without
+  # this, a drain blocks on a master until you move it with `kubectl rmq switchover`.
   readNodes: true
 
 serviceAccount:
+  # Whether to create the operator's ServiceAccount.
   create: true
-  # An empty name is the release's.
+  # Name of the ServiceAccount. If empty, it is derived from the release name.
   name: ""
+  # Annotations for the ServiceAccount.
   annotations: {}
 
 log:
-  # error, warn, info, debug, or directives of Rust's tracing such as rmq_operator=debug
+  # Log level: `error`, `warn`, `info`, `debug`, or `tracing` directives such as `rmq_operator=debug`.
   level: info
-  # json or text
+  # Log format: `json` or `text`.
   format: json
 
-# Further arguments of `rocketmq operator`.
+# Additional arguments for `rocketmq operator`.
 extraArgs: []
 
+# Resource requests and limits of the operator container.
 resources:
   requests:
     cpu: 50m
@@ -55,29 +63,40 @@ resources:
   limits:
     memory: 256Mi
 
+# Additional labels for the operator pods.
 podLabels: {}
+# Additional annotations for the operator pods.
 podAnnotations: {}
+# Node selector of the operator pods.
 nodeSelector: {}
+# Tolerations of the operator pods.
 tolerations: []
+# Affinity of the operator pods.
 affinity: {}
+# Name of the PriorityClass of the operator pods.
 priorityClassName: ""
 
-# At most one operator pod is evicted at a time.
 pdb:
+  # Whether to create a PodDisruptionBudget that allows one operator pod to be evicted at a time.
   enabled: true
 
-# Lets others reach nothing but the port of health and metrics.
 networkPolicy:
+  # Whether to create a NetworkPolicy that allows ingress only to the health and metrics port.
   enabled: true
-  # Who may; everybody when empty. Items of NetworkPolicy's `from`.
+  # Peers that may connect to that port, as items of a NetworkPolicy's `from`. If empty, all sources
+  # are allowed.
   metricsFrom: []
 
 monitoring:
-  # For Prometheus' own operator.
   podMonitor:
+    # Whether to create a PodMonitor for the Prometheus Operator.
     enabled: false
+    # Scrape interval.
     interval: 30s
+    # Labels for the PodMonitor, by which Prometheus selects it.
     labels: {}
 
+# Replaces the chart name in the names of the chart's objects.
 nameOverride: ""
+# Replaces the whole generated name of the chart's objects.
 fullnameOverride: ""

@@ -80,8 +80,8 @@ pub(crate) fn problem(
             )
         }
         ConditionReason::ForeignLog => format!(
-            "holds the log of another history and stays out, untouched. Give it its own volume back, or \
-             discard this one: {}",
+            "holds a log from another history, so it cannot rejoin the group and its log is \
+                 left untouched. Restore its original volume, or discard this one: {}",
             remedies.replace(id)
         ),
         ConditionReason::StorageFault => format!(

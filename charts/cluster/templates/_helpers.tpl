@@ -1,7 +1,7 @@
 {{- define "cluster.name" -}}
 {{- $name := default .Release.Name .Values.name -}}
 {{- if gt (len $name) 40 -}}
-{{- fail (printf "the cluster's name %q has %d characters, 40 are the most: set name" $name (len $name)) -}}
+{{- fail (printf "the cluster name %q has %d characters, but at most 40 are allowed: set name to a shorter one" $name (len $name)) -}}
 {{- end -}}
 {{- $name -}}
 {{- end -}}

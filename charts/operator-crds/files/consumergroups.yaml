@@ -43,11 +43,13 @@ spec:
         description: A consumer group on every broker group of a RocketMQCluster.
         properties:
           spec:
-            description: What a consumer group may do.
+            description: Desired state of a consumer group.
             properties:
               broadcast:
                 default: false
-                description: Whether every member may get every message.
+                description: >-
+                  Whether broadcast consumption is allowed, in which every consumer receives
+                  every message.
                 type: boolean
               cluster:
                 description: Name of the `RocketMQCluster`, in the same namespace.
@@ -56,17 +58,19 @@ spec:
                 type: string
               deletionPolicy:
                 default: Retain
-                description: What deleting this object does to the group.
+                description: |-
+                  What happens to the consumer group when this object is deleted. `Retain`: nothing. `Delete`:
+                  it is deleted on every broker, with its offsets.
                 enum:
                 - Retain
                 - Delete
                 type: string
               enabled:
                 default: true
-                description: Whether its members may consume.
+                description: Whether the group's consumers may consume.
                 type: boolean
               group:
-                description: Name of the group; `metadata.name` when absent. Immutable.
+                description: Name of the consumer group. Defaults to `metadata.name`. Immutable.
                 maxLength: 120
                 minLength: 1
                 nullable: true
@@ -74,27 +78,29 @@ spec:
                 type: string
               managed:
                 default: Full
-                description: Whether a group that exists and differs is changed.
+                description: |-
+                  How an existing consumer group with different settings is treated. `Full`: it is updated.
+                  `AdoptOnly`: the difference is reported and the group is left unchanged.
                 enum:
                 - Full
                 - AdoptOnly
                 type: string
               orderly:
                 default: false
-                description: Whether messages of a queue are consumed in order.
+                description: Whether the messages of each queue are consumed in order.
                 type: boolean
               retryMaxTimes:
                 default: 16
-                description: >-
-                  How often a message is tried again before it goes to the dead letters; -1 keeps
-                  Java's own.
+                description: |-
+                  Maximum number of retries before a message moves to the dead-letter queue. -1 leaves the
+                  broker's value unchanged.
                 format: int32
                 maximum: 1000.0
                 minimum: -1.0
                 type: integer
               retryQueues:
                 default: 1
-                description: Queues of its retry topic.
+                description: Number of queues in the group's retry topic.
                 format: int32
                 maximum: 1024.0
                 minimum: 1.0
@@ -109,20 +115,20 @@ spec:
               rule: >-
                 has(self.group) == has(oldSelf.group) && (!has(self.group) || self.group ==
                 oldSelf.group)
-            - message: "orderly and broadcast exclude each other: in broadcast nobody shares queues"
+            - message: "orderly and broadcast cannot both be true: broadcast consumers do not share queues"
               rule: "!(self.orderly && self.broadcast)"
           status:
-            description: What a consumer group is.
+            description: Observed state of a consumer group.
             nullable: true
             properties:
               applied:
-                description: Broker names of the groups that have it as it is here.
+                description: Names of the broker groups on which the consumer group matches this spec.
                 items:
                   type: string
                 maxItems: 128
                 type: array
               conditions:
-                description: Conditions in the sense of the Kubernetes API conventions.
+                description: Standard Kubernetes conditions.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -173,41 +179,41 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               group:
-                description: Name of the group.
+                description: Name of the consumer group.
                 nullable: true
                 type: string
               lag:
-                description: Messages it has not consumed, over all topics, rounded up to two digits.
+                description: Unconsumed messages across all topics, rounded up to two significant digits.
                 format: int64
                 nullable: true
                 type: integer
               members:
-                description: Connected members.
+                description: Number of connected consumers.
                 format: int32
                 nullable: true
                 type: integer
               observedGeneration:
-                description: "`metadata.generation` that this status speaks of."
+                description: The `metadata.generation` that this status describes.
                 format: int64
                 nullable: true
                 type: integer
               summary:
                 default: ""
-                description: Broker groups that have it of all, `2/2`.
+                description: Number of up-to-date broker groups out of all, such as `2/2`.
                 type: string
               topics:
-                description: The topics with the most, at most 10.
+                description: The topics with the highest lag, at most 10.
                 items:
-                  description: What a group has not consumed of a topic.
+                  description: The lag of a consumer group on one topic.
                   properties:
                     lag:
                       default: 0
-                      description: Messages, rounded up to two digits.
+                      description: Unconsumed messages, rounded up to two significant digits.
                       format: int64
                       type: integer
                     topic:
                       default: ""
-                      description: The topic.
+                      description: Name of the topic.
                       type: string
                   type: object
                 maxItems: 10
@@ -218,7 +224,7 @@ spec:
         title: ConsumerGroup
         type: object
         x-kubernetes-validations:
-        - message: "give spec.group: metadata.name is longer than the 120 bytes of a group's name"
+        - message: "set spec.group: metadata.name exceeds the 120-byte limit for a consumer group name"
           rule: has(self.spec.group) || self.metadata.name.size() <= 120
     served: true
     storage: true

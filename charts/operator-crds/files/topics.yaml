@@ -43,7 +43,7 @@ spec:
         description: A topic on the broker groups of a RocketMQCluster.
         properties:
           spec:
-            description: What a topic shall be.
+            description: Desired state of a topic.
             properties:
               cluster:
                 description: Name of the `RocketMQCluster`, in the same namespace.
@@ -52,17 +52,18 @@ spec:
                 type: string
               deletionPolicy:
                 default: Retain
-                description: >-
-                  What deleting this object does to the topic, and what becomes of it on a group
-                  that it has left.
+                description: |-
+                  What happens to the topic when this object is deleted, and on a group that the topic has
+                  left. `Retain`: nothing. `Delete`: it is deleted, with its messages.
                 enum:
                 - Retain
                 - Delete
                 type: string
               groups:
                 description: |-
-                  The broker groups that have it, counted from 0; all when absent. Another list moves it: the groups
-                  that it leaves take no more sends, and are read until it is consumed there.
+                  Zero-based indexes of the broker groups that host the topic. If omitted, all groups host it.
+                  Changing the list moves the topic: a removed group stops accepting sends and stays readable
+                  until its messages are consumed.
                 items:
                   format: int32
                   maximum: 127.0
@@ -72,14 +73,16 @@ spec:
                 type: array
               managed:
                 default: Full
-                description: Whether a topic that exists and differs is changed.
+                description: |-
+                  How an existing topic with different settings is treated. `Full`: it is updated.
+                  `AdoptOnly`: the difference is reported and the topic is left unchanged.
                 enum:
                 - Full
                 - AdoptOnly
                 type: string
               permission:
                 default: ReadWrite
-                description: What clients may do.
+                description: Whether clients may send, consume, or both.
                 enum:
                 - ReadWrite
                 - ReadOnly
@@ -87,13 +90,13 @@ spec:
                 type: string
               readQueues:
                 default: 8
-                description: Queues that are read, on each group.
+                description: Number of read queues on each broker group.
                 format: int32
                 maximum: 1024.0
                 minimum: 1.0
                 type: integer
               topic:
-                description: Name of the topic; `metadata.name` when absent. Immutable.
+                description: Name of the topic. Defaults to `metadata.name`. Immutable.
                 maxLength: 127
                 minLength: 1
                 nullable: true
@@ -101,7 +104,7 @@ spec:
                 type: string
               type:
                 default: Normal
-                description: What messages of the topic are. Immutable.
+                description: Message type of the topic. Immutable.
                 enum:
                 - Normal
                 - Fifo
@@ -110,7 +113,7 @@ spec:
                 type: string
               writeQueues:
                 default: 8
-                description: Queues that are written, on each group.
+                description: Number of write queues on each broker group.
                 format: int32
                 maximum: 1024.0
                 minimum: 1.0
@@ -125,24 +128,26 @@ spec:
               rule: >-
                 has(self.topic) == has(oldSelf.topic) && (!has(self.topic) || self.topic ==
                 oldSelf.topic)
-            - message: "type is immutable: consumers rely on it; make another topic"
+            - message: "type is immutable, because consumers rely on it: create a new topic instead"
               rule: self.type == oldSelf.type
-            - message: "readQueues must be at least writeQueues: what is written to a queue must be read from it"
+            - message: >-
+                readQueues must be at least writeQueues, so that every queue that is written is
+                also read
               rule: self.readQueues >= self.writeQueues
-            - message: "the name belongs to the system: names with %RETRY%, %DLQ% or rmq_sys_ are made by brokers"
+            - message: "this topic name is reserved: brokers create the topics that start with %RETRY%, %DLQ% or rmq_sys_"
               rule: "!has(self.topic) || !(self.topic.startsWith('%RETRY%') || self.topic.startsWith('%DLQ%') || self.topic.startsWith('rmq_sys_') || self.topic == 'SCHEDULE_TOPIC_XXXX')"
           status:
-            description: What a topic is.
+            description: Observed state of a topic.
             nullable: true
             properties:
               applied:
-                description: Broker names of the groups that have it as it is here.
+                description: Names of the broker groups on which the topic matches this spec.
                 items:
                   type: string
                 maxItems: 128
                 type: array
               conditions:
-                description: Conditions in the sense of the Kubernetes API conventions.
+                description: Standard Kubernetes conditions.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -193,19 +198,21 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               leaving:
-                description: Groups that still have it although `spec.groups` does not name them.
+                description: >-
+                  Broker groups that still host the topic although `spec.groups` does not list
+                  them.
                 items:
                   description: A broker group that a topic is leaving.
                   properties:
                     broker:
-                      description: Its broker name.
+                      description: Broker name of the group.
                       type: string
                     closedAt:
-                      description: Since when producers are told to send elsewhere.
+                      description: When the topic was closed for sends on this group.
                       format: date-time
                       type: string
                     remainingMessages:
-                      description: Messages there that are not consumed, rounded.
+                      description: Unconsumed messages on this group, rounded.
                       format: int64
                       type: integer
                   required:
@@ -216,13 +223,15 @@ spec:
                 maxItems: 128
                 type: array
               observedGeneration:
-                description: "`metadata.generation` that this status speaks of."
+                description: The `metadata.generation` that this status describes.
                 format: int64
                 nullable: true
                 type: integer
               summary:
                 default: ""
-                description: Groups that have it of all that shall, `2/2`.
+                description: >-
+                  Number of up-to-date broker groups out of those that should host the topic,
+                  such as `2/2`.
                 type: string
               topic:
                 description: Name of the topic.
@@ -234,7 +243,7 @@ spec:
         title: Topic
         type: object
         x-kubernetes-validations:
-        - message: "give spec.topic: metadata.name is longer than the 127 bytes of a topic's name"
+        - message: "set spec.topic: metadata.name exceeds the 127-byte limit for a topic name"
           rule: has(self.spec.topic) || self.metadata.name.size() <= 127
     served: true
     storage: true

@@ -5,7 +5,7 @@
 {{- if $.Values.keep }}
 {{- $text = $text | replace "\nmetadata:\n  name:" "\nmetadata:\n  annotations:\n    helm.sh/resource-policy: keep\n  name:" }}
 {{- if not (contains "helm.sh/resource-policy: keep" $text) }}
-{{- fail (printf "%s does not begin as expected, so it would not be kept" $path) }}
+{{- fail (printf "%s does not start with the expected header, so the keep annotation cannot be added" $path) }}
 {{- end }}
 {{- end }}
 {{ $text }}

@@ -51,13 +51,13 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{/* Namespaces in which clusters are watched, as a JSON list; empty for all. */}}
 {{- define "operator.namespaces" -}}
 {{- if and .Values.watch.namespaces (ne .Values.watch.mode "namespaces") -}}
-{{- fail "watch.namespaces is only read when watch.mode is namespaces" -}}
+{{- fail "watch.namespaces can only be set when watch.mode is namespaces" -}}
 {{- end -}}
 {{- if eq .Values.watch.mode "own" -}}
 {{- list .Release.Namespace | toJson -}}
 {{- else if eq .Values.watch.mode "namespaces" -}}
 {{- if not .Values.watch.namespaces -}}
-{{- fail "watch.mode is namespaces, so watch.namespaces must name at least one" -}}
+{{- fail "watch.mode is namespaces, so watch.namespaces must list at least one namespace" -}}
 {{- end -}}
 {{- .Values.watch.namespaces | uniq | sortAlpha | toJson -}}
 {{- else -}}
@@ -118,7 +118,7 @@ capabilities:
 - apiGroups: [autoscaling]
   resources: [horizontalpodautoscalers]
   verbs: [get, list, watch, create, patch, update, delete]
-# Kinds of Prometheus' own operator, where it is installed.
+# Resources of the Prometheus Operator, if it is installed.
 - apiGroups: [monitoring.coreos.com]
   resources: [podmonitors, prometheusrules]
   verbs: [get, list, watch, create, patch, update, delete]
@@ -131,7 +131,7 @@ capabilities:
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# Why a pod does not start stands in its events alone.
+# Only events show why a pod does not start.
 - apiGroups: [""]
   resources: [events]
   verbs: [list]

@@ -59,7 +59,7 @@ subjects:
 {{- end }}
 {{- if or .Values.rbac.readStorageClasses .Values.rbac.readNodes }}
 ---
-# What no namespace has. Read, never written.
+# Read-only access to cluster-scoped resources.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -94,7 +94,7 @@ subjects:
   namespace: {{ .Release.Namespace }}
 {{- end }}
 ---
-# The Lease by which the replicas agree on who works.
+# The Lease for leader election among the replicas.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,4 +1,4 @@
-# Health and metrics, for tests and scrapers. Clients of clusters never come here.
+# Health checks and metrics, for tests and scrapers. RocketMQ clients do not use this Service.
 apiVersion: v1
 kind: Service
 metadata:

@@ -30,7 +30,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What a RocketMQ cluster shall be.
+/// Desired state of a RocketMQ cluster.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[kube(
     group = "rocketmq.rs",
@@ -77,7 +77,7 @@ use std::collections::BTreeMap;
         priority = 1
     ),
     validation = Rule::new("self.metadata.name.size() <= 40")
-        .message("metadata.name must be at most 40 characters: names of pods are made from it"),
+        .message("metadata.name must be at most 40 characters, because pod names are derived from it"),
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
         .message("metadata.name must be lower-case letters, digits and '-', beginning with a letter"),
     validation = Rule::new("self.metadata.name.size() + self.spec.brokers.namePrefix.size() <= 47")
@@ -106,27 +106,28 @@ use std::collections::BTreeMap;
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RocketMQClusterSpec {
-    /// Version of the programs to run, such as `0.1.0`.
+    /// Version of the servers to run, such as `0.1.0`.
     #[schemars(
         length(max = 64),
         regex(pattern = r"^[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.-]+)?$")
     )]
     pub version: String,
 
-    /// The container image; what is not given follows from the operator and `version`.
+    /// Container image. Omitted parts are derived from the operator's settings and `version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<ImageSpec>,
 
-    /// Where the image of `version` is looked up instead.
+    /// A ConfigMap that maps each version to an image. If set, the image for `version` is read from
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_catalog_ref: Option<ImageCatalogRef>,
 
-    /// Name under which clients and tools know the cluster; `metadata.name` when absent. Immutable.
+    /// Cluster name that clients and tools see. Defaults to `metadata.name`. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 127), regex(pattern = r"^[%|a-zA-Z0-9_.-]+$"))]
     pub cluster_name: Option<String>,
 
-    /// The NameServers: where clients ask which broker has a topic.
+    /// The NameServers, which tell clients which brokers host a topic.
     #[serde(default)]
     #[x_kube(validation = Rule::new(
         "!has(self.resources) || \
@@ -141,29 +142,30 @@ pub struct RocketMQClusterSpec {
     ).message(crate::rules::NAME_SERVER_DISK))]
     pub name_server: NameServerSpec,
 
-    /// The broker groups: where messages are.
+    /// The broker groups, which store the messages.
     #[serde(default)]
     pub brokers: BrokersSpec,
 
-    /// Whole files in the form of the Java servers. Their keys count as if they stood in `brokers.config` and
-    /// `nameServer.config`, unless they stand there too.
+    /// Complete configuration files in the format of the Java servers. Their keys are merged into
+    /// `brokers.config` and `nameServer.config`, which take precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_files: Option<ConfigFiles>,
 
-    /// The controllers, which decide who is master of a group. Without this section no group has
-    /// automated failover.
+    /// The controllers, which elect the master of each broker group. If omitted, a cluster with
+    /// replicas gets three controllers, and one without replicas gets none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controller: Option<ControllerSpec>,
 
-    /// The gRPC gateway. Without this section there is none.
+    /// The proxy for gRPC clients. If omitted, no proxy runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<ProxySpec>,
 
-    /// Apache RocketMQ's dashboard. Without this section there is none.
+    /// The Apache RocketMQ dashboard. If omitted, no dashboard runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dashboard: Option<DashboardSpec>,
 
-    /// Where clients reach the brokers; inside the cluster when absent. At most one.
+    /// How clients reach the brokers. At most one listener is allowed. If omitted, brokers are
+    /// reachable only inside Kubernetes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub listeners: Vec<ListenerSpec>,
@@ -174,29 +176,29 @@ pub struct RocketMQClusterSpec {
         .message(crate::rules::SOAK_TOO_LONG))]
     pub update_strategy: UpdateStrategySpec,
 
-    /// What must hold before a removed group goes.
+    /// Conditions that a broker group must meet before it is removed.
     #[serde(default)]
     #[x_kube(validation = Rule::new("duration(self.timeout) >= duration('1m')")
         .message(crate::rules::SCALE_IN_TIMEOUT))]
     pub scale_in: ScaleInSpec,
 
-    /// PodDisruptionBudgets.
+    /// Settings for the PodDisruptionBudgets.
     #[serde(default)]
     pub pdb: PdbSpec,
 
-    /// NetworkPolicies.
+    /// Settings for the NetworkPolicies.
     #[serde(default)]
     pub network_policy: NetworkPolicySpec,
 
-    /// What Prometheus finds.
+    /// Integration with the Prometheus Operator.
     #[serde(default)]
     pub monitoring: MonitoringSpec,
 
-    /// Whether the cluster runs and is looked after.
+    /// Pausing, hibernation and maintenance windows.
     #[serde(default)]
     pub operation: OperationModeSpec,
 
-    /// What deleting the object does.
+    /// What happens when the `RocketMQCluster` is deleted.
     #[serde(default)]
     pub deletion_policy: DeletionPolicySpec,
 }
@@ -205,7 +207,7 @@ pub struct RocketMQClusterSpec {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigFiles {
-    /// For every broker.
+    /// Contents of a `broker.conf` file, applied to every broker.
     #[serde(
         rename = "broker.conf",
         default,
@@ -214,7 +216,7 @@ pub struct ConfigFiles {
     #[schemars(length(max = 65_536))]
     pub broker: Option<String>,
 
-    /// For every NameServer.
+    /// Contents of a `namesrv.conf` file, applied to every NameServer.
     #[serde(
         rename = "namesrv.conf",
         default,
@@ -228,7 +230,7 @@ pub struct ConfigFiles {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImageCatalogRef {
-    /// Its name, in the same namespace.
+    /// Name of the ConfigMap, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 }
@@ -237,15 +239,17 @@ pub struct ImageCatalogRef {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct NameServerSpec {
-    /// How many NameServers run.
+    /// Number of NameServers.
     #[schemars(range(min = 1, max = 9))]
     pub replicas: i32,
 
-    /// Where they listen. It changes only while the cluster hibernates: clients begin there.
+    /// Port that the NameServers listen on. Clients connect here first, so it can be changed only
+    /// while the cluster is hibernated.
     #[schemars(range(min = 1024, max = 65535))]
     pub port: i32,
 
-    /// NameServers that somebody else runs, each `host:port`. With these none is run here.
+    /// Addresses (`host:port`) of externally managed NameServers. If set, the operator runs no
+    /// NameServers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 9),
@@ -256,21 +260,21 @@ pub struct NameServerSpec {
     )]
     pub external_ref: Vec<String>,
 
-    /// A disk of each NameServer, for what tools set in it over the wire (its KV configuration). Without
-    /// this section that goes with the pod. Immutable.
+    /// Volume for each NameServer's KV configuration, which admin tools set at run time. If
+    /// omitted, that configuration is lost with the pod. Immutable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storage: Option<ControllerStorageSpec>,
 
-    /// Keys of `namesrv.conf`; unknown keys are refused.
+    /// Keys of `namesrv.conf`. Unknown keys are rejected.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 256))]
     pub config: BTreeMap<String, String>,
 
-    /// What a NameServer asks for and may use.
+    /// Resource requests and limits of each NameServer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
-    /// Additions to the pods of NameServers.
+    /// Customization of the NameServer pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 }
@@ -279,26 +283,27 @@ pub struct NameServerSpec {
 #[derive(KubeSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ControllerSpec {
-    /// How many controllers run: 1, 3 or 5. They come and go while the others serve.
+    /// Number of controllers: 1, 3 or 5. Controllers are added and removed while the others keep
+    /// serving.
     #[serde(default = "defaults::controller_replicas")]
     #[schemars(range(min = 1, max = 5))]
     #[x_kube(validation = Rule::new("self % 2 == 1").message(crate::rules::CONTROLLERS_ODD))]
     pub replicas: i32,
 
-    /// When a master is held for lost, and who may follow it.
+    /// When a master is considered lost, and which members may replace it.
     #[serde(default)]
     pub failover: FailoverSpec,
 
-    /// The disk of each controller: its part of the log that all of them agree on. Immutable.
+    /// Volume for each controller's copy of the Raft log. Immutable.
     #[serde(default)]
     #[x_kube(validation = Rule::new("self == oldSelf").message(crate::rules::CONTROLLER_DISK))]
     pub storage: ControllerStorageSpec,
 
-    /// What a controller asks for and may use.
+    /// Resource requests and limits of each controller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
-    /// Additions to the pods of controllers.
+    /// Customization of the controller pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 }
@@ -307,15 +312,15 @@ pub struct ControllerSpec {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ControllerStorageSpec {
-    /// Name of a StorageClass; the default one when absent.
+    /// Name of the StorageClass. If omitted, the default class is used.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub class: Option<String>,
-    /// Its size.
+    /// Size of the volume.
     pub size: ByteQuantity,
 }
 
-/// When a master is held for lost, and who may follow it.
+/// When a master is considered lost, and which members may replace it.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new(
@@ -328,16 +333,16 @@ pub struct ControllerStorageSpec {
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FailoverSpec {
-    /// How long a master takes writes after a heartbeat that the controllers confirmed. It stops by
-    /// itself then.
+    /// How long a master accepts writes after its last heartbeat that the controllers confirmed.
+    /// When the lease expires, the master stops accepting writes.
     #[serde(default = "defaults::master_lease")]
     pub master_lease: DurationText,
-    /// Silence after which the controllers elect another master. One whose process ended is replaced
-    /// at once.
+    /// How long the controllers wait for a heartbeat before they elect another master. A master
+    /// whose process has exited is replaced immediately.
     #[serde(default = "defaults::detect_timeout")]
     pub detect_timeout: DurationText,
-    /// Whether a master that somebody names may be elected although it lacks acknowledged messages.
-    /// Nobody is ever elected so without being named.
+    /// Whether a member that lacks acknowledged messages may be elected when an administrator names
+    /// it. Such a member is never elected automatically.
     #[serde(default)]
     pub elect_unclean_master: bool,
 }

@@ -206,7 +206,7 @@ words! {
 }
 
 words! {
-    /// One word for people; a function of the conditions.
+    /// One-word summary of the conditions, for display.
     Phase {
         /// Nothing is known yet.
         Pending,

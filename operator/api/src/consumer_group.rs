@@ -10,7 +10,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a consumer group may do.
+/// Desired state of a consumer group.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[kube(
     group = "rocketmq.rs",
@@ -34,7 +34,7 @@ use serde::{Deserialize, Serialize};
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("has(self.spec.group) || self.metadata.name.size() <= 120")
-        .message("give spec.group: metadata.name is longer than the 120 bytes of a group's name")
+        .message("set spec.group: metadata.name exceeds the 120-byte limit for a consumer group name")
 )]
 #[x_kube(
     validation = Rule::new("self.cluster == oldSelf.cluster").message("cluster is immutable"),
@@ -42,82 +42,85 @@ use serde::{Deserialize, Serialize};
         "has(self.group) == has(oldSelf.group) && (!has(self.group) || self.group == oldSelf.group)"
     ).message("group is immutable"),
     validation = Rule::new("!(self.orderly && self.broadcast)")
-        .message("orderly and broadcast exclude each other: in broadcast nobody shares queues")
+        .message("orderly and broadcast cannot both be true: broadcast consumers do not share queues")
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ConsumerGroupSpec {
     /// Name of the `RocketMQCluster`, in the same namespace.
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
-    /// Name of the group; `metadata.name` when absent. Immutable.
+    /// Name of the consumer group. Defaults to `metadata.name`. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 120), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))]
     pub group: Option<String>,
-    /// Whether its members may consume.
+    /// Whether the group's consumers may consume.
     #[serde(default = "yes")]
     pub enabled: bool,
-    /// Whether every member may get every message.
+    /// Whether broadcast consumption is allowed, in which every consumer receives every message.
     #[serde(default)]
     pub broadcast: bool,
-    /// Whether messages of a queue are consumed in order.
+    /// Whether the messages of each queue are consumed in order.
     #[serde(default)]
     pub orderly: bool,
-    /// How often a message is tried again before it goes to the dead letters; -1 keeps Java's own.
+    /// Maximum number of retries before a message moves to the dead-letter queue. -1 leaves the
+    /// broker's value unchanged.
     #[serde(default = "defaults::retry_max_times")]
     #[schemars(range(min = -1, max = 1000))]
     pub retry_max_times: i32,
-    /// Queues of its retry topic.
+    /// Number of queues in the group's retry topic.
     #[serde(default = "one")]
     #[schemars(range(min = 1, max = 1024))]
     pub retry_queues: i32,
-    /// What deleting this object does to the group.
+    /// What happens to the consumer group when this object is deleted. `Retain`: nothing. `Delete`:
+    /// it is deleted on every broker, with its offsets.
     #[serde(default)]
     pub deletion_policy: ObjectDeletionPolicy,
-    /// Whether a group that exists and differs is changed.
+    /// How an existing consumer group with different settings is treated. `Full`: it is updated.
+    /// `AdoptOnly`: the difference is reported and the group is left unchanged.
     #[serde(default)]
     pub managed: ManagedMode,
 }
 
-/// What a consumer group is.
+/// Observed state of a consumer group.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ConsumerGroupStatus {
-    /// `metadata.generation` that this status speaks of.
+    /// The `metadata.generation` that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Name of the group.
+    /// Name of the consumer group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// Connected members.
+    /// Number of connected consumers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<i32>,
-    /// Messages it has not consumed, over all topics, rounded up to two digits.
+    /// Unconsumed messages across all topics, rounded up to two significant digits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<i64>,
-    /// The topics with the most, at most 10.
+    /// The topics with the highest lag, at most 10.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub topics: Vec<TopicLag>,
-    /// Broker names of the groups that have it as it is here.
+    /// Names of the broker groups on which the consumer group matches this spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     pub applied: Vec<String>,
-    /// Broker groups that have it of all, `2/2`.
+    /// Number of up-to-date broker groups out of all, such as `2/2`.
     #[serde(default)]
     pub summary: String,
-    /// Conditions in the sense of the Kubernetes API conventions.
+    /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// What a group has not consumed of a topic.
+/// The lag of a consumer group on one topic.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicLag {
-    /// The topic.
+    /// Name of the topic.
     pub topic: String,
-    /// Messages, rounded up to two digits.
+    /// Unconsumed messages, rounded up to two significant digits.
     pub lag: i64,
 }
 

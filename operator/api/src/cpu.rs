@@ -13,7 +13,10 @@ const PATTERN: &str = r"^([0-9]{1,6}(\.[0-9]{1,3})?|[0-9]{1,9}m)$";
 
 /// Why a text is no amount of processor.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is no amount of processor: write cores, such as 2 or 0.5, or 500m")]
+#[error(
+    "`{text}` is not a valid CPU quantity: use cores, such as 2 or 0.5, or millicores, such as \
+     500m"
+)]
 pub struct CpuError {
     /// What was written.
     pub text: String,
@@ -81,7 +84,7 @@ impl<'de> Deserialize<'de> for CpuQuantity {
         impl Visitor<'_> for TextOrNumber {
             type Value = CpuQuantity;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an amount of processor such as 2, \"0.5\" or 500m")
+                f.write_str("a CPU quantity such as 2, \"0.5\" or 500m")
             }
             fn visit_str<E: de::Error>(self, text: &str) -> Result<CpuQuantity, E> {
                 CpuQuantity::parse(text).map_err(E::custom)

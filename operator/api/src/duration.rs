@@ -15,7 +15,8 @@ const BYTES_MAX: usize = 24;
 /// Why a text is no length of time.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{text}` is no length of time: write a number and a unit, such as 500ms, 60s, 1m30s or 24h"
+    "`{text}` is not a valid duration: use a number and a unit, such as 500ms, 60s, 1m30s or \
+         24h"
 )]
 pub struct DurationError {
     /// What was written.

@@ -11,7 +11,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a broker group shall be. Written by the operator; edit the `RocketMQCluster` instead.
+/// Desired state of a broker group. The operator writes it; edit the `RocketMQCluster` instead.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[kube(
     group = "rocketmq.rs",
@@ -65,21 +65,21 @@ pub struct BrokerGroupSpec {
     /// Name of the `RocketMQCluster`.
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
-    /// Which group, counted from 0.
+    /// Zero-based index of the group.
     #[schemars(range(min = 0, max = 127))]
     pub index: i32,
-    /// Its name in routes.
+    /// Broker name of the group, as it appears in routes.
     #[schemars(length(min = 1, max = 24))]
     pub broker_name: String,
-    /// Members, the master counted.
+    /// Number of members, including the master.
     #[schemars(range(min = 1, max = 9))]
     pub members: i32,
-    /// Fewest members in sync with which it takes sends.
+    /// Minimum number of in-sync members that the group needs to accept sends.
     #[schemars(range(min = 1, max = 9))]
     pub min_in_sync: i32,
-    /// Size of each member's disk.
+    /// Size of each member's volume.
     pub storage_size: ByteQuantity,
-    /// Whether it is drained and then removed.
+    /// Whether the group is to be drained and then removed.
     #[serde(default)]
     pub drain: bool,
 }
@@ -118,45 +118,45 @@ words! {
     }
 }
 
-/// What a broker group is.
+/// Observed state of a broker group.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BrokerGroupStatus {
-    /// `metadata.generation` that this status speaks of.
+    /// The `metadata.generation` that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Epoch of the master; 0 without a controller.
+    /// Epoch of the current master, or 0 without controllers.
     #[serde(default)]
     pub epoch: i64,
-    /// Epoch of the set of members in sync; 0 without a controller.
+    /// Epoch of the in-sync set, or 0 without controllers.
     #[serde(default)]
     pub sync_state_set_epoch: i64,
-    /// Who takes sends; absent while nobody is master.
+    /// The current master. Absent while the group has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_master: Option<MasterStatus>,
-    /// Pod that was master last, while nobody is.
+    /// Pod of the previous master, while the group has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_master: Option<String>,
-    /// Pod that shall become master.
+    /// Pod that is about to become master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_master: Option<String>,
-    /// What is being done to the group.
+    /// The change that is in progress on the group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transition: Option<Transition>,
-    /// Broker ids of the members in sync.
+    /// Broker IDs of the in-sync members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 9))]
     pub in_sync: Vec<i64>,
-    /// Fewest members in sync with which it takes sends.
+    /// Minimum number of in-sync members that the group needs to accept sends.
     #[serde(default)]
     pub min_in_sync: i32,
-    /// Whether it takes sends.
+    /// Whether the group accepts sends.
     #[serde(default)]
     pub writable: bool,
-    /// Why it does not.
+    /// Why the group does not accept sends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unwritable_reason: Option<String>,
-    /// Why the controllers elect no master, and how to end the wait.
+    /// Why the controllers have not elected a master, and how to resolve it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<WaitingStatus>,
     /// When the controllers last rebuilt their record of the group from its members.
@@ -166,46 +166,49 @@ pub struct BrokerGroupStatus {
     /// had the whole log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lossy_epoch: Option<i64>,
-    /// Ordinals whose volumes hold confirmed messages that the master lacks, also while their pods are
-    /// away. The operator deletes such a volume only if the loss is acknowledged.
+    /// Ordinals of the members whose volumes hold confirmed messages that the master lacks, even if
+    /// their pods are down. The operator deletes such a volume only if the loss is acknowledged.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 17))]
     pub diverged: Vec<i32>,
-    /// When the log ends in `members` were read. Traffic alone updates them every five minutes.
+    /// When the log end offsets in `members` were read. If nothing else changes, they are updated
+    /// every five minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_ends_at: Option<Time>,
-    /// Whether it may have taken sends: written when its metadata is complete, before it is opened.
+    /// Whether the group may ever have accepted sends. It is set once the group's metadata is
+    /// complete, before the group is opened for sends.
     #[serde(default)]
     pub opened: bool,
-    /// Live configuration keys that the operator has set, so that removed ones go back.
+    /// Live configuration keys that the operator has set. It resets them when they are removed from
+    /// the manifest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub managed_keys: Vec<String>,
-    /// Each member.
+    /// Status of each member.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 9))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["pod".into()]))]
     pub members: Vec<MemberStatus>,
-    /// Where slow consumers read.
+    /// Where slow consumers are directed to read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_routing: Option<ReadRouting>,
-    /// Whether NameServers agree about the group.
+    /// Whether the NameServers agree on the group's routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routes: Option<RoutesStatus>,
-    /// How far its removal has come.
+    /// Progress of the group's removal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<DrainStatus>,
-    /// Texts of the columns.
+    /// Values for the columns of `kubectl get`.
     #[serde(default)]
     pub summary: GroupSummary,
-    /// How often mastership moved because a master was lost.
+    /// Number of failovers caused by the loss of a master.
     #[serde(default)]
     pub failover_count: i64,
-    /// The last moves of mastership, newest first, at most 10.
+    /// The most recent master changes, newest first, at most 10.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub history: Vec<crate::status::FailoverRecord>,
-    /// Conditions in the sense of the Kubernetes API conventions.
+    /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -224,13 +227,13 @@ impl BrokerGroupStatus {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GroupSummary {
-    /// Members in sync of members, `2/3`.
+    /// Number of in-sync members out of all, such as `2/3`.
     pub in_sync: String,
-    /// Members that answer pulls of members, `3/3`.
+    /// Number of members that serve pulls out of all, such as `3/3`.
     pub readable: String,
-    /// How far the slowest replica is behind, `0` or `12Mi`.
+    /// Lag of the slowest replica, such as `0` or `12Mi`.
     pub lag: String,
-    /// What is being done, `Idle` when nothing is.
+    /// The step in progress, or `Idle`.
     pub step: String,
 }
 
@@ -238,13 +241,13 @@ pub struct GroupSummary {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MasterStatus {
-    /// Its pod.
+    /// Name of the pod.
     pub pod: String,
-    /// Its broker id.
+    /// Broker ID.
     pub broker_id: i64,
-    /// Its address as registered.
+    /// Address that the master has registered.
     pub address: String,
-    /// Since when.
+    /// When this member became master.
     pub since: Time,
 }
 
@@ -252,17 +255,17 @@ pub struct MasterStatus {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Transition {
-    /// What: `RollingUpdate`, `Switchover`, `ScaleOut`, `ScaleIn`, `ExpandVolume`, `ReplaceVolume`,
-    /// `Fence`.
+    /// Type of change: `RollingUpdate`, `Switchover`, `ScaleOut`, `ScaleIn`, `ExpandVolume`,
+    /// `ReplaceVolume` or `Fence`.
     pub op: String,
-    /// How far.
+    /// Current step of the change.
     pub step: String,
-    /// Since when.
+    /// When the change started.
     pub started_at: Time,
-    /// When it is late.
+    /// Time after which the change is overdue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Time>,
-    /// Why.
+    /// Reason for the change.
     pub reason: String,
 }
 
@@ -270,47 +273,53 @@ pub struct Transition {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
-    /// Its pod.
+    /// Name of the pod.
     pub pod: String,
-    /// The pod's number.
+    /// Ordinal of the pod in its StatefulSet.
     pub ordinal: i32,
-    /// Its broker id; absent when nobody could ask it.
+    /// Broker ID. Absent if the broker could not be queried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker_id: Option<i64>,
-    /// What it does.
+    /// Role of the member. A `Learner` replicates but is never in sync or elected. `Joining`: it is
+    /// catching up for the first time. `Fenced`: it replicates but was taken out of service.
+    /// `Unknown`: it could not be queried.
     pub role: MemberRole,
-    /// Whether it has what the master has.
+    /// Whether the member is in sync with the master.
     pub in_sync: bool,
-    /// Whether it answers pulls.
+    /// Whether the member serves pulls.
     pub readable: bool,
-    /// Bytes it is behind its master, rounded.
+    /// Lag behind the master in bytes, rounded.
     pub lag_bytes: i64,
-    /// Milliseconds it is behind its master, rounded, as the master says.
+    /// Lag behind the master in milliseconds, rounded, as reported by the master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag_millis: Option<i64>,
-    /// Version it runs.
+    /// Version that the member runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Revision of its template.
+    /// Revision of the pod's template.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<String>,
-    /// Its node.
+    /// Node that the pod runs on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// Its disk.
+    /// Name of the member's PVC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pvc: Option<String>,
-    /// How often its container was started again.
+    /// Number of container restarts.
     pub restarts: i32,
-    /// Whether it may be restarted now.
+    /// Whether the member can be restarted safely now.
     pub safety: SafetyStatus,
-    /// Its log and volume; absent when nothing is known of them.
+    /// State of the member's log and volume. Absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<LogStatus>,
 }
 
 words! {
-    /// Whether an election may rely on a member's log.
+    /// Whether an election may rely on the member's log. `Trusted`: it has been master or caught up
+    /// with one since it started. `Restarted`: it has not caught up since a restart. `LostBytes`:
+    /// it may have lost data to a power failure or missing files. `Behind`: its log ends before a
+    /// confirmed offset. `Diverged`: it holds confirmed messages that the master lacks. `Foreign`:
+    /// its log belongs to another history.
     Trust {
         /// It has been master, or has caught up with one, since its process started.
         Trusted,
@@ -331,7 +340,7 @@ words! {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LogStatus {
-    /// The end of the log in bytes, at `logEndsAt`.
+    /// End offset of the log in bytes, as of `logEndsAt`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<i64>,
     /// Whether an election may rely on it; absent when the controllers do not report it.
@@ -371,12 +380,12 @@ impl LogStatus {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WaitingStatus {
-    /// `FirstElection`, `Rebuilding`, `RestartedMembers`, `MembersDown`, `UntrustedMembers`,
-    /// `ConflictingLogs` or `Electing`.
+    /// Cause of the wait: `FirstElection`, `Rebuilding`, `RestartedMembers`, `MembersDown`,
+    /// `UntrustedMembers`, `ConflictingLogs` or `Electing`.
     pub cause: String,
-    /// The cause in words, with the next step.
+    /// Explanation of the cause, with the next step to take.
     pub message: String,
-    /// Whether the wait ends by itself with the members that are running.
+    /// Whether the wait will end without intervention, given the members that are running.
     pub ends_by_itself: bool,
     /// The command that elects the running member with the longest log. It may lose acknowledged
     /// messages.
@@ -401,42 +410,42 @@ impl std::fmt::Display for WaitingStatus {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SafetyStatus {
-    /// Yes.
+    /// Whether a restart is safe.
     pub safe: bool,
-    /// Why not, or what to know.
+    /// Reasons why a restart is unsafe, and other warnings.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub risks: Vec<String>,
 }
 
-/// Where slow consumers read.
+/// Where slow consumers are directed to read.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ReadRouting {
-    /// `Off`, `OnSlowConsume` or `PreferReplica`.
+    /// The read mode in effect: `Off`, `OnSlowConsume` or `PreferReplica`.
     pub mode: String,
-    /// Replicas that may be read from, the nearest to the master first.
+    /// Replicas that consumers may read from, least lag first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub candidates: Vec<ReadCandidate>,
-    /// The broker id that consumers are told.
+    /// Broker ID that is suggested to consumers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub suggested_broker_id: Option<i64>,
-    /// Whether they are sent back to the master.
+    /// Whether consumers are directed back to the master.
     pub fallback_to_master: bool,
-    /// Why.
+    /// Reason for the current routing.
     pub reason: String,
 }
 
-/// A replica that may be read from.
+/// A replica that consumers may read from.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ReadCandidate {
-    /// Its pod.
+    /// Name of the pod.
     pub pod: String,
-    /// Its broker id.
+    /// Broker ID.
     pub broker_id: i64,
-    /// Bytes it is behind its master, rounded.
+    /// Lag behind the master in bytes, rounded.
     pub lag_bytes: i64,
 }
 
@@ -444,9 +453,9 @@ pub struct ReadCandidate {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RoutesStatus {
-    /// All that answer have the same.
+    /// Whether all reachable NameServers have the same registrations for the group.
     pub name_servers_agree: bool,
-    /// NameServers that lack it, or a member of it that another one has.
+    /// NameServers that lack the group, or lack a member that another NameServer has.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 9))]
     pub missing_on: Vec<String>,
@@ -456,17 +465,20 @@ pub struct RoutesStatus {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainStatus {
-    /// How far.
+    /// Phase of the removal. `Cordoned`: the group accepts no sends. `Draining`: unconsumed
+    /// messages remain. `Drained`: none remain. `Unregistered`: no NameServer lists the group.
+    /// `Removed`: its pods are gone.
     pub phase: DrainPhase,
-    /// Since when it is being removed.
+    /// When the removal started.
     pub since: Time,
-    /// Since when routes offer it for no sends.
+    /// When the routes stopped offering the group for sends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed_at: Option<Time>,
-    /// Messages that consumers have left, rounded up to two digits. Never 0 while producers may send more.
+    /// Unconsumed messages, rounded up to two significant digits. Never 0 while producers may still
+    /// send.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining_messages: Option<i64>,
-    /// The consumer group with the most left.
+    /// The consumer group with the most unconsumed messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slowest_group: Option<String>,
 }

@@ -33,7 +33,7 @@ pub enum ManifestError {
         line: u64,
     },
     /// More than one cluster.
-    #[error("line {line}: a second RocketMQCluster begins here; give one at a time")]
+    #[error("line {line}: a second RocketMQCluster begins here; only one is allowed")]
     SeveralClusters {
         /// Where the second begins.
         line: u64,
@@ -98,7 +98,7 @@ fn hint(nearest: Option<&str>, known: &[&str]) -> String {
     match nearest {
         Some(nearest) => format!("; did you mean `{nearest}`?"),
         None if known.is_empty() => String::new(),
-        None => format!("; known here: {}", known.join(", ")),
+        None => format!("; valid fields: {}", known.join(", ")),
     }
 }
 
@@ -341,7 +341,7 @@ fn translate(error: &YamlError) -> ManifestError {
             }
         }
         YamlError::QuotingRequired { value, .. } => {
-            let message = format!("text is wanted here: write \"{value}\" in quotes");
+            let message = format!("expected a string: write \"{value}\" in quotes");
             ManifestError::Malformed {
                 line,
                 column,
@@ -349,7 +349,7 @@ fn translate(error: &YamlError) -> ManifestError {
             }
         }
         YamlError::DuplicateMappingKey { key: Some(key), .. } => {
-            let message = format!("`{key}` stands here twice");
+            let message = format!("duplicate key `{key}`");
             ManifestError::Malformed {
                 line,
                 column,

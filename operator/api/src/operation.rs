@@ -10,13 +10,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
-/// What shall be done.
+/// The requested operation.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[kube(
     group = "rocketmq.rs",
     version = "v1alpha1",
     kind = "Operation",
-    doc = "Something done once to a RocketMQCluster.",
+    doc = "A one-time operation on a RocketMQCluster.",
     namespaced,
     status = "OperationStatus",
     derive = "PartialEq",
@@ -61,38 +61,44 @@ pub struct OperationSpec {
     /// Name of the `RocketMQCluster`, in the same namespace.
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
-    /// What shall be done.
+    /// Type of operation. `Switchover` makes `pod`, or the best candidate, master. `Restart`
+    /// restarts all pods, those of `group`, or `pod` in a safe order. `DrainGroup` closes a group
+    /// for sends, until `kubectl rmq uncordon`, and waits until its messages are consumed.
+    /// `Rebalance` spreads masters evenly over nodes. `ResetOffsets` moves a consumer group's
+    /// offsets. `ReplaceReplica` gives a member an empty volume. `ForceElect` elects a member that
+    /// may lack messages.
     #[serde(rename = "type")]
     pub kind: OperationType,
-    /// To which broker group, counted from 0; to all when absent.
+    /// Zero-based index of the target broker group. If omitted, the operation applies to all
+    /// groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 127))]
     pub group: Option<i32>,
-    /// To which pod.
+    /// Name of the target pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub pod: Option<String>,
-    /// Name of a consumer group, for `ResetOffsets`.
+    /// For `ResetOffsets`: name of the consumer group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 120), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))]
     pub consumer_group: Option<String>,
-    /// The topic on which it goes on elsewhere.
+    /// For `ResetOffsets`: the topic whose offsets are reset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 127), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))]
     pub topic: Option<String>,
     /// Where it goes on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<ResetPlace>,
-    /// With `to: Time`: at the first message stored then or later.
+    /// With `to: Time`: consumption resumes at the first message stored at or after this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
-    /// That messages may be lost is understood.
+    /// Confirms that you accept that the operation may lose messages.
     #[serde(default)]
     pub acknowledge_data_loss: bool,
-    /// After this long it fails.
+    /// The operation fails if it has not finished within this time.
     #[serde(default = "defaults::operation_timeout")]
     pub timeout: DurationText,
-    /// How long the object stays after its end.
+    /// How long the object is kept after the operation has finished.
     #[serde(default = "defaults::operation_ttl")]
     pub ttl_after_finished: DurationText,
 }
@@ -120,7 +126,7 @@ words! {
 }
 
 words! {
-    /// Where a consumer group goes on.
+    /// Where a consumer group resumes after its offsets are reset.
     ResetPlace {
         /// At the oldest message.
         First,
@@ -132,7 +138,7 @@ words! {
 }
 
 words! {
-    /// How far an operation is.
+    /// Phase of the operation. If it is `Failed`, `message` gives the reason.
     OperationPhase {
         /// Seen, not begun.
         Pending,
@@ -145,36 +151,38 @@ words! {
     }
 }
 
-/// How an operation goes.
+/// Observed state of an operation.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OperationStatus {
     /// How far it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<OperationPhase>,
-    /// What is being done.
+    /// The step in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// What happened, in one sentence.
+    /// One-sentence description of the progress or result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The pod that is to become master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<String>,
-    /// Epoch of the group's master when it was asked to move: it is done only in that epoch.
+    /// Epoch of the group's master when the change was requested. The change is made only in that
+    /// epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
-    /// Broker names of the groups on which it is done already, so that it is not done there again.
+    /// Names of the broker groups on which the operation is complete, so that it is not repeated
+    /// there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     pub applied: Vec<String>,
-    /// When it began.
+    /// When the operation started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
-    /// When it ended.
+    /// When the operation finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Time>,
-    /// Conditions in the sense of the Kubernetes API conventions.
+    /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -97,7 +97,10 @@ pub enum Reason {
         max: i32,
     },
     /// A majority needs an odd number.
-    #[error("must be odd, but is {value}: an even quorum survives no more failures than one less")]
+    #[error(
+        "must be odd, but is {value}: an even number tolerates no more failures than the odd \
+         number below it"
+    )]
     Even {
         /// What was written.
         value: i32,
@@ -117,13 +120,13 @@ pub enum Reason {
     #[error(transparent)]
     BadName(#[from] NameError),
     /// No version.
-    #[error("`{text}` is no version: write three numbers, such as 0.1.0")]
+    #[error("`{text}` is not a valid version: use three numbers, such as 0.1.0")]
     NotAVersion {
         /// What was written.
         text: String,
     },
     /// Nothing.
-    #[error("must be more than nothing")]
+    #[error("must be greater than zero")]
     Zero,
     /// The key is set through another field.
     #[error("is set by {owner}; remove it here")]
@@ -132,10 +135,10 @@ pub enum Reason {
         owner: &'static str,
     },
     /// The key cannot be one.
-    #[error("is no configuration key: keys are letters, digits, '.', '_' and '-'")]
+    #[error("is not a valid configuration key: use only letters, digits, '.', '_' and '-'")]
     BadKey,
     /// The value would break the line of a properties file.
-    #[error("its value holds a line break or control character")]
+    #[error("its value contains a line break or control character")]
     BadValue,
     /// Fields that do not go together, or a value that cannot be carried out; see `rules`.
     #[error("{says}")]
@@ -150,7 +153,7 @@ pub enum Reason {
         says: String,
     },
     /// The same thing named twice.
-    #[error("names {what} twice")]
+    #[error("lists {what} twice")]
     Twice {
         /// What.
         what: String,
@@ -162,7 +165,7 @@ pub enum Reason {
         was: String,
     },
     /// Too many keys.
-    #[error("has {count} keys, more than {max}")]
+    #[error("has {count} keys, but at most {max} are allowed")]
     TooManyKeys {
         /// How many.
         count: usize,

@@ -12,7 +12,7 @@ const PATTERN: &str = r"^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$";
 
 /// Why a text is no size.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is no size: write a number and a unit, such as 512Mi, 20Gi or 1Ti")]
+#[error("`{text}` is not a valid size: use a number and a unit, such as 512Mi, 20Gi or 1Ti")]
 pub struct QuantityError {
     /// What was written.
     pub text: String,

@@ -9,88 +9,89 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a cluster is.
+/// Observed state of a cluster.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RocketMQClusterStatus {
-    /// `metadata.generation` that this status speaks of.
+    /// The `metadata.generation` that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Version of the operator that wrote this.
+    /// Version of the operator that wrote this status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator_version: Option<String>,
-    /// Versions of the programs.
+    /// Current and target versions of the servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<VersionStatus>,
     /// One word for people; derived from the conditions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// Where clients connect.
+    /// Addresses that clients connect to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<Endpoints>,
-    /// NameServers wanted and ready.
+    /// Status of the NameServers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_servers: Option<NameServersStatus>,
-    /// Controllers; absent without any.
+    /// Status of the controllers. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controllers: Option<ControllersStatus>,
-    /// Gateways of gRPC clients; absent without any.
+    /// Status of the proxies. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxies: Option<ProxiesStatus>,
-    /// Broker groups wanted, ready, readable and writable.
+    /// Numbers of desired, ready, readable and writable broker groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<GroupCounts>,
-    /// The roll that is going on or was the last one.
+    /// The current or most recent rolling update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,
-    /// What the operator waits for before it goes on.
+    /// What the operator is waiting for before it continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_on: Option<WaitingOn>,
-    /// The last time mastership moved.
+    /// The most recent master change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<FailoverRecord>,
-    /// How often mastership moved because a master was lost, in the groups that are there.
+    /// Number of failovers caused by the loss of a master, summed over the existing groups.
     #[serde(default)]
     pub failover_count: i64,
-    /// Label selector of the brokers' pods, for autoscalers.
+    /// Label selector of the broker pods, for autoscalers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
-    /// Conditions in the sense of the Kubernetes API conventions.
+    /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// Versions of the programs.
+/// Current and target versions of the servers.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct VersionStatus {
-    /// What runs everywhere.
+    /// Version that all pods run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
-    /// What shall run.
+    /// Version that the cluster should run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
 }
 
-/// Where clients connect.
+/// Addresses that clients connect to.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Endpoints {
-    /// NameServer addresses in the form clients take: `a:9876;b:9876`.
+    /// NameServer addresses in the format that clients expect: `a:9876;b:9876`.
     pub name_server: String,
-    /// Where gRPC clients connect; absent without gateways.
+    /// Proxy address for gRPC clients. Absent without proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_grpc: Option<String>,
-    /// Where clients of the 4.x protocol connect as if to a NameServer; absent without gateways.
+    /// Proxy address for remoting (4.x) clients, which use it as their NameServer address. Absent
+    /// without proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_remoting: Option<String>,
-    /// Brokers as they are registered, for people: `broker-0 10.0.0.7:10911`. All clients are told these
-    /// addresses, those outside Kubernetes too.
+    /// Registered broker addresses, for display: `broker-0 10.0.0.7:10911`. All clients receive
+    /// these addresses, including those outside Kubernetes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     pub brokers: Vec<String>,
-    /// Where clients outside Kubernetes begin; absent when nothing is given out there.
+    /// Addresses for clients outside Kubernetes. Absent if the cluster is not exposed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outside: Option<OutsideEndpoints>,
 }
@@ -99,13 +100,13 @@ pub struct Endpoints {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OutsideEndpoints {
-    /// NameServers.
+    /// NameServer addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name_server: Option<String>,
-    /// Gateways, for gRPC clients.
+    /// Proxy address for gRPC clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_grpc: Option<String>,
-    /// Gateways, for clients of the 4.x protocol.
+    /// Proxy address for remoting (4.x) clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_remoting: Option<String>,
 }
@@ -114,17 +115,18 @@ pub struct OutsideEndpoints {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NameServersStatus {
-    /// Wanted.
+    /// Desired number of pods.
     pub desired: i32,
-    /// Ready.
+    /// Number of ready pods.
     pub ready: i32,
-    /// Broker registrations that are on some NameServers and not on others.
+    /// Number of broker registrations that some NameServers have and others lack.
     pub route_skew: i32,
-    /// Each of them.
+    /// Status of each NameServer.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 9))]
     pub pods: Vec<NameServerStatus>,
-    /// Live keys that the operator has set, and takes back when they leave the manifest.
+    /// Live configuration keys that the operator has set. It resets them when they are removed from
+    /// the manifest.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub managed_keys: Vec<String>,
@@ -134,9 +136,9 @@ pub struct NameServersStatus {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NameServerStatus {
-    /// Its pod, or its address when somebody else runs it.
+    /// Name of the pod, or the address of an external NameServer.
     pub name: String,
-    /// Broker groups registered at it; absent when it does not answer.
+    /// Number of broker groups registered with this NameServer. Absent if it does not respond.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registered_brokers: Option<i32>,
 }
@@ -145,9 +147,9 @@ pub struct NameServerStatus {
 #[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProxiesStatus {
-    /// Wanted.
+    /// Desired number of pods.
     pub desired: i32,
-    /// Ready.
+    /// Number of ready pods.
     pub ready: i32,
 }
 
@@ -155,17 +157,18 @@ pub struct ProxiesStatus {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ControllersStatus {
-    /// Wanted.
+    /// Desired number of pods.
     pub desired: i32,
-    /// Ready.
+    /// Number of ready pods.
     pub ready: i32,
-    /// The pod that leads.
+    /// Pod of the Raft leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// The term in which it leads.
+    /// Raft term of the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<i64>,
-    /// When they last rebuilt their record of a group from its members, after losing their state.
+    /// When the controllers last rebuilt their record of a group from its members, after losing
+    /// their state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rebuilt_at: Option<Time>,
 }
@@ -174,17 +177,17 @@ pub struct ControllersStatus {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GroupCounts {
-    /// Wanted.
+    /// Desired number of groups.
     pub desired: i32,
-    /// Every member ready.
+    /// Number of groups whose members are all ready.
     pub ready: i32,
-    /// `ready/desired`, for the column.
+    /// `ready/desired`, for `kubectl get`.
     pub summary: String,
-    /// Groups that answer pulls.
+    /// Number of groups that serve pulls.
     pub readable: i32,
-    /// Groups that take sends.
+    /// Number of groups that accept sends.
     pub writable: i32,
-    /// Names of groups with a fault, at most 20.
+    /// Names of the degraded groups, at most 20.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 20))]
     pub degraded: Vec<String>,
@@ -194,20 +197,20 @@ pub struct GroupCounts {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RolloutStatus {
-    /// What it rolls out: the revision of the first part that is not updated everywhere.
+    /// Revision being rolled out: that of the first component that is not fully updated.
     pub id: String,
-    /// The part that is being rolled: `namesrv` or a broker name.
+    /// Component being updated: `namesrv` or a broker name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub component: Option<String>,
-    /// Pods that have the new template.
+    /// Number of pods that have the new template.
     pub updated: i32,
-    /// All pods.
+    /// Total number of pods.
     pub total: i32,
-    /// `updated/total` and what is waited for, for the column.
+    /// `updated/total` and what the update is waiting for, for `kubectl get`.
     pub summary: String,
-    /// Whether it was stopped because an updated pod did not become healthy.
+    /// Whether the update was halted because an updated pod did not become healthy.
     pub halted: bool,
-    /// What it waits for.
+    /// What the update is waiting for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiting_on: Option<WaitingOn>,
 }
@@ -216,40 +219,40 @@ pub struct RolloutStatus {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WaitingOn {
-    /// The pod, or the part of the cluster.
+    /// The pod or component that the operator is waiting for.
     pub pod: String,
-    /// Why, in one sentence.
+    /// One-sentence reason for the wait.
     pub reason: String,
-    /// Since when.
+    /// When the wait started.
     pub since: Time,
-    /// Whether it takes longer than it should.
+    /// Whether the wait is taking longer than expected.
     #[serde(default)]
     pub late: bool,
 }
 
-/// One move of mastership.
+/// One change of master.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverRecord {
     /// Broker name of the group.
     pub group: String,
-    /// Pod that was master.
+    /// Pod of the previous master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// Pod that is master.
+    /// Pod of the new master.
     pub to: String,
     /// Epoch of the new master.
     pub epoch: i64,
-    /// Why.
+    /// Reason for the change.
     pub reason: String,
-    /// When the loss was seen.
+    /// When the loss of the master was detected.
     pub detected_at: Time,
-    /// When the group took sends again.
+    /// When the group accepted sends again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writable_at: Option<Time>,
-    /// Milliseconds between the two.
+    /// Milliseconds from `detectedAt` to `writableAt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rto_millis: Option<i64>,
-    /// Whether somebody asked for it.
+    /// Whether the change was a planned switchover.
     pub planned: bool,
 }

@@ -9,7 +9,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a topic shall be.
+/// Desired state of a topic.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[kube(
     group = "rocketmq.rs",
@@ -33,7 +33,7 @@ use serde::{Deserialize, Serialize};
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("has(self.spec.topic) || self.metadata.name.size() <= 127")
-        .message("give spec.topic: metadata.name is longer than the 127 bytes of a topic's name")
+        .message("set spec.topic: metadata.name exceeds the 127-byte limit for a topic name")
 )]
 #[x_kube(
     validation = Rule::new("self.cluster == oldSelf.cluster").message("cluster is immutable"),
@@ -41,7 +41,7 @@ use serde::{Deserialize, Serialize};
         "has(self.topic) == has(oldSelf.topic) && (!has(self.topic) || self.topic == oldSelf.topic)"
     ).message("topic is immutable"),
     validation = Rule::new("self.type == oldSelf.type")
-        .message("type is immutable: consumers rely on it; make another topic"),
+        .message("type is immutable, because consumers rely on it: create a new topic instead"),
     validation = Rule::new("self.readQueues >= self.writeQueues")
         .message(crate::rules::READ_QUEUES),
     validation = Rule::new(
@@ -54,33 +54,36 @@ pub struct TopicSpec {
     /// Name of the `RocketMQCluster`, in the same namespace.
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
-    /// Name of the topic; `metadata.name` when absent. Immutable.
+    /// Name of the topic. Defaults to `metadata.name`. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 127), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))]
     pub topic: Option<String>,
-    /// What messages of the topic are. Immutable.
+    /// Message type of the topic. Immutable.
     #[serde(default, rename = "type")]
     pub kind: TopicType,
-    /// Queues that are written, on each group.
+    /// Number of write queues on each broker group.
     #[serde(default = "defaults::topic_queues")]
     #[schemars(range(min = 1, max = 1024))]
     pub write_queues: i32,
-    /// Queues that are read, on each group.
+    /// Number of read queues on each broker group.
     #[serde(default = "defaults::topic_queues")]
     #[schemars(range(min = 1, max = 1024))]
     pub read_queues: i32,
-    /// What clients may do.
+    /// Whether clients may send, consume, or both.
     #[serde(default)]
     pub permission: TopicPermission,
-    /// The broker groups that have it, counted from 0; all when absent. Another list moves it: the groups
-    /// that it leaves take no more sends, and are read until it is consumed there.
+    /// Zero-based indexes of the broker groups that host the topic. If omitted, all groups host it.
+    /// Changing the list moves the topic: a removed group stops accepting sends and stays readable
+    /// until its messages are consumed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128), inner(range(min = 0, max = 127)))]
     pub groups: Vec<i32>,
-    /// What deleting this object does to the topic, and what becomes of it on a group that it has left.
+    /// What happens to the topic when this object is deleted, and on a group that the topic has
+    /// left. `Retain`: nothing. `Delete`: it is deleted, with its messages.
     #[serde(default)]
     pub deletion_policy: ObjectDeletionPolicy,
-    /// Whether a topic that exists and differs is changed.
+    /// How an existing topic with different settings is treated. `Full`: it is updated.
+    /// `AdoptOnly`: the difference is reported and the topic is left unchanged.
     #[serde(default)]
     pub managed: ManagedMode,
 }
@@ -156,28 +159,28 @@ pub enum ManagedMode {
     AdoptOnly,
 }
 
-/// What a topic is.
+/// Observed state of a topic.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TopicStatus {
-    /// `metadata.generation` that this status speaks of.
+    /// The `metadata.generation` that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Name of the topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
-    /// Broker names of the groups that have it as it is here.
+    /// Names of the broker groups on which the topic matches this spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     pub applied: Vec<String>,
-    /// Groups that still have it although `spec.groups` does not name them.
+    /// Broker groups that still host the topic although `spec.groups` does not list them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     pub leaving: Vec<LeavingGroup>,
-    /// Groups that have it of all that shall, `2/2`.
+    /// Number of up-to-date broker groups out of those that should host the topic, such as `2/2`.
     #[serde(default)]
     pub summary: String,
-    /// Conditions in the sense of the Kubernetes API conventions.
+    /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -187,11 +190,11 @@ pub struct TopicStatus {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LeavingGroup {
-    /// Its broker name.
+    /// Broker name of the group.
     pub broker: String,
-    /// Since when producers are told to send elsewhere.
+    /// When the topic was closed for sends on this group.
     pub closed_at: Time,
-    /// Messages there that are not consumed, rounded.
+    /// Unconsumed messages on this group, rounded.
     pub remaining_messages: i64,
 }
 

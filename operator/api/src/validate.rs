@@ -198,7 +198,7 @@ fn brokers(spec: &BrokersSpec, found: &mut Findings) {
 #[must_use]
 pub fn owned_broker_key(key: &str) -> Option<&'static str> {
     Some(match key {
-        "brokerPermission" => "the operator, when a group opens or drains",
+        "brokerPermission" => "the operator when it opens or drains a group",
         "brokerClusterName" => "spec.clusterName",
         "brokerName" => "spec.brokers.namePrefix",
         "flushDiskType" => "spec.brokers.flush",
@@ -224,7 +224,7 @@ pub fn owned_broker_key(key: &str) -> Option<&'static str> {
         | "brokerIP1"
         | "brokerIP2"
         | "metricsPromExporterHost"
-        | "metricsPromExporterPort" => "the place where the broker runs",
+        | "metricsPromExporterPort" => "the environment that the broker runs in",
         "storePathRootDir"
         | "storePathCommitLog"
         | "storePathConsumeQueue"
@@ -242,8 +242,8 @@ pub fn owned_broker_key(key: &str) -> Option<&'static str> {
 pub fn owned_name_server_key(key: &str) -> Option<&'static str> {
     Some(match key {
         "listenPort" => "spec.nameServer.port",
-        "bindAddress" => "the place where the NameServer runs",
-        "kvConfigPath" | "configStorePath" | "rocketmqHome" => "the NameServer's data folder",
+        "bindAddress" => "the environment that the NameServer runs in",
+        "kvConfigPath" | "configStorePath" | "rocketmqHome" => "the NameServer's data directory",
         "enableControllerInNamesrv" => "spec.controller",
         _ => return None,
     })

@@ -55,14 +55,14 @@
   message: spec.version
 - says: an image comes from a catalog or from here
   spec: {version: 0.1.0, image: {tag: "1"}, imageCatalogRef: {name: images}}
-  message: imageCatalogRef names the image
+  message: imageCatalogRef selects the image
 - says: an image has a tag or a digest
   spec:
     version: 0.1.0
     image:
       tag: "1"
       digest: sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-  message: give image.tag or image.digest, not both
+  message: set image.tag or image.digest, not both
 - says: a digest is sha256
   spec: {version: 0.1.0, image: {digest: "md5:00"}}
   message: spec.image.digest
@@ -87,7 +87,7 @@
   message: spec.nameServer.externalRef
 - says: a NameServer with too little memory would be killed
   spec: {version: 0.1.0, nameServer: {resources: {limits: {memory: 16Mi}}}}
-  message: memory of a NameServer must be at least 32Mi
+  message: NameServer memory must be at least 32Mi
 - says: NameServers listen where a pod without rights may
   spec: {version: 0.1.0, nameServer: {port: 80}}
   message: spec.nameServer.port
@@ -97,7 +97,7 @@
 - says: NameServers that run keep their port
   was: {version: 0.1.0}
   spec: {version: 0.1.0, nameServer: {port: 19876}}
-  message: nameServer.port changes only while nothing runs
+  message: nameServer.port can change only while the cluster is stopped
 - says: a dashboard names its image
   spec: {version: 0.1.0, dashboard: {image: ""}}
   message: spec.dashboard.image
@@ -111,7 +111,7 @@
 - says: groups shrink by one at a time
   was: {version: 0.1.0, brokers: {groups: 4}}
   spec: {version: 0.1.0, brokers: {groups: 2}}
-  message: groups may shrink by one at a time
+  message: groups can only decrease by one at a time
 - says: running replicas get no load balancers
   was: {version: 0.1.0, brokers: {replicasPerGroup: 1}}
   spec: {version: 0.1.0, brokers: {replicasPerGroup: 1}, listeners: [{name: a, type: LoadBalancer}]}
@@ -162,7 +162,7 @@
 # Disks
 - says: a disk has a size
   spec: {version: 0.1.0, brokers: {storage: {size: "0"}}}
-  message: storage.size must be more than nothing
+  message: storage.size must be greater than zero
 - says: a size has a unit of Kubernetes
   spec: {version: 0.1.0, brokers: {storage: {size: 10GB}}}
   message: spec.brokers.storage.size
@@ -190,7 +190,7 @@
 # Pods
 - says: a broker with too little memory would be killed
   spec: {version: 0.1.0, brokers: {resources: {limits: {memory: 64Mi}}}}
-  message: memory of a broker must be at least 128Mi
+  message: broker memory must be at least 128Mi
 - says: a limit is not below its request
   spec: {version: 0.1.0, brokers: {resources: {limits: {memory: 1Gi}, requests: {memory: 2Gi}}}}
   message: resources.limits.memory must be at least resources.requests.memory
@@ -209,7 +209,7 @@
   spec:
     version: 0.1.0
     brokers: {podTemplate: {volumes: [{name: v, mountPath: /v, secret: a, configMap: b}]}}
-  message: give exactly one of configMap, secret, emptyDirSize and hostPath
+  message: set exactly one of configMap, secret, emptyDirSize and hostPath
 - says: nothing runs as root
   spec: {version: 0.1.0, brokers: {podTemplate: {identity: {user: 0, group: 0}}}}
   message: spec.brokers.podTemplate.identity
@@ -230,22 +230,22 @@
 # Listeners
 - says: a broker registers one address
   spec: {version: 0.1.0, listeners: [{name: a}, {name: b}]}
-  message: give one listener
+  message: only one listener is allowed
 - says: a NodePort is one of Kubernetes' own
   spec: {version: 0.1.0, listeners: [{name: a, type: NodePort, port: 10911}]}
-  message: port of a NodePort listener must be from 30000 to 32767
+  message: the port of a NodePort listener must be from 30000 to 32767
 - says: a template comes with its source
   spec: {version: 0.1.0, listeners: [{name: a, advertised: {from: PodIP, template: "mq-{group}.example.com"}}]}
-  message: "advertised.template must be given with from: Template, and only then"
+  message: "advertised.template is required with from: Template, and not allowed otherwise"
 - says: an annotation source names the annotation
   spec: {version: 0.1.0, listeners: [{name: a, advertised: {from: Annotation}}]}
-  message: "advertised.annotation must be given with from: Annotation, and only then"
+  message: "advertised.annotation is required with from: Annotation, and not allowed otherwise"
 - says: a template has no other placeholders
   spec: {version: 0.1.0, listeners: [{name: a, advertised: {from: Template, template: "{node}"}}]}
   message: spec.listeners
 - says: a maintenance window is open for a while
   spec: {version: 0.1.0, operation: {maintenanceWindows: [{start: "02:00", duration: 1m}]}}
-  message: duration of a maintenance window must be from 10m to 24h
+  message: the duration of a maintenance window must be from 10m to 24h
 - says: a maintenance window begins at a time
   spec: {version: 0.1.0, operation: {maintenanceWindows: [{start: "24:00", duration: 1h}]}}
   message: spec.operation.maintenanceWindows
@@ -258,7 +258,7 @@
   message: proxy.autoscaling.maxReplicas must be at least proxy.replicas
 - says: a gateway within the brokers has no pods to describe
   spec: {version: 0.1.0, proxy: {mode: Local, resources: {limits: {memory: 256Mi}}}}
-  message: "proxy.mode: Local has no pods of its own"
+  message: "proxy.mode: Local runs no proxy pods"
 - says: a gateway runs in one of two places
   spec: {version: 0.1.0, proxy: {mode: Sidecar}}
   message: spec.proxy.mode
@@ -280,7 +280,7 @@
   message: scaleIn.timeout must be at least 1m
 - says: a peer is a range or labels
   spec: {version: 0.1.0, networkPolicy: {allowFrom: [{}]}}
-  message: give cidr or labels (namespaces, pods), not both and not neither
+  message: set either cidr or labels (namespaces, pods), but not both
 - says: a range of addresses has a length
   spec: {version: 0.1.0, networkPolicy: {allowFrom: [{cidr: 10.0.0.0}]}}
   message: spec.networkPolicy.allowFrom
@@ -306,7 +306,7 @@
 - says: names of the system are not for users
   kind: Topic
   spec: {cluster: a, topic: "%RETRY%orders"}
-  message: the name belongs to the system
+  message: this topic name is reserved
 # Consumer groups
 - says: a group's name has no spaces
   kind: ConsumerGroup
@@ -315,16 +315,16 @@
 - says: order and broadcast exclude each other
   kind: ConsumerGroup
   spec: {cluster: a, orderly: true, broadcast: true}
-  message: orderly and broadcast exclude each other
+  message: orderly and broadcast cannot both be true
 # Operations
 - says: a switchover is of one group
   kind: Operation
   spec: {cluster: a, type: Switchover}
-  message: a Switchover needs group
+  message: a Switchover requires spec.group
 - says: a replacement is of one pod
   kind: Operation
   spec: {cluster: a, type: ReplaceReplica}
-  message: a ReplaceReplica needs pod
+  message: a ReplaceReplica requires spec.pod
 - says: a forced election is understood
   kind: Operation
   spec: {cluster: a, type: ForceElect, group: 0, pod: a-broker-0-1}
@@ -337,8 +337,8 @@
 - says: a reset of offsets names group, topic and place
   kind: Operation
   spec: {cluster: a, type: ResetOffsets, consumerGroup: billing, topic: orders}
-  message: a ResetOffsets needs consumerGroup, topic and to
+  message: a ResetOffsets requires spec.consumerGroup, spec.topic and spec.to
 - says: a reset to the first message has no time
   kind: Operation
   spec: {cluster: a, type: ResetOffsets, consumerGroup: g, topic: t, to: First, time: "2026-01-01T00:00:00Z"}
-  message: "time with to: Time alone"
+  message: "spec.time if and only if spec.to is Time"

@@ -22,7 +22,8 @@ pub enum Class {
 pub enum ApplyError {
     /// The object is there and has another owner.
     #[error(
-        "{kind} {name} is there already and belongs to {owner}: rename the cluster or remove it"
+        "{kind} {name} already exists and belongs to {owner}: rename the cluster or delete \
+             that object"
     )]
     NotOurs {
         /// Its kind.
@@ -41,7 +42,7 @@ pub enum ApplyError {
         address: std::net::IpAddr,
     },
     /// The server did not answer in time.
-    #[error("{kind} {name}: the API server did not answer within {seconds} s")]
+    #[error("{kind} {name}: the API server did not respond within {seconds} s")]
     Deadline {
         /// Its kind.
         kind: Kind,
@@ -71,7 +72,7 @@ pub enum ApplyError {
         source: ApiError,
     },
     /// The server did not take a status in time.
-    #[error("status of {kind} {name}: the API server did not answer within {seconds} s")]
+    #[error("status of {kind} {name}: the API server did not respond within {seconds} s")]
     StatusDeadline {
         /// Its kind.
         kind: String,

@@ -121,7 +121,10 @@ async fn an_object_of_somebody_else_is_never_taken() {
         .apply("mq", &wanted(), Some(&nobodys))
         .await
         .unwrap_err();
-    assert!(error.to_string().contains("belongs to nobody"), "{error}");
+    assert!(
+        error.to_string().contains("belongs to no known owner"),
+        "{error}"
+    );
     let orphan = live(|object| {
         object["metadata"]["ownerReferences"] = json!([]);
         object["metadata"]["labels"] = json!({"app.kubernetes.io/managed-by": "rmq-operator"});

@@ -340,7 +340,7 @@ fn check_owner(object: &Object, live: &Value) -> Result<(), ApplyError> {
         Some((_, owner)) => owner,
         // Orphaned by a recreation of ours: adopted if it carries our mark.
         None if is_marked(live) => return Ok(()),
-        None => "nobody".to_owned(),
+        None => "no known owner".to_owned(),
     };
     Err(ApplyError::NotOurs {
         kind: object.kind,
@@ -392,7 +392,7 @@ async fn within<T>(
     match tokio::time::timeout(DEADLINE, call).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(source)) => {
-            tracing::debug!(%kind, name = object.name, class = ?class_of(&source), %source, "refused");
+            tracing::debug!(%kind, name = object.name, class = ?class_of(&source), %source, "write rejected");
             Err(ApplyError::Api {
                 kind,
                 name: name(),

@@ -19,49 +19,52 @@ const ALERTS: [(&str, &str, &str, &str, &str); 16] = [
         "up{SELF} == 0",
         "2m",
         "warning",
-        "a pod does not answer",
+        "a pod does not respond to metrics scrapes",
     ),
     (
         "RocketMQNoControllerLeads",
         "max(rocketmq_controller_leads{SELF}) == 0",
         "1m",
         "critical",
-        "no controller leads: masters keep taking sends, but a lost one is not replaced",
+        "the controllers have no leader: masters keep accepting sends, but a lost master is \
+             not replaced",
     ),
     (
         "RocketMQGroupNotWritable",
         "max by (rocketmq_rs_group) (rocketmq_replication_writable{SELF}) == 0",
         "1m",
         "critical",
-        "no member of a broker group takes sends",
+        "no member of a broker group accepts sends",
     ),
     (
         "RocketMQGroupWaiting",
         "max(rocketmq_controller_groups_waiting{SELF}) > 0",
         "1m",
         "critical",
-        "a broker group waits for a master: kubectl rmq status names the cause and the command",
+        "a broker group is waiting for a master: kubectl rmq status shows the cause and the \
+             command to run",
     ),
     (
         "RocketMQMemberDiverged",
         "rocketmq_replication_diverged{SELF} == 1",
         "1m",
         "critical",
-        "a member has a diverged or foreign log and stays out: kubectl rmq status names the command",
+        "a member has a diverged or foreign log and cannot rejoin its group: kubectl rmq \
+             status shows the command to run",
     ),
     (
         "RocketMQMemberUntrusted",
         "rocketmq_replication_trusted{SELF} == 0",
         "15m",
         "warning",
-        "a member has not caught up since its start, so an election cannot rely on its log",
+        "a member has not caught up since it started, so an election cannot rely on its log",
     ),
     (
         "RocketMQControllersUnreachable",
         "rocketmq_replication_controllers_reachable{SELF} == 0",
         "2m",
         "warning",
-        "a broker reaches no controller",
+        "a broker cannot reach any controller",
     ),
     (
         "RocketMQStorageFault",
@@ -103,28 +106,29 @@ const ALERTS: [(&str, &str, &str, &str, &str); 16] = [
         "rocketmq_storage_disk_used_percent{SELF} > 85",
         "5m",
         "warning",
-        "a broker deletes messages early, and takes no more sends when its disk is full",
+        "a broker's volume is almost full: it deletes messages early, and rejects sends once \
+             the volume is full",
     ),
     (
         "RocketMQConsumersBehind",
         "max by (consumer_group, topic) (rocketmq_consumer_lag_latency{SELF}) > 1800000",
         "10m",
         "warning",
-        "a consumer group has not consumed a message that is half an hour old",
+        "a consumer group has an unconsumed message that is more than 30 minutes old",
     ),
     (
         "RocketMQDeadLetters",
         "sum by (consumer_group) (increase(rocketmq_send_to_dlq_messages_total{SELF}[10m])) > 0",
         "0m",
         "warning",
-        "messages of a consumer group went to the dead letters",
+        "messages of a consumer group were moved to the dead-letter queue",
     ),
     (
         "RocketMQCertificateEnds",
         "min(rocketmq_proxy_certificate_end_timestamp_seconds{SELF}) - time() < 1209600",
         "1h",
         "warning",
-        "the certificate of the gateways ends within two weeks, or has ended",
+        "the proxy certificate expires within two weeks or has expired",
     ),
 ];
 

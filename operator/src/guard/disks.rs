@@ -25,13 +25,14 @@ impl Case<'_> {
         self.ensure(
             alone || follows,
             Invariant::I2,
-            "another member must be master first",
+            "another member must become master first",
         )?;
         let asked = group.pod(ordinal).is_some_and(|pod| pod.replace_asked);
         self.ensure(
             asked || (lost && !alone && group.sync.is_some()),
             Invariant::I9,
-            "only the user can give up the only copy: annotate the pod",
+            "this volume holds the only copy: annotate the pod to confirm that it may be \
+                 discarded",
         )?;
         self.others_stay(index, group, ordinal, lost)
     }
@@ -49,7 +50,7 @@ impl Case<'_> {
         self.ensure(
             !elsewhere,
             Invariant::I9,
-            "another volume is replaced in this pass",
+            "another volume is being replaced in this reconcile",
         )?;
         let volume = group.volumes.get(&ordinal);
         let seen_claim = volume.map(|volume| (volume.name.clone(), volume.uid.clone()));
@@ -60,7 +61,7 @@ impl Case<'_> {
         self.ensure(
             claim.cloned() == seen_claim && same_pod,
             Invariant::I7,
-            "volume or pod are others by now",
+            "the volume or the pod has been replaced since it was observed",
         )
     }
 
@@ -78,7 +79,7 @@ impl Case<'_> {
             return self.ensure(
                 asked || !serves || others >= min,
                 Invariant::I9,
-                "too few other members have everything",
+                "too few other members have all messages",
             );
         }
         self.spares_diverged(group, ordinal)?;
@@ -86,8 +87,8 @@ impl Case<'_> {
             return self.ensure(
                 pod.is_some_and(|pod| pod.loss_accepted),
                 Invariant::I9,
-                "no other member has everything: only an Operation with acknowledgeDataLoss: true gives \
-                 up what may be the only copy",
+                "no other member has all messages: discarding what may be the only copy \
+                     requires an Operation with acknowledgeDataLoss: true",
             );
         }
         // One that nobody can ask may have everything.
@@ -96,7 +97,7 @@ impl Case<'_> {
         self.ensure(
             others >= least || !whole || pod.is_some_and(|pod| pod.loss_accepted),
             Invariant::I9,
-            format!("{others} other members have everything, {least} must"),
+            format!("{others} other members have all messages, but {least} are required"),
         )
     }
 
@@ -107,8 +108,9 @@ impl Case<'_> {
             accepted || !group.diverged.contains(&ordinal),
             Invariant::I9,
             format!(
-                "member {ordinal} has diverged and holds the only copy of confirmed messages: settle that \
-                 with a forced election, or replace its volume with acknowledgeDataLoss: true"
+                "member {ordinal} has diverged and holds the only copy of confirmed \
+                     messages: resolve this with a forced election, or replace its volume with \
+                     acknowledgeDataLoss: true"
             ),
         )
     }
@@ -122,7 +124,8 @@ impl Case<'_> {
         self.ensure(
             !goes || pod.loss_accepted || group.others_in_sync(pod.ordinal) > 0,
             Invariant::I9,
-            "its disk was deleted and goes with the pod, and no other member has everything",
+            "its PVC was deleted and will be removed with the pod, and no other member has \
+                 all messages",
         )
     }
 
@@ -150,8 +153,8 @@ impl Case<'_> {
             Some(pod) => self.refuse(
                 Invariant::I9,
                 format!(
-                    "the disk of {} was deleted and goes with the pod, and no member whose disk stays has \
-                     everything",
+                    "the PVC of {} was deleted and will be removed with the pod, and no \
+                         member that keeps its volume has all messages",
                     pod.name
                 ),
             ),
@@ -180,7 +183,7 @@ impl Case<'_> {
         self.ensure(
             !group.pods.iter().any(|pod| pod.fence_asked),
             Invariant::I4,
-            "somebody took a member of the group out of service, and its pods stay",
+            "a member of the group is fenced, so the group's pods are left in place",
         )?;
         let serves = group.pod(ordinal).is_some_and(PodSeen::is_healthy);
         if serves && !lost {

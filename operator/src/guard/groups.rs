@@ -16,7 +16,7 @@ impl Case<'_> {
         self.ensure(
             !self.is_wanted(index),
             Invariant::I18,
-            "the manifest asks for the group",
+            "the manifest still includes the group",
         )?;
         self.group(index)
     }
@@ -26,11 +26,7 @@ impl Case<'_> {
         let stays = self.is_wanted(index) || held(self.observed, self.desired).is_some();
         self.ensure(stays, Invariant::I18, "the group is being removed")?;
         let group = self.group(index)?;
-        self.ensure(
-            !group.cordoned,
-            Invariant::I18,
-            "somebody took it out of service",
-        )?;
+        self.ensure(!group.cordoned, Invariant::I18, "the group is cordoned")?;
         if let Some(master) = group.master().filter(|master| *master != ordinal) {
             // A replica takes no sends whatever it is allowed; it must be ready to become master.
             let open =
@@ -44,7 +40,7 @@ impl Case<'_> {
         let other = group
             .known_brokers()
             .any(|(seen, broker)| seen != ordinal && broker.takes_sends() && broker.broker_id == 0);
-        self.ensure(!other, Invariant::I1, "another member takes sends")?;
+        self.ensure(!other, Invariant::I1, "another member accepts sends")?;
         self.ensure(
             group.master() == Some(ordinal),
             Invariant::I1,
@@ -54,7 +50,7 @@ impl Case<'_> {
             Metadata::Complete => Ok(()),
             Metadata::MissingFrom(from) => self.refuse(
                 Invariant::I18,
-                format!("group {from} has topics or consumer groups that it lacks"),
+                format!("it lacks topics or consumer groups that group {from} has"),
             ),
             Metadata::Unknown(why) => self.refuse(Invariant::I18, why),
         }
@@ -73,7 +69,7 @@ impl Case<'_> {
             .volumes
             .get(&ordinal)
             .is_some_and(|volume| volume.requested < bytes);
-        self.ensure(larger, Invariant::I9, "volumes only grow")
+        self.ensure(larger, Invariant::I9, "volumes cannot shrink")
     }
 
     pub(super) fn recreate(&self, index: i32, uid: &str) -> Result<(), Refusal> {
@@ -86,7 +82,11 @@ impl Case<'_> {
             .set
             .as_ref()
             .is_some_and(|set| set.uid == uid && !uid.is_empty());
-        self.ensure(same, Invariant::I7, "the set is another one by now")
+        self.ensure(
+            same,
+            Invariant::I7,
+            "the StatefulSet has been replaced since it was observed",
+        )
     }
 
     /// Whether messages of a group that goes are all consumed, or may be given up.
@@ -96,7 +96,7 @@ impl Case<'_> {
         self.ensure(
             group.is_marked_drained() || given_up || group.is_unused(),
             Invariant::I18,
-            "consumers have messages left in it",
+            "the group still has unconsumed messages",
         )
     }
 
@@ -107,7 +107,7 @@ impl Case<'_> {
         let open = group
             .known_brokers()
             .any(|(_, broker)| broker.takes_sends());
-        self.ensure(!open, Invariant::I18, "it still takes sends")
+        self.ensure(!open, Invariant::I18, "the group still accepts sends")
     }
 
     pub(super) fn unregister(&self, index: i32, from: &[String]) -> Result<(), Refusal> {
@@ -115,7 +115,7 @@ impl Case<'_> {
         self.ensure(
             group.pods.is_empty() && !from.is_empty(),
             Invariant::I12,
-            "a broker that runs registers itself",
+            "a running broker would register again",
         )
     }
 
@@ -125,7 +125,11 @@ impl Case<'_> {
             .volumes
             .values()
             .any(|volume| volume.name == claim && volume.uid == uid && !uid.is_empty());
-        self.ensure(seen, Invariant::I7, "the volume is another one by now")?;
+        self.ensure(
+            seen,
+            Invariant::I7,
+            "the volume has been replaced since it was observed",
+        )?;
         if self.desired.deleting {
             return self.goes_with_cluster();
         }
@@ -140,7 +144,7 @@ impl Case<'_> {
         self.ensure(
             self.desired.scale_in.delete_volumes && group.pods.is_empty() && !group.has_set(),
             Invariant::I9,
-            "storage.retainPolicy keeps volumes, or a pod still uses it",
+            "storage.retainPolicy retains volumes, or a pod still uses this one",
         )
     }
 
@@ -151,14 +155,18 @@ impl Case<'_> {
                 && self.desired.delete_volumes_with_cluster
                 && self.observed.cluster.has_finalizer,
             Invariant::I9,
-            "deletionPolicy keeps volumes",
+            "deletionPolicy retains volumes",
         )
     }
 
     pub(super) fn delete_own_volume(&self, claim: &str, uid: &str) -> Result<(), Refusal> {
         let mut volumes = self.observed.cluster.volumes.iter();
         let seen = volumes.any(|v| v.name == claim && v.uid == uid && !uid.is_empty());
-        self.ensure(seen, Invariant::I7, "the volume is another one by now")?;
+        self.ensure(
+            seen,
+            Invariant::I7,
+            "the volume has been replaced since it was observed",
+        )?;
         if is_unused_controller_disk(self.observed, self.desired, claim) {
             return Ok(());
         }
@@ -176,7 +184,7 @@ impl Case<'_> {
         self.ensure(
             unused && group.sync.is_some() && self.desired.scale_in.delete_volumes,
             Invariant::I9,
-            "a member uses the volume, or storage.retainPolicy keeps it",
+            "a member uses the volume, or storage.retainPolicy retains it",
         )
     }
 
@@ -186,10 +194,10 @@ impl Case<'_> {
         self.ensure(
             group.set.is_none() && group.pods.is_empty(),
             Invariant::I18,
-            "its pods still run",
+            "its pods are still running",
         )?;
         let kept = !self.desired.scale_in.delete_volumes
             || group.volumes.values().all(|volume| volume.deleting);
-        self.ensure(kept, Invariant::I9, "its volumes are to be deleted first")
+        self.ensure(kept, Invariant::I9, "its volumes must be deleted first")
     }
 }

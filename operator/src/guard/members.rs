@@ -10,7 +10,7 @@ impl Case<'_> {
     fn controlled<'g>(&self, group: &'g GroupSeen) -> Result<&'g SyncStateSeen, Refusal> {
         match &group.sync {
             Some(sync) => Ok(sync),
-            None => self.refuse(Invariant::I6, "no controller rules the group"),
+            None => self.refuse(Invariant::I6, "the group is not managed by a controller"),
         }
     }
 
@@ -18,7 +18,7 @@ impl Case<'_> {
         self.ensure(
             sync.epoch == epoch,
             Invariant::I6,
-            format!("epoch {} is in force by now", sync.epoch),
+            format!("the epoch has changed to {}", sync.epoch),
         )
     }
 
@@ -27,19 +27,23 @@ impl Case<'_> {
         let sync = self.controlled(group)?;
         self.same_epoch(sync, epoch)?;
         let Some(master) = group.master() else {
-            return self.refuse(Invariant::I6, "the master does not answer");
+            return self.refuse(Invariant::I6, "the master does not respond");
         };
-        self.ensure(master != ordinal, Invariant::I1, "it is master already")?;
+        self.ensure(
+            master != ordinal,
+            Invariant::I1,
+            "the member is already master",
+        )?;
         self.ensure(
             group.in_sync(ordinal),
             Invariant::I18,
-            "it does not have every message",
+            "the member does not have all messages",
         )?;
         let pod = group.pod(ordinal);
         let fenced = pod.is_some_and(|pod| pod.fence_asked);
-        self.ensure(!fenced, Invariant::I2, "somebody took it out of service")?;
+        self.ensure(!fenced, Invariant::I2, "the member is fenced")?;
         let healthy = pod.is_some_and(crate::observe::PodSeen::is_healthy);
-        self.ensure(healthy, Invariant::I2, "its pod is not ready")
+        self.ensure(healthy, Invariant::I2, "the member's pod is not ready")
     }
 
     /// Whom somebody named is taken out of service, and no master who could hand over.
@@ -52,16 +56,16 @@ impl Case<'_> {
     ) -> Result<(), Refusal> {
         let group = self.group(index)?;
         let seen = self.same_pod(&group.pods, pod, uid)?;
-        self.ensure(seen.fence_asked, Invariant::I3, "nobody asked for it")?;
+        self.ensure(seen.fence_asked, Invariant::I3, "fencing was not requested")?;
         let leads = group.master() == Some(seen.ordinal);
         let wanted = self.desired.groups.get(&index);
         let heirs = wanted.is_some_and(|wanted| wanted.has_heirs(group));
         self.ensure(
             !(leads && heirs),
             Invariant::I2,
-            "another member must be master first",
+            "another member must become master first",
         )?;
-        self.ensure(leads == alone, Invariant::I6, "mastership has moved")
+        self.ensure(leads == alone, Invariant::I6, "the master has changed")
     }
 
     pub(super) fn force_master(&self, index: i32, ordinal: i32, epoch: i64) -> Result<(), Refusal> {
@@ -79,7 +83,7 @@ impl Case<'_> {
         self.ensure(
             pod.is_some_and(|pod| pod.force_asked == Some(epoch)),
             Invariant::I18,
-            "nobody said for this epoch that messages may be lost",
+            "data loss has not been acknowledged for this epoch",
         )?;
         let whole = sync
             .in_sync
@@ -88,7 +92,7 @@ impl Case<'_> {
         self.ensure(
             !whole || undecided,
             Invariant::I18,
-            "a member that has everything is alive, and is elected without a loss",
+            "a member with all messages is alive and will be elected without data loss",
         )
     }
 
@@ -102,7 +106,7 @@ impl Case<'_> {
         self.ensure(
             !alive && !held && !sync.in_sync.contains(&id) && sync.master != Some(id),
             Invariant::I9,
-            "the member is there, or is needed",
+            "the member is still running or still needed",
         )
     }
 
@@ -113,7 +117,7 @@ impl Case<'_> {
         self.ensure(
             ordinal >= target && target > 0,
             Invariant::I5,
-            "the manifest asks for it",
+            "the manifest still includes this controller",
         )?;
         let stay = seen.members.iter().filter(|member| **member != ordinal);
         let up = |member: &i32| {
@@ -128,7 +132,7 @@ impl Case<'_> {
         self.ensure(
             sound * 2 > left,
             Invariant::I5,
-            format!("{sound} of {left} controllers that stay are ready"),
+            format!("{sound} of the {left} remaining controllers are ready"),
         )
     }
 
@@ -138,7 +142,7 @@ impl Case<'_> {
         self.ensure(
             free && replicas == self.desired.controllers.target,
             Invariant::I5,
-            "a controller that would stop belongs to the group",
+            "a controller that would be stopped is still a member of the Raft group",
         )
     }
 
@@ -162,7 +166,7 @@ impl Case<'_> {
         self.ensure(
             group.master().is_some_and(|master| master < next),
             Invariant::I2,
-            "the master would go",
+            "the master would be removed",
         )?;
         let min = self
             .desired
@@ -173,7 +177,7 @@ impl Case<'_> {
         self.ensure(
             left >= min,
             Invariant::I3,
-            format!("{left} members in sync would be left, of {min}"),
+            format!("only {left} in-sync members would remain, but {min} are required"),
         )
     }
 }

@@ -46,6 +46,8 @@ pub(crate) fn metadata(observed: &Observed, desired: &Desired, index: i32) -> Me
         // It was open, and what it has is its own; or there is nobody else at all.
         None if seen.opened && has.values().any(Option::is_some) => Metadata::Complete,
         None if others().all(|(_, group)| !group.opened) => Metadata::Complete,
-        None => Metadata::Unknown("no open group answers from which topics could be copied"),
+        None => {
+            Metadata::Unknown("no open group responds, so there is nowhere to copy topics from")
+        }
     }
 }

@@ -50,7 +50,7 @@ pub enum Invariant {
 
 /// Why a step is not taken.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{step} is not done ({invariant:?}): {why}")]
+#[error("step '{step}' is blocked by safety rule {invariant:?}: {why}")]
 pub struct Refusal {
     /// What was to be done.
     pub step: String,
@@ -194,7 +194,7 @@ impl Case<'_> {
         self.ensure(
             self.observed.fresh,
             Invariant::I6,
-            "what is there is not known yet",
+            "the state of the cluster is not known yet",
         )?;
         let component = self.step.component();
         let twice = self
@@ -204,7 +204,7 @@ impl Case<'_> {
         self.ensure(
             !twice,
             Invariant::I4,
-            format!("something else is done to {component} in this pass"),
+            format!("another step is already changing {component} in this reconcile"),
         )?;
         let quorum = match component {
             Component::Group(index) => self
@@ -234,7 +234,7 @@ impl Case<'_> {
         self.ensure(
             self.desired.deleting && !self.desired.deletion_blocked,
             Invariant::I9,
-            "the deletion is protected",
+            "the cluster is protected against deletion",
         )
     }
 
@@ -271,7 +271,7 @@ impl Case<'_> {
                     let name = &group.broker_name;
                     return self.refuse(
                         Invariant::I12,
-                        format!("member {ordinal} of {name} still registers at {address}"),
+                        format!("member {ordinal} of {name} still registers with {address}"),
                     );
                 }
             }

@@ -17,15 +17,18 @@ impl Case<'_> {
     ) -> Result<&'p PodSeen, Refusal> {
         match pods.iter().find(|seen| seen.name == pod) {
             Some(seen) if seen.uid == uid && !uid.is_empty() => Ok(seen),
-            Some(_) => self.refuse(Invariant::I7, format!("pod {pod} is another one by now")),
-            None => self.refuse(Invariant::I7, format!("pod {pod} was not seen")),
+            Some(_) => self.refuse(
+                Invariant::I7,
+                format!("pod {pod} has been replaced since it was observed"),
+            ),
+            None => self.refuse(Invariant::I7, format!("pod {pod} was not found")),
         }
     }
 
     pub(super) fn group(&self, index: i32) -> Result<&GroupSeen, Refusal> {
         match self.observed.groups.get(&index) {
             Some(group) => Ok(group),
-            None => self.refuse(Invariant::I6, format!("group {index} was not seen")),
+            None => self.refuse(Invariant::I6, format!("group {index} was not found")),
         }
     }
 
@@ -37,9 +40,10 @@ impl Case<'_> {
         ordinal: i32,
     ) -> Result<(), Refusal> {
         match component {
-            Component::Shared | Component::Proxies => {
-                self.refuse(Invariant::I7, "no pod of it is the operator's to restart")
-            }
+            Component::Shared | Component::Proxies => self.refuse(
+                Invariant::I7,
+                "the operator does not restart pods of this component",
+            ),
             Component::Controllers => self.restart_controller(pod, uid),
             Component::NameServers => self.restart_name_server(pod, uid),
             Component::Group(index) => self.restart_broker(index, pod, uid, ordinal),
@@ -78,7 +82,7 @@ impl Case<'_> {
         self.ensure(
             wanted == 1 || others * 2 > wanted,
             Invariant::I5,
-            format!("{others} of {wanted} controllers would be left"),
+            format!("only {others} of {wanted} controllers would remain"),
         )
     }
 
@@ -94,7 +98,7 @@ impl Case<'_> {
         self.ensure(
             !seen.fence_asked,
             Invariant::I4,
-            "somebody took it out of service, and its pod stays",
+            "the member is fenced, so its pod is left in place",
         )?;
         self.others_run(group, seen)?;
         self.keeps_disk(group, seen)?;
@@ -106,14 +110,14 @@ impl Case<'_> {
             return self.ensure(
                 group.pods.len() <= 1,
                 Invariant::I6,
-                "the group has several members and no controller says who is in sync",
+                "the group has several members, and no controller reports which are in sync",
             );
         };
         let Some(broker) = group.broker(ordinal) else {
             return self.ensure(
                 !seen.is_healthy(),
                 Invariant::I6,
-                "the broker does not say whether it is safe",
+                "the broker has not reported whether a restart is safe",
             );
         };
         if !sync.in_sync.contains(&broker.broker_id) {
@@ -126,12 +130,12 @@ impl Case<'_> {
         self.ensure(
             left > 0 || members <= 1,
             Invariant::I2,
-            "it is the last member in sync",
+            "it is the last in-sync member",
         )?;
         self.ensure(
             left >= min || members <= min,
             Invariant::I3,
-            format!("{left} members in sync would be left, of {min}"),
+            format!("only {left} in-sync members would remain, but {min} are required"),
         )
     }
 
@@ -179,7 +183,9 @@ impl Case<'_> {
         self.ensure(
             disturbed.len() < most,
             Invariant::I4,
-            format!("groups {disturbed:?} are not ready; at most {most} may be at a time"),
+            format!(
+                "groups {disturbed:?} are not ready; at most {most} may be unavailable at a time"
+            ),
         )
     }
 
@@ -195,7 +201,7 @@ impl Case<'_> {
         self.ensure(
             epoch >= seen.labels.epoch,
             Invariant::I10,
-            format!("its labels are of epoch {}", seen.labels.epoch),
+            format!("the pod's labels are from epoch {}", seen.labels.epoch),
         )?;
         if role != "master" {
             return Ok(());
@@ -227,7 +233,7 @@ impl Case<'_> {
         self.ensure(
             !keys.contains_key(KEY_PERMISSION),
             Invariant::I1,
-            "permission is given by opening and closing a group only",
+            "brokerPermission changes only when a group is opened or closed",
         )?;
         let Some(list) = keys.get(KEY_NAME_SERVERS) else {
             return Ok(());
@@ -235,7 +241,7 @@ impl Case<'_> {
         self.ensure(
             !list.is_empty() && *list == self.desired.name_server_list(),
             Invariant::I12,
-            "the list of NameServers is not the one of the manifest",
+            "the list of NameServers does not match the manifest",
         )
     }
 }

@@ -538,7 +538,7 @@ fn a_refusal_names_step_invariant_and_reason() {
     let refusal = check(&observed, &desired, &step, &[]).unwrap_err();
     assert_eq!(
         refusal.to_string(),
-        "stop group 0, which is drained is not done (I6): what is there is not known yet"
+        "step 'stop group 0, which is drained' is blocked by safety rule I6: the state of the cluster is not known yet"
     );
 }
 

@@ -266,7 +266,7 @@ fn stuck(
     if let Some(status) = &pod.status
         && status.reason.as_deref() == Some("NodeLost")
     {
-        return found(StuckReason::NodeLost, "its node does not answer");
+        return found(StuckReason::NodeLost, "its node does not respond");
     }
     for container in containers(pod) {
         if let Some(stuck) = container_stuck(container) {
@@ -277,7 +277,10 @@ fn stuck(
         return None;
     }
     if let Some(scheduled) = condition(pod, "PodScheduled").filter(|c| c.status == "False") {
-        let message = scheduled.message.as_deref().unwrap_or("no node takes it");
+        let message = scheduled
+            .message
+            .as_deref()
+            .unwrap_or("it cannot be scheduled on any node");
         let lost = message.contains("persistentvolumeclaim") && message.contains("not found");
         let reason = if lost {
             StuckReason::VolumeLost
@@ -302,14 +305,17 @@ fn stuck(
     if ready.and_then(|c| c.reason.as_deref()) == Some("NodeStatusUnknown")
         || ready.is_some_and(|c| c.status == "Unknown")
     {
-        return found(StuckReason::NodeLost, "its node does not answer");
+        return found(StuckReason::NodeLost, "its node does not respond");
     }
     // One that was ready for long has ceased to be since then only.
     let unready_since = ready
         .and_then(|c| c.last_transition_time.as_ref())
         .map_or(created_at, |time| millis(&time.0));
     if now.since(unready_since) >= UNREADY_AFTER_MILLIS {
-        return found(StuckReason::NotReady, "it runs and does not become ready");
+        return found(
+            StuckReason::NotReady,
+            "it is running but does not become ready",
+        );
     }
     None
 }
@@ -327,7 +333,7 @@ fn container_stuck(container: &ContainerStatus) -> Option<Stuck> {
             _ if container.restart_count >= CRASH_RESTARTS => StuckReason::CrashLoop,
             _ => return None,
         };
-        let message = format!("its container ended with {}", end.exit_code);
+        let message = format!("its container exited with code {}", end.exit_code);
         return Some(Stuck { reason, message });
     }
     let waiting = state.waiting.as_ref()?;
@@ -344,9 +350,9 @@ fn container_stuck(container: &ContainerStatus) -> Option<Stuck> {
         _ => return None,
     };
     let message = match (reason, last_end) {
-        (StuckReason::OomKilled, _) => "its container was killed for its memory".to_owned(),
+        (StuckReason::OomKilled, _) => "its container was OOM-killed".to_owned(),
         (StuckReason::CrashLoop, Some(end)) => {
-            format!("its container ended with {}", end.exit_code)
+            format!("its container exited with code {}", end.exit_code)
         }
         _ => said.chars().take(256).collect(),
     };

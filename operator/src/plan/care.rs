@@ -24,7 +24,7 @@ pub(super) fn plan(draft: &mut Draft<'_>) {
 pub(crate) fn held(observed: &Observed, desired: &Desired) -> Option<String> {
     let version = &desired.version;
     if desired.faulty {
-        return Some("the manifest cannot be carried out".to_owned());
+        return Some("the manifest cannot be applied".to_owned());
     }
     let operator = desired.operator_version.as_ref();
     if let Some(operator) = operator.filter(|operator| is_downgrade(version, operator)) {
@@ -34,8 +34,8 @@ pub(crate) fn held(observed: &Observed, desired: &Desired) -> Option<String> {
     }
     newer_version(observed, desired).map(|running| {
         format!(
-            "version {version} is older than {running}, which runs everywhere and whose files it may \
-             not read: set spec.version to {running} or newer"
+            "version {version} is older than the running version {running} and may be unable \
+                 to read its files: set spec.version to {running} or newer"
         )
     })
 }

@@ -50,7 +50,7 @@ fn members(draft: &mut Draft<'_>) {
     if let Some(ordinal) = missing.clone().find(answers) {
         draft.step(Step::AddController { ordinal });
     } else if let Some(ordinal) = missing.next() {
-        let reason = format!("controller {ordinal} does not answer yet");
+        let reason = format!("controller {ordinal} does not respond yet");
         draft.wait(Component::Controllers, None, WaitKind::Scaling, &reason);
     } else if let Some(ordinal) = surplus {
         draft.step(Step::RemoveController { ordinal });
@@ -128,7 +128,12 @@ pub(super) fn roll(draft: &mut Draft<'_>) -> bool {
     }
     let wanted = &draft.desired.controllers;
     if !seen.members.is_empty() && !seen.members.iter().copied().eq(0..wanted.replicas) {
-        draft.wait(component, None, WaitKind::Rollout, "controllers come or go");
+        draft.wait(
+            component,
+            None,
+            WaitKind::Rollout,
+            "controllers are being added or removed",
+        );
         return true;
     }
     let others = || seen.pods.iter().filter(|other| other.name != pod.name);
@@ -147,7 +152,7 @@ pub(super) fn roll(draft: &mut Draft<'_>) -> bool {
             view.and_then(|view| view.known()) == Some(&leader)
         });
     if !agree && seen.pods.len() > 1 {
-        let reason = "the controllers do not agree on who leads";
+        let reason = "the controllers do not agree on a leader";
         draft.wait(component, Some(pod.name.clone()), WaitKind::Rollout, reason);
         return true;
     }

@@ -30,7 +30,7 @@ pub(super) fn plan(draft: &mut Draft<'_>) {
             });
         }
         if left {
-            let reason = "volumes are deleted first";
+            let reason = "waiting for the volumes to be deleted";
             draft.wait(Component::Shared, None, WaitKind::Volume, reason);
             return;
         }

@@ -32,7 +32,7 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
     if let Some(topic) = &seen.last_home_of
         && draft.desired.scale_in.policy != ScaleInPolicy::Force
     {
-        let reason = format!("Topic {topic} is on no group that stays: change its spec.groups");
+        let reason = format!("Topic {topic} is not on any remaining group: change its spec.groups");
         draft.wait(Component::Group(index), None, WaitKind::Drain, &reason);
         return;
     }
@@ -94,21 +94,26 @@ fn drained(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> Result<(), String
         return Ok(());
     }
     if draft.desired.hibernated {
-        return Err("the cluster hibernates: the group is drained once it runs again".to_owned());
+        return Err(
+            "the cluster is hibernated: the group will be drained when it resumes".to_owned(),
+        );
     }
     let asked = seen.known_brokers().count();
     if asked == 0 || asked < seen.pods.len() {
         return Err(
-            "a broker of the group does not answer: nobody can say what is left".to_owned(),
+            "cannot count the remaining messages: a broker of the group does not respond"
+                .to_owned(),
         );
     }
     if seen.master().is_none() {
-        return Err("the group has no master: nobody can say what is left".to_owned());
+        return Err("cannot count the remaining messages: the group has no master".to_owned());
     }
     let backlog = match &seen.backlog {
         Some(Answer::Known(backlog)) => backlog,
-        Some(Answer::Unknown(why)) => return Err(format!("what is left cannot be asked: {why}")),
-        None => return Err("what is left was not asked yet".to_owned()),
+        Some(Answer::Unknown(why)) => {
+            return Err(format!("cannot count the remaining messages: {why}"));
+        }
+        None => return Err("the remaining messages have not been counted yet".to_owned()),
     };
     match draft.desired.scale_in.policy {
         ScaleInPolicy::WaitRetention => expired(backlog, draft.now)?,
@@ -127,7 +132,7 @@ fn consumed(backlog: &Backlog) -> Result<(), String> {
     let most = backlog
         .slowest_group
         .as_ref()
-        .map(|group| format!(", most by {group}"))
+        .map(|group| format!(", most of them by {group}"))
         .unwrap_or_default();
     Err(format!(
         "{} messages are not consumed{most}",
@@ -145,7 +150,7 @@ fn expired(backlog: &Backlog, now: Timestamp) -> Result<(), String> {
     }
     let hours = backlog.retention_hours;
     Err(format!(
-        "the newest message is younger than the {hours} hours that messages are kept"
+        "the newest message is still within the retention period of {hours} hours"
     ))
 }
 
@@ -153,7 +158,12 @@ fn expired(backlog: &Backlog, now: Timestamp) -> Result<(), String> {
 fn clear_away(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
     let component = Component::Group(index);
     if seen.set.is_some() || !seen.pods.is_empty() {
-        draft.wait(component, None, WaitKind::Drain, "its pods end in order");
+        draft.wait(
+            component,
+            None,
+            WaitKind::Drain,
+            "its pods are shutting down",
+        );
         return;
     }
     let from: Vec<String> = draft

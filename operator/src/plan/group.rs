@@ -33,7 +33,7 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
         return;
     }
     if seen.set.is_none() && !desired.hibernated && !some_ready(draft) {
-        let reason = "no NameServer is ready: a broker would have nobody to register at";
+        let reason = "no NameServer is ready for the brokers to register with";
         draft.wait(
             Component::Group(index),
             None,
@@ -44,8 +44,8 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
     }
     if let (None, Some(other)) = (&seen.set, name_holder(observed, seen)) {
         let reason = format!(
-            "cluster {other} has a group {} at the same NameServers: make this one anew with \
-             another brokers.namePrefix",
+            "cluster {other} already has a group {} on the same NameServers: recreate this \
+                 cluster with a different brokers.namePrefix",
             seen.broker_name
         );
         let component = Component::Group(index);
@@ -53,7 +53,7 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
         return;
     }
     if seen.set.is_none() && !desired.hibernated && !controllers::some_leads(draft) {
-        let reason = "no controller leads: nobody could make a broker master";
+        let reason = "the controllers have no leader, so no master can be elected";
         let component = Component::Group(index);
         draft.wait(component, None, WaitKind::Provisioning, reason);
         return;
@@ -94,8 +94,8 @@ fn waiting_for_pods(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted:
             None => format!("pod {} is not ready yet", pod.name),
         },
         None => match seen.set.as_ref().and_then(|set| set.refused.as_ref()) {
-            Some(why) => format!("Kubernetes makes no pod: {why}"),
-            None => format!("{ready} of {members} pods are there"),
+            Some(why) => format!("Kubernetes cannot create a pod: {why}"),
+            None => format!("{ready} of {members} pods exist"),
         },
     };
     let name = pod.map(|pod| pod.name.clone());
@@ -138,7 +138,7 @@ fn push(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWante
         keys.extend(changed_size(seen, broker));
         let refused = take_refused(&mut keys, broker);
         if !refused.is_empty() {
-            let reason = format!("member {ordinal} does not take {}", refused.join(", "));
+            let reason = format!("member {ordinal} rejects {}", refused.join(", "));
             draft.wait(Component::Group(index), None, WaitKind::Config, &reason);
         }
         if !keys.is_empty() {
@@ -199,7 +199,7 @@ fn open(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
             draft.step(Step::OpenGroup { group, ordinal });
         }
         Metadata::MissingFrom(from) => {
-            let reason = format!("topics and consumer groups are copied from group {from}");
+            let reason = format!("topics and consumer groups are being copied from group {from}");
             draft.wait(Component::Group(group), None, WaitKind::Opening, &reason);
             draft.step(Step::CopyMetadata { from, to: group });
         }

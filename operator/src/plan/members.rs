@@ -169,7 +169,7 @@ fn may_follow(seen: &GroupSeen, pod: &PodSeen, why: SwitchReason) -> bool {
 
 fn nobody_follows(draft: &mut Draft<'_>, index: i32, master: &PodSeen, why: SwitchReason) {
     let reason = format!(
-        "{}, and no other member is ready, in sync and on a node that stays",
+        "{}, and no other member is ready, in sync and on a schedulable node",
         why.as_str()
     );
     let pod = Some(master.name.clone());

@@ -82,8 +82,8 @@ pub fn plan(observed: &Observed, desired: &Desired, now: Timestamp) -> Plan {
         return draft.plan;
     }
     if desired.deletion_blocked {
-        let reason = "deletionPolicy.protect is true: set it to false, or annotate the cluster \
-                      with rocketmq.rs/allow-deletion and its name";
+        let reason = "deletionPolicy.protect is true: set it to false, or set the annotation \
+             rocketmq.rs/allow-deletion to the cluster's name";
         draft.wait(Component::Shared, None, WaitKind::Deletion, reason);
     } else if !observed.cluster.has_finalizer {
         draft.step(Step::AddFinalizer);
@@ -94,7 +94,8 @@ pub fn plan(observed: &Observed, desired: &Desired, now: Timestamp) -> Plan {
         });
     }
     for kind in &observed.cluster.missing_kinds {
-        let reason = format!("this Kubernetes has no kind {kind}: install it or change monitoring");
+        let reason =
+            format!("the {kind} CRD is not installed: install it or change spec.monitoring");
         draft.wait(Component::Shared, None, WaitKind::Config, &reason);
     }
     balancers(&mut draft);

@@ -18,7 +18,7 @@ use rmq_types::Timestamp;
 pub(super) fn plan(draft: &mut Draft<'_>) {
     let observed = draft.observed;
     if observed.has_unread_template() {
-        let reason = "Kubernetes has not read the newest template yet";
+        let reason = "Kubernetes has not observed the latest template yet";
         draft.wait(Component::Shared, None, WaitKind::Provisioning, reason);
         return;
     }
@@ -81,7 +81,7 @@ fn wait_for_window(draft: &mut Draft<'_>) {
             component: Component::Shared,
             pod: None,
             kind: WaitKind::Approval,
-            reason: format!("{left} pods are replaced in the next maintenance window"),
+            reason: format!("{left} pods will be replaced in the next maintenance window"),
             // Late is only what was not begun when the window is over.
             deadline: Some(at.plus_millis(24 * 3_600_000)),
         };
@@ -93,7 +93,7 @@ fn wait_for_window(draft: &mut Draft<'_>) {
 pub(super) fn held_by(pod: &PodSeen, kind: WaitKind) -> Wait {
     let reason = match (&pod.stuck, kind) {
         (Some(stuck), WaitKind::RolloutHalted) => format!(
-            "the updated pod {} does not run ({:?}: {})",
+            "the updated pod {} is not running ({:?}: {})",
             pod.name, stuck.reason, stuck.message
         ),
         _ => format!("pod {} is not ready", pod.name),
@@ -115,7 +115,7 @@ pub(super) fn away(set: Option<&SetSeen>, pods: &[PodSeen], component: Component
         pod: None,
         kind: WaitKind::Rollout,
         reason: format!(
-            "{} of {} pods of {component} are there",
+            "{} of {} pods of {component} exist",
             pods.len(),
             set.replicas
         ),
@@ -215,7 +215,8 @@ fn not_ours(draft: &Draft<'_>) -> Option<&'static str> {
                 .chain(groups)
                 .any(|pod| token.is_some() && pod.restart_token.as_ref() != token);
             (!asked).then_some(
-                "updateStrategy.type is Supervised: change the annotation rocketmq.rs/restart",
+                "updateStrategy.type is Supervised: change the annotation \
+                     rocketmq.rs/restart to continue",
             )
         }
     }
@@ -292,11 +293,11 @@ fn not_registered(observed: &Observed, leaving: &str) -> Option<String> {
         .iter()
         .filter(|(address, _)| !address.starts_with(&format!("{leaving}.")))
         .find_map(|(address, view)| match view {
-            Answer::Unknown(why) => Some(format!("NameServer {address} does not answer: {why}")),
+            Answer::Unknown(why) => Some(format!("NameServer {address} does not respond: {why}")),
             Answer::Known(view) => running
                 .iter()
                 .find(|name| !view.brokers.contains_key(**name))
-                .map(|name| format!("{name} is not registered at {address} yet")),
+                .map(|name| format!("{name} is not registered with {address} yet")),
         })
 }
 
@@ -361,7 +362,7 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
     if let Some(other) = others.find(|pod| !pod.is_healthy() || pod.fence_asked) {
         let name = &other.name;
         let reason = if other.fence_asked {
-            format!("somebody took pod {name} out of service (rocketmq.rs/fence)")
+            format!("pod {name} is fenced (rocketmq.rs/fence)")
         } else {
             format!("pod {name} is not ready")
         };
@@ -423,10 +424,10 @@ fn leaver(draft: &Draft<'_>, index: i32, pod: &PodSeen) -> Option<String> {
     seen.pods.iter().find_map(|other| {
         let (name, at) = (&other.name, other.ordinal);
         if at >= wanted.members {
-            return Some(format!("pod {name} leaves the group first"));
+            return Some(format!("pod {name} must leave the group first"));
         }
         (wanted.learns(at) && seen.in_sync(at))
-            .then(|| format!("pod {name} becomes a learner first"))
+            .then(|| format!("pod {name} must become a learner first"))
     })
 }
 
@@ -444,7 +445,7 @@ fn take_over(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, master: &PodSe
         draft.step(step);
         return;
     }
-    let reason = "no updated member is in sync to take the master's place";
+    let reason = "no updated member is in sync to take over as master";
     let (component, pod) = (Component::Group(index), Some(master.name.clone()));
     draft.wait(component, pod, WaitKind::Rollout, reason);
 }
@@ -506,7 +507,7 @@ pub(crate) fn unsafe_to_restart(
     pod: &PodSeen,
 ) -> Option<String> {
     let Some(broker) = seen.broker(pod.ordinal) else {
-        return Some("its broker does not say whether it is safe to restart".to_owned());
+        return Some("its broker has not reported whether a restart is safe".to_owned());
     };
     // A broker counts learners among those who could stand in for it, and would wait for them for ever.
     let needs_all = wanted.is_some_and(|wanted| {
@@ -521,7 +522,7 @@ pub(crate) fn unsafe_to_restart(
         })
         .map(|risk| Risk::as_str(*risk))
         .collect();
-    (!risks.is_empty()).then(|| format!("its broker says {}", risks.join(", ")))
+    (!risks.is_empty()).then(|| format!("its broker reports {}", risks.join(", ")))
 }
 
 pub(super) fn restart(component: Component, pod: &PodSeen, why: RestartReason) -> Step {

@@ -63,10 +63,10 @@ impl RestartReason {
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
-            Self::StuckWithOldTemplate => "it cannot run and its template is not the newest",
-            Self::TemplateChanged => "its template is not the newest",
-            Self::Asked => "somebody asked for it",
-            Self::AddressChanged => "it tells clients an address that is not its own any more",
+            Self::StuckWithOldTemplate => "it cannot run and its template is outdated",
+            Self::TemplateChanged => "its template is outdated",
+            Self::Asked => "a user requested it",
+            Self::AddressChanged => "it advertises an address that it no longer has",
         }
     }
 }
@@ -97,14 +97,14 @@ impl SwitchReason {
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
-            Self::Asked => "somebody asked for it",
-            Self::NodeCloses => "the master's node takes no pods any more",
-            Self::Learns => "the master is one of the members that become learners",
-            Self::Shrinks => "the master is one of the members that go",
-            Self::Fenced => "the master is taken out of service",
-            Self::DiskGoes => "the master's disk is lost or to be replaced",
-            Self::DiskFull => "the master's disk is full, and this one's has room",
-            Self::Update => "the master is to be restarted",
+            Self::Asked => "a user requested it",
+            Self::NodeCloses => "the master's node is unschedulable",
+            Self::Learns => "the master is about to become a learner",
+            Self::Shrinks => "the master is about to be removed from the group",
+            Self::Fenced => "the master is being fenced",
+            Self::DiskGoes => "the master's volume is lost or about to be replaced",
+            Self::DiskFull => "the master's volume is full, and this member has free space",
+            Self::Update => "the master is about to be restarted",
         }
     }
 }
@@ -401,8 +401,8 @@ impl Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::AddFinalizer => f.write_str("put the finalizer on the cluster"),
-            Self::RemoveFinalizer => f.write_str("take the finalizer from the cluster"),
+            Self::AddFinalizer => f.write_str("add the finalizer to the cluster"),
+            Self::RemoveFinalizer => f.write_str("remove the finalizer from the cluster"),
             Self::Apply { component } => write!(f, "apply objects of {component}"),
             Self::PushNameServerConfig { address, keys } => {
                 write!(f, "send {} to NameServer {address}", names(keys))
@@ -419,10 +419,14 @@ impl fmt::Display for Step {
             Self::PushControllerConfig { keys } => {
                 write!(f, "send {} to the controllers", names(keys))
             }
-            Self::AddController { ordinal } => write!(f, "let controller {ordinal} in"),
-            Self::RemoveController { ordinal } => write!(f, "let controller {ordinal} go"),
+            Self::AddController { ordinal } => {
+                write!(f, "add controller {ordinal} to the Raft group")
+            }
+            Self::RemoveController { ordinal } => {
+                write!(f, "remove controller {ordinal} from the Raft group")
+            }
             Self::ShrinkControllers { replicas } => {
-                write!(f, "stop controllers until {replicas} are left")
+                write!(f, "scale the controllers down to {replicas}")
             }
             Self::SwitchOver { pod, why, .. } => {
                 write!(f, "make {pod} master: {}", why.as_str())
@@ -433,7 +437,7 @@ impl fmt::Display for Step {
             Self::ForgetMember { group, broker_id } => {
                 write!(
                     f,
-                    "have the controllers forget broker {broker_id} of group {group}"
+                    "remove broker {broker_id} of group {group} from the controllers' records"
                 )
             }
             Self::CopyMetadata { from, to } => {
@@ -442,41 +446,43 @@ impl fmt::Display for Step {
                     "copy topics and consumer groups from group {from} to group {to}"
                 )
             }
-            Self::OpenGroup { group, .. } => write!(f, "let clients send to group {group}"),
+            Self::OpenGroup { group, .. } => write!(f, "open group {group} for sends"),
             Self::CloseGroup { group, .. } => {
-                write!(f, "let clients send to group {group} no more")
+                write!(f, "close group {group} for sends")
             }
             Self::FencePod { pod, .. } => {
-                write!(f, "take pod {pod} out of service: somebody asked for it")
+                write!(f, "fence pod {pod} as requested")
             }
             Self::LabelPod { pod, role, .. } => write!(f, "label pod {pod} as {role}"),
             Self::RestartPod { pod, why, .. } => {
                 write!(f, "restart pod {pod}: {}", why.as_str())
             }
             Self::GrowVolume { claim, bytes, .. } => {
-                write!(f, "grow volume {claim} to {bytes} bytes")
+                write!(f, "expand volume {claim} to {bytes} bytes")
             }
             Self::RecreateSet { group, .. } => {
                 write!(
                     f,
-                    "make the StatefulSet of group {group} anew for the larger volumes"
+                    "recreate the StatefulSet of group {group} for the larger volumes"
                 )
             }
             Self::ReplaceVolume { group, ordinal, .. } => write!(
                 f,
-                "replace the volume of member {ordinal} of group {group} by an empty one"
+                "replace the volume of member {ordinal} of group {group} with an empty one"
             ),
-            Self::MarkDrained { group } => write!(f, "note that group {group} is drained"),
+            Self::MarkDrained { group } => write!(f, "mark group {group} as drained"),
             Self::StopGroup { group, .. } => write!(f, "stop group {group}, which is drained"),
             Self::Unregister {
                 broker_name, from, ..
             } => {
-                write!(f, "unregister {broker_name} at {}", from.join(", "))
+                write!(f, "unregister {broker_name} from {}", from.join(", "))
             }
             Self::DeleteVolume { claim, .. } | Self::DeleteOwnVolume { claim, .. } => {
                 write!(f, "delete volume {claim}")
             }
-            Self::RemoveGroup { group } => write!(f, "remove what is left of group {group}"),
+            Self::RemoveGroup { group } => {
+                write!(f, "delete the remaining objects of group {group}")
+            }
         }
     }
 }

@@ -48,7 +48,10 @@ fn grow(
     }
     // The last part of growing needs a pod that mounts the disk.
     if volume.is_growing() && !draft.desired.hibernated {
-        let reason = format!("volume {} grows to {} bytes", volume.name, volume.requested);
+        let reason = format!(
+            "volume {} is being expanded to {} bytes",
+            volume.name, volume.requested
+        );
         draft.wait(component, pod.clone(), WaitKind::Volume, &reason);
     }
     let bytes = wanted
@@ -59,7 +62,10 @@ fn grow(
         return true;
     }
     if volume.expandable == Some(false) {
-        let reason = format!("the class of volume {} cannot grow it", volume.name);
+        let reason = format!(
+            "the StorageClass of volume {} does not allow expansion",
+            volume.name
+        );
         draft.wait(component, pod, WaitKind::Volume, &reason);
         return true;
     }
@@ -129,8 +135,8 @@ fn lost(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
         let alone = seen.pods.len() <= 1;
         if alone && !pod.replace_asked {
             let reason = format!(
-                "the disk of {} is lost and there is no other copy: bring the volume back, or \
-                 annotate the pod with rocketmq.rs/replace=pvc to go on with an empty one",
+                "the volume of {} is lost and there is no other copy: restore the volume, or \
+                     annotate the pod with rocketmq.rs/replace=pvc to continue with an empty one",
                 pod.name
             );
             let component = Component::Group(index);

@@ -152,7 +152,7 @@ pub(super) async fn restore(
             Err(ApplyError::AddressHeld { name, address })
         }
         Err(error) => {
-            tracing::warn!(%address, %error, "the old address is refused");
+            tracing::warn!(%address, %error, "the API server rejected the Service's previous address");
             Ok(None)
         }
     }

@@ -154,7 +154,7 @@ pub(crate) async fn controllers(
         members,
         term,
         groups: groups
-            .inspect_err(|error| tracing::debug!(%error, "no word about groups"))
+            .inspect_err(|error| tracing::debug!(%error, "cannot read the broker groups from the controllers"))
             .ok(),
         config: config.ok(),
     }
@@ -204,7 +204,7 @@ pub(super) async fn twice<T, F: Future<Output = Result<T, AskError>>>(
 ) -> Result<T, AskError> {
     match ask().await {
         Err(AskError::NoAnswer(error)) => {
-            tracing::debug!(%error, "asked again");
+            tracing::debug!(%error, "no response; retrying the request");
             ask().await
         }
         other => other,

@@ -68,8 +68,10 @@ async fn readers(
 ) -> Result<Readers, String> {
     let all: Vec<TopicLags> = futures::stream::iter(masters)
         .map(|(name, address)| async move {
-            let silent = |why: String| format!("{name} does not say who reads its topics: {why}");
-            let address = address.ok_or_else(|| silent("no master answers".to_owned()))?;
+            let silent = |why: String| {
+                format!("cannot list the consumer groups of the topics on {name}: {why}")
+            };
+            let address = address.ok_or_else(|| silent("no master responds".to_owned()))?;
             let lags = twice(|| admin.topic_lags_at(&address)).await;
             lags.map_err(|error| silent(error.to_string()))
         })

@@ -100,7 +100,7 @@ fn master_address(parts: Parts<'_>, index: i32) -> Result<String, String> {
     let at = ObjectRef::new(&pod).within(parts.namespace());
     match parts.context.stores.pods.get(&at) {
         Some(found) => broker_address(&found).map_err(|reason| format!("pod {pod}: {reason}")),
-        None => Err(format!("pod {pod} is not there")),
+        None => Err(format!("pod {pod} does not exist")),
     }
 }
 
@@ -129,14 +129,14 @@ impl Outcome {
     pub(crate) fn verdict(&self) -> (bool, ConditionReason, String) {
         if self.failed.is_empty() && self.differs.is_empty() && self.pending.is_empty() {
             let all = self.applied.len();
-            let text = format!("every one of {all} groups has it");
+            let text = format!("applied to all {all} broker groups");
             return (true, ConditionReason::Applied, text);
         }
         let mut told: Vec<String> = self.failed.clone();
         told.extend(
             self.differs
                 .iter()
-                .map(|broker| format!("{broker} has it otherwise (managed: AdoptOnly)")),
+                .map(|broker| format!("{broker} has different settings (managed: AdoptOnly)")),
         );
         told.extend_from_slice(&self.pending);
         let reason = if self.refused {
@@ -188,14 +188,19 @@ pub(crate) fn passed_over(
         .filter(|name| !asked.iter().any(|answer| answer.target.label() == name))
         .take(NAMED_MAX)
         .collect();
-    (!missing.is_empty()).then(|| format!("the NameServer does not know {}", missing.join(", ")))
+    (!missing.is_empty()).then(|| {
+        format!(
+            "the NameServer has no registration for {}",
+            missing.join(", ")
+        )
+    })
 }
 
 /// What is said of an object that waits for brokers to delete what it means.
 pub(crate) fn not_deleted(why: &str) -> (ConditionReason, String) {
     let text = format!(
-        "not every broker has deleted it: {why}; it is tried again until the annotation \
-         {ANNOTATION_SKIP_CLEANUP} is true"
+        "it has not been deleted on every broker: {why}; the operator keeps retrying unless \
+             the annotation {ANNOTATION_SKIP_CLEANUP} is true"
     );
     (ConditionReason::Unreachable, text)
 }

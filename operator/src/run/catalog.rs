@@ -25,7 +25,7 @@ pub(super) async fn resolve<'a>(
         .await
     {
         Ok(Some(found)) => named(&found, name, &cluster.spec.version),
-        Ok(None) => Err(format!("there is no ConfigMap {name}")),
+        Ok(None) => Err(format!("ConfigMap {name} does not exist")),
         Err(error) if error.class() == Class::Permanent => Err(error.to_string()),
         // Asked again soon: the manifest is as good as before.
         Err(error) => return Err(error.into()),

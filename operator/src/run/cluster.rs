@@ -228,12 +228,12 @@ async fn carry_out(hands: &Hands<'_>, plan: &Plan) -> (Vec<(Step, StepError)>, B
         };
         match result {
             Ok(()) => {
-                tracing::info!(cluster = told::name(hands.parts), %step, "done");
+                tracing::info!(cluster = told::name(hands.parts), %step, "step completed");
                 told::step(hands.parts, step).await;
                 taken.push(step.clone());
             }
             Err(error) => {
-                tracing::warn!(cluster = told::name(hands.parts), %step, %error, "not done");
+                tracing::warn!(cluster = told::name(hands.parts), %step, %error, "step failed");
                 if step.holds_up_others() {
                     failed.insert(component);
                 }
@@ -317,8 +317,8 @@ fn too_few_node_ports(build: Build<'_>) -> Option<Problem> {
     (build.is_node_port() && members > 1 && !fits).then(|| Problem {
         field: Field::Spec("listeners[0].port".to_owned()),
         reason: Reason::Rule {
-            says: "a member's NodePort is port + group + 100 × its ordinal: that needs at most 100 \
-                   groups, and the last one at 32767 or below",
+            says: "a member's NodePort is port + group + 100 × its ordinal, so there can be at \
+                 most 100 groups and the highest port must not exceed 32767",
         },
     })
 }

@@ -78,12 +78,12 @@ impl Reconcile for ConsumerGroup {
         }
         broker_object::hold(context, Kind::ConsumerGroup, self, deletes).await?;
         let Some(cluster) = cluster else {
-            let text = format!("there is no RocketMQCluster {}", self.spec.cluster);
+            let text = format!("RocketMQCluster {} does not exist", self.spec.cluster);
             let verdict = Err((ConditionReason::ClusterNotFound, text));
             return finish(self, context, verdict, &Use::default()).await;
         };
         if let Some(other) = broker_object::rival(self, &namesakes) {
-            let text = format!("ConsumerGroup {other} is older and means the same group");
+            let text = format!("the older ConsumerGroup {other} already manages the same group");
             let verdict = Err((ConditionReason::NameConflict, text));
             return finish(self, context, verdict, &Use::default()).await;
         }
@@ -224,7 +224,7 @@ async fn remove(
             Ok(gone) if gone.is_complete() => {
                 broker_object::passed_over(context, cluster, &gone.brokers)
             }
-            Ok(_) => Some("some did not answer".to_owned()),
+            Ok(_) => Some("some brokers did not respond".to_owned()),
             Err(error) => Some(error.to_string()),
         };
         if let Some(why) = left {

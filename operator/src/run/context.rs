@@ -152,7 +152,7 @@ impl Context {
         if let Applied::Corrected { field } = &applied {
             self.metrics.corrected(&object.kind.to_string());
             let note = format!(
-                "{} {} was changed by somebody else at {field} and put right",
+                "{} {} was modified outside the operator at {field}; the change was reverted",
                 object.kind, object.name
             );
             self.events
@@ -198,7 +198,7 @@ impl Context {
             Class::Transient => backoff::wait(attempt, &name),
             Class::Permanent => backoff::spread(backoff::LAST, attempt, &name),
         };
-        tracing::warn!(%kind, name, attempt, wait = wait.as_secs_f32(), %error, "failed");
+        tracing::warn!(%kind, name, attempt, wait = wait.as_secs_f32(), %error, "reconcile failed");
         Action::requeue(wait)
     }
 

@@ -64,7 +64,7 @@ pub(crate) async fn run<K: Reconcile>(
     while let Some(result) = done.next().await {
         if let Err(error) = result {
             // Failures of a look are told by `failed`; what is left are objects that are gone.
-            tracing::debug!(kind = %K::kind(&()), %error, "loop");
+            tracing::debug!(kind = %K::kind(&()), %error, "controller loop error");
         }
     }
 }
@@ -82,7 +82,7 @@ async fn look<K: Reconcile>(
             let about = object.object_ref(&());
             let name = object.name_any();
             let error = &invalid.error;
-            tracing::warn!(%kind, name, error, "does not parse and is left alone");
+            tracing::warn!(%kind, name, error, "skipping an object that cannot be parsed");
             context
                 .events
                 .tell(&about, EventReason::InvalidSpec, error)

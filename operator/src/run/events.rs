@@ -46,8 +46,10 @@ impl Events {
         let name = about.name.as_deref().unwrap_or_default();
         match timeout(DEADLINE, self.recorder.publish(&event, about)).await {
             Ok(Ok(())) => tracing::info!(name, %reason, note, "event"),
-            Ok(Err(error)) => tracing::warn!(name, %reason, note, %error, "event not written"),
-            Err(_) => tracing::warn!(name, %reason, note, "event not written in time"),
+            Ok(Err(error)) => {
+                tracing::warn!(name, %reason, note, %error, "cannot record the event")
+            }
+            Err(_) => tracing::warn!(name, %reason, note, "timed out recording the event"),
         }
     }
 }

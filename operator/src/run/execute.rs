@@ -42,7 +42,7 @@ pub(crate) enum StepError {
     #[error("{0}")]
     NotThere(String),
     /// What was sent is not in force.
-    #[error("{address} says {key} is {found:?} after it was set to {wanted:?}")]
+    #[error("{address} reports that {key} is {found:?} after it was set to {wanted:?}")]
     NotTaken {
         /// Who was asked.
         address: String,
@@ -206,7 +206,7 @@ impl<'a> Hands<'a> {
         let name = build.names().broker_pod(group, ordinal);
         let at = ObjectRef::new(&name).within(self.parts.namespace());
         let pod = self.context().stores.pods.get(&at);
-        let pod = pod.ok_or_else(|| StepError::NotThere(format!("pod {name} is not there")))?;
+        let pod = pod.ok_or_else(|| StepError::NotThere(format!("pod {name} does not exist")))?;
         broker_address(&pod).map_err(|reason| StepError::NotThere(format!("pod {name}: {reason}")))
     }
 
@@ -252,7 +252,7 @@ impl<'a> Hands<'a> {
             let one = BTreeMap::from([(key.clone(), value.clone())]);
             match self.push_broker(group, ordinal, &one).await {
                 Err(StepError::Ask(error)) if error.code().is_some() => {
-                    tracing::warn!(pod, key, %error, "refused");
+                    tracing::warn!(pod, key, %error, "configuration key rejected");
                     self.context().reject(&uid, key, value);
                     last = error;
                 }
@@ -313,7 +313,7 @@ impl<'a> Hands<'a> {
         let of = |group: i32| -> Result<_, StepError> {
             let master = self.observed.groups.get(&group).and_then(GroupSeen::master);
             let ordinal = master.ok_or_else(|| {
-                StepError::NotThere(format!("group {group} has no master that answers"))
+                StepError::NotThere(format!("group {group} has no master that responds"))
             })?;
             let name = self.parts.build().names().broker_name(group);
             Ok((self.broker_address(group, ordinal)?, name))
@@ -388,7 +388,7 @@ impl<'a> Hands<'a> {
         let admin = self.admin();
         let cluster = ClusterName::parse(self.parts.cluster.cluster_name())?;
         let broker = BrokerName::parse(broker_name)?;
-        tracing::info!(group, broker_name, "unregisters");
+        tracing::info!(group, broker_name, "unregistering the group");
         for address in from {
             let address = &self.name_server(address)?;
             let info = admin.cluster_info_at(address).await?;

@@ -45,7 +45,7 @@ impl OperatorProbe {
     pub fn ready(&self) -> Result<(), String> {
         match self.state.0.load(Ordering::Acquire) {
             STANDBY | SYNCED => Ok(()),
-            READING => Err("reads the objects of the cluster".to_owned()),
+            READING => Err("the initial list of Kubernetes objects is still loading".to_owned()),
             _ => Err("starting".to_owned()),
         }
     }
@@ -71,7 +71,7 @@ mod tests {
         state.started();
         assert!(probe.ready().is_ok());
         state.leads();
-        assert!(probe.ready().unwrap_err().contains("reads"));
+        assert!(probe.ready().unwrap_err().contains("still loading"));
         state.synced();
         assert!(probe.ready().is_ok());
     }

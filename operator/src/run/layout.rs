@@ -26,7 +26,8 @@ pub(super) fn problem(parts: Parts<'_>) -> Option<Problem> {
         let (has, wanted) = (file(&live)?, build.broker_keys(index, 0));
         let key = fixed_changes(&has, &wanted).find(|_| status.opened)?;
         let value = has.get(key).map_or("its default", String::as_str);
-        let says = format!("the disks of {name} were made with {value}, which cannot change");
+        let says =
+            format!("the volumes of {name} were created with {value}, which cannot be changed");
         Some(Problem {
             field: origin(&parts.cluster.spec, Field::BrokerConfigKey(key.to_owned())),
             reason: Reason::Program { says },

@@ -142,14 +142,18 @@ impl Candidate {
                     renewed = asked;
                     continue;
                 }
-                Ok(Ok(false)) => return self.lost("somebody else has it"),
+                Ok(Ok(false)) => return self.lost("another replica holds it"),
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => "the API server did not answer in time".to_owned(),
+                Err(_) => "the API server did not respond in time".to_owned(),
             };
             if renewed.elapsed() + PERIOD >= RENEW_DEADLINE {
                 return self.lost(&reason);
             }
-            tracing::warn!(lease = self.name, reason, "could not renew, trying again");
+            tracing::warn!(
+                lease = self.name,
+                reason,
+                "cannot renew the lease; retrying"
+            );
         }
     }
 
@@ -168,9 +172,11 @@ impl Candidate {
             Ok::<(), ApiError>(())
         };
         match timeout(PERIOD, given_back).await {
-            Ok(Ok(())) => tracing::info!(lease = self.name, "given back"),
-            Ok(Err(error)) => tracing::debug!(lease = self.name, %error, "not given back"),
-            Err(_) => tracing::debug!(lease = self.name, "not given back in time"),
+            Ok(Ok(())) => tracing::info!(lease = self.name, "released the lease"),
+            Ok(Err(error)) => {
+                tracing::debug!(lease = self.name, %error, "cannot release the lease")
+            }
+            Err(_) => tracing::debug!(lease = self.name, "timed out releasing the lease"),
         }
     }
 
@@ -302,7 +308,7 @@ mod tests {
         let (client, mut server) = pair();
         let candidate = Candidate::new(client, "ns", "l", "a");
         let (lost, _) = tokio::join!(candidate.keep(), server.answer(200, lease("b")));
-        assert!(lost.to_string().contains("somebody else"), "{lost}");
+        assert!(lost.to_string().contains("another replica"), "{lost}");
     }
 
     #[tokio::test(start_paused = true)]

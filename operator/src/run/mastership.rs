@@ -31,7 +31,7 @@ impl Hands<'_> {
         let id = broker.map(|broker| broker.broker_id).filter(|id| *id > 0);
         id.ok_or_else(|| {
             StepError::NotThere(format!(
-                "the controllers know no id of member {ordinal} of group {group}"
+                "the controllers have no broker ID for member {ordinal} of group {group}"
             ))
         })
     }
@@ -44,15 +44,15 @@ impl Hands<'_> {
         match report.outcome {
             Outcome::Completed | Outcome::AlreadyMaster => {
                 let (epoch, pause) = (report.epoch, report.pause_millis);
-                tracing::info!(%name, id, epoch, pause, "another member is master");
+                tracing::info!(%name, id, epoch, pause, "switchover completed");
                 Ok(())
             }
             Outcome::Refused(reasons) => Err(StepError::Switchover(reasons.join("; "))),
             Outcome::RolledBack { step, why } => Err(StepError::Switchover(format!(
-                "the old master goes on: {step}: {why}"
+                "the switchover was rolled back and the old master continues: {step}: {why}"
             ))),
             Outcome::Unverified { why } => Err(StepError::Switchover(format!(
-                "an election was held, and {why}"
+                "an election was held, but its result is unverified: {why}"
             ))),
         }
     }
@@ -70,7 +70,7 @@ impl Hands<'_> {
         };
         let name = self.broker_name(group)?;
         let elected = self.controllers().elect(&name, &wanted).await?;
-        tracing::warn!(%name, id = elected.id, epoch = elected.epoch, "elected; messages may be lost");
+        tracing::warn!(%name, id = elected.id, epoch = elected.epoch, "elected by force; messages may be lost");
         Ok(())
     }
 }

@@ -42,46 +42,49 @@ impl Metrics {
         };
         let options = HistogramOpts::new(
             "rocketmq_operator_reconcile_seconds",
-            "Time that one reconcile took",
+            "Duration of a reconcile",
         )
         .buckets(BUCKETS.to_vec());
         let duration = HistogramVec::new(options, &["kind"])?;
         registry.register(Box::new(duration.clone()))?;
-        let leader = IntGauge::new("rocketmq_operator_leader", "1 while this one leads")?;
+        let leader = IntGauge::new(
+            "rocketmq_operator_leader",
+            "1 while this operator replica is the leader",
+        )?;
         registry.register(Box::new(leader.clone()))?;
         Ok(Self {
             duration,
             errors: counter(
                 "rocketmq_operator_reconcile_errors_total",
-                "Reconciles that failed",
+                "Number of failed reconciles",
                 &["kind", "reason"],
             )?,
             queue: gauge(
                 "rocketmq_operator_queue_depth",
-                "Changes of other objects that wait for a reconcile",
+                "Number of changes to related objects that are waiting for a reconcile",
             )?,
             running: gauge(
                 "rocketmq_operator_reconciles_running",
-                "Reconciles going on",
+                "Number of reconciles in progress",
             )?,
             drift: counter(
                 "rocketmq_operator_drift_corrections_total",
-                "Objects that somebody else had changed and that were put right",
+                "Number of objects that were modified outside the operator and reverted",
                 &["kind"],
             )?,
             writes: counter(
                 "rocketmq_operator_writes_total",
-                "Objects and status written to the API server",
+                "Number of object and status writes to the API server",
                 &["kind"],
             )?,
             failovers: counter(
                 "rocketmq_operator_failovers_total",
-                "Moves of mastership that were seen",
+                "Number of master changes observed",
                 &["planned"],
             )?,
             group_events: counter(
                 "rocketmq_operator_group_events_total",
-                "Changes in broker groups, by the reason of their event",
+                "Number of changes in broker groups, by event reason",
                 &["reason"],
             )?,
             leader,

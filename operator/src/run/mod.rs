@@ -69,7 +69,7 @@ pub enum RunError {
     #[error(transparent)]
     Lease(#[from] LeaseError),
     /// A loop or a watch ended, which none does by itself.
-    #[error("a loop of the operator ended: {0}")]
+    #[error("an operator task stopped unexpectedly: {0}")]
     Ended(String),
     /// Figures cannot be kept.
     #[error("metrics: {0}")]

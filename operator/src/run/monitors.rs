@@ -76,7 +76,7 @@ impl<K: Watched> Default for Optional<K> {
 pub(crate) async fn served<K: Watched>(api: Api<K>, served: Arc<AtomicBool>) {
     let params = ListParams::default().limit(1);
     while let Err(error) = api.list_metadata(&params).await {
-        tracing::debug!(kind = %K::kind(&()), %error, "not there yet");
+        tracing::debug!(kind = %K::kind(&()), %error, "the CRD is not available yet");
         tokio::time::sleep(LOOK_EVERY).await;
     }
     served.store(true, Ordering::Relaxed);

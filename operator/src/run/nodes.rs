@@ -41,7 +41,7 @@ pub(super) fn watch(
             let node = match seen {
                 Ok(node) => node,
                 Err(error) => {
-                    tracing::warn!(%error, "the watch of nodes broke and begins again");
+                    tracing::warn!(%error, "the node watch failed; restarting it");
                     continue;
                 }
             };

@@ -66,7 +66,7 @@ impl<'a> Parts<'a> {
         let at = ObjectRef::new(&pod).within(self.namespace());
         match self.context.stores.pods.get(&at) {
             Some(found) => addresses::named(&found, "remoting"),
-            None => Err(format!("pod {pod} is not there")),
+            None => Err(format!("pod {pod} does not exist")),
         }
     }
 
@@ -82,7 +82,7 @@ impl<'a> Parts<'a> {
         let at = ObjectRef::new(&pod).within(self.namespace());
         match self.context.stores.pods.get(&at) {
             Some(found) => pod_address(&found, self.cluster.spec.name_server.port),
-            None => Err(format!("pod {pod} is not there")),
+            None => Err(format!("pod {pod} does not exist")),
         }
     }
 
@@ -341,7 +341,7 @@ impl<'a> Parts<'a> {
         }
         self.remove(&others).await?;
         if let Some(missing) = part.missing {
-            tracing::debug!(cluster = self.cluster.name_any(), %component, missing, "waits");
+            tracing::debug!(cluster = self.cluster.name_any(), %component, missing, "waiting for a dependency");
         }
         Ok(writes)
     }

@@ -349,7 +349,7 @@ pub(super) async fn events(parts: Parts<'_>, fields: &str) -> Vec<Event> {
     match timeout(DEADLINE, api.list(&params)).await {
         Ok(Ok(events)) => events.items,
         Ok(Err(error)) => {
-            tracing::debug!(fields, %error, "no events");
+            tracing::debug!(fields, %error, "cannot list events");
             Vec::new()
         }
         Err(_) => Vec::new(),
@@ -444,7 +444,7 @@ pub(crate) fn pod_address(pod: &Pod, port: i32) -> Result<String, String> {
     if running {
         Ok(socket_text(ip, port))
     } else {
-        Err("its container does not run".to_owned())
+        Err("its container is not running".to_owned())
     }
 }
 

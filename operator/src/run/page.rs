@@ -19,7 +19,7 @@ pub(super) async fn risks(address: &str) -> Vec<Risk> {
     match timeout(DEADLINE, ask(address)).await {
         Ok(Ok(answer)) => read(&answer),
         Ok(Err(error)) => {
-            tracing::debug!(address, %error, "no answer about restarts");
+            tracing::debug!(address, %error, "the restart safety check failed");
             vec![Risk::NoAnswer]
         }
         Err(_) => vec![Risk::NoAnswer],

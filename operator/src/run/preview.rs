@@ -36,7 +36,7 @@ pub enum PreviewError {
         source: Box<kube::Error>,
     },
     /// There is no such cluster, and no manifest was given.
-    #[error("there is no RocketMQCluster {0}; give a manifest to see what it would make")]
+    #[error("RocketMQCluster {0} does not exist; pass a manifest to preview what it would create")]
     NotFound(String),
     /// Figures cannot be kept.
     #[error("metrics: {0}")]

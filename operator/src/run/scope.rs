@@ -208,7 +208,7 @@ impl Watches<'_> {
                 let concerned = match &seen {
                     Ok(object) => concerns(object),
                     Err(error) => {
-                        tracing::warn!(%error, "a watch broke and begins again");
+                        tracing::warn!(%error, "a watch failed; restarting it");
                         continue;
                     }
                 };

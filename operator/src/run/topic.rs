@@ -35,11 +35,11 @@ impl Reconcile for Topic {
         broker_object::hold(context, Kind::Topic, self, deletes).await?;
         let outcome = match &cluster {
             None => {
-                let text = format!("there is no RocketMQCluster {}", self.spec.cluster);
+                let text = format!("RocketMQCluster {} does not exist", self.spec.cluster);
                 return finish(self, context, Err((ConditionReason::ClusterNotFound, text))).await;
             }
             Some(_) if let Some(other) = broker_object::rival(self, &namesakes) => {
-                let text = format!("Topic {other} is older and means the same topic");
+                let text = format!("the older Topic {other} already manages the same topic");
                 return finish(self, context, Err((ConditionReason::NameConflict, text))).await;
             }
             Some(cluster) => everywhere(self, context, cluster).await,
@@ -162,7 +162,7 @@ async fn remove(
             Ok(gone) if gone.is_complete() => {
                 broker_object::passed_over(context, cluster, &gone.brokers)
             }
-            Ok(_) => Some("some did not answer".to_owned()),
+            Ok(_) => Some("some brokers did not respond".to_owned()),
             Err(error) => Some(error.to_string()),
         };
         if let Some(why) = left {

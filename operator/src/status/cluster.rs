@@ -68,13 +68,14 @@ fn conditions(
     health::config(facts, &mut all);
     health::storage(facts, &mut all);
     if !facts.problems.is_empty() {
-        let message = "the manifest cannot be carried out; see Ready";
+        let message = "the manifest cannot be applied; see the Ready condition";
         all.set(T::ConfigApplied, Truth::False, R::InvalidSpec, message);
     }
     match (&version.current, &version.target) {
         (Some(current), Some(target)) if is_downgrade(current, target) => {
             let message = format!(
-                "{target} is older than {current}, which runs: it may not read newer files"
+                "{target} is older than the running version {current} and may be unable to \
+                     read its files"
             );
             all.set(
                 T::VersionSupported,
@@ -99,7 +100,7 @@ fn conditions(
             T::VersionSupported,
             Truth::True,
             R::Supported,
-            "the version is known",
+            "the operator supports this version",
         ),
     }
     asked(facts, &mut all);
@@ -114,27 +115,27 @@ fn asked(facts: &Facts<'_>, all: &mut Conditions<'_>) {
         (
             T::Paused,
             desired.paused,
-            "the operator writes nothing but this status",
+            "the operator only updates this status",
         ),
         (T::Hibernated, desired.hibernated, "the pods are stopped"),
     ] {
         let (reason, message) = if asked {
             (R::UserRequested, message)
         } else {
-            (R::NotRequested, "not asked for")
+            (R::NotRequested, "not requested")
         };
         all.set(kind, Truth::of(asked), reason, message);
     }
     if desired.deletion_blocked {
-        let message = "deletionPolicy.protect is true: set it to false, or annotate the cluster \
-                       with rocketmq.rs/allow-deletion and its name";
+        let message = "deletionPolicy.protect is true: set it to false, or set the annotation \
+             rocketmq.rs/allow-deletion to the cluster's name";
         all.set(T::DeletionBlocked, Truth::True, R::Protected, message);
     } else {
         all.set(
             T::DeletionBlocked,
             Truth::False,
             R::NotRequested,
-            "not asked for",
+            "not requested",
         );
     }
 }
@@ -143,9 +144,9 @@ fn quiet(facts: &Facts<'_>, all: &mut Conditions<'_>) {
     let next = if facts.desired.paused {
         Some("operation.paused is true".to_owned())
     } else if !facts.problems.is_empty() {
-        Some("the manifest cannot be carried out".to_owned())
+        Some("the manifest cannot be applied".to_owned())
     } else if !facts.observed.fresh {
-        Some("what is there is not known yet".to_owned())
+        Some("the state of the cluster is not known yet".to_owned())
     } else {
         let waits = &facts.plan.waits;
         let failed = waits.iter().find(|wait| wait.kind == WaitKind::Failed);
@@ -160,7 +161,7 @@ fn quiet(facts: &Facts<'_>, all: &mut Conditions<'_>) {
         all.set(T::Stable, Truth::False, R::StillReconciling, &message);
         return;
     }
-    let message = "nothing is left to do";
+    let message = "no changes are pending";
     all.set(T::Quiesced, Truth::True, R::NothingToDo, message);
     let healthy = all.is_true(T::Ready)
         && all.is_true(T::RoutesConsistent)
@@ -168,10 +169,10 @@ fn quiet(facts: &Facts<'_>, all: &mut Conditions<'_>) {
         && all.is_true(T::StorageReady)
         && !all.is_true(T::Degraded);
     if healthy {
-        let message = "nothing is left to do and everything is healthy";
+        let message = "no changes are pending and all components are healthy";
         all.set(T::Stable, Truth::True, R::QuiescedAndHealthy, message);
     } else {
-        let message = "nothing is left to do, and not everything is healthy";
+        let message = "no changes are pending, but some components are unhealthy";
         all.set(T::Stable, Truth::False, R::Unstable, message);
     }
 }
@@ -363,7 +364,7 @@ fn rollout(facts: &Facts<'_>, previous: &RocketMQClusterStatus) -> Option<Rollou
     if halted {
         summary.push_str(" halted");
     } else if let Some(pod) = wait.and_then(|wait| wait.pod.as_ref()) {
-        summary = format!("{summary} waits on {pod}");
+        summary = format!("{summary} waiting on {pod}");
     }
     Some(RolloutStatus {
         id: component

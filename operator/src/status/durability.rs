@@ -93,7 +93,7 @@ pub(super) fn waiting(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> Option
     // The controllers know the absent members by id only.
     if let Some(pod) = seen.pods.iter().find(|p| seen.broker(p.ordinal).is_none()) {
         let why = pod.stuck.as_ref();
-        let why = why.map_or("it does not answer", |stuck| &stuck.message);
+        let why = why.map_or("it does not respond", |stuck| &stuck.message);
         status.message = format!("{} (pod {}: {why})", status.message, pod.name);
     }
     Some(status)
@@ -137,7 +137,7 @@ pub(super) fn disk_pressure(
     used_permille: u32,
 ) -> (ConditionReason, String) {
     let (group, percent) = (&seen.broker_name, used_permille / 10);
-    let message = format!("the disk of member {ordinal} of {group} is {percent} % full");
+    let message = format!("the volume of member {ordinal} of {group} is {percent} % full");
     (ConditionReason::DiskPressure, message)
 }
 

@@ -118,7 +118,7 @@ pub fn of_change(
     if let (Some(was), Some(is)) = (servers(before), servers(after))
         && was != is
     {
-        let text = format!("NameServers: {was} to {is}");
+        let text = format!("NameServers: scaling from {was} to {is}");
         add(EventReason::NameServersScaled, &text);
     }
     let late = |status: &RocketMQClusterStatus| status.waiting_on.as_ref().is_some_and(|w| w.late);
@@ -133,7 +133,7 @@ fn of_ready(ready: &Change<'_>, add: &mut impl FnMut(EventReason, &str)) {
     if ready.is(R::InvalidSpec) && !ready.was(R::InvalidSpec) {
         add(EventReason::InvalidSpec, &ready.after.message);
     } else if ready.became("True") {
-        add(EventReason::BecameReady, "everything runs");
+        add(EventReason::BecameReady, "all components are running");
     } else if ready.ceased("True") {
         add(EventReason::NoLongerReady, &ready.after.message);
     }
@@ -155,7 +155,7 @@ fn asked<'a>(change: impl Fn(T) -> Option<Change<'a>>, add: &mut impl FnMut(Even
         if changed.became("True") {
             add(on, &changed.after.message);
         } else if let (true, Some(off)) = (changed.ceased("True"), off) {
-            add(off, "the operator goes on");
+            add(off, "the operator has resumed reconciling");
         }
     }
 }
@@ -181,7 +181,7 @@ fn of_degraded(degraded: &Change<'_>, add: &mut impl FnMut(EventReason, &str)) {
         };
         add(reason, &degraded.after.message);
     } else if degraded.ceased("True") {
-        add(EventReason::PodRecovered, "nothing is broken any more");
+        add(EventReason::PodRecovered, "all faults have cleared");
     }
 }
 
@@ -195,7 +195,7 @@ fn of_progress(progress: &Change<'_>, add: &mut impl FnMut(EventReason, &str)) {
     } else if rolled && progress.after.status == "False" {
         add(
             EventReason::RolloutCompleted,
-            "every pod has the newest template",
+            "every pod has the latest template",
         );
     }
     if progress.is(R::RolloutPaused) && !progress.was(R::RolloutPaused) {
@@ -215,20 +215,23 @@ pub fn of_group_change(
         return vec![Note::new(
             about,
             EventReason::GroupCreated,
-            "the group is being made",
+            "the group is being created",
         )];
     };
     let mut notes = Vec::new();
     let mut add = |reason, text: &str| notes.push(Note::new(about, reason, text));
     if before.drain.is_some() && after.drain.is_none() {
-        add(EventReason::DrainCancelled, "the group is asked for again");
+        add(
+            EventReason::DrainCancelled,
+            "the group is back in the manifest",
+        );
     }
     if before.opened && before.writable && !after.writable && after.drain.is_none() {
         let why = after.unwritable_reason.as_deref().unwrap_or_default();
         add(EventReason::MasterLost, why);
     }
     if before.opened && !is_being_made(before) && !before.writable && after.writable {
-        add(EventReason::WritableAgain, "the group takes sends again");
+        add(EventReason::WritableAgain, "the group accepts sends again");
     }
     if let (Some(record), true) = (
         after.history.first(),

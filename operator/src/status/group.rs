@@ -139,7 +139,7 @@ fn lost_master(seen: &GroupSeen) -> bool {
 
 fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
     if let (true, Some((has, min))) = (seen.is_writable(), lacking(facts, index, seen)) {
-        return format!("{has} members are in sync, replication.minInSync asks for {min}");
+        return format!("{has} members are in sync, but replication.minInSync requires {min}");
     }
     let master = seen.master().and_then(|ordinal| seen.broker(ordinal));
     if let Some(fault) = master.and_then(|master| master.store.storage_fault.as_ref()) {
@@ -147,8 +147,8 @@ fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
     }
     let unruled = seen.sync.as_ref().is_some_and(|sync| !sync.quorum);
     if unruled && master.is_some_and(|master| master.fenced) {
-        return "no controller leads, and its master has restarted or lacks its replicas: start the \
-                controllers"
+        return "the controllers have no leader, and the group's master has restarted or lost its \
+             replicas: start the controllers"
             .to_owned();
     }
     if let Some(pod) = seen.pods.iter().find(|pod| pod.stuck.is_some()) {
@@ -163,39 +163,39 @@ fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
     }
     let Some(ordinal) = seen.master() else {
         if let Some(why) = seen.set.as_ref().and_then(|set| set.refused.as_ref()) {
-            return format!("a pod of it is not made: {why}");
+            return format!("one of its pods cannot be created: {why}");
         }
         let why = seen.brokers.values().find_map(|answer| match answer {
             Answer::Unknown(why) => Some(why.as_str()),
             Answer::Known(_) => None,
         });
         return match why {
-            Some(why) => format!("its broker does not answer: {why}"),
+            Some(why) => format!("its broker does not respond: {why}"),
             None if lost_master(seen) => {
-                "nobody who runs is known to have every acknowledged message".to_owned()
+                "no running member is known to have every acknowledged message".to_owned()
             }
             None => "it has no master".to_owned(),
         };
     };
     match seen.broker(ordinal) {
-        Some(_) if seen.is_fenced(ordinal) => {
-            "somebody took its master out of service (rocketmq.rs/fence)".to_owned()
-        }
-        Some(broker) if !broker.recovered => "its master is reading its files".to_owned(),
+        Some(_) if seen.is_fenced(ordinal) => "its master is fenced (rocketmq.rs/fence)".to_owned(),
+        Some(broker) if !broker.recovered => "its master is loading its store".to_owned(),
         Some(broker) if !broker.takes_sends() && seen.cordoned => {
-            "somebody took it out of service (rocketmq.rs/cordon)".to_owned()
+            "it is cordoned (rocketmq.rs/cordon)".to_owned()
         }
         Some(broker) if !broker.takes_sends() && seen.drain_since.is_some() => {
-            "it is being removed and takes no more sends".to_owned()
+            "it is being removed and no longer accepts sends".to_owned()
         }
-        Some(broker) if !broker.takes_sends() => "it is read-only until it is opened".to_owned(),
+        Some(broker) if !broker.takes_sends() => {
+            "it is read-only until the operator opens it for sends".to_owned()
+        }
         Some(broker) if broker.fenced => {
-            "its master has no lease, or too few members in sync".to_owned()
+            "its master has no lease, or too few members are in sync".to_owned()
         }
         Some(broker) if broker.store_closed => {
-            "its master's disk is full, or a write to it failed".to_owned()
+            "its master's volume is full, or a write to it failed".to_owned()
         }
-        _ => "nobody can say why".to_owned(),
+        _ => "the cause is unknown".to_owned(),
     }
 }
 
@@ -493,7 +493,7 @@ fn conditions(
             T::Ready,
             Truth::True,
             R::AllComponentsReady,
-            "every member runs",
+            "all members are running",
         );
     } else if seen.has_served() {
         all.set(
@@ -517,7 +517,7 @@ fn conditions(
             T::Degraded,
             Truth::False,
             R::AllHealthy,
-            "nothing is broken",
+            "no faults detected",
         ),
     }
     all.finish()

@@ -70,7 +70,8 @@ pub(super) fn ready(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
             group.is_some_and(|group| is_writable(facts, *index, group))
         };
         let message = format!(
-            "no controller leads: {} of {} groups still take sends, but a lost master is not replaced",
+            "the controllers have no leader: {} of {} groups still accept sends, but a lost \
+                 master is not replaced",
             wanted(facts).filter(serves).count(),
             facts.desired.groups.len()
         );
@@ -82,11 +83,11 @@ pub(super) fn ready(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
             Some(group) if is_writable(facts, index, group) => {}
             Some(group) if group.has_served() => {
                 let why = super::group::unwritable(facts, index, group);
-                let message = format!("{name} takes no sends: {why}");
+                let message = format!("{name} does not accept sends: {why}");
                 return set(Truth::False, R::GroupNotWritable, &message);
             }
             _ => {
-                let message = format!("{name} is being made");
+                let message = format!("{name} is being created");
                 return set(Truth::False, R::Provisioning, &message);
             }
         }
@@ -98,7 +99,11 @@ pub(super) fn ready(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     if let Some(message) = unready(facts) {
         return set(Truth::False, R::NotReady, &message);
     }
-    set(Truth::True, R::AllComponentsReady, "everything runs");
+    set(
+        Truth::True,
+        R::AllComponentsReady,
+        "all components are running",
+    );
 }
 
 /// What is not ready, or not there, although clients may not notice yet.
@@ -108,7 +113,7 @@ fn unready(facts: &Facts<'_>) -> Option<String> {
     }
     if let Some((name, set, has)) = sets(facts).find(|(_, set, has)| set.lacks_pods(has)) {
         let (has, wanted) = (has.len(), set.replicas);
-        return Some(format!("{has} of {wanted} pods of {name} are there"));
+        return Some(format!("{has} of {wanted} pods of {name} exist"));
     }
     // Pods that start beside enough others are no lack: those of an update or of an autoscaler.
     let (ready, wanted) = (facts.observed.proxies.ready, facts.desired.proxies);
@@ -130,7 +135,7 @@ pub(super) fn available(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         (
             Truth::True,
             R::WritesServed,
-            format!("{writable} groups take sends"),
+            format!("{writable} groups accept sends"),
         )
     } else if !facts
         .observed
@@ -142,13 +147,13 @@ pub(super) fn available(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         (
             Truth::False,
             R::NoNameServer,
-            "no NameServer answers".to_owned(),
+            "no NameServer responds".to_owned(),
         )
     } else {
         (
             Truth::False,
             R::AllGroupsDown,
-            "no group takes sends".to_owned(),
+            "no group accepts sends".to_owned(),
         )
     };
     conditions.set(T::Available, truth, reason, &message);
@@ -199,7 +204,7 @@ fn wrong_address(facts: &Facts<'_>) -> Option<String> {
                 let intended = broker.intended_address.as_ref()?;
                 (broker.address != *intended).then(|| {
                     format!(
-                        "{} registers {}, and should register {intended}",
+                        "{} registers {}, but should register {intended}",
                         group.broker_name, broker.address
                     )
                 })
@@ -218,7 +223,7 @@ fn older_master(facts: &Facts<'_>) -> Option<String> {
             let told = view.known()?.brokers.get(&group.broker_name)?.get(&0)?;
             (told != master).then(|| {
                 let name = &group.broker_name;
-                format!("{at} says that {told} is master of {name}, and {master} is")
+                format!("{at} reports {told} as master of {name}, but the master is {master}")
             })
         })
     })
@@ -229,7 +234,7 @@ pub(super) fn routes(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let silent: Vec<String> = views
         .iter()
         .filter_map(|(address, view)| match view {
-            Answer::Unknown(why) => Some(format!("{address} does not answer: {why}")),
+            Answer::Unknown(why) => Some(format!("{address} does not respond: {why}")),
             Answer::Known(_) => None,
         })
         .collect();
@@ -242,7 +247,7 @@ pub(super) fn routes(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         )
     } else if let Some((name, missing)) = gaps.iter().next() {
         let message = format!(
-            "a broker of {name} is not registered at {}",
+            "a broker of {name} is not registered with {}",
             missing.join(", ")
         );
         (Truth::False, R::BrokerMissingOnNameServer, message)
@@ -256,13 +261,13 @@ pub(super) fn routes(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         (
             Truth::Unknown,
             R::Unreachable,
-            "no NameServer was asked yet".to_owned(),
+            "no NameServer has been queried yet".to_owned(),
         )
     } else {
         (
             Truth::True,
             R::Agreed,
-            "every NameServer has every broker".to_owned(),
+            "every broker is registered with every NameServer".to_owned(),
         )
     };
     conditions.set(T::RoutesConsistent, truth, reason, &message);
@@ -284,12 +289,15 @@ pub(super) fn progressing(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     } else if rolling && waits(WaitKind::Approval).is_some() {
         (Truth::False, R::Idle, text(WaitKind::Approval))
     } else if rolling && !outdated {
-        let message = "the pods that were replaced last are not ready yet".to_owned();
+        let message = "the most recently replaced pods are not ready yet".to_owned();
         (Truth::True, R::RollingUpdate, message)
     } else if rolling {
         let waits = text(WaitKind::Rollout);
         let message = if waits.is_empty() {
-            format!("{} pods get a newer template", pods_outdated(facts))
+            format!(
+                "{} pods are being updated to a new template",
+                pods_outdated(facts)
+            )
         } else {
             waits
         };
@@ -306,7 +314,7 @@ pub(super) fn progressing(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     }) {
         (Truth::True, R::ExpandingStorage, text(WaitKind::Volume))
     } else {
-        (Truth::False, R::Idle, "nothing is being changed".to_owned())
+        (Truth::False, R::Idle, "no change is in progress".to_owned())
     };
     conditions.set(T::Progressing, truth, reason, &message);
 }
@@ -349,7 +357,7 @@ fn scaling(facts: &Facts<'_>) -> Option<String> {
     let coming = wanted(facts).find(|(_, group)| group.is_none_or(coming));
     if let Some((index, _)) = coming {
         return Some(format!(
-            "{} is being made",
+            "{} is being created",
             desired.groups[&index].broker_name
         ));
     }
@@ -358,13 +366,13 @@ fn scaling(facts: &Facts<'_>) -> Option<String> {
     if !members.is_empty() && !desired.hibernated && !members.iter().copied().eq(0..controllers) {
         let now = members.len();
         return Some(format!(
-            "{now} controllers decide, {controllers} are asked for"
+            "scaling the controllers from {now} to {controllers}"
         ));
     }
     let servers = observed.name_servers.pods.len();
     let wanted = desired.name_servers.replicas.max(0) as usize;
     (servers != wanted && !desired.hibernated)
-        .then(|| format!("{servers} NameServers run, {wanted} are asked for"))
+        .then(|| format!("scaling the NameServers from {servers} to {wanted}"))
 }
 
 /// Pods whose template is not the newest.
@@ -400,7 +408,7 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         return set(Truth::True, stuck.reason.condition(), &message);
     }
     if let Some((name, why)) = refused(facts) {
-        let message = format!("pods of {name} are not made: {why}");
+        let message = format!("pods of {name} cannot be created: {why}");
         return set(Truth::True, R::PodRefused, &message);
     }
     for group in facts.observed.groups.values() {
@@ -420,7 +428,7 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         return set(
             Truth::True,
             R::NotReady,
-            &format!("pod {} does not run", halted.name),
+            &format!("pod {} is not running", halted.name),
         );
     }
     for group in facts.observed.groups.values() {
@@ -439,7 +447,7 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     if let Some(wait) = late {
         return set(Truth::True, R::DrainLate, &wait.reason);
     }
-    set(Truth::False, R::AllHealthy, "nothing is broken");
+    set(Truth::False, R::AllHealthy, "no faults detected");
 }
 
 /// A disk that somebody deleted and that its pod still has: one with the only copy first. What the operator
@@ -456,13 +464,14 @@ fn deleted_disk(facts: &Facts<'_>) -> Option<String> {
         .map(|(group, pod)| (group.others_in_sync(pod.ordinal) > 0, pod))
         .min_by_key(|(copied, _)| *copied)?;
     let what_helps = if copied {
-        "others have what is on it, and an Operation of type ReplaceReplica gives the pod a new one"
+        "other members have its data, and a ReplaceReplica operation gives the pod a new \
+             volume"
     } else {
-        "no other member has everything, so have it consumed, or keep it: set \
-         persistentVolumeReclaimPolicy of its PersistentVolume to Retain"
+        "no other member has all messages, so let consumers drain it, or keep it by setting \
+             persistentVolumeReclaimPolicy of its PersistentVolume to Retain"
     };
     Some(format!(
-        "the disk of {} was deleted and goes as soon as the pod ends; {what_helps}",
+        "the PVC of {} was deleted and will be removed as soon as the pod stops; {what_helps}",
         pod.name
     ))
 }
@@ -497,16 +506,16 @@ pub(super) fn config(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     }
     let mut groups = facts.observed.groups.values();
     if let Some(group) = groups.find(|group| group.objects == ObjectsState::Waiting) {
-        let message = format!("{} waits for a load balancer", group.broker_name);
+        let message = format!("{} is waiting for a load balancer", group.broker_name);
         return set(Truth::False, R::Pushing, &message);
     }
     if facts.observed.has_unread_template() {
-        let message = "Kubernetes has not read the newest template yet";
+        let message = "Kubernetes has not observed the latest template yet";
         return set(Truth::False, R::PendingRestart, message);
     }
     let outdated = pods_outdated(facts);
     if outdated > 0 {
-        let message = format!("{outdated} pods start again to take what changed");
+        let message = format!("{outdated} pods are being restarted to apply the change");
         return set(Truth::False, R::PendingRestart, &message);
     }
     let silent = facts.observed.groups.values().find(|group| {
@@ -516,13 +525,13 @@ pub(super) fn config(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
             .any(|answer| answer.known().is_none())
     });
     if let Some(group) = silent {
-        let message = format!("a broker of {} does not answer", group.broker_name);
+        let message = format!("a broker of {} does not respond", group.broker_name);
         return set(Truth::Unknown, R::Unreachable, &message);
     }
     set(
         Truth::True,
         R::InSync,
-        "what runs has the manifest's configuration",
+        "the running configuration matches the manifest",
     );
 }
 
@@ -532,7 +541,7 @@ pub(super) fn storage(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     for (index, group) in wanted(facts) {
         let want = &facts.desired.groups[&index];
         let Some(group) = group.filter(|group| !group.volumes.is_empty()) else {
-            return set(Truth::False, R::Provisioning, "volumes are being made");
+            return set(Truth::False, R::Provisioning, "volumes are being created");
         };
         for volume in group.volumes.values() {
             let name = &volume.name;
@@ -550,10 +559,12 @@ pub(super) fn storage(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
             if volume.is_growing() || volume.requested < want.volume_bytes {
                 let has = sized(volume.capacity.try_into().unwrap_or(i64::MAX));
                 if volume.expandable == Some(false) && !volume.is_growing() {
-                    let message = format!("the class of volume {name} ({has}) cannot grow it");
+                    let message = format!(
+                        "the StorageClass of volume {name} ({has}) does not allow expansion"
+                    );
                     return set(Truth::False, R::ResizeUnsupported, &message);
                 }
-                let message = format!("volume {name} has {has} and grows");
+                let message = format!("volume {name} has {has} and is being expanded");
                 return set(Truth::False, R::ResizePending, &message);
             }
         }
@@ -561,6 +572,6 @@ pub(super) fn storage(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     set(
         Truth::True,
         R::AsRequested,
-        "volumes have the size that was asked for",
+        "all volumes have the requested size",
     );
 }

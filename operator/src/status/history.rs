@@ -37,7 +37,7 @@ pub(super) fn history(
                 to,
                 epoch: election.epoch,
                 reason: if planned {
-                    "another member was made master on purpose"
+                    "a planned switchover made another member master"
                 } else {
                     "the master was lost"
                 }

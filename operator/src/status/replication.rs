@@ -28,7 +28,7 @@ pub(super) fn lacking(facts: &Facts<'_>, index: i32, group: &GroupSeen) -> Optio
 pub(super) fn failing_over(facts: &Facts<'_>) -> Option<String> {
     let mut groups = wanted(facts).filter_map(|(_, group)| group);
     let group = groups.find(|group| !facts.desired.hibernated && fails_over(group))?;
-    Some(format!("{} gets another master", group.broker_name))
+    Some(format!("{} is electing a new master", group.broker_name))
 }
 
 /// Whether nobody leads although a member answers that has everything.
@@ -69,13 +69,15 @@ fn quorum(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         let message = "there are no controllers: no group has replicas".to_owned();
         (Truth::Unknown, R::NoController, message)
     } else if seen.leader(asked).is_none() {
-        let message = "no controller leads: no master would be replaced".to_owned();
+        let message =
+            "the controllers have no leader: a lost master would not be replaced".to_owned();
         (Truth::False, R::NoLeader, message)
     } else if ready < asked as usize {
         let message = format!("{ready} of {asked} controllers are ready");
         (Truth::False, R::MinorityLagging, message)
     } else if asked == 1 {
-        let message = "one controller leads; while it is away no master would be replaced";
+        let message =
+            "there is only one controller: while it is down, a lost master would not be replaced";
         (Truth::False, R::SingleController, message.to_owned())
     } else {
         let message = format!("all {asked} controllers agree");
@@ -94,14 +96,14 @@ fn members(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         .values()
         .all(|group| group.members <= 1)
     {
-        let message = "each group runs its master alone, as asked";
+        let message = "each group has only a master, as configured";
         return set(Truth::True, R::SingleMember, message);
     }
     let groups = || wanted(facts).filter_map(|(index, group)| Some((index, group?)));
     let known = |group: &GroupSeen| group.sync.as_ref().is_some_and(|sync| sync.quorum);
     if let Some((_, group)) = groups().find(|(_, group)| !known(group)) {
         let name = &group.broker_name;
-        let message = format!("the controllers do not say who is in sync in {name}");
+        let message = format!("the controllers have not reported the in-sync members of {name}");
         return set(Truth::Unknown, R::Unreachable, &message);
     }
     let masterless = |group: &GroupSeen| group.sync.as_ref().is_some_and(|s| s.master.is_none());
@@ -112,12 +114,12 @@ fn members(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let below = groups().find_map(|(index, group)| Some((group, lacking(facts, index, group)?)));
     if let Some((group, (has, min))) = below {
         let name = &group.broker_name;
-        let message = format!("{name} has {has} members in sync, {min} are asked for");
+        let message = format!("{name} has {has} members in sync, but {min} are required");
         return set(Truth::False, R::BelowMinInSync, &message);
     }
     if let Some(pod) = groups().find_map(|(_, group)| unheard(group)) {
         let message = format!(
-            "pod {} runs, and the controllers do not hear from it",
+            "pod {} is running, but the controllers receive no heartbeat from it",
             pod.name
         );
         return set(Truth::False, R::Unreachable, &message);
@@ -135,7 +137,7 @@ fn members(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
             return set(Truth::False, R::ReplicaLagging, &message);
         }
     }
-    let message = "every member has what its master has";
+    let message = "all members are in sync";
     set(Truth::True, R::AllInSync, message);
 }
 
@@ -157,7 +159,7 @@ fn reads(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         return set(
             Truth::False,
             R::Disabled,
-            "brokers.readFromReplica.mode is Off",
+            "brokers.readFromReplica.mode turns off reading from replicas",
         );
     }
     if facts
@@ -174,7 +176,7 @@ fn reads(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
             return set(
                 Truth::False,
                 R::NoReadableReplica,
-                "replicas are being made",
+                "replicas are being created",
             );
         };
         if !candidates(facts, group).is_empty() {
@@ -182,14 +184,14 @@ fn reads(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         }
         let name = &group.broker_name;
         if replicas(group).next().is_none() {
-            let message = format!("no replica of {name} answers pulls");
+            let message = format!("no replica of {name} serves pulls");
             return set(Truth::False, R::NoReadableReplica, &message);
         }
         let most = sized(i64::try_from(facts.desired.reads.lag_bytes_max).unwrap_or(i64::MAX));
         let message = format!("every replica of {name} is more than {most} behind");
         return set(Truth::False, R::LagExceeded, &message);
     }
-    let message = "consumers that lag are sent to replicas";
+    let message = "lagging consumers are directed to replicas";
     set(Truth::True, R::Routed, message);
 }
 
@@ -243,10 +245,12 @@ pub(super) fn read_routing(facts: &Facts<'_>, group: &GroupSeen) -> ReadRouting 
     };
     let reason = match (mode, several, candidates.as_slice()) {
         (_, false, _) => "the group has no replicas",
-        (ReadMode::Never | ReadMode::Off, ..) => "brokers.readFromReplica.mode is Off",
-        (_, _, []) => "no replica is near enough to its master",
-        (ReadMode::OnSlowConsume, ..) => "consumers that lag are sent to replicas",
-        (ReadMode::PreferReplica, ..) => "consumers are sent to replicas",
+        (ReadMode::Never | ReadMode::Off, ..) => {
+            "brokers.readFromReplica.mode turns off reading from replicas"
+        }
+        (_, _, []) => "every replica lags too far behind the master",
+        (ReadMode::OnSlowConsume, ..) => "lagging consumers are directed to replicas",
+        (ReadMode::PreferReplica, ..) => "consumers are directed to replicas",
     };
     ReadRouting {
         mode: if several && !mode.is_off() {

@@ -176,7 +176,7 @@ fn replicas_and_controllers_are_told_and_so_is_what_they_lack() {
     assert!(says(&after, T::Ready, "False", R::GroupNotWritable));
     let group = one_group(&world, &desired, 0, None);
     let why = group.unwritable_reason.unwrap();
-    assert!(why.contains("1 members are in sync, replication.minInSync asks for 2"));
+    assert!(why.contains("1 members are in sync, but replication.minInSync requires 2"));
     let sync = world.observed.groups.get_mut(&0).unwrap().sync.as_mut();
     sync.unwrap().quorum = false;
     world.observed.controllers.views.clear();
@@ -449,7 +449,7 @@ fn a_group_that_nobody_can_ask_keeps_its_master_and_says_why_it_takes_no_sends()
     assert_eq!(after.current_master, before.current_master);
     assert!(!after.writable);
     let why = after.unwritable_reason.clone().unwrap();
-    assert!(why.contains("does not answer: timed out"), "{why}");
+    assert!(why.contains("does not respond: timed out"), "{why}");
     let reasons: Vec<_> = of_group_change(0, Some(&before), &after)
         .into_iter()
         .map(|note| note.reason)
@@ -474,7 +474,7 @@ fn a_group_without_master_names_nobody_and_the_next_failover_still_names_the_las
     );
     let why = lost.unwritable_reason.clone().unwrap();
     assert!(
-        why.starts_with("it has no master: nobody who runs"),
+        why.starts_with("it has no master: no running member"),
         "{why}"
     );
     let still = one_group(&world, &desired, 0, Some(&lost));

@@ -3,7 +3,7 @@
 {{- with (default dict .Values.spec.nameServer).externalRef }}
 {{- $servers = join ";" . }}
 {{- end }}
-# helm test: a client in Kubernetes finds the NameServers, and every broker of the cluster answers.
+# helm test: checks that a client in Kubernetes can reach the NameServers and every broker.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -12,7 +12,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rocketmq-cluster-test
     app.kubernetes.io/instance: {{ $cluster }}
-    # By this the cluster's NetworkPolicies let it in, whatever networkPolicy.allowFrom says.
+    # The cluster's NetworkPolicies admit pods with this label, regardless of networkPolicy.allowFrom.
     rocketmq.rs/cluster: {{ $cluster }}
   annotations:
     helm.sh/hook: test

@@ -1,4 +1,4 @@
-# helm test: the operator answers, through its Service, that it works or waits for its Lease.
+# helm test: checks through the Service that the operator is leading or on standby.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -353,7 +353,7 @@ fn notes(charts: &Charts) -> anyhow::Result<()> {
         ),
         (
             "operator-crds",
-            ["leaves them there", "kubectl delete", "charts/operator"],
+            ["keeps them", "kubectl delete", "charts/operator"],
         ),
         (
             "cluster",

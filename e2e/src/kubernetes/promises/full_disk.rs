@@ -79,7 +79,7 @@ fn refused(group: &Group<'_>, producer: &mut Producer<'_>) -> anyhow::Result<()>
     );
     group.until(CHANGE, "the status says why no send is taken", |status| {
         let why = status["unwritableReason"].as_str().unwrap_or_default();
-        status["writable"] == false && why.contains("disk")
+        status["writable"] == false && why.contains("volume")
     })?;
     Ok(())
 }

@@ -34,12 +34,13 @@ use std::collections::BTreeMap;
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BrokersSpec {
-    /// How many broker groups there are. May shrink by one at a time: a group drains first.
+    /// Number of broker groups. It can decrease by only one at a time, because each group is
+    /// drained before it is removed.
     #[serde(default = "defaults::broker_groups")]
     #[schemars(range(min = 1, max = 128))]
     pub groups: i32,
 
-    /// Group `g` has the broker name `<namePrefix>-<g>`. Immutable.
+    /// Prefix of the broker names: group `g` is named `<namePrefix>-<g>`. Immutable.
     #[serde(default = "defaults::broker_name_prefix")]
     #[schemars(
         length(min = 1, max = 16),
@@ -48,17 +49,19 @@ pub struct BrokersSpec {
     #[x_kube(validation = Rule::new("self == oldSelf").message("namePrefix is immutable"))]
     pub name_prefix: String,
 
-    /// Replicas of each group besides its master. They need a controller.
+    /// Number of replicas in each group, not counting the master. Replicas need controllers; see
+    /// `spec.controller`.
     #[serde(default = "defaults::replicas_per_group")]
     #[schemars(range(min = 0, max = 8))]
     pub replicas_per_group: i32,
 
-    /// More replicas of each group, which consumers may read from and which never become master.
+    /// Number of learners in each group. A learner is an extra replica that consumers can read from
+    /// but that never becomes master.
     #[serde(default)]
     #[schemars(range(min = 0, max = 8))]
     pub learners_per_group: i32,
 
-    /// When a send to a group with replicas is answered.
+    /// When a group with replicas acknowledges a send.
     #[serde(default)]
     pub replication: ReplicationSpec,
 
@@ -66,37 +69,38 @@ pub struct BrokersSpec {
     #[serde(default)]
     pub read_from_replica: ReadFromReplicaSpec,
 
-    /// The disk of each broker.
+    /// The volume of each broker.
     #[serde(default)]
     pub storage: StorageSpec,
 
-    /// When a send is answered: after the write (`Async`) or after the flush to disk (`Sync`).
+    /// When a send is acknowledged: after the write to the page cache (`Async`) or after the flush
+    /// to disk (`Sync`).
     #[serde(default)]
     pub flush: Flush,
 
-    /// Keys of `broker.conf`; unknown keys are refused.
+    /// Keys of `broker.conf`. Unknown keys are rejected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 256))]
     pub config: BTreeMap<String, String>,
 
-    /// What is different in some groups; a group may be named once.
+    /// Settings that differ for specific groups. Each group may be listed only once.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub group_overrides: Vec<GroupOverride>,
 
-    /// On which nodes brokers run.
+    /// How brokers are spread over nodes and zones.
     #[serde(default)]
     pub placement: PlacementSpec,
 
-    /// What a broker asks for and may use.
+    /// Resource requests and limits of each broker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
-    /// Additions to the pods of brokers.
+    /// Customization of the broker pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 
-    /// How long a broker may take to stop in order.
+    /// How long a broker may take to shut down gracefully.
     #[serde(default = "defaults::termination_grace")]
     #[x_kube(validation = Rule::new(
         "duration(self) >= duration('5s') && duration(self) <= duration('1h')"
@@ -104,7 +108,7 @@ pub struct BrokersSpec {
     pub termination_grace_period: DurationText,
 }
 
-/// The disk of each broker.
+/// The volume of each broker.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new(
@@ -117,11 +121,11 @@ pub struct BrokersSpec {
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StorageSpec {
-    /// Name of a StorageClass; the default one when absent. Immutable.
+    /// Name of the StorageClass. If omitted, the default class is used. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub class: Option<String>,
-    /// Its size. May only grow.
+    /// Size of the volume. It can only be increased.
     #[serde(default = "defaults::storage_size")]
     #[x_kube(
         validation = Rule::new("quantity(self).compareTo(quantity(oldSelf)) >= 0")
@@ -130,10 +134,10 @@ pub struct StorageSpec {
             .message(crate::rules::SIZE_NOT_ZERO)
     )]
     pub size: ByteQuantity,
-    /// What becomes of the disk of a broker that is removed.
+    /// Whether the volume of a removed broker is kept (`Retain`) or deleted (`Delete`).
     #[serde(default)]
     pub retain_policy: RetainPolicy,
-    /// Growing by itself. Without this section disks grow when `size` does.
+    /// Automatic volume expansion. If omitted, volumes grow only when `size` is increased.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_expand: Option<AutoExpandSpec>,
 }
@@ -142,14 +146,14 @@ pub struct StorageSpec {
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AutoExpandSpec {
-    /// Percent of the disk in use at which it grows.
+    /// Volume usage, in percent, that triggers an expansion.
     #[serde(default = "defaults::expand_threshold")]
     #[schemars(range(min = 50, max = 95))]
     pub threshold_percent: i32,
-    /// By how much it grows at a time.
+    /// Amount added by each expansion.
     #[serde(default = "defaults::expand_step")]
     pub step: ByteQuantity,
-    /// Up to which size.
+    /// Maximum size that a volume is expanded to.
     pub limit: ByteQuantity,
 }
 
@@ -163,17 +167,20 @@ pub enum Flush {
     Sync,
 }
 
-/// When a send to a group with replicas is answered.
+/// When a group with replicas acknowledges a send.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ReplicationSpec {
-    /// Who must have the message.
+    /// Which members must have a message before it is acknowledged. `Async`: the master. `Quorum`:
+    /// more than half of the group, including the master, and at least `minInSync`. `AllInSync`:
+    /// every in-sync member.
     pub ack: AckPolicy,
-    /// Fewest members in sync, the master counted, with which the group takes sends.
+    /// Minimum number of in-sync members, including the master, that the group needs to accept
+    /// sends.
     #[schemars(range(min = 1, max = 9))]
     pub min_in_sync: i32,
-    /// A replica this far behind leaves the set of members in sync. Sends that need a hung replica
-    /// wait this long.
+    /// A replica that lags for this long is removed from the in-sync set. Sends that depend on an
+    /// unresponsive replica wait this long.
     pub max_lag_time: DurationText,
 }
 
@@ -203,9 +210,12 @@ pub enum AckPolicy {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ReadFromReplicaSpec {
-    /// When.
+    /// When consumers read from a replica. `Never`: they always read from the master.
+    /// `OnSlowConsume`: when their messages are no longer in the master's memory. `PreferReplica`:
+    /// whenever a replica is within `maxLag`. `Off` is the same as `Never`, but needs quotes in
+    /// YAML.
     pub mode: ReadMode,
-    /// A replica further behind is not read from.
+    /// Consumers are not directed to a replica that lags by more than this.
     pub max_lag: ByteQuantity,
 }
 
@@ -241,39 +251,41 @@ impl ReadMode {
     }
 }
 
-/// What is different in some groups.
+/// Settings that differ for specific groups.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GroupOverride {
-    /// Which groups, counted from 0.
+    /// Zero-based indexes of the groups that this override applies to.
     #[schemars(length(min = 1, max = 128), inner(range(min = 0, max = 127)))]
     pub groups: Vec<i32>,
-    /// What a broker of these groups asks for and may use, instead of `brokers.resources`.
+    /// Resource requests and limits of these groups' brokers. Replaces `brokers.resources`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
-    /// Size of its disk, instead of `brokers.storage.size`. May only grow.
+    /// Volume size of these groups' brokers. Replaces `brokers.storage.size`. It can only be
+    /// increased.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_size: Option<ByteQuantity>,
-    /// Zone in which it runs (`topology.kubernetes.io/zone`).
+    /// Zone that these groups run in (`topology.kubernetes.io/zone`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub zone: Option<String>,
-    /// Keys of `broker.conf` besides and instead of `brokers.config`.
+    /// Keys of `broker.conf` that extend and override `brokers.config`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 256))]
     pub config: BTreeMap<String, String>,
 }
 
-/// On which nodes brokers run.
+/// How brokers are spread over nodes and zones.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct PlacementSpec {
-    /// Whether two members of a group may share a node.
+    /// Whether two members of a group may share a node. `Required`: never, so a pod stays pending
+    /// until it has its own node. `Preferred`: only if no other node is available.
     pub anti_affinity: AntiAffinity,
-    /// What counts as one node.
+    /// Node label for `antiAffinity`. Nodes with the same value of this label count as one node.
     #[schemars(length(min = 1, max = 317))]
     pub topology_key: String,
-    /// Whether members are spread over zones as far as there are some.
+    /// Whether the members of a group are spread over the available zones.
     pub spread_zones: bool,
 }
 

@@ -12,20 +12,21 @@ use serde::{Deserialize, Serialize};
 #[derive(JsonSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct DashboardSpec {
-    /// Its image, with a tag or digest, such as `apacherocketmq/rocketmq-dashboard:2.1.0`.
+    /// Dashboard image with a tag or digest, such as `apacherocketmq/rocketmq-dashboard:2.1.0`.
     #[schemars(length(min = 1, max = 512))]
     pub image: String,
 
-    /// Who may connect, if `networkPolicy.enabled`; nobody when absent, but for `kubectl port-forward`.
+    /// Peers that may connect when `networkPolicy.enabled` is true. If omitted, the dashboard is
+    /// reachable only through `kubectl port-forward`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub allow_from: Vec<PeerSpec>,
 
-    /// What it asks for and may use.
+    /// Resource requests and limits of the dashboard.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
-    /// Additions to its pod.
+    /// Customization of the dashboard pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 }

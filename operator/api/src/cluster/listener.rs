@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// One way to the brokers.
+/// A way for clients to reach the brokers.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new(
@@ -18,30 +18,33 @@ use std::collections::BTreeMap;
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ListenerSpec {
-    /// A name for people and for the names of Services.
+    /// Name of the listener, also used in the names of Services.
     #[schemars(
         length(min = 1, max = 12),
         regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$")
     )]
     pub name: String,
-    /// Port of the brokers. NodePort and HostPort count up from here: group `g` has `port + g`,
-    /// and the NodePort of its member `m` is `port + g + 100 m`.
+    /// Port of the brokers. For `NodePort` and `HostPort` this is the base port: group `g` uses
+    /// `port + g`, and the NodePort of its member `m` is `port + g + 100 * m`.
     #[serde(default = "crate::defaults::listener_port")]
     #[schemars(range(min = 1024, max = 65_535))]
     pub port: i32,
-    /// What carries clients to the brokers.
+    /// How each broker is exposed. `Internal`: a ClusterIP Service, for clients inside Kubernetes.
+    /// `NodePort`: a port on every node. `LoadBalancer`: its own load balancer. `HostPort`: a port
+    /// on its own node, which the pods must be permitted to use.
     #[serde(default, rename = "type")]
     pub kind: ListenerType,
-    /// Which address clients are told; the type's own when absent.
+    /// Address that brokers advertise to clients. Defaults to `HostIP` for `NodePort` and
+    /// `HostPort` listeners, and to `Service` for the others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advertised: Option<AdvertisedSpec>,
-    /// Annotations of the Services, for the cloud that makes load balancers.
+    /// Annotations for the Services, such as settings for a cloud provider's load balancers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub annotations: BTreeMap<String, String>,
 }
 
-/// What carries clients to the brokers.
+/// How each broker is exposed.
 #[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub enum ListenerType {
     /// A ClusterIP Service of each broker: clients inside the cluster.
@@ -65,16 +68,19 @@ pub enum ListenerType {
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AdvertisedSpec {
-    /// Where the address comes from.
+    /// Source of the address. `Service`: the ClusterIP or load balancer address of the broker's
+    /// Service. `PodIP`: the pod's address. `HostIP`: the node's address. `Annotation`: the pod
+    /// annotation named in `annotation`. `Template`: the value of `template`.
     pub from: AdvertisedFrom,
-    /// The address with `{group}`, `{pod}`, `{cluster}` and `{namespace}` filled in.
+    /// Address template, in which `{group}`, `{pod}`, `{cluster}` and `{namespace}` are
+    /// substituted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 1, max = 253),
         regex(pattern = r"^([a-z0-9.-]|\{(group|pod|cluster|namespace)\})+$")
     )]
     pub template: Option<String>,
-    /// The annotation of the pod that holds the address.
+    /// Name of the pod annotation that holds the address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 317))]
     pub annotation: Option<String>,

@@ -13,31 +13,31 @@ use schemars::{JsonSchema, Schema, transform::RecursiveTransform, transform::Tra
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The container image; what is not given follows from the operator and `version`.
+/// Container image. Omitted parts are derived from the operator's settings and `version`.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(validation = Rule::new("!(has(self.tag) && has(self.digest))")
     .message(rules::TAG_OR_DIGEST))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImageSpec {
-    /// Registry and name, such as `registry.example.com/rocketmq`.
+    /// Image repository, such as `registry.example.com/rocketmq`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 1, max = 255),
         regex(pattern = r"^[a-z0-9]([-a-z0-9._/:]*[a-z0-9])?$")
     )]
     pub repository: Option<String>,
-    /// Tag; `version` when neither tag nor digest is given.
+    /// Image tag. Defaults to `version` if neither a tag nor a digest is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$"))]
     pub tag: Option<String>,
-    /// Digest, `sha256:` and 64 hexadecimal digits.
+    /// Image digest: `sha256:` followed by 64 hexadecimal digits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^sha256:[0-9a-f]{64}$"))]
     pub digest: Option<String>,
-    /// When a node asks the registry.
+    /// Image pull policy.
     #[serde(default)]
     pub pull_policy: PullPolicy,
-    /// Names of Secrets with the registry's credentials.
+    /// Names of the Secrets that hold registry credentials.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub pull_secrets: Vec<String>,
@@ -76,10 +76,10 @@ impl PullPolicy {
 ).message(rules::MEMORY_LIMIT))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ResourcesSpec {
-    /// What the scheduler sets aside.
+    /// Resources that the scheduler reserves for the container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<ResourceAmounts>,
-    /// What is never exceeded.
+    /// Maximum resources that the container may use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<ResourceAmounts>,
 }
@@ -88,13 +88,13 @@ pub struct ResourcesSpec {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ResourceAmounts {
-    /// Processor, such as `2` or `500m`.
+    /// CPU, such as `2` or `500m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu: Option<CpuQuantity>,
     /// Memory, such as `2Gi`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<ByteQuantity>,
-    /// Disk of the node, such as `1Gi`.
+    /// Ephemeral storage on the node, such as `1Gi`.
     #[serde(
         default,
         rename = "ephemeral-storage",
@@ -126,27 +126,27 @@ impl ResourcesSpec {
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PodTemplate {
-    /// More labels. Labels of the operator win.
+    /// Additional pod labels. The operator's own labels take precedence.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub labels: BTreeMap<String, String>,
-    /// More annotations. Annotations of the operator win.
+    /// Additional pod annotations. The operator's own annotations take precedence.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub annotations: BTreeMap<String, String>,
-    /// Labels a node must have.
+    /// Labels that a node must have to run the pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub node_selector: BTreeMap<String, String>,
-    /// Taints the pods bear, as in a Pod.
+    /// Tolerations, as in a Pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), transform = without_descriptions)]
     pub tolerations: Vec<Toleration>,
-    /// As in a Pod; it adds to what follows from `placement`.
+    /// Affinity, as in a Pod. It is added to the rules derived from `placement`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = without_descriptions)]
     pub affinity: Option<Affinity>,
-    /// As in a Pod; they replace what follows from `placement`.
+    /// Topology spread constraints, as in a Pod. They replace those derived from `placement`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), transform = without_descriptions)]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
@@ -162,73 +162,77 @@ pub struct PodTemplate {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub scheduler_name: Option<String>,
-    /// A ServiceAccount of your own; the operator's has no right at all.
+    /// Name of your own ServiceAccount. The one that the operator creates has no permissions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub service_account_name: Option<String>,
-    /// More environment of the container, as in a Pod.
+    /// Additional environment variables of the server container, as in a Pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128), transform = without_descriptions)]
     pub env: Vec<EnvVar>,
-    /// More volumes of the container.
+    /// Additional volumes to mount in the server container.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub volumes: Vec<ExtraVolume>,
-    /// Containers that run to their end first, one after the other; in the pod `init-NAME`.
+    /// Init containers, which run to completion in order before the server starts. Each is named
+    /// `init-NAME` in the pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 8),
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
     )]
     pub init_containers: Vec<ExtraContainer>,
-    /// Containers that start before the server and stop after it; in the pod `sidecar-NAME`.
+    /// Sidecar containers, which start before the server and stop after it. Each is named
+    /// `sidecar-NAME` in the pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 8),
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
     )]
     pub sidecars: Vec<ExtraContainer>,
-    /// What a Pod's `securityContext` may have beside `identity`.
+    /// Settings of the pod's `securityContext` in addition to `identity`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security_context: Option<ExtraSecurity>,
-    /// User, group and owner of files. Kept from 1: nothing runs as root.
+    /// User and group that the processes run as and that own the files. Both must be at least 1, so
+    /// nothing runs as root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<Identity>,
-    /// Whether the pods use the network of their node. Needs `allowHostAccess`.
+    /// Whether the pods use the host network. Requires `allowHostAccess`.
     #[serde(default)]
     pub host_network: bool,
-    /// Whether `hostNetwork` and `hostPath` volumes are meant.
+    /// Must be true to use `hostNetwork` or `hostPath` volumes.
     #[serde(default)]
     pub allow_host_access: bool,
 }
 
-/// One more container. It is as restricted as the server's, and has `volumes` but not the server's data.
+/// An additional container. It has the same security restrictions as the server container, and
+/// mounts `volumes` but not the server's data.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExtraContainer {
-    /// Its name.
+    /// Name of the container.
     #[schemars(
         length(min = 1, max = 55),
         regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$")
     )]
     pub name: String,
-    /// Its image, with tag or digest; the cluster's own if none is given.
+    /// Image with a tag or digest. Defaults to the cluster's image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
-    /// As in a Pod.
+    /// Entrypoint, as in a Pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub command: Option<Vec<String>>,
-    /// As in a Pod.
+    /// Arguments, as in a Pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub args: Option<Vec<String>>,
-    /// As in a Pod.
+    /// Environment variables, as in a Pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128), transform = without_descriptions)]
     pub env: Option<Vec<EnvVar>>,
-    /// Requests and limits, as those of the server.
+    /// Resource requests and limits, in the same form as the server's `resources`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = without_descriptions)]
     pub resources: Option<ResourcesSpec>,
@@ -238,15 +242,15 @@ pub struct ExtraContainer {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExtraSecurity {
-    /// More groups of the processes.
+    /// Additional group IDs of the processes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16), inner(range(min = 1, max = 2_147_483_647)))]
     pub supplemental_groups: Option<Vec<i64>>,
-    /// As in a Pod; nodes refuse those that they take for unsafe.
+    /// Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16), transform = without_descriptions)]
     pub sysctls: Option<Vec<Sysctl>>,
-    /// As `seLinuxOptions.level` in a Pod.
+    /// SELinux level, as `seLinuxOptions.level` in a Pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub se_linux_level: Option<String>,
@@ -256,15 +260,15 @@ pub struct ExtraSecurity {
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Identity {
-    /// User.
+    /// User ID.
     #[schemars(range(min = 1, max = 2_147_483_647))]
     pub user: i64,
-    /// Group, also the owner of files on volumes.
+    /// Group ID, which also owns the files on volumes.
     #[schemars(range(min = 1, max = 2_147_483_647))]
     pub group: i64,
 }
 
-/// One more volume and where it stands.
+/// An additional volume and its mount point.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(validation = Rule::new(
     "[has(self.configMap), has(self.secret), has(self.emptyDirSize), has(self.hostPath)]\
@@ -272,30 +276,30 @@ pub struct Identity {
 ).message(rules::ONE_VOLUME_SOURCE))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExtraVolume {
-    /// Its name in the pod.
+    /// Name of the volume in the pod.
     #[schemars(
         length(min = 1, max = 63),
         regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$")
     )]
     pub name: String,
-    /// Where it stands in the container.
+    /// Path at which the volume is mounted in the container.
     #[schemars(length(min = 2, max = 255), regex(pattern = r"^/[^:]*$"))]
     pub mount_path: String,
-    /// Whether it can be written.
+    /// Whether the volume is mounted read-only.
     #[serde(default = "yes")]
     pub read_only: bool,
-    /// Name of a ConfigMap.
+    /// Name of the ConfigMap to mount.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub config_map: Option<String>,
-    /// Name of a Secret.
+    /// Name of the Secret to mount.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret: Option<String>,
-    /// Size of an empty folder that lives as long as the pod.
+    /// Size of an `emptyDir` volume, which lasts as long as the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub empty_dir_size: Option<ByteQuantity>,
-    /// A folder of the node. Needs `allowHostAccess`.
+    /// Directory on the node to mount. Requires `allowHostAccess`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub host_path: Option<String>,

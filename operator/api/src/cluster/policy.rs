@@ -14,17 +14,21 @@ use std::collections::BTreeMap;
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct UpdateStrategySpec {
-    /// Who replaces pods.
+    /// How outdated pods are replaced. `RoleAware`: the operator replaces one pod of a group at a
+    /// time, replicas first and masters last. `Supervised`: the operator waits until the cluster's
+    /// `rocketmq.rs/restart` annotation changes. `OnDelete`: you delete the pods yourself.
     #[serde(rename = "type")]
     pub kind: UpdateType,
-    /// How many broker groups may be disturbed at the same time.
+    /// Maximum number of broker groups that may be disrupted at the same time.
     #[schemars(range(min = 1, max = 128))]
     pub max_unavailable_groups: i32,
-    /// What the first pod must show before the others follow.
+    /// Check that the first updated pod must pass before the others are updated.
     pub canary: CanarySpec,
-    /// Whether a roll stops when an updated pod does not become healthy.
+    /// Whether a rolling update halts when an updated pod does not become healthy.
     pub auto_pause_on_degraded: bool,
-    /// How a master is updated. Without replicas it is always in place.
+    /// How a master is updated. `Switchover`: an updated replica becomes master first. `InPlace`:
+    /// the master restarts, and its group accepts no sends meanwhile. A master without replicas is
+    /// always updated in place.
     pub master_update: MasterUpdate,
 }
 
@@ -56,7 +60,7 @@ pub enum UpdateType {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct CanarySpec {
-    /// How long it must be healthy.
+    /// How long the first updated pod must stay healthy.
     pub soak: DurationText,
 }
 
@@ -82,13 +86,16 @@ pub enum MasterUpdate {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ScaleInSpec {
-    /// What is waited for.
+    /// What to wait for. `WaitConsumed`: every consumer group has consumed every message, including
+    /// delayed and retried ones. `WaitRetention`: the newest message is older than
+    /// `fileReservedTime`. `Force`: nothing, so unconsumed messages are not delivered.
     pub policy: ScaleInPolicy,
-    /// After this long the status says that draining is late. It never removes by itself.
+    /// After this time the status reports that draining is overdue. The timeout never causes a
+    /// group to be removed.
     pub timeout: DurationText,
-    /// How long no message must have come to a group that drains, or to a topic that leaves one, since it was
-    /// closed. Producers send until they ask for routes again: choose more than the time between two of
-    /// their questions.
+    /// How long a draining group, or a topic that is leaving a group, must receive no messages
+    /// after it is closed for sends. Producers keep sending until they refresh their routes, so set
+    /// this higher than their refresh interval.
     pub quiet_period: DurationText,
 }
 
@@ -115,11 +122,11 @@ pub enum ScaleInPolicy {
     Force,
 }
 
-/// PodDisruptionBudgets.
+/// Settings for the PodDisruptionBudgets.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct PdbSpec {
-    /// Whether they are made.
+    /// Whether the operator creates PodDisruptionBudgets.
     pub enabled: bool,
 }
 
@@ -129,13 +136,14 @@ impl Default for PdbSpec {
     }
 }
 
-/// NetworkPolicies.
+/// Settings for the NetworkPolicies.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct NetworkPolicySpec {
-    /// Whether they are made: the ports of peers and of administration for those who need them.
+    /// Whether the operator creates NetworkPolicies, which restrict the peer and admin ports to the
+    /// pods that need them.
     pub enabled: bool,
-    /// Who may reach the ports of clients; everyone when empty.
+    /// Peers that may connect to the client ports. If empty, all sources are allowed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub allow_from: Vec<PeerSpec>,
@@ -150,22 +158,22 @@ impl Default for NetworkPolicySpec {
     }
 }
 
-/// Someone on the network.
+/// A network peer, selected by labels or by address range.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(validation = Rule::new(
     "has(self.cidr) != (has(self.namespaces) || has(self.pods))"
 ).message(crate::rules::ONE_PEER))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PeerSpec {
-    /// Labels of its namespace.
+    /// Labels of the peer's namespace.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 16))]
     pub namespaces: BTreeMap<String, String>,
-    /// Labels of its pod.
+    /// Labels of the peer's pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 16))]
     pub pods: BTreeMap<String, String>,
-    /// Its addresses, such as `10.0.0.0/8`.
+    /// Address range of the peer, such as `10.0.0.0/8`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^[0-9a-fA-F.:]{2,45}/[0-9]{1,3}$"))]
     pub cidr: Option<String>,
@@ -179,50 +187,50 @@ impl PeerSpec {
     }
 }
 
-/// What Prometheus finds.
+/// Integration with the Prometheus Operator.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct MonitoringSpec {
-    /// Whether a PodMonitor is made: Prometheus' own operator then reads every pod.
+    /// Whether to create a PodMonitor, so that Prometheus scrapes every pod.
     pub pod_monitor: bool,
-    /// Whether a PrometheusRule is made: alerts for what a person must look at.
+    /// Whether to create a PrometheusRule with alerts for problems that need attention.
     pub rules: bool,
-    /// Labels of both, by which a Prometheus chooses.
+    /// Labels for the PodMonitor and the PrometheusRule, by which Prometheus selects them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub labels: BTreeMap<String, String>,
 }
 
-/// Whether the cluster runs and is looked after.
+/// Pausing, hibernation and maintenance windows.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct OperationModeSpec {
-    /// The operator looks and reports, and writes nothing but the status.
+    /// If true, the operator keeps updating the status but changes nothing else.
     pub paused: bool,
-    /// All pods are stopped; disks, Services and objects stay.
+    /// If true, all pods are stopped. Volumes, Services and other objects are kept.
     pub hibernated: bool,
-    /// When working pods may be replaced because their template changed; any time when empty. Pods
-    /// that cannot run, and restarts that somebody asked for, do not wait.
+    /// Times at which healthy pods may be replaced after a template change. If empty, they may be
+    /// replaced at any time. Pods that cannot run and requested restarts do not wait for a window.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub maintenance_windows: Vec<MaintenanceWindow>,
 }
 
-/// A time of the week, in UTC.
+/// A weekly time window, in UTC.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(validation = Rule::new(
     "duration(self.duration) >= duration('10m') && duration(self.duration) <= duration('24h')"
 ).message(crate::rules::WINDOW_BOUNDS))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MaintenanceWindow {
-    /// On which days it begins; every day when empty.
+    /// Days on which the window opens. If empty, it opens every day.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 7))]
     pub days: Vec<Weekday>,
-    /// When it begins, such as `02:30`.
+    /// Time in UTC at which the window opens, such as `02:30`.
     #[schemars(length(max = 5), regex(pattern = r"^([01][0-9]|2[0-3]):[0-5][0-9]$"))]
     pub start: String,
-    /// How long it is open.
+    /// How long the window stays open.
     pub duration: DurationText,
 }
 
@@ -261,14 +269,14 @@ impl MaintenanceWindow {
     }
 }
 
-/// What deleting the object does.
+/// What happens when the `RocketMQCluster` is deleted.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct DeletionPolicySpec {
-    /// Whether a deletion waits until this is false, or until the annotation
-    /// `rocketmq.rs/allow-deletion` holds the cluster's name.
+    /// If true, deletion is blocked until this field is set to false or the
+    /// `rocketmq.rs/allow-deletion` annotation is set to the cluster's name.
     pub protect: bool,
-    /// What becomes of the disks.
+    /// Whether the cluster's PVCs are kept (`Retain`) or deleted (`Delete`).
     pub pvc: RetainPolicy,
 }
 

@@ -9,7 +9,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The gRPC gateway.
+/// The proxy for gRPC clients.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new(
@@ -22,35 +22,35 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ProxySpec {
-    /// Where the gateway runs.
+    /// Where the proxy runs: in its own pods (`Cluster`) or inside every broker process (`Local`).
     #[serde(default)]
     pub mode: ProxyMode,
 
-    /// How many proxies run; with `autoscaling` at least. With `mode: Local` there is one in every broker,
-    /// whatever stands here.
+    /// Number of proxies, or the minimum number with `autoscaling`. Ignored with `mode: Local`,
+    /// where every broker runs one.
     #[serde(default = "defaults::proxy_replicas")]
     #[schemars(range(min = 1, max = 64))]
     pub replicas: i32,
 
-    /// More proxies while they are busy. Without this section there are always `replicas`.
+    /// Scales the proxies with their CPU usage. If omitted, the number is fixed at `replicas`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub autoscaling: Option<AutoscalingSpec>,
 
-    /// How clients of gRPC are spoken to. Without this section each speaks TLS or not, as it likes, with a
-    /// certificate that proves nothing.
+    /// TLS for gRPC clients. If omitted, clients may connect with or without TLS, and the
+    /// certificate is self-signed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<ProxyTlsSpec>,
 
-    /// What a proxy asks for and may use.
+    /// Resource requests and limits of each proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
-    /// Additions to the pods of proxies.
+    /// Customization of the proxy pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 }
 
-/// Where the gateway runs.
+/// Where the proxy runs.
 #[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub enum ProxyMode {
     /// In pods of its own.
@@ -60,32 +60,33 @@ pub enum ProxyMode {
     Local,
 }
 
-/// More proxies while they are busy.
+/// Scales the proxies with their CPU usage.
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AutoscalingSpec {
-    /// How many run at most.
+    /// Maximum number of proxies.
     #[schemars(range(min = 1, max = 64))]
     pub max_replicas: i32,
-    /// Percent of the processor that each asks for (`resources.requests.cpu`) at which another comes.
+    /// CPU usage, as a percentage of `resources.requests.cpu`, above which proxies are added.
     #[serde(default = "defaults::proxy_cpu_percent")]
     #[schemars(range(min = 10, max = 1000))]
     pub cpu_percent: i32,
 }
 
-/// How clients of gRPC are spoken to.
+/// TLS for gRPC clients.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ProxyTlsSpec {
-    /// Who speaks TLS.
+    /// Whether clients use TLS. `Disabled`: plaintext only. `Permissive`: TLS and plaintext on the
+    /// same port. `Required`: TLS only.
     pub mode: TlsMode,
-    /// The Secret with the certificate; without it the gateway makes one that proves nothing. A new
-    /// certificate in the same Secret is taken up without a restart.
+    /// Secret that holds the certificate. If omitted, the proxy generates a self-signed one. A
+    /// renewed certificate in the same Secret is loaded without a restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<TlsSecretRef>,
 }
 
-/// Who speaks TLS.
+/// Whether clients use TLS.
 #[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub enum TlsMode {
     /// Nobody.
@@ -101,7 +102,7 @@ pub enum TlsMode {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TlsSecretRef {
-    /// Its name, in the same namespace.
+    /// Name of the Secret, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 }

@@ -51,7 +51,7 @@ fn an_unknown_field_is_named_with_its_line_and_the_nearest_known_one() {
         "line 8: unknown field `groops`; did you mean `groups`?"
     );
     let text = "spec:\n  version: 0.1.0\n  storage:\n    size: 1Gi\n";
-    assert!(error(text).starts_with("line 7: unknown field `storage`; known here: version,"));
+    assert!(error(text).starts_with("line 7: unknown field `storage`; valid fields: version,"));
 }
 
 #[test]
@@ -132,16 +132,16 @@ fn values_of_a_wrong_type_are_named_by_line_in_plain_words() {
     assert!(brokers("flush: sync").contains("unknown variant `sync`, expected one of Async, Sync"));
     assert_eq!(
         brokers("config: {autoCreateTopicEnable: true}"),
-        "line 8, column 37: text is wanted here: write \"true\" in quotes"
+        "line 8, column 37: expected a string: write \"true\" in quotes"
     );
-    assert!(brokers("storage: {size: 10GB}").contains("`10GB` is no size"));
+    assert!(brokers("storage: {size: 10GB}").contains("`10GB` is not a valid size"));
 }
 
 #[test]
 fn a_doubled_key_a_missing_field_and_a_tab_are_named_by_line() {
     assert_eq!(
         error("spec:\n  version: 0.1.0\n  version: 0.1.0\n"),
-        "line 7, column 3: `version` stands here twice"
+        "line 7, column 3: duplicate key `version`"
     );
     assert!(error("spec: {}\n").starts_with("line 5, column 7: missing field `version`"));
     assert!(error("spec:\n  version: 0.1.0\n\tx: 1\n").starts_with("line "));

@@ -53,7 +53,7 @@ pub fn validate_change(old: &RocketMQCluster, new: &RocketMQCluster) -> Vec<Prob
     let shrunk = (0..was.groups.min(is.groups))
         .any(|group| is.storage_size(group).bytes() < was.storage_size(group).bytes());
     if shrunk {
-        let says = "may only grow, for every group: disks cannot shrink";
+        let says = "may only grow, for every group: volumes cannot shrink";
         found.add(Field::StorageSize, Reason::Rule { says });
     }
     found.0

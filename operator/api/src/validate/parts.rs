@@ -90,7 +90,10 @@ pub(super) fn pods(
     if let Some(identity) = template.and_then(|t| t.identity)
         && (identity.user < 1 || identity.group < 1)
     {
-        found.rule(at, "identity must be from 1: nothing runs as root");
+        found.rule(
+            at,
+            "identity.user and identity.group must be at least 1: running as root is not allowed",
+        );
     }
 }
 
@@ -168,7 +171,7 @@ pub(super) fn overrides(spec: &BrokersSpec, found: &mut Findings) {
     for (index, given) in spec.group_overrides.iter().enumerate() {
         let at = format!("brokers.groupOverrides[{index}]");
         if given.groups.is_empty() {
-            found.rule(format!("{at}.groups"), "must name a group");
+            found.rule(format!("{at}.groups"), "must list at least one group");
         }
         for group in &given.groups {
             let field = Field::Spec(format!("{at}.groups"));
@@ -273,12 +276,12 @@ fn node_ports(spec: &RocketMQClusterSpec, found: &mut Findings) {
             && listener.port <= 32_767
             && listener.port_of(last) > 32_767
         {
-            let says = "port of the last group is above 32767: begin lower";
+            let says = "the last group's port would be above 32767: choose a lower port";
             found.rule(format!("listeners[{index}].port"), says);
         }
         // The port after a broker's own is that of its replicas.
         if listener.kind == ListenerType::HostPort && listener.port_of(last) >= 65_535 {
-            let says = "port of the last group is above 65534: begin lower";
+            let says = "the last group's port would be above 65534: choose a lower port";
             found.rule(format!("listeners[{index}].port"), says);
         }
     }

@@ -112,7 +112,7 @@ fn a_gateway_within_the_brokers_has_no_pods_to_describe() {
         "autoscaling: {maxReplicas: 3}",
     ] {
         let said = one(&format!("proxy: {{mode: Local, {field}}}"));
-        assert!(said.contains("has no pods of its own"), "{said}");
+        assert!(said.contains("runs no proxy pods"), "{said}");
     }
 }
 
@@ -159,7 +159,7 @@ fn a_key_that_another_field_sets_is_refused_and_the_field_named() {
 
 #[test]
 fn a_key_or_value_that_would_break_the_properties_file_is_refused() {
-    assert!(one("brokers: {config: {\"a=b\": c}}").contains("is no configuration key"));
+    assert!(one("brokers: {config: {\"a=b\": c}}").contains("is not a valid configuration key"));
     assert!(one("brokers: {config: {a: \"b\\nlistenPort=1\"}}").contains("line break"));
 }
 
@@ -167,5 +167,8 @@ fn a_key_or_value_that_would_break_the_properties_file_is_refused() {
 fn a_config_map_has_a_bound() {
     let keys: Vec<String> = (0..257).map(|i| format!("k{i}: v")).collect();
     let found = one(&format!("brokers: {{config: {{{}}}}}", keys.join(", ")));
-    assert_eq!(found, "spec.brokers.config: has 257 keys, more than 256");
+    assert_eq!(
+        found,
+        "spec.brokers.config: has 257 keys, but at most 256 are allowed"
+    );
 }

@@ -143,7 +143,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: cd062effa2767379
+    rocketmq.rs/applied-hash: 0fe837fb7b8a1546
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus
@@ -163,21 +163,21 @@ spec:
     rules:
     - alert: RocketMQPodDown
       annotations:
-        summary: "shop: a pod does not answer"
+        summary: "shop: a pod does not respond to metrics scrapes"
       expr: up{namespace="mq",rocketmq_rs_cluster="shop"} == 0
       for: 2m
       labels:
         severity: warning
     - alert: RocketMQNoControllerLeads
       annotations:
-        summary: "shop: no controller leads: masters keep taking sends, but a lost one is not replaced"
+        summary: "shop: the controllers have no leader: masters keep accepting sends, but a lost master is not replaced"
       expr: max(rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"}) == 0
       for: 1m
       labels:
         severity: critical
     - alert: RocketMQGroupNotWritable
       annotations:
-        summary: "shop: no member of a broker group takes sends"
+        summary: "shop: no member of a broker group accepts sends"
       expr: >-
         max by (rocketmq_rs_group)
         (rocketmq_replication_writable{namespace="mq",rocketmq_rs_cluster="shop"}) == 0
@@ -186,7 +186,7 @@ spec:
         severity: critical
     - alert: RocketMQGroupWaiting
       annotations:
-        summary: "shop: a broker group waits for a master: kubectl rmq status names the cause and the command"
+        summary: "shop: a broker group is waiting for a master: kubectl rmq status shows the cause and the command to run"
       expr: >-
         max(rocketmq_controller_groups_waiting{namespace="mq",rocketmq_rs_cluster="shop"}) > 0
       for: 1m
@@ -194,21 +194,21 @@ spec:
         severity: critical
     - alert: RocketMQMemberDiverged
       annotations:
-        summary: "shop: a member has a diverged or foreign log and stays out: kubectl rmq status names the command"
+        summary: "shop: a member has a diverged or foreign log and cannot rejoin its group: kubectl rmq status shows the command to run"
       expr: rocketmq_replication_diverged{namespace="mq",rocketmq_rs_cluster="shop"} == 1
       for: 1m
       labels:
         severity: critical
     - alert: RocketMQMemberUntrusted
       annotations:
-        summary: "shop: a member has not caught up since its start, so an election cannot rely on its log"
+        summary: "shop: a member has not caught up since it started, so an election cannot rely on its log"
       expr: rocketmq_replication_trusted{namespace="mq",rocketmq_rs_cluster="shop"} == 0
       for: 15m
       labels:
         severity: warning
     - alert: RocketMQControllersUnreachable
       annotations:
-        summary: "shop: a broker reaches no controller"
+        summary: "shop: a broker cannot reach any controller"
       expr: >-
         rocketmq_replication_controllers_reachable{namespace="mq",rocketmq_rs_cluster="shop"} == 0
       for: 2m
@@ -255,7 +255,7 @@ spec:
         severity: warning
     - alert: RocketMQDiskNearlyFull
       annotations:
-        summary: "shop: a broker deletes messages early, and takes no more sends when its disk is full"
+        summary: "shop: a broker's volume is almost full: it deletes messages early, and rejects sends once the volume is full"
       expr: >-
         rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"} >
         85
@@ -264,7 +264,7 @@ spec:
         severity: warning
     - alert: RocketMQConsumersBehind
       annotations:
-        summary: "shop: a consumer group has not consumed a message that is half an hour old"
+        summary: "shop: a consumer group has an unconsumed message that is more than 30 minutes old"
       expr: >-
         max by (consumer_group, topic)
         (rocketmq_consumer_lag_latency{namespace="mq",rocketmq_rs_cluster="shop"}) > 1800000
@@ -273,7 +273,7 @@ spec:
         severity: warning
     - alert: RocketMQDeadLetters
       annotations:
-        summary: "shop: messages of a consumer group went to the dead letters"
+        summary: "shop: messages of a consumer group were moved to the dead-letter queue"
       expr: >-
         sum by (consumer_group)
         (increase(rocketmq_send_to_dlq_messages_total{namespace="mq",rocketmq_rs_cluster="shop"}[10m])) > 0
@@ -282,7 +282,7 @@ spec:
         severity: warning
     - alert: RocketMQCertificateEnds
       annotations:
-        summary: "shop: the certificate of the gateways ends within two weeks, or has ended"
+        summary: "shop: the proxy certificate expires within two weeks or has expired"
       expr: >-
         min(rocketmq_proxy_certificate_end_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"}) - time() < 1209600
       for: 1h

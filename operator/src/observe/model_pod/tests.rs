@@ -75,7 +75,7 @@ fn a_crash_loop_is_told_apart_from_a_kill_for_memory() {
     let crash = container(&waiting, &ended("Error", 1), 3);
     let stuck = seen(&crash, 5, &[]).stuck.unwrap();
     assert_eq!(stuck.reason, StuckReason::CrashLoop);
-    assert_eq!(stuck.message, "its container ended with 1");
+    assert_eq!(stuck.message, "its container exited with code 1");
     let oom = container(&waiting, &ended("OOMKilled", 137), 3);
     assert_eq!(reason(&oom, 5), Some(StuckReason::OomKilled));
     let first = container(&ended("OOMKilled", 137), &json!({}), 0);

@@ -81,7 +81,7 @@ fn a_key_that_a_broker_refused_is_not_sent_again_and_the_status_says_so() {
     assert!(plan.steps.is_empty(), "{plan:?}");
     assert_eq!(
         waits(&plan, WaitKind::Config),
-        ["member 0 does not take fileReservedTime"]
+        ["member 0 rejects fileReservedTime"]
     );
 }
 
@@ -200,7 +200,7 @@ fn a_group_waits_when_nobody_answers_from_whom_topics_could_be_copied() {
     let two = desired("brokers: {groups: 2}");
     let (steps, last) = pass(&mut world, &two, 6);
     assert!(!steps.iter().any(|s| matches!(s, Step::OpenGroup { .. })));
-    assert!(waits(&last, WaitKind::Opening)[0].contains("no open group answers"));
+    assert!(waits(&last, WaitKind::Opening)[0].contains("no open group responds"));
     world.silent.clear();
     run(&mut world, &two);
     assert!(world.observed.groups[&1].is_writable());
@@ -269,10 +269,10 @@ fn a_group_is_marked_drained_before_its_pods_go_and_nothing_else_is_needed_after
         kinds,
         [
             "apply objects of group 1",
-            "let clients send to group 1 no more",
-            "note that group 1 is drained",
+            "close group 1 for sends",
+            "mark group 1 as drained",
             "stop group 1, which is drained",
-            "remove what is left of group 1",
+            "delete the remaining objects of group 1",
         ]
     );
 }
@@ -302,7 +302,7 @@ fn a_silent_group_is_never_taken_for_an_empty_one() {
     let one = desired("brokers: {groups: 1}");
     let (steps, last) = pass(&mut world, &one, 20);
     assert!(!steps.iter().any(|s| matches!(s, Step::StopGroup { .. })));
-    assert!(waits(&last, WaitKind::Drain)[0].contains("does not answer"));
+    assert!(waits(&last, WaitKind::Drain)[0].contains("does not respond"));
 }
 
 #[test]
@@ -343,7 +343,7 @@ fn working_pods_are_replaced_in_a_maintenance_window_and_broken_or_asked_ones_at
     world.template = "t2".to_owned();
     let (steps, last) = pass(&mut world, &desired, 30);
     assert_eq!(restarts(&steps), Vec::<&str>::new());
-    let reason = "3 pods are replaced in the next maintenance window";
+    let reason = "3 pods will be replaced in the next maintenance window";
     assert_eq!(waits(&last, WaitKind::Approval), [reason]);
     let opens = last.wake_at.unwrap();
     let group = world.observed.groups.get_mut(&1).unwrap();
@@ -390,7 +390,10 @@ fn a_broker_that_does_not_run_with_the_new_template_keeps_the_others_on_the_old_
     let (steps, last) = pass(&mut world, &desired, 60);
     assert_eq!(restarts(&steps), ["a-broker-0-0"]);
     let halted = waits(&last, WaitKind::RolloutHalted);
-    assert!(halted[0].contains("a-broker-0-0 does not run"), "{last:?}");
+    assert!(
+        halted[0].contains("a-broker-0-0 is not running"),
+        "{last:?}"
+    );
     assert!(halted[0].contains("CrashLoop"));
     world.template = "t1".to_owned();
     let steps = run(&mut world, &desired);
@@ -407,7 +410,7 @@ fn a_broker_that_does_not_answer_is_not_rolled() {
     let said = waits(&last, WaitKind::Rollout);
     assert!(
         said.iter()
-            .any(|why| why.contains("does not say whether it is safe")),
+            .any(|why| why.contains("has not reported whether a restart is safe")),
         "{said:?}"
     );
 }
@@ -432,9 +435,9 @@ fn a_disk_grows_and_the_set_is_made_anew_over_its_pods() {
     assert_eq!(
         kinds,
         [
-            "grow volume data-a-broker-0-0 to 32212254720 bytes",
+            "expand volume data-a-broker-0-0 to 32212254720 bytes",
             "apply objects of group 0",
-            "make the StatefulSet of group 0 anew for the larger volumes",
+            "recreate the StatefulSet of group 0 for the larger volumes",
             "apply objects of group 0",
         ]
     );
@@ -451,7 +454,7 @@ fn a_class_that_cannot_grow_is_said_and_blocks_nothing_else() {
     let larger = desired("brokers: {groups: 1, storage: {size: 30Gi}}");
     let (steps, last) = pass(&mut world, &larger, 6);
     assert!(!steps.iter().any(|s| matches!(s, Step::GrowVolume { .. })));
-    assert!(waits(&last, WaitKind::Volume)[0].contains("cannot grow it"));
+    assert!(waits(&last, WaitKind::Volume)[0].contains("does not allow expansion"));
     assert!(last.steps.is_empty());
     assert_eq!(world.observed.groups[&0].objects, ObjectsState::Same);
 }
@@ -627,7 +630,7 @@ fn a_version_that_runs_everywhere_is_not_followed_by_an_older_one_but_a_canary_i
     }
     let refused = plan(&world.observed, &desired, world.now);
     assert!(refused.steps.is_empty());
-    assert!(waits(&refused, WaitKind::Approval)[0].contains("older than 0.2.0"));
+    assert!(waits(&refused, WaitKind::Approval)[0].contains("older than the running version 0.2.0"));
     desired.version = "0.2.0".to_owned();
     assert!(plan(&world.observed, &desired, world.now).is_idle());
 }

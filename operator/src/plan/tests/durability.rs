@@ -76,7 +76,7 @@ fn the_volume_of_a_diverged_member_is_replaced_only_when_the_loss_is_acknowledge
             .any(|wait| wait.reason.contains("has diverged"))
     );
     member(&mut world, 2).loss_accepted = true;
-    let replace = "replace the volume of member 2 of group 0 by an empty one";
+    let replace = "replace the volume of member 2 of group 0 with an empty one";
     assert_eq!(steps(&world, &desired), [replace]);
 }
 
@@ -100,7 +100,7 @@ fn a_foreign_member_is_replaced_although_another_one_stays_out_too() {
     stay_out(&mut world, 1, LogTrust::Foreign);
     stay_out(&mut world, 2, LogTrust::Foreign);
     member(&mut world, 2).replace_asked = true;
-    let replace = "replace the volume of member 2 of group 0 by an empty one";
+    let replace = "replace the volume of member 2 of group 0 with an empty one";
     assert_eq!(steps(&world, &desired), [replace]);
 }
 
@@ -114,6 +114,6 @@ fn a_replaced_id_is_forgotten_while_the_id_of_a_retained_volume_is_kept() {
         ..MemberKnown::default()
     };
     sync(&mut world).members.insert(9, replaced);
-    let forget = "have the controllers forget broker 9 of group 0";
+    let forget = "remove broker 9 of group 0 from the controllers' records";
     assert_eq!(steps(&world, &two), [forget]);
 }

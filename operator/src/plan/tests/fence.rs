@@ -5,8 +5,8 @@ use crate::observe::GroupSeen;
 
 const PAIR: &str = "nameServer: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: 1}, \
                     updateStrategy: {canary: {soak: 10s}}";
-const FIRST_OUT: &str = "take pod a-broker-0-0 out of service: somebody asked for it";
-const SECOND_OUT: &str = "take pod a-broker-0-1 out of service: somebody asked for it";
+const FIRST_OUT: &str = "fence pod a-broker-0-0 as requested";
+const SECOND_OUT: &str = "fence pod a-broker-0-1 as requested";
 
 fn ask(world: &mut World, ordinal: i32, fenced: bool) {
     member(world, ordinal).fence_asked = fenced;
@@ -43,7 +43,7 @@ fn a_replica_is_found_by_nobody_until_the_word_is_taken_back() {
 fn a_master_hands_over_before_it_leaves() {
     let (mut world, desired) = running(PAIR);
     ask(&mut world, 0, true);
-    let moved = "make a-broker-0-1 master: the master is taken out of service";
+    let moved = "make a-broker-0-1 master: the master is being fenced";
     assert_eq!(texts(&run(&mut world, &desired)), [moved, FIRST_OUT]);
     assert!(group(&world).is_writable());
 }
@@ -60,7 +60,7 @@ fn a_master_whom_nobody_in_service_can_follow_goes_on_and_the_plan_says_why() {
     assert_eq!(wait.kind, WaitKind::Succession);
     assert!(
         wait.reason
-            .starts_with("the master is taken out of service, and no other")
+            .starts_with("the master is being fenced, and no other")
     );
 }
 
@@ -77,7 +77,7 @@ fn a_member_out_of_service_that_has_to_be_master_serves_until_another_one_can() 
         texts(&run(&mut world, &desired)),
         [
             "send namesrvAddr to broker 1 of group 0",
-            "make a-broker-0-0 master: the master is taken out of service",
+            "make a-broker-0-0 master: the master is being fenced",
             SECOND_OUT,
         ]
     );
@@ -93,7 +93,7 @@ fn the_only_member_of_a_group_is_shut_and_opened_again() {
     assert!(!seen.is_writable() && !seen.is_readable());
     ask(&mut world, 0, false);
     let steps = run(&mut world, &desired);
-    assert_eq!(texts(&steps), ["let clients send to group 0"]);
+    assert_eq!(texts(&steps), ["open group 0 for sends"]);
     assert!(group(&world).is_writable());
 }
 
@@ -109,7 +109,7 @@ fn the_pod_of_a_member_out_of_service_stays_and_its_group_is_not_rolled() {
         !brokers.iter().any(|pod| pod.contains("broker")),
         "{brokers:?}"
     );
-    let why = "somebody took pod a-broker-0-1 out of service (rocketmq.rs/fence)";
+    let why = "pod a-broker-0-1 is fenced (rocketmq.rs/fence)";
     assert!(last.waits.iter().any(|wait| wait.reason == why), "{last:?}");
     let pod = group(&world).pod(1).unwrap();
     let restart = roll::restart(Component::Group(0), pod, RestartReason::Asked);

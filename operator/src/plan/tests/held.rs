@@ -6,7 +6,7 @@ const THREE: &str = "nameServer: {replicas: 1}, brokers: {groups: 1, replicasPer
 /// Nothing in it is as in the other one.
 const OTHER: &str = "nameServer: {replicas: 3}, brokers: {groups: 2, replicasPerGroup: 0, \
                      storage: {size: 30Gi}, config: {fileReservedTime: \"1\"}}";
-const MOVED: &str = "make a-broker-0-1 master: the master's node takes no pods any more";
+const MOVED: &str = "make a-broker-0-1 master: the master's node is unschedulable";
 
 fn faulty() -> Desired {
     let mut desired = desired(OTHER);
@@ -88,7 +88,7 @@ fn no_member_follows_a_master_before_it_may_take_sends_as_well() {
     }
     close_node(&mut world, 0);
     let (told, _) = pass_with(&mut world, &made, &faulty());
-    let opened = "let clients send to group 0";
+    let opened = "open group 0 for sends";
     assert_eq!(told, [opened, opened, MOVED]);
     assert!(world.observed.groups[&0].is_writable());
 }
@@ -103,7 +103,7 @@ fn a_group_that_a_manifest_with_a_fault_leaves_out_is_looked_after_like_the_othe
     let mut fewer = desired(THREE);
     fewer.faulty = true;
     let (told, last) = pass_with(&mut world, &made, &fewer);
-    let (opened, moved) = ("let clients send to group 1", MOVED.replace("0-1", "1-1"));
+    let (opened, moved) = ("open group 1 for sends", MOVED.replace("0-1", "1-1"));
     assert_eq!(told, [opened, opened, moved.as_str()]);
     assert_eq!(last, Plan::default());
 }
@@ -123,7 +123,7 @@ fn the_guard_lets_nothing_pass_that_a_manifest_with_a_fault_asks_for() {
 #[test]
 fn a_version_that_cannot_follow_is_told_and_masters_are_looked_after() {
     for (version, why) in [
-        ("0.0.9", "older than 0.1.0, which runs everywhere"),
+        ("0.0.9", "older than the running version 0.1.0"),
         ("0.2.0", "newer than this operator, 0.1.0"),
     ] {
         let (mut world, made) = running(THREE);
@@ -146,7 +146,7 @@ fn a_cluster_whose_pods_are_all_away_takes_no_older_version_either() {
     awake.last_version = Some("0.2.0".to_owned());
     let (steps, last) = pass(&mut world, &awake, 2);
     assert!(steps.is_empty(), "{steps:?}");
-    assert!(last.waits[0].reason.contains("older than 0.2.0"));
+    assert!(last.waits[0].reason.contains("older than the running version 0.2.0"));
     awake.version = "0.2.0".to_owned();
     run(&mut world, &awake);
     assert!(world.observed.groups[&0].is_writable());

@@ -30,7 +30,7 @@ fn the_only_member_that_has_everything_becomes_a_learner_after_it_has_handed_ove
     world.apply(&Step::Apply { component }, &fewer);
     stop_with_one_copy(&mut world);
     let told = texts(&run(&mut world, &fewer));
-    let moved = "make a-broker-0-0 master: the master is one of the members that become learners";
+    let moved = "make a-broker-0-0 master: the master is about to become a learner";
     assert!(told.iter().any(|text| text == moved), "{told:?}");
     assert!(world::is_learner(member(&mut world, 2)));
 }

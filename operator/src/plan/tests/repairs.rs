@@ -81,7 +81,7 @@ fn a_pod_whose_disk_somebody_deleted_is_not_rolled_while_it_has_the_only_copy() 
     world.template = "t2".to_owned();
     let (steps, last) = pass(&mut world, &desired, 60);
     assert_eq!(restarts(&steps), ["a-namesrv-0"]);
-    let why = "its disk was deleted and goes with the pod";
+    let why = "its PVC was deleted and will be removed with the pod";
     let mut waits = last.waits.iter();
     assert!(waits.any(|wait| wait.reason.contains(why)), "{last:?}");
 }
@@ -97,7 +97,7 @@ fn where_every_member_is_needed_a_disk_goes_when_a_loss_is_accepted() {
     let told = texts(&run(&mut world, &desired));
     assert_eq!(
         told[0],
-        "replace the volume of member 1 of group 0 by an empty one"
+        "replace the volume of member 1 of group 0 with an empty one"
     );
 }
 
@@ -110,7 +110,7 @@ fn a_master_leaves_its_node_although_somebody_asked_for_a_member_that_cannot_fol
     let steps = plan(&world.observed, &desired, world.now).steps;
     assert_eq!(
         texts(&steps),
-        ["make a-broker-0-1 master: the master's node takes no pods any more"]
+        ["make a-broker-0-1 master: the master's node is unschedulable"]
     );
 }
 
@@ -141,10 +141,10 @@ fn a_group_whose_broker_group_is_deleted_while_it_drains_is_drained_again_before
     assert_eq!(
         texts(&run(&mut world, &one)),
         [
-            "note that group 1 is drained",
+            "mark group 1 as drained",
             "stop group 1, which is drained",
             "delete volume data-a-broker-1-0",
-            "remove what is left of group 1",
+            "delete the remaining objects of group 1",
         ]
     );
 }
@@ -162,12 +162,12 @@ fn a_group_is_not_called_drained_while_it_has_no_master() {
     let master = sync.unwrap().master.take();
     let said = plan(&world.observed, &one, world.now);
     assert_eq!(texts(&said.steps), Vec::<String>::new());
-    let why = "the group has no master: nobody can say what is left";
+    let why = "cannot count the remaining messages: the group has no master";
     assert_eq!(said.waits[0].reason, why);
     let sync = world.observed.groups.get_mut(&1).unwrap().sync.as_mut();
     sync.unwrap().master = master;
     let steps = plan(&world.observed, &one, world.now).steps;
-    assert_eq!(texts(&steps), ["note that group 1 is drained"]);
+    assert_eq!(texts(&steps), ["mark group 1 as drained"]);
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn a_group_does_not_sleep_while_the_only_copy_would_go_with_a_deleted_disk() {
     delete(&mut world, true);
     let (_, last) = pass(&mut world, &asleep, 4);
     assert_eq!(world.observed.groups[&0].pods.len(), 3);
-    let why = "the disk of a-broker-0-0 was deleted and goes with the pod";
+    let why = "the PVC of a-broker-0-0 was deleted and will be removed with the pod";
     let mut waits = last.waits.iter();
     assert!(waits.any(|wait| wait.reason.contains(why)), "{last:?}");
     // The others copy everything from the one that stays.

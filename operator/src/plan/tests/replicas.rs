@@ -67,7 +67,7 @@ fn no_broker_is_made_before_a_controller_leads() {
     assert!(
         waits
             .into_iter()
-            .any(|why| why.contains("no controller leads"))
+            .any(|why| why.contains("the controllers have no leader"))
     );
 }
 
@@ -81,7 +81,7 @@ fn a_roll_takes_replicas_first_and_the_master_after_another_has_its_place() {
         .filter(|step| matches!(step, Step::RestartPod { .. } | Step::SwitchOver { .. }))
         .map(ToString::to_string)
         .collect();
-    let restart = |pod: &str| format!("restart pod {pod}: its template is not the newest");
+    let restart = |pod: &str| format!("restart pod {pod}: its template is outdated");
     assert_eq!(
         told,
         [
@@ -91,7 +91,7 @@ fn a_roll_takes_replicas_first_and_the_master_after_another_has_its_place() {
             restart("a-controller-0"),
             restart("a-broker-0-2"),
             restart("a-broker-0-1"),
-            "make a-broker-0-1 master: the master is to be restarted".to_owned(),
+            "make a-broker-0-1 master: the master is about to be restarted".to_owned(),
             restart("a-broker-0-0"),
         ]
     );
@@ -148,7 +148,7 @@ fn a_master_among_those_that_go_hands_over_first_and_its_disk_stays() {
     assert_eq!(
         told,
         [
-            "make a-broker-0-0 master: the master is one of the members that go",
+            "make a-broker-0-0 master: the master is about to be removed from the group",
             "apply objects of group 0",
         ]
     );
@@ -171,7 +171,7 @@ fn a_member_whose_disk_went_by_policy_is_forgotten_by_the_controllers() {
         [
             "apply objects of group 0",
             "delete volume data-a-broker-0-2",
-            "have the controllers forget broker 3 of group 0",
+            "remove broker 3 of group 0 from the controllers' records",
         ]
     );
 }
@@ -185,9 +185,9 @@ fn a_replica_with_a_lost_disk_gets_an_empty_one_and_a_new_id() {
     let told = texts(&steps);
     assert_eq!(
         told[0],
-        "replace the volume of member 1 of group 0 by an empty one"
+        "replace the volume of member 1 of group 0 with an empty one"
     );
-    assert!(told.contains(&"have the controllers forget broker 2 of group 0".to_owned()));
+    assert!(told.contains(&"remove broker 2 of group 0 from the controllers' records".to_owned()));
     assert_eq!(group(&world).broker(1).unwrap().broker_id, 4);
     assert!(group(&world).in_sync(1));
 }
@@ -212,7 +212,7 @@ fn a_healthy_replica_gets_an_empty_disk_when_somebody_asks_and_copies_everything
     let told = texts(&run(&mut world, &desired));
     assert_eq!(
         told[0],
-        "replace the volume of member 1 of group 0 by an empty one"
+        "replace the volume of member 1 of group 0 with an empty one"
     );
     assert_eq!(group(&world).broker(1).unwrap().broker_id, 4);
     assert!(group(&world).in_sync(1));
@@ -227,8 +227,8 @@ fn a_healthy_master_hands_over_before_it_gets_an_empty_disk() {
     assert_eq!(
         told[..2],
         [
-            "make a-broker-0-1 master: the master's disk is lost or to be replaced",
-            "replace the volume of member 0 of group 0 by an empty one",
+            "make a-broker-0-1 master: the master's volume is lost or about to be replaced",
+            "replace the volume of member 0 of group 0 with an empty one",
         ]
     );
     assert!(group(&world).in_sync(0));
@@ -244,7 +244,7 @@ fn a_disk_that_works_stays_while_too_few_others_have_everything() {
     seen.sync.as_mut().unwrap().in_sync.remove(&last);
     let refused = plan(&world.observed, &desired, world.now);
     assert!(texts(&refused.steps).is_empty(), "{refused:?}");
-    let why = "1 other members have everything, 2 must";
+    let why = "1 other members have all messages, but 2 are required";
     let waits = &refused.waits;
     assert!(
         waits.iter().any(|wait| wait.reason.ends_with(why)),
@@ -282,7 +282,7 @@ fn a_master_leaves_a_full_disk_for_one_with_room_and_not_for_another_full_one() 
     assert!(steps([950, 930, 851]).is_empty());
     assert_eq!(
         steps([950, 930, 850]),
-        ["make a-broker-0-2 master: the master's disk is full, and this one's has room"]
+        ["make a-broker-0-2 master: the master's volume is full, and this member has free space"]
     );
 }
 
@@ -294,7 +294,7 @@ fn a_master_leaves_a_node_that_is_drained_and_stays_where_it_went() {
     let steps = run(&mut world, &desired);
     assert_eq!(
         texts(&steps),
-        ["make a-broker-0-2 master: the master's node takes no pods any more"]
+        ["make a-broker-0-2 master: the master's node is unschedulable"]
     );
     assert_eq!(group(&world).master(), Some(2));
 }
@@ -318,7 +318,7 @@ fn a_pod_is_made_master_in_the_epoch_in_which_it_was_asked_and_never_later() {
     let steps = run(&mut world, &desired);
     assert_eq!(
         texts(&steps),
-        ["make a-broker-0-2 master: somebody asked for it"]
+        ["make a-broker-0-2 master: a user requested it"]
     );
     // Mastership moves on by itself: the word counts no more, though it still stands there.
     let seen = world.observed.groups[&0].clone();
@@ -745,6 +745,6 @@ fn no_controller_goes_while_those_that_stay_are_too_few() {
     assert!(
         plan.waits
             .iter()
-            .any(|wait| wait.reason.contains("1 of 2 controllers that stay"))
+            .any(|wait| wait.reason.contains("1 of the 2 remaining controllers"))
     );
 }

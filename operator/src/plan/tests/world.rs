@@ -359,7 +359,7 @@ impl World {
                 if pod.revision.is_some() && pod.revision == self.bad_template {
                     pod.stuck = Some(Stuck {
                         reason: StuckReason::CrashLoop,
-                        message: "its container ended with 1".to_owned(),
+                        message: "its container exited with code 1".to_owned(),
                     });
                 } else {
                     pod.stuck = None;

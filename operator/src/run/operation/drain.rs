@@ -21,12 +21,14 @@ pub(super) async fn work(
     let at = ObjectRef::new(group).within(&namespace);
     let found = context.stores.groups.get(&at);
     let Some(found) = found.as_ref().and_then(|found| found.0.as_ref().ok()) else {
-        let text = format!("there is no BrokerGroup {group}");
+        let text = format!("BrokerGroup {group} does not exist");
         return Ok(Standing::Failed(ConditionReason::InvalidSpec, text));
     };
     if !found.annotations().contains_key(ANNOTATION_CORDON) {
         mark(context, &namespace, group, Some("true")).await?;
-        return Ok(Standing::Running("asked to take no more sends".to_owned()));
+        return Ok(Standing::Running(
+            "requested that the group stop accepting sends".to_owned(),
+        ));
     }
     let drain = found.status.as_ref().and_then(|s| s.drain.as_ref());
     Ok(standing(&found.spec.broker_name, drain))
@@ -56,14 +58,16 @@ fn standing(broker: &str, drain: Option<&DrainStatus>) -> Standing {
     let left = drain.filter(|drain| drain.phase >= DrainPhase::Draining);
     match left.and_then(|drain| drain.remaining_messages) {
         None => Standing::Running(format!(
-            "{broker} is being closed for sends, which producers learn with their next route"
+            "{broker} is being closed for sends; producers will notice at their next route \
+                 refresh"
         )),
         Some(0) => Standing::Succeeded(format!(
-            "{broker} is empty; it takes no sends until `kubectl rmq uncordon`"
+            "{broker} is drained; it accepts no sends until you run `kubectl rmq uncordon`"
         )),
         Some(left) => {
             let slowest = drain.and_then(|drain| drain.slowest_group.as_ref());
-            let most = slowest.map_or_else(String::new, |group| format!(", most by {group}"));
+            let most =
+                slowest.map_or_else(String::new, |group| format!(", most of them by {group}"));
             Standing::Running(format!("{left} messages are not consumed{most}"))
         }
     }
@@ -91,7 +95,9 @@ mod tests {
             assert!(matches!(&open, Standing::Running(text) if text.contains("being closed")));
         }
         let busy = of(drain(DrainPhase::Draining, Some(40)));
-        assert!(matches!(&busy, Standing::Running(text) if text.contains("most by billing")));
+        assert!(
+            matches!(&busy, Standing::Running(text) if text.contains("most of them by billing"))
+        );
         let done = of(drain(DrainPhase::Draining, Some(0)));
         assert!(matches!(done, Standing::Succeeded(_)));
     }

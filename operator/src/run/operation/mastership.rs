@@ -33,7 +33,7 @@ pub(super) async fn work(
         .get(&ObjectRef::new(group).within(&namespace));
     let status = found.and_then(|found| found.0.as_ref().ok()?.status.clone());
     let Some(status) = status else {
-        let text = format!("there is no BrokerGroup {group}");
+        let text = format!("BrokerGroup {group} does not exist");
         return Ok(Standing::Failed(ConditionReason::InvalidSpec, text));
     };
     let before = operation.status.clone().unwrap_or_default();
@@ -56,7 +56,7 @@ pub(super) async fn work(
         .pods
         .get(&ObjectRef::new(&pod).within(&namespace));
     let Some(there) = there else {
-        return Ok(Standing::Running(format!("pod {pod} is away")));
+        return Ok(Standing::Running(format!("pod {pod} is unavailable")));
     };
     let value = epoch.to_string();
     if there.annotations().get(key) != Some(&value) {
@@ -81,7 +81,7 @@ fn next(operation: &Operation, chosen: Option<(&str, i64)>, group: &BrokerGroupS
     // What only a forced election decides.
     let undecided = forced && (group.waiting.is_some() || !group.diverged.is_empty());
     if group.epoch == 0 && !undecided && chosen.is_none() {
-        let text = "no controller has made anybody master of the group".to_owned();
+        let text = "the controllers have not elected a master for the group".to_owned();
         return Next::Is(Standing::Failed(ConditionReason::NeedsController, text));
     }
     let master = group.current_master.as_ref().map(|master| &master.pod);
@@ -93,12 +93,12 @@ fn next(operation: &Operation, chosen: Option<(&str, i64)>, group: &BrokerGroupS
         let wanted = operation.spec.pod.clone().or_else(|| fittest(group));
         return Next::Is(match wanted {
             Some(pod) if Some(&pod) == master && group.writable && !undecided => {
-                Standing::Succeeded(format!("pod {pod} is master already"))
+                Standing::Succeeded(format!("pod {pod} is already master"))
             }
             Some(pod) if forced && group.writable && is_bystander(group, &pod) => {
                 let text = format!(
-                    "the group takes sends, and pod {pod} is neither its master nor diverged: a Switchover \
-                     moves the master without a loss"
+                    "the group accepts sends, and pod {pod} is neither its master nor \
+                         diverged: use a Switchover, which changes the master without data loss"
                 );
                 Standing::Failed(ConditionReason::InvalidSpec, text)
             }
@@ -122,10 +122,10 @@ fn next(operation: &Operation, chosen: Option<(&str, i64)>, group: &BrokerGroupS
         Some(master) if master == pod => {
             Standing::Succeeded(format!("pod {pod} is master in epoch {now}"))
         }
-        None => Standing::Running(format!("nobody is master in epoch {now} yet")),
+        None => Standing::Running(format!("no master has been elected in epoch {now} yet")),
         Some(_) => Standing::Failed(
             ConditionReason::NameConflict,
-            format!("somebody else became master meanwhile, in epoch {now}"),
+            format!("another member became master in the meantime, in epoch {now}"),
         ),
     })
 }
@@ -149,8 +149,8 @@ fn fittest(group: &BrokerGroupStatus) -> Option<String> {
 
 fn why(pod: &str, group: &BrokerGroupStatus) -> String {
     match &group.transition {
-        Some(transition) => format!("pod {pod} shall be master: {}", transition.reason),
-        None => format!("pod {pod} shall be master"),
+        Some(transition) => format!("making pod {pod} master: {}", transition.reason),
+        None => format!("making pod {pod} master"),
     }
 }
 

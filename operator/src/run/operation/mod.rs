@@ -73,15 +73,15 @@ impl Reconcile for Operation {
         let late = passed(now, started) > self.spec.timeout.get();
         let standing = if late {
             withdraw(self, context).await?;
-            let last = status.message.as_deref().unwrap_or("it was not begun");
-            let text = format!("not done within {}: {last}", self.spec.timeout);
+            let last = status.message.as_deref().unwrap_or("it never started");
+            let text = format!("not finished within {}: {last}", self.spec.timeout);
             Standing::Failed(ConditionReason::NotReady, text)
         } else {
             match broker_object::cluster_of(context, self, &self.spec.cluster) {
                 Some(cluster) => work(self, context, &cluster, started).await?,
                 None => Standing::Failed(
                     ConditionReason::ClusterNotFound,
-                    format!("there is no RocketMQCluster {}", self.spec.cluster),
+                    format!("RocketMQCluster {} does not exist", self.spec.cluster),
                 ),
             }
         };
@@ -227,10 +227,10 @@ async fn restart(
                 &patch,
             )
             .await?;
-        return Ok(Standing::Running("asked for a restart in order".to_owned()));
+        return Ok(Standing::Running("requested a rolling restart".to_owned()));
     }
     if cluster.annotations().get(ANNOTATION_RESTART) != Some(&token) {
-        let text = "another restart was asked for in between".to_owned();
+        let text = "another restart was requested in the meantime".to_owned();
         return Ok(Standing::Failed(ConditionReason::NameConflict, text));
     }
     let name = cluster.name_any();
@@ -306,7 +306,7 @@ fn told(
             OperationPhase::Running,
             false,
             ConditionReason::Provisioning,
-            format!("pod {pod} shall be master"),
+            format!("making pod {pod} master"),
         ),
         Standing::Running(text) | Standing::Replacing { text, .. } => (
             OperationPhase::Running,

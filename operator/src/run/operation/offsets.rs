@@ -19,10 +19,10 @@ pub(super) async fn work(
 ) -> Standing {
     let status = operation.status.clone().unwrap_or_default();
     if status.started_at.is_none() {
-        return Standing::Running("begun".to_owned());
+        return Standing::Running("started".to_owned());
     }
     let Some((group, topic, to)) = meant(&operation.spec) else {
-        let text = "consumerGroup, topic and to are not names and a place".to_owned();
+        let text = "spec.consumerGroup, spec.topic or spec.to is missing or invalid".to_owned();
         return Standing::Failed(ConditionReason::InvalidSpec, text);
     };
     let addresses = Names::of(cluster).name_server_addresses();
@@ -47,7 +47,7 @@ pub(super) async fn work(
     }
     let text = if failed.is_empty() {
         let groups = applied.len();
-        format!("{group} goes on elsewhere in {topic} on {groups} broker groups")
+        format!("reset the offsets of {group} for {topic} on {groups} broker groups")
     } else {
         failed.join("; ")
     };

@@ -31,12 +31,14 @@ pub(super) async fn work(
         .collect();
     statuses.retain(|status| status.drain.is_none());
     if statuses.iter().all(|status| status.epoch == 0) {
-        let text = "no controller rules a group of this cluster".to_owned();
+        let text = "no group of this cluster is managed by a controller".to_owned();
         return Ok(Standing::Failed(ConditionReason::NeedsController, text));
     }
     if let Some(busy) = statuses.iter().find(|status| !status.writable) {
         let why = busy.unwritable_reason.as_deref().unwrap_or_default();
-        return Ok(Standing::Running(format!("a group takes no sends: {why}")));
+        return Ok(Standing::Running(format!(
+            "a group does not accept sends: {why}"
+        )));
     }
     let Some((pod, epoch)) = next(&statuses, is_fit) else {
         let learners = cluster.spec.brokers.learners_per_group.max(0);
@@ -60,7 +62,7 @@ pub(super) async fn work(
     if there.is_some_and(|there| there.annotations().get(word) != Some(&value)) {
         annotate(context, &namespace, (Kind::Pod, &pod), (word, Some(&value))).await?;
     }
-    Ok(Standing::Running(format!("pod {pod} shall be master")))
+    Ok(Standing::Running(format!("making pod {pod} master")))
 }
 
 /// Masters by node; nodes with members and without a master too.
@@ -96,7 +98,7 @@ fn awaited(groups: &[BrokerGroupStatus], candidates: i32) -> Option<String> {
         counts(&member) && !member.in_sync && member.role != MemberRole::Fenced
     };
     let (pod, _) = next(groups, comes)?;
-    Some(format!("pod {pod} would take a master and is not in sync"))
+    Some(format!("pod {pod} should become master but is not in sync"))
 }
 
 /// The pod among those that fit that is to be master next, and the epoch that this ends.

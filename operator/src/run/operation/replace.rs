@@ -32,7 +32,7 @@ pub(super) async fn work(
         if let Some(why) = obstacle(operation, &name, group.as_ref()) {
             return Ok(Standing::Failed(ConditionReason::InvalidSpec, why));
         }
-        let text = format!("pod {name} shall have a new disk");
+        let text = format!("pod {name} will get a new volume");
         return Ok(Standing::Replacing { disk: has, text });
     };
     let at = ObjectRef::new(&name).within(&namespace);
@@ -53,12 +53,12 @@ pub(super) async fn work(
         _ => {}
     }
     let text = match (&pod, next) {
-        (_, Next::Done) => return Ok(Standing::Succeeded(format!("pod {name} has a new disk"))),
-        (None, _) => format!("pod {name} is away"),
-        (Some(_), _) if meant != has => format!("pod {name} starts with a new disk"),
+        (_, Next::Done) => return Ok(Standing::Succeeded(format!("pod {name} has a new volume"))),
+        (None, _) => format!("pod {name} is unavailable"),
+        (Some(_), _) if meant != has => format!("pod {name} is starting with a new volume"),
         (Some(_), _) => match group.as_ref().and_then(held_by) {
-            Some(why) => format!("asked for a new disk of pod {name}: {why}"),
-            None => format!("asked for a new disk of pod {name}"),
+            Some(why) => format!("requested a new volume for pod {name}: {why}"),
+            None => format!("requested a new volume for pod {name}"),
         },
     };
     Ok(Standing::Replacing { disk: meant, text })
@@ -92,22 +92,23 @@ fn group_of(context: &Context, namespace: &str, pod: &str) -> Option<BrokerGroup
 fn obstacle(operation: &Operation, pod: &str, group: Option<&BrokerGroup>) -> Option<String> {
     let spec = &operation.spec;
     let Some(group) = group.filter(|group| group.spec.cluster == spec.cluster) else {
-        return Some(format!("{pod} is no pod of a broker of {}", spec.cluster));
+        return Some(format!("{pod} is not a broker pod of {}", spec.cluster));
     };
     let ordinal = crate::run::observe::ordinal_of(pod);
     let mut diverged = group.status.iter().flat_map(|status| &status.diverged);
     if diverged.any(|one| Some(*one) == ordinal) && !spec.acknowledge_data_loss {
         return Some(format!(
-            "pod {pod} has diverged and holds the only copy of confirmed messages: a ForceElect operation \
-             saves them; acknowledgeDataLoss: true gives them up"
+            "pod {pod} has diverged and holds the only copy of confirmed messages: use a \
+                 ForceElect operation to save them, or set acknowledgeDataLoss: true to discard \
+                 them"
         ));
     }
     let mut members = group.status.iter().flat_map(|status| &status.members);
     let spared = members.any(|member| member.pod != pod && member.in_sync);
     (!spared && !spec.acknowledge_data_loss).then(|| {
         format!(
-            "no other member of {} has everything: pod {pod} may have the only copy of messages, which \
-             only acknowledgeDataLoss: true gives up",
+            "no other member of {} has all messages, so pod {pod} may hold the only copy of \
+                 some: set acknowledgeDataLoss: true to discard them",
             group.spec.broker_name
         )
     })

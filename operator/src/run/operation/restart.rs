@@ -26,12 +26,12 @@ pub(super) async fn work(
     let begun = operation.status.as_ref();
     if begun.is_none_or(|status| status.started_at.is_none()) {
         // The time from which on pods count as new is written down first.
-        return Ok(Standing::Running("begun".to_owned()));
+        return Ok(Standing::Running("started".to_owned()));
     }
     let namespace = operation.namespace().unwrap_or_default();
     let pods = meant(operation, context);
     if pods.is_empty() {
-        let text = "no pod is there that it could mean".to_owned();
+        let text = "no pod matches this operation".to_owned();
         return Ok(Standing::Running(text));
     }
     let mut left = Vec::new();
@@ -51,8 +51,8 @@ pub(super) async fn work(
     let (done, all) = (pods.len() - left.len(), pods.len().max(made));
     let text = format!("{done}/{all} pods restarted and ready");
     Ok(match left.first() {
-        Some(next) => Standing::Running(format!("{text}; {next} is left")),
-        None if done < all => Standing::Running(format!("{text}; the others are away")),
+        Some(next) => Standing::Running(format!("{text}; waiting for {next}")),
+        None if done < all => Standing::Running(format!("{text}; the others are missing")),
         None => Standing::Succeeded(text),
     })
 }

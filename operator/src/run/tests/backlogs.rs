@@ -62,7 +62,10 @@ async fn no_group_is_called_drained_while_another_cannot_say_who_reads_there() {
     let status = scene.world.objects[&pod]["status"].clone();
     scene.world.put(&pod, json!({"status": {"podIP": null}}));
     let why = kept(&mut scene).await["transition"]["reason"].to_string();
-    assert!(why.contains("broker-0 does not say who reads"), "{why}");
+    assert!(
+        why.contains("cannot list the consumer groups of the topics on broker-0"),
+        "{why}"
+    );
     scene.world.put(&pod, json!({"status": status}));
     assert_goes(&mut scene).await;
 }
@@ -153,7 +156,7 @@ async fn a_name_that_another_cluster_has_at_the_name_servers_is_neither_taken_no
     assert_eq!(scene.starts(), [1, 0]);
     let status = scene.status().to_string();
     assert!(
-        status.contains("cluster host has a group broker-1"),
+        status.contains("cluster host already has a group broker-1"),
         "{status}"
     );
     scene.world.edit(&json!({"brokers": {"groups": 1}}));

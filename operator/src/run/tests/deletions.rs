@@ -52,7 +52,7 @@ async fn a_deletion_waits_for_a_group_that_is_down_and_names_it_unless_that_one_
             let object = deleted(world.clone(), kind).await;
             assert_ne!(object["metadata"]["finalizers"], json!([]), "{kind}");
             let told = object["status"]["conditions"].to_string();
-            assert!(told.contains("does not know broker-1"), "{told}");
+            assert!(told.contains("has no registration for broker-1"), "{told}");
         }
         let object = deleted(drained.clone(), kind).await;
         assert_eq!(object["metadata"]["finalizers"], json!([]), "{object}");

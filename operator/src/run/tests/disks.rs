@@ -46,5 +46,5 @@ async fn a_full_disk_whose_class_cannot_grow_it_is_not_asked_to() {
     let claim = &scene.world.objects[&path(Kind::PersistentVolumeClaim, "data-shop-broker-0-0")];
     assert_eq!(claim.pointer(SIZE).unwrap(), "1Gi");
     let why = scene.group_status(0)["transition"]["reason"].to_string();
-    assert!(why.contains("cannot grow it"), "{why}");
+    assert!(why.contains("does not allow expansion"), "{why}");
 }

@@ -34,6 +34,9 @@ async fn a_version_that_cannot_follow_the_one_that_runs_is_told_instead_of_a_pla
     world.put(&path(Kind::Pod, "shop-broker-0-0"), pod);
     let found = foretold(&mut world).await;
     let why = found.held.as_deref().unwrap_or_default();
-    assert!(why.contains("0.1.0 is older than 0.2.0"), "{found:?}");
+    assert!(
+        why.contains("0.1.0 is older than the running version 0.2.0"),
+        "{found:?}"
+    );
     assert!(found.changes.is_empty(), "{found:?}");
 }

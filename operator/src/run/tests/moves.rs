@@ -156,7 +156,7 @@ async fn a_topic_stays_open_while_no_group_that_it_is_meant_for_takes_sends() {
     let closed = json!({"status": {"writable": false}});
     let group = path(Kind::BrokerGroup, "shop-broker-1");
     scene.world.put(&group, closed);
-    assert_waits(&status(&mut scene).await, "take no sends yet");
+    assert_waits(&status(&mut scene).await, "do not accept sends yet");
     assert_eq!(scene.brokers[0].orders.changes, Vec::<String>::new());
 }
 
@@ -180,7 +180,10 @@ async fn a_topic_is_not_opened_and_its_time_not_forgotten_while_its_readers_are_
     let garbled = (code::QUERY_TOPIC_CONSUME_BY_WHO, "?".to_owned());
     scene.brokers[0].says.extend([garbled.clone()]);
     place(&mut scene, &json!({"groups": [1]}));
-    assert_waits(&status(&mut scene).await, "broker-0 does not say who reads");
+    assert_waits(
+        &status(&mut scene).await,
+        "cannot list the topic's consumer groups on broker-0",
+    );
     assert_eq!(scene.brokers[1].orders, Orders::default());
     scene.brokers[0].says = says;
     scene.look_at_topic().await;
@@ -214,7 +217,10 @@ async fn the_last_group_of_a_topic_is_not_closed_until_the_topic_names_another()
     scene.settle().await;
     assert!(scene.brokers[1].takes_sends());
     let told = scene.status().to_string();
-    assert!(told.contains("Topic second is on no group that"), "{told}");
+    assert!(
+        told.contains("Topic second is not on any remaining"),
+        "{told}"
+    );
     place(&mut scene, &json!({"groups": [0]}));
     scene.settle().await;
     assert!(!scene.brokers[1].runs);

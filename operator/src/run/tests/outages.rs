@@ -239,7 +239,7 @@ async fn an_operator_of_two_namespaces_is_ready_once_it_has_read_both() {
         while server.writes().is_empty() {
             sleep(Duration::from_millis(100)).await;
         }
-        assert!(probe.ready().unwrap_err().contains("reads"));
+        assert!(probe.ready().unwrap_err().contains("still loading"));
         server.refuse(None);
         while probe.ready().is_err() {
             sleep(Duration::from_millis(100)).await;

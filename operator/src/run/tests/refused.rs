@@ -27,5 +27,8 @@ async fn a_pod_that_kubernetes_does_not_make_is_told_in_its_words_and_then_the_s
         (&json!("True"), &json!("PodRefused"))
     );
     let message = degraded["message"].as_str().unwrap();
-    assert_eq!(message, format!("pods of broker-0 are not made: {why}"));
+    assert_eq!(
+        message,
+        format!("pods of broker-0 cannot be created: {why}")
+    );
 }

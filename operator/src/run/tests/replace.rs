@@ -64,7 +64,11 @@ async fn a_disk_is_written_down_before_it_is_asked_for_and_none_is_replaced_twic
     assert!(!asks(&mut world).await);
     world.objects.remove(&path(Kind::Pod, POD));
     assert!(!asks(&mut world).await);
-    assert!(told(&world).1.ends_with("is away"), "{:?}", told(&world));
+    assert!(
+        told(&world).1.ends_with("is unavailable"),
+        "{:?}",
+        told(&world)
+    );
     put_disk(&mut world, "c2");
     put_pod(&mut world, "p2", false);
     assert!(!asks(&mut world).await);
@@ -120,5 +124,5 @@ async fn a_pod_that_is_no_brokers_is_refused_at_once() {
     assert!(!asks(&mut world).await);
     let (phase, message) = told(&world);
     assert_eq!(phase, "Failed");
-    assert!(message.contains("no pod of a broker"), "{message}");
+    assert!(message.contains("not a broker pod"), "{message}");
 }

@@ -37,10 +37,14 @@ pub(super) enum Wait {
 impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Consumers { group } => write!(f, "{group} has not consumed everything"),
-            Self::Retention => f.write_str("no consumer group reads it: its messages must expire"),
+            Self::Consumers { group } => write!(f, "{group} has not consumed all messages"),
+            Self::Retention => {
+                f.write_str("no consumer group reads the topic, so its messages must expire first")
+            }
             Self::Producers => f.write_str("producers may still have the old route"),
-            Self::DelayedMessages => f.write_str("delayed messages may still be for it"),
+            Self::DelayedMessages => {
+                f.write_str("delayed messages for the topic may still be pending")
+            }
         }
     }
 }

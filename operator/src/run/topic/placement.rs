@@ -93,7 +93,7 @@ impl Placement<'_> {
                 }
                 Err(reason) => Some(reason),
             };
-            let left = left.map(|why| format!("{broker} is to be left: {why}"));
+            let left = left.map(|why| format!("the topic is leaving {broker}: {why}"));
             outcome.pending.extend(left);
             leaving.extend(told);
         }
@@ -120,7 +120,12 @@ impl Placement<'_> {
         };
         match asked {
             Some(groups) => readers.groups.extend(groups),
-            None => readers.doubt = Some(format!("{} does not say who reads it", place.broker)),
+            None => {
+                readers.doubt = Some(format!(
+                    "cannot list the topic's consumer groups on {}",
+                    place.broker
+                ))
+            }
         }
     }
 
@@ -227,10 +232,10 @@ impl Placement<'_> {
             *told = None;
         }
         if self.topic.spec.managed == ManagedMode::AdoptOnly {
-            return waits("it has the topic (managed: AdoptOnly)");
+            return waits("the group still has the topic (managed: AdoptOnly)");
         }
         if !may_close {
-            return waits("the groups that are meant take no sends yet");
+            return waits("the target groups do not accept sends yet");
         }
         let closed = self.topic.spec.permission.bits() & !PERM_WRITE;
         if config.perm != closed {
@@ -252,7 +257,11 @@ impl Placement<'_> {
         let wait = remains.wait(self.quiet_period);
         if wait.is_none() && self.topic.spec.deletion_policy == ObjectDeletionPolicy::Delete {
             self.admin.delete_topic_of(&address, self.name).await?;
-            tracing::info!(topic = self.name.as_str(), broker, "has left");
+            tracing::info!(
+                topic = self.name.as_str(),
+                broker,
+                "deleted the topic from a group that it has left"
+            );
             *told = None;
         }
         Ok(wait.map(|wait| wait.to_string()))

@@ -146,7 +146,7 @@ fn a_cluster_stays_available_while_its_controllers_are_away() {
     assert!(says(&status, T::Available, "True", R::WritesServed));
     let message = &condition(&status, T::Ready).message;
     assert!(
-        message.contains("1 of 1 groups still take sends"),
+        message.contains("1 of 1 groups still accept sends"),
         "{message}"
     );
 }

@@ -52,7 +52,7 @@ fn pods_that_kubernetes_does_not_make_are_told_with_its_reason() {
     let after = told(&world, &desired, &status);
     assert!(says(&after, T::Ready, "False", R::NotReady));
     let ready = &condition(&after, T::Ready).message;
-    assert_eq!(ready, "2 of 3 pods of broker-0 are there");
+    assert_eq!(ready, "2 of 3 pods of broker-0 exist");
     assert!(says(&after, T::Degraded, "False", R::AllHealthy));
     let group = world.observed.groups.get_mut(&0).unwrap();
     let set = group.set.as_mut().unwrap();
@@ -60,7 +60,7 @@ fn pods_that_kubernetes_does_not_make_are_told_with_its_reason() {
     let after = told(&world, &desired, &status);
     assert!(says(&after, T::Degraded, "True", R::PodRefused));
     let waits = after.waiting_on.clone().unwrap().reason;
-    assert_eq!(waits, "Kubernetes makes no pod: exceeded quota: few");
+    assert_eq!(waits, "Kubernetes cannot create a pod: exceeded quota: few");
     let notes = of_change(Some(&status), &after);
     let stuck = notes.iter().find(|n| n.reason == EventReason::PodStuck);
     assert!(stuck.unwrap().text.contains("exceeded quota"));
@@ -80,8 +80,8 @@ fn a_group_whose_master_has_no_room_takes_no_sends_and_says_why() {
     let after = told(&world, &desired, &status);
     assert!(says(&after, T::Ready, "False", R::GroupNotWritable));
     let ready = &condition(&after, T::Ready).message;
-    let why = "its master's disk is full, or a write to it failed";
-    assert_eq!(*ready, format!("broker-0 takes no sends: {why}"));
+    let why = "its master's volume is full, or a write to it failed";
+    assert_eq!(*ready, format!("broker-0 does not accept sends: {why}"));
     assert!(says(&after, T::Degraded, "True", R::DiskPressure));
 }
 
@@ -95,7 +95,7 @@ fn a_master_that_is_lost_is_told_until_another_one_leads_if_one_can() {
     let after = told(&world, &desired, &status);
     assert!(says(&after, T::Progressing, "True", R::FailingOver));
     let message = &condition(&after, T::Progressing).message;
-    assert_eq!(message, "broker-0 gets another master");
+    assert_eq!(message, "broker-0 is electing a new master");
     let group = world.observed.groups.get_mut(&0).unwrap();
     let sync = group.sync.as_mut().unwrap();
     sync.in_sync = sync.master.into_iter().collect();
@@ -131,7 +131,8 @@ fn a_disk_that_somebody_deleted_is_told_while_its_pod_has_it_the_only_copy_first
     let after = told(&world, &desired, &status);
     assert!(says(&after, T::Degraded, "True", R::VolumeDeleted));
     let message = &condition(&after, T::Degraded).message;
-    let begins = "the disk of a-broker-0-1 was deleted and goes as soon as the pod ends; ";
+    let begins =
+        "the PVC of a-broker-0-1 was deleted and will be removed as soon as the pod stops; ";
     assert!(message.starts_with(begins), "{message}");
     assert!(message.contains("ReplaceReplica"), "{message}");
     let notes = of_change(Some(&status), &after);

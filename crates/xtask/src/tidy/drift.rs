@@ -21,9 +21,9 @@ const BUILD: &[&str] = &[
     "program",
 ];
 
-/// Compares what charts have of `crds/`.
+/// Compares the files that are generated from `crds/` and from the charts' values.
 pub(super) fn charts() -> anyhow::Result<Vec<Finding>> {
-    let problem = format!("is not what crds/ says: run `{}`", charts::GENERATE);
+    let problem = format!("is out of date: run `{}`", charts::GENERATE);
     let stale = charts::stale()?.into_iter();
     Ok(stale
         .map(|path| Finding::new(&path, 0, problem.clone()))
@@ -40,7 +40,7 @@ pub(super) fn check() -> anyhow::Result<Vec<Finding>> {
     if committed == output.as_bytes() {
         return Ok(Vec::new());
     }
-    let problem = format!("is not what the types say: run `{GENERATE} --dir {CRDS}`");
+    let problem = format!("does not match the API types: run `{GENERATE} --dir {CRDS}`");
     Ok(vec![Finding::new(Path::new(CRDS), 0, problem)])
 }
 

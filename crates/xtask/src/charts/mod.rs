@@ -1,8 +1,12 @@
 //! What the charts have of the types of `operator/api`: the kinds, and the schema of the cluster
-//! chart's values.
+//! chart's values. Also writes and checks the reference pages of the kinds and of the charts' values.
 //!
-//! **Invariant:** both are functions of the files in `crds/` alone, so that a chart never knows
-//! another field than the API server.
+//! **Invariant:** the kinds and the schema are functions of the files in `crds/` alone, so that a
+//! chart never knows another field than the API server.
+
+mod crd_reference;
+mod table;
+mod values_reference;
 
 use crate::workspace::{root, say};
 use anyhow::Context as _;
@@ -13,6 +17,8 @@ use std::path::{Path, PathBuf};
 const KINDS: &str = "crds";
 const CHART_OF_KINDS: &str = "charts/operator-crds/files";
 const SCHEMA: &str = "charts/cluster/values.schema.json";
+const CRD_REFERENCE: &str = "docs/reference/crds.md";
+const VALUES_REFERENCE: &str = "docs/reference/chart-values.md";
 /// What writes the files that [`stale`] compares.
 pub(crate) const GENERATE: &str = "cargo xtask charts";
 
@@ -32,11 +38,22 @@ pub(crate) fn run() -> anyhow::Result<bool> {
     let mut text = serde_json::to_string_pretty(&sorted(&values_schema(&kinds)?))?;
     text.push('\n');
     std::fs::write(root().join(SCHEMA), text).context(SCHEMA)?;
+    for (path, text) in references(&kinds)? {
+        std::fs::write(root().join(path), text).context(path)?;
+    }
     say(&format!(
-        "{CHART_OF_KINDS}: {} kinds; {SCHEMA}",
+        "{CHART_OF_KINDS}: {} kinds; {SCHEMA}; {CRD_REFERENCE}; {VALUES_REFERENCE}",
         kinds.len()
     ));
     Ok(true)
+}
+
+/// The path and the text of each reference page.
+fn references(kinds: &BTreeMap<String, String>) -> anyhow::Result<[(&'static str, String); 2]> {
+    Ok([
+        (CRD_REFERENCE, crd_reference::page(kinds)?),
+        (VALUES_REFERENCE, values_reference::page()?),
+    ])
 }
 
 /// The generated files that are not what [`run`] would write.
@@ -59,6 +76,11 @@ pub(crate) fn stale() -> anyhow::Result<Vec<PathBuf>> {
     let committed: Value = serde_json::from_str(&committed).unwrap_or_default();
     if committed != values_schema(&kinds)? {
         found.push(PathBuf::from(SCHEMA));
+    }
+    for (path, text) in references(&kinds)? {
+        if !std::fs::read_to_string(root().join(path)).is_ok_and(|there| there == text) {
+            found.push(PathBuf::from(path));
+        }
     }
     Ok(found)
 }
@@ -241,6 +263,11 @@ fn sorted(value: &Value) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_committed_chart_files_and_reference_pages_are_up_to_date() {
+        assert_eq!(stale().unwrap(), Vec::<PathBuf>::new(), "run `{GENERATE}`");
+    }
 
     #[test]
     fn fields_that_are_not_named_are_errors_unless_the_kind_keeps_them() {

@@ -159,7 +159,8 @@ impl JavaServer {
         if let Some((_, address)) = &self.gateway {
             return Ok(address.clone());
         }
-        let (process, address) = start_gateway(&self.tools, self.folder.path(), &self.name_server)?;
+        let folder = self.folder.path();
+        let (process, address) = start_gateway(&self.tools, folder, &self.name_server, CLUSTER)?;
         self.gateway = Some((process, address.clone()));
         Ok(address)
     }
@@ -232,15 +233,16 @@ pub(crate) fn start_broker(
 }
 
 /// Starts a Java gateway before the brokers of a NameServer; answers it and its address.
-fn start_gateway(
+pub(crate) fn start_gateway(
     tools: &JavaTools,
     folder: &Path,
     name_server: &str,
+    cluster: &str,
 ) -> anyhow::Result<(Process, String)> {
     let conf = folder.join("rmq-proxy.json");
     let (port, remoting_port) = (ports::free()?, ports::free()?);
     let settings = serde_json::json!({
-        "rocketMQClusterName": CLUSTER,
+        "rocketMQClusterName": cluster,
         "namesrvAddr": name_server,
         "grpcServerPort": port,
         "remotingListenPort": remoting_port,

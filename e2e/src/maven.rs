@@ -18,7 +18,11 @@ pub(crate) fn classpath(project: &Path, options: &[&str]) -> anyhow::Result<Stri
     let _turn = await_turn().context("no lock for Maven")?;
     let target = project.join("target");
     let list = target.join(format!("jars{}.txt", options.concat()));
-    let sources = changed(&project.join("pom.xml"))?.max(changed(&project.join("src"))?);
+    let mut sources = changed(&project.join("pom.xml"))?;
+    // A project without sources only names jars.
+    if project.join("src").exists() {
+        sources = sources.max(changed(&project.join("src"))?);
+    }
     let is_fresh = changed(&list).is_ok_and(|built| built == sources);
     let is_whole = |jars: String| jars.trim().split(':').all(|jar| Path::new(jar).exists());
     if !is_fresh || !std::fs::read_to_string(&list).is_ok_and(is_whole) {

@@ -6,7 +6,7 @@
 
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
-use rmq_e2e::suite::{self, CampaignOptions, CostOptions, Outcome, Results, Suite};
+use rmq_e2e::suite::{self, CampaignOptions, CostOptions, GapsOptions, Outcome, Results, Suite};
 use rmq_e2e::{Against, CompareOptions, compare_java, send_command};
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -56,6 +56,11 @@ enum Command {
         #[arg(long)]
         only: Option<String>,
     },
+    /// Measure failed sends and gaps of official clients with default settings, on our servers and Java's
+    ///
+    /// The events are two switchovers, a rolling restart, a killed master and a killed replica. Measures
+    /// the same build as compare-java. Succeeds if ours lose nothing and keep order in every event.
+    CompareGaps(GapsOptions),
     /// Inject random faults into clusters of `rocketmq up`, and check that nothing is lost
     ///
     /// Kills, pauses, power cuts, damaged volumes, lost controllers and closed connections, under a
@@ -81,6 +86,7 @@ fn main() -> ExitCode {
         Command::Restart { socket, how } => send_command(&socket, &how).map(|()| true),
         Command::CompareJava(options) => compare_java(&options),
         Command::CompareFailover { only } => suite::compare_failover(only.as_deref()),
+        Command::CompareGaps(options) => suite::compare_gaps(&options),
         Command::Campaign(options) => suite::run_campaign(&options),
         Command::CompareCost(options) => suite::compare_cost(&options),
         Command::Run {

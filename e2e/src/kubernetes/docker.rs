@@ -91,7 +91,7 @@ fn answers() -> bool {
     docker(&["version", "--format", "{{.Server.Version}}"]).is_ok()
 }
 
-fn is_root() -> bool {
+pub(super) fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
 

@@ -5,14 +5,16 @@
 mod admin_java;
 mod clients;
 mod failover;
+mod first_run;
 mod go;
 mod junit;
 mod kill;
 mod popping;
 mod swap;
 
-pub(crate) use failover::Endurance;
+pub use failover::unnoticed::{GapsOptions, compare_gaps};
 pub use failover::{CampaignOptions, CostOptions, compare_cost, compare_failover, run_campaign};
+pub(crate) use failover::{Endurance, Said, unnoticed};
 
 use crate::target::Against;
 use serde::Serialize;
@@ -42,6 +44,8 @@ pub enum Suite {
     GoGrpc,
     /// The official Rust client of gRPC.
     RustGrpc,
+    /// The release archive and the client examples, against our server whatever `--against` says.
+    FirstRun,
     /// Store folders handed between the Java broker and ours.
     Swap,
     /// Our broker, killed at random moments under load.
@@ -52,6 +56,8 @@ pub enum Suite {
     FailoverNetwork,
     /// The official Java client while masters are killed, frozen and moved.
     FailoverJava,
+    /// Official clients with default settings through switchovers, kills and a rolling restart.
+    Unnoticed,
     /// Groups whose volumes are damaged and whose controllers are lost, and a short random campaign.
     Durability,
     /// A cluster of an earlier commit, rolled to this code under load.
@@ -165,11 +171,13 @@ pub fn run(
         Suite::NodeGrpc => clients::node_grpc(against, only, log)?,
         Suite::GoGrpc => clients::go_grpc(against, only, log)?,
         Suite::RustGrpc => clients::rust_grpc(against, only, log)?,
+        Suite::FirstRun => first_run::run(only),
         Suite::Swap => swap::run(against, only, log)?,
         Suite::Kill => kill::run(against, only, rounds)?,
         Suite::Failover => failover::run(against, only, rounds)?,
         Suite::FailoverNetwork => failover::run_network(against, only, rounds)?,
         Suite::FailoverJava => failover::run_java(against, only)?,
+        Suite::Unnoticed => unnoticed::run(against, only)?,
         Suite::Durability => failover::run_durability(against, only)?,
         Suite::Upgrade => failover::run_upgrade(against, only)?,
         Suite::Charts => crate::kubernetes::run_charts(only)?,

@@ -41,13 +41,32 @@ const PYTHON_GRPC: Step = Step::suite("Python client, gRPC", "python-grpc");
 const NODE_GRPC: Step = Step::suite("Node client, gRPC", "node-grpc");
 const GO_GRPC: Step = Step::suite("Go client, gRPC", "go-grpc");
 const RUST_GRPC: Step = Step::suite("Rust client, gRPC", "rust-grpc");
+const FIRST_RUN: Step = Step::suite("release archive and examples", "first-run");
 const SWAP: Step = Step::suite("store folders, Java and ours", "swap");
 const KILL: Step = Step::own_suite("kills under load", "kill");
+/// Makes a debug build use the code that replaces the calls of Linux on macOS.
+const PORTABLE: (&str, &str) = ("ROCKETMQ_TEST_PORTABLE", "1");
+const STORE_PORTABLE: Step = Step::tests(
+    "store, portable fallbacks",
+    &[
+        "test",
+        "--workspace",
+        "--no-fail-fast",
+        "--test=damage",
+        "--test=index",
+        "--test=power_cut",
+        "--test=recovery",
+        "--test=replicated",
+    ],
+)
+.with(&[PORTABLE])
+.in_turn(Turn::Together);
 const FAILOVER: Step = Step::own_suite("masters lost and moved", "failover").in_turn(Turn::Alone);
 const FAILOVER_NETWORK: Step =
     Step::own_suite("masters cut off", "failover-network").in_turn(Turn::Alone);
 const FAILOVER_JAVA: Step =
     Step::suite("Java client, masters lost", "failover-java").in_turn(Turn::Alone);
+const UNNOTICED: Step = Step::suite("default clients, failovers", "unnoticed");
 const DURABILITY: Step =
     Step::own_suite("volumes and controllers lost", "durability").in_turn(Turn::Alone);
 /// Builds an earlier commit, so it is not part of the usual run.
@@ -96,12 +115,15 @@ const COMMON: &[Step] = &[
     DURABILITY,
     FAILOVER_NETWORK,
     FAILOVER_JAVA,
+    UNNOTICED,
     SWAP,
     JAVA,
     GO,
     RUST_GRPC,
     JAVA_GRPC,
     KILL,
+    FIRST_RUN,
+    STORE_PORTABLE,
     PYTHON_GRPC,
     NODE_GRPC,
     ADMIN_JAVA,
@@ -129,6 +151,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
             GO_GRPC,
             RUST_GRPC,
             SWAP,
+            FIRST_RUN,
         ],
         "unit" => &[UNIT],
         "java" => &[PROGRAMS, JAVA, JAVA_BINARY],
@@ -143,9 +166,12 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
             GO_GRPC,
             RUST_GRPC,
         ],
+        "first-run" => &[PROGRAMS, FIRST_RUN],
+        "portable" => &[PROGRAMS, STORE_PORTABLE],
         "swap" => &[PROGRAMS, SWAP],
         "kill" => &[PROGRAMS, KILL],
         "failover" => &[PROGRAMS, FAILOVER, FAILOVER_NETWORK, FAILOVER_JAVA],
+        "unnoticed" => &[PROGRAMS, UNNOTICED],
         "durability" => &[PROGRAMS, DURABILITY],
         "upgrade" => &[PROGRAMS, UPGRADE],
         "simulation" => &[SIMULATION],
@@ -156,8 +182,8 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" if given_image() => &[PROGRAMS, KUBERNETES_SOAK],
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
-            "--only {other}: there are unit, simulation, kill, failover, durability, upgrade, java, mqadmin, admin-java, \
-             go, grpc, swap, clients, charts, kubernetes, kubernetes-soak and all"
+            "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, java, mqadmin, \
+             admin-java, go, grpc, swap, clients, first-run, portable, charts, kubernetes, kubernetes-soak and all"
         ),
     };
     Ok(steps.to_vec())
@@ -250,8 +276,10 @@ fn why_left_out(step: &Step, only: &str) -> Option<&'static str> {
 /// Installs what the steps need beside Rust, or says what is missing.
 fn provide(steps: &[Step]) -> anyhow::Result<()> {
     if steps.iter().any(Step::needs_other_languages) {
-        let others = steps.contains(&PYTHON_GRPC);
-        let go = steps.contains(&GO) || steps.contains(&GO_GRPC);
+        let others = steps.contains(&PYTHON_GRPC) || steps.contains(&FIRST_RUN);
+        let go = [GO, GO_GRPC, FIRST_RUN, UNNOTICED]
+            .iter()
+            .any(|step| steps.contains(step));
         needs::provide_clients(go, others)?;
     }
     if steps.contains(&FAILOVER_NETWORK) {

@@ -40,6 +40,7 @@ mod scale;
 mod stage;
 mod two;
 mod under_load;
+mod unnoticed;
 mod upgrade;
 
 use super::Found;
@@ -513,6 +514,11 @@ pub(super) const TOGETHER: &[Promise] = &[
 
 /// One at a time, at the end: Kubernetes takes a while to get over an API server that was away.
 pub(super) const LATE: &[Promise] = &[
+    promise(
+        &[],
+        "default clients notice no switchover, roll or drain, and lose nothing with a node",
+        unnoticed::check,
+    ),
     promise(
         &[7, 8, 9, 13, 47],
         "the official Java client loses nothing to masters that go while clocks differ",

@@ -11,7 +11,7 @@ use super::super::{Found, NotHere, operator, skew};
 use super::faults::without_api_server;
 use super::replicas::{FAILOVER, Group, SPEC};
 use crate::java::JavaTools;
-use crate::suite::Endurance;
+use crate::suite::{Endurance, Said};
 use anyhow::Context as _;
 use std::sync::LazyLock;
 use std::time::Instant;
@@ -19,11 +19,13 @@ use std::time::Instant;
 /// Compiled once: two runs of Maven in one folder would undo each other.
 static TOOLS: LazyLock<anyhow::Result<JavaTools>> = LazyLock::new(JavaTools::prepare);
 
-/// Every pod of every role gets another image.
+/// Every pod of every role gets another image, and no send fails.
 pub(super) fn new_image(kube: &KubeCluster) -> Found {
     tools(kube)?;
-    let group = Group::up_as(kube, "update", (&opened(SPEC, 30921), "2/2"))?;
-    endure(&group, || {
+    // A stopping broker forwards until clients have refreshed their routes, which needs the default grace period.
+    let spec = SPEC.replace(", terminationGracePeriod: 10s", "");
+    let group = Group::up_as(kube, "update", (&opened(&spec, 30921), "2/2"))?;
+    let (found, said) = observe(&group, || {
         let cluster = &group.cluster;
         kube.tag_image("next")?;
         let image = serde_json::json!({"repository": kube.image().0, "tag": "next"});
@@ -49,7 +51,9 @@ pub(super) fn new_image(kube: &KubeCluster) -> Found {
             );
         }
         Ok(format!("{} pods", pods.len()))
-    })
+    })?;
+    anyhow::ensure!(said.failed == 0, "{said}");
+    Ok(format!("({found}; {said})"))
 }
 
 /// The nodes' clocks are a minute apart: a master is moved, the next is killed, the third is cut off.
@@ -128,7 +132,7 @@ pub(super) fn opened(spec: &str, port: u16) -> String {
     spec.replace("brokers:", &listener)
 }
 
-fn tools(kube: &KubeCluster) -> anyhow::Result<&'static JavaTools> {
+pub(super) fn tools(kube: &KubeCluster) -> anyhow::Result<&'static JavaTools> {
     kube.own()?;
     let path = std::env::var_os("PATH").unwrap_or_default();
     let has_maven = std::env::split_paths(&path).any(|folder| folder.join("mvn").exists());
@@ -138,6 +142,12 @@ fn tools(kube: &KubeCluster) -> anyhow::Result<&'static JavaTools> {
 
 /// Lets `happen` happen under load to a cluster that is [`opened`].
 fn endure(group: &Group<'_>, happen: impl FnOnce() -> Found) -> Found {
+    let (found, said) = observe(group, happen)?;
+    Ok(format!("({found}; {said})"))
+}
+
+/// As [`endure`], and returns the client's counts.
+fn observe(group: &Group<'_>, happen: impl FnOnce() -> Found) -> anyhow::Result<(String, Said)> {
     let (cluster, kube) = (&group.cluster, group.cluster.kube);
     let (tools, topic) = (tools(kube)?, cluster.new_topic()?);
     let port = cluster.object()?["spec"]["listeners"][0]["port"].as_u64();
@@ -148,5 +158,5 @@ fn endure(group: &Group<'_>, happen: impl FnOnce() -> Found) -> Found {
     let folder = tempfile::tempdir().context("no temporary folder")?;
     let mut client = Endurance::start(tools, &name_server, &topic, folder.path())?;
     let found = happen()?;
-    Ok(format!("({found}; {})", client.finish()?))
+    Ok((found, client.finish()?))
 }

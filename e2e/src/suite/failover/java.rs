@@ -65,7 +65,7 @@ pub(in crate::suite) fn run(against: Against, only: Option<&str>) -> anyhow::Res
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Said {
     pub(crate) acknowledged: u64,
-    failed: u64,
+    pub(crate) failed: u64,
     pub(crate) repeated: u64,
     longest_send_millis: u64,
     missing: Vec<String>,

@@ -21,6 +21,7 @@ mod mqadmin;
 mod network;
 mod progress;
 mod times;
+pub(crate) mod unnoticed;
 mod verdict;
 mod wire;
 
@@ -32,8 +33,8 @@ use cases::Run;
 pub use compare::compare_failover;
 pub use durability::{CampaignOptions, CostOptions, compare_cost, run_campaign};
 pub(super) use durability::{run as run_durability, run_upgrade};
-pub(crate) use java::Endurance;
 pub(super) use java::run as run_java;
+pub(crate) use java::{Endurance, Said};
 pub(super) use network::run as run_network;
 
 const ROUNDS: u32 = 6;

@@ -4,7 +4,7 @@
 //! that could not be measured is an error, never a lead of the others.
 
 pub(super) mod figures;
-mod trio;
+pub(super) mod trio;
 
 use super::history::judge;
 use super::load::{Load, Shared};

@@ -9,6 +9,7 @@ use super::super::migration::start;
 use super::super::wire::{QUEUES, TOPIC, Wire};
 use crate::cluster::program;
 use crate::java::{self, JavaTools, broker_conf, path_text};
+use crate::poll::until_done;
 use crate::ports;
 use crate::process::{End, Process};
 use anyhow::Context as _;
@@ -23,13 +24,14 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 
 const GROUP: &str = "compared";
+const CLUSTER: &str = "Compared";
 const WHOLE: Duration = Duration::from_secs(90);
 
 /// Lines of `broker.conf`.
-pub(super) type Keys = &'static [(&'static str, &'static str)];
+pub(in super::super) type Keys = &'static [(&'static str, &'static str)];
 
 /// Everything that runs for one row of the table.
-pub(super) struct Trio {
+pub(in super::super) struct Trio {
     pub(super) runtime: Runtime,
     pub(super) admin: AdminClient,
     pub(super) wire: Wire,
@@ -55,7 +57,7 @@ impl Drop for Server {
 
 impl Trio {
     /// Starts Java's servers if there are tools, else ours, and creates the topic.
-    pub(super) fn start(java: Option<&JavaTools>, keys: Keys) -> anyhow::Result<Self> {
+    pub(in super::super) fn start(java: Option<&JavaTools>, keys: Keys) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir().context("no temporary folder")?;
         let name_server = name_server(java, folder.path())?;
         let controller = controller(java, folder.path())?;
@@ -91,7 +93,7 @@ impl Trio {
         let (conf, store) = (folder.join("broker.conf"), folder.join("broker"));
         let file = |name: &str| store.join(name).display().to_string();
         let mut settings = vec![
-            ("brokerClusterName", "Compared".to_owned()),
+            ("brokerClusterName", CLUSTER.to_owned()),
             ("brokerName", GROUP.to_owned()),
             ("brokerIP2", "127.0.0.1".to_owned()),
             ("namesrvAddr", self.name_server.address.clone()),
@@ -102,11 +104,52 @@ impl Trio {
         ];
         settings.extend(keys.iter().map(|(key, value)| (*key, (*value).to_owned())));
         std::fs::write(&conf, broker_conf(port, &store, &settings))?;
-        let process = match &self.java {
-            Some(tools) => java::start_broker(tools, &folder, &conf)?,
-            None => start(&folder, "broker", &address, &["-c", path_text(&conf)?])?,
-        };
+        let process = self.run_broker(&address)?;
         Ok(Server { process, address })
+    }
+
+    /// Starts the process of a broker whose folder has been prepared.
+    fn run_broker(&self, address: &str) -> anyhow::Result<Process> {
+        let port = address.rsplit(':').next().unwrap_or_default();
+        let folder = self.folder.path().join(port);
+        let conf = folder.join("broker.conf");
+        match &self.java {
+            Some(tools) => java::start_broker(tools, &folder, &conf),
+            None => start(&folder, "broker", address, &["-c", path_text(&conf)?]),
+        }
+    }
+
+    /// Ends a broker, calls `ended`, and starts the broker again on the same data.
+    pub(in super::super) fn restart(
+        &mut self,
+        address: &str,
+        how: End,
+        ended: impl FnOnce(),
+    ) -> anyhow::Result<()> {
+        let index = self.brokers.iter().position(|one| one.address == address);
+        let index = index.with_context(|| format!("{address} is not of this group"))?;
+        let mut broker = self.brokers.remove(index);
+        broker.process.end(how)?;
+        ended();
+        broker.process = self.run_broker(address)?;
+        self.brokers.insert(index, broker);
+        Ok(())
+    }
+
+    /// Starts Java's proxy; returns it and its gRPC address.
+    pub(in super::super) fn start_java_proxy(
+        &self,
+        tools: &JavaTools,
+    ) -> anyhow::Result<(Process, String)> {
+        java::start_gateway(tools, self.folder.path(), self.name_server(), CLUSTER)
+    }
+
+    pub(in super::super) fn name_server(&self) -> &str {
+        &self.name_server.address
+    }
+
+    pub(in super::super) fn members(&self) -> Vec<String> {
+        self.brokers.iter().map(|one| one.address.clone()).collect()
     }
 
     fn create_topic(&self) -> anyhow::Result<()> {
@@ -119,7 +162,7 @@ impl Trio {
         waited.with_context(|| format!("last seen: {last:?}"))
     }
 
-    fn verb(&self, arguments: &[&str]) -> anyhow::Result<()> {
+    pub(in super::super) fn verb(&self, arguments: &[&str]) -> anyhow::Result<()> {
         let output = Command::new(program()?)
             .args(["admin", "-n", &self.name_server.address])
             .args(arguments)
@@ -137,13 +180,13 @@ impl Trio {
     }
 
     /// The master's address, as the controller has it.
-    pub(super) fn master(&self) -> anyhow::Result<String> {
+    pub(in super::super) fn master(&self) -> anyhow::Result<String> {
         self.decided()?.master_address.context("no master")
     }
 
     /// Waits until all are in sync, clients find the master, and all know the topic: a Java replica
     /// asks for topics every ten seconds, and one that is elected before has none.
-    pub(super) fn await_whole(&self) -> anyhow::Result<()> {
+    pub(in super::super) fn await_whole(&self) -> anyhow::Result<()> {
         let topic = TopicName::parse(TOPIC)?;
         let knows = |broker: &Server| {
             let asking = self.admin.topic_config(&broker.address, &topic);
@@ -173,10 +216,20 @@ impl Trio {
             return self.verb(&["switchover", "--group", GROUP]);
         }
         let decided = self.decided()?;
-        let mut ids = decided.in_sync_replicas.iter().map(|one| one.broker_id);
-        let next = ids.find(|id| Some(*id) != decided.master_broker_id);
+        let mut members = decided.in_sync_replicas.iter();
+        let next = members.find(|one| Some(one.broker_id) != decided.master_broker_id);
+        self.elect(&next.context("no replica is in sync")?.broker_address)
+    }
+
+    /// Sends the request of `mqadmin electMaster` for a member, as soon as that member is in sync.
+    pub(in super::super) fn elect(&self, address: &str) -> anyhow::Result<()> {
+        let id = until_done(WHOLE, "the next master in sync", || {
+            let mut members = self.decided()?.in_sync_replicas.into_iter();
+            let next = members.find(|one| one.broker_address == address);
+            Ok(next.context("it is not in sync")?.broker_id)
+        })?;
         let wanted = Elect {
-            id: Some(next.context("no replica is in sync")?),
+            id: Some(id),
             expected_epoch: None,
             acknowledge_data_loss: false,
         };
@@ -186,7 +239,7 @@ impl Trio {
         Ok(())
     }
 
-    /// Signals the broker with this address; no child is reaped before the end, so its pid is its own.
+    /// Signals the broker with this address; a child is reaped only when it is replaced, so its pid is its own.
     pub(super) fn signal(&self, address: &str, signal: Signal) -> anyhow::Result<()> {
         let broker = self.brokers.iter().find(|one| one.address == address);
         let broker = broker.with_context(|| format!("{address} is not of this group"))?;

@@ -23,11 +23,23 @@ public final class Clients implements AutoCloseable {
     private static final int POLL_MS = 1_000;
 
     private final String namesrv;
+    private final boolean quickRoutes;
     private final List<Runnable> shutdowns = new ArrayList<>();
     private DefaultMQAdminExt admin;
 
+    /** Clients that refresh their routes every second, so that tests see a new or changed topic soon. */
     public Clients(String namesrv) {
+        this(namesrv, true);
+    }
+
+    private Clients(String namesrv, boolean quickRoutes) {
         this.namesrv = namesrv;
+        this.quickRoutes = quickRoutes;
+    }
+
+    /** Clients that refresh their routes at the default interval, for tests in which the master changes. */
+    public static Clients withDefaultRoutes(String namesrv) {
+        return new Clients(namesrv, false);
     }
 
     public String namesrv() {
@@ -98,7 +110,9 @@ public final class Clients implements AutoCloseable {
     private void configure(ClientConfig client) {
         client.setNamesrvAddr(namesrv);
         client.setInstanceName("e2e-" + ProcessHandle.current().pid() + "-" + NUMBER.incrementAndGet());
-        client.setPollNameServerInterval(POLL_MS);
+        if (quickRoutes) {
+            client.setPollNameServerInterval(POLL_MS);
+        }
         client.setMqClientApiTimeout(API_TIMEOUT_MS);
     }
 

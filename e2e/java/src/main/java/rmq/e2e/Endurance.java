@@ -39,7 +39,7 @@ final class Endurance {
 
     /** Prints one JSON line; 0 if nothing is missing. */
     int run(String namesrv, String topic, Path until) throws Exception {
-        try (Clients clients = new Clients(namesrv)) {
+        try (Clients clients = Clients.withDefaultRoutes(namesrv)) {
             DefaultMQPushConsumer consumer = clients.newPushConsumer("endurance-consumer");
             consumer.subscribe(topic, "*");
             consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {

@@ -1,0 +1,57 @@
+package rmq.e2e.grpc;
+
+import java.util.Map;
+import org.apache.rocketmq.client.apis.ClientConfiguration;
+import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
+import org.apache.rocketmq.client.apis.consumer.FilterExpression;
+import org.apache.rocketmq.client.apis.message.MessageBuilder;
+import org.apache.rocketmq.client.apis.producer.Producer;
+import rmq.e2e.steady.Journal;
+
+/**
+ * A steady load by the gRPC client with every setting at its default.
+ *
+ * <pre>GrpcLoad PROXY JOURNAL UNTIL TOPIC...</pre>
+ *
+ * A topic whose name ends in {@code -fifo} gets FIFO messages. A topic's consumer group has the same name.
+ */
+public final class GrpcLoad {
+    private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
+
+    private GrpcLoad() {
+    }
+
+    public static void main(String[] args) throws Exception {
+        ClientConfiguration configuration = ClientConfiguration.newBuilder().setEndpoints(args[0]).build();
+        Journal journal = new Journal(args[1], args[2]);
+        for (int i = 3; i < args.length; i++) {
+            start(configuration, journal, args[i]);
+        }
+        System.out.println("started");
+        journal.awaitEnd();
+    }
+
+    private static void start(ClientConfiguration configuration, Journal journal, String topic) throws Exception {
+        PROVIDER.newPushConsumerBuilder()
+            .setClientConfiguration(configuration)
+            .setConsumerGroup(topic)
+            .setSubscriptionExpressions(Map.of(topic, FilterExpression.SUB_ALL))
+            .setMessageListener(message -> {
+                byte[] body = new byte[message.getBody().remaining()];
+                message.getBody().duplicate().get(body);
+                // This client does not show a message's queue.
+                journal.consume(topic, 0, 0, body);
+                return ConsumeResult.SUCCESS;
+            })
+            .build();
+        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(configuration).setTopics(topic).build();
+        journal.produce(topic, (key, body) -> {
+            MessageBuilder message = PROVIDER.newMessageBuilder().setTopic(topic).setBody(body);
+            if (topic.endsWith("-fifo")) {
+                message.setMessageGroup("key-" + key);
+            }
+            producer.send(message.build());
+        });
+    }
+}

@@ -1,0 +1,1 @@
+../../../../../../../java/src/main/java/rmq/e2e/steady/Journal.java

@@ -198,7 +198,7 @@ impl Sender {
                 self.route = route;
             }
             Err(cause) => {
-                tracing::debug!(%cause, "cannot refresh the route; keeping the previous one")
+                tracing::debug!(%cause, "cannot refresh the route; keeping the previous one");
             }
         }
     }

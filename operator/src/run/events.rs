@@ -47,7 +47,7 @@ impl Events {
         match timeout(DEADLINE, self.recorder.publish(&event, about)).await {
             Ok(Ok(())) => tracing::info!(name, %reason, note, "event"),
             Ok(Err(error)) => {
-                tracing::warn!(name, %reason, note, %error, "cannot record the event")
+                tracing::warn!(name, %reason, note, %error, "cannot record the event");
             }
             Err(_) => tracing::warn!(name, %reason, note, "timed out recording the event"),
         }

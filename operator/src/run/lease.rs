@@ -174,7 +174,7 @@ impl Candidate {
         match timeout(PERIOD, given_back).await {
             Ok(Ok(())) => tracing::info!(lease = self.name, "released the lease"),
             Ok(Err(error)) => {
-                tracing::debug!(lease = self.name, %error, "cannot release the lease")
+                tracing::debug!(lease = self.name, %error, "cannot release the lease");
             }
             Err(_) => tracing::debug!(lease = self.name, "timed out releasing the lease"),
         }

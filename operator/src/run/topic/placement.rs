@@ -124,7 +124,7 @@ impl Placement<'_> {
                 readers.doubt = Some(format!(
                     "cannot list the topic's consumer groups on {}",
                     place.broker
-                ))
+                ));
             }
         }
     }

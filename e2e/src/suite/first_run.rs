@@ -33,21 +33,21 @@ const TESTS: [(&str, Test); 6] = [
         release_archive,
     ),
     ("the Python example receives what it sends", |scratch| {
-        exchange(scratch, python(scratch)?)
+        example(scratch, || python(scratch))
     }),
     ("the Java gRPC example receives what it sends", |scratch| {
-        exchange(scratch, java("java-grpc", scratch)?)
+        example(scratch, || java("java-grpc", scratch))
     }),
     (
         "the Java remoting example receives what it sends",
-        |scratch| exchange(scratch, java("java-remoting", scratch)?),
+        |scratch| example(scratch, || java("java-remoting", scratch)),
     ),
     (
         "with the fallbacks for macOS a replicated cluster keeps a message across a restart",
         portable_cluster,
     ),
     ("the Go example receives what it sends", |scratch| {
-        exchange(scratch, go(scratch)?)
+        example(scratch, || go(scratch))
     }),
 ];
 
@@ -210,6 +210,22 @@ fn python(scratch: &Path) -> anyhow::Result<Example> {
         command
     });
     Ok(Example { producer, consumer })
+}
+
+/// Tests an example. The clients' default timeout of three seconds includes loading their own code, which
+/// can take longer on a busy host. So a client that reports a timeout gets two more attempts.
+fn example(scratch: &Path, build: impl Fn() -> anyhow::Result<Example>) -> anyhow::Result<()> {
+    let timed_out = |error: &anyhow::Error| {
+        let text = format!("{error:#}").to_lowercase();
+        text.contains("timeout") || text.contains("deadline")
+    };
+    for _ in 0..2 {
+        match exchange(scratch, build()?) {
+            Err(error) if timed_out(&error) => eprintln!("trying again after: {error:#}"),
+            outcome => return outcome,
+        }
+    }
+    exchange(scratch, build()?)
 }
 
 /// Runs the producer and then the consumer, which must print the same message ids and bodies.

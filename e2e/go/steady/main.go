@@ -25,7 +25,7 @@ import (
 
 const (
 	keys = 8
-	pace = 25 * time.Millisecond
+	pace = 50 * time.Millisecond
 	// Long enough for two consumers that own one queue to be seen working at the same time.
 	work = 5 * time.Millisecond
 	// Ends a load whose runner has died.

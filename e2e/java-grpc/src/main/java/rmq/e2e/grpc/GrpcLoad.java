@@ -1,10 +1,12 @@
 package rmq.e2e.grpc;
 
 import java.util.Map;
+import java.util.concurrent.Callable;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
+import org.apache.rocketmq.client.apis.consumer.PushConsumerBuilder;
 import org.apache.rocketmq.client.apis.message.MessageBuilder;
 import org.apache.rocketmq.client.apis.producer.Producer;
 import rmq.e2e.steady.Journal;
@@ -18,6 +20,7 @@ import rmq.e2e.steady.Journal;
  */
 public final class GrpcLoad {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
+    private static final int START_ATTEMPTS = 5;
 
     private GrpcLoad() {
     }
@@ -33,7 +36,7 @@ public final class GrpcLoad {
     }
 
     private static void start(ClientConfiguration configuration, Journal journal, String topic) throws Exception {
-        PROVIDER.newPushConsumerBuilder()
+        PushConsumerBuilder consumer = PROVIDER.newPushConsumerBuilder()
             .setClientConfiguration(configuration)
             .setConsumerGroup(topic)
             .setSubscriptionExpressions(Map.of(topic, FilterExpression.SUB_ALL))
@@ -43,9 +46,9 @@ public final class GrpcLoad {
                 // This client does not show a message's queue.
                 journal.consume(topic, 0, 0, body);
                 return ConsumeResult.SUCCESS;
-            })
-            .build();
-        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(configuration).setTopics(topic).build();
+            });
+        retry(consumer::build);
+        Producer producer = retry(PROVIDER.newProducerBuilder().setClientConfiguration(configuration).setTopics(topic)::build);
         journal.produce(topic, (key, body) -> {
             MessageBuilder message = PROVIDER.newMessageBuilder().setTopic(topic).setBody(body);
             if (topic.endsWith("-fifo")) {
@@ -53,5 +56,18 @@ public final class GrpcLoad {
             }
             producer.send(message.build());
         });
+    }
+
+    /** On a busy host, a new JVM can need more than the default request timeout for its first TLS handshake. */
+    private static <T> T retry(Callable<T> start) throws Exception {
+        for (int attempt = 1; ; attempt++) {
+            try {
+                return start.call();
+            } catch (IllegalStateException e) {
+                if (attempt == START_ATTEMPTS) {
+                    throw e;
+                }
+            }
+        }
     }
 }

@@ -16,7 +16,7 @@ import java.util.concurrent.locks.LockSupport;
  */
 public final class Journal {
     private static final int KEYS = 8;
-    private static final Duration PACE = Duration.ofMillis(25);
+    private static final Duration PACE = Duration.ofMillis(50);
     /** Long enough for two consumers that own one queue to be seen working at the same time. */
     private static final Duration WORK = Duration.ofMillis(5);
     /** Ends a load whose runner has died. */

@@ -9,7 +9,6 @@ use super::super::migration::start;
 use super::super::wire::{QUEUES, TOPIC, Wire};
 use crate::cluster::program;
 use crate::java::{self, JavaTools, broker_conf, path_text};
-use crate::poll::until_done;
 use crate::ports;
 use crate::process::{End, Process};
 use anyhow::Context as _;
@@ -211,25 +210,15 @@ impl Trio {
     }
 
     /// Moves the master as each is meant to: `admin switchover`, or the request of `mqadmin electMaster`.
-    pub(super) fn switch_over(&self) -> anyhow::Result<()> {
+    pub(in super::super) fn switch_over(&self) -> anyhow::Result<()> {
         if self.java.is_none() {
             return self.verb(&["switchover", "--group", GROUP]);
         }
         let decided = self.decided()?;
-        let mut members = decided.in_sync_replicas.iter();
-        let next = members.find(|one| Some(one.broker_id) != decided.master_broker_id);
-        self.elect(&next.context("no replica is in sync")?.broker_address)
-    }
-
-    /// Sends the request of `mqadmin electMaster` for a member, as soon as that member is in sync.
-    pub(in super::super) fn elect(&self, address: &str) -> anyhow::Result<()> {
-        let id = until_done(WHOLE, "the next master in sync", || {
-            let mut members = self.decided()?.in_sync_replicas.into_iter();
-            let next = members.find(|one| one.broker_address == address);
-            Ok(next.context("it is not in sync")?.broker_id)
-        })?;
+        let mut ids = decided.in_sync_replicas.iter().map(|one| one.broker_id);
+        let next = ids.find(|id| Some(*id) != decided.master_broker_id);
         let wanted = Elect {
-            id: Some(id),
+            id: Some(next.context("no replica is in sync")?),
             expected_epoch: None,
             acknowledge_data_loss: false,
         };

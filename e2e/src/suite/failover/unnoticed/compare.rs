@@ -10,9 +10,13 @@ use super::figures::EventReport;
 use super::journal::now;
 use super::ours::{Ours, REPLICA_KILLED};
 use crate::java::JavaTools;
+use crate::poll::until_done;
 use crate::process::{End, Process};
 use serde::Serialize;
 use std::io::Write as _;
+use std::time::Duration;
+
+const IN_SYNC: Duration = Duration::from_secs(90);
 
 /// Options of `rmq-e2e compare-gaps`.
 #[derive(Debug, clap::Args)]
@@ -136,7 +140,7 @@ impl Java {
             network_of: None,
         })?;
         // A Java replica copies topics, groups and request modes from its master every ten seconds.
-        std::thread::park_timeout(std::time::Duration::from_secs(11));
+        std::thread::park_timeout(Duration::from_secs(11));
         trio.await_whole()?;
         load.await_flow()?;
         let java = Self {
@@ -156,8 +160,9 @@ impl Servers for Java {
         self.trio.master()
     }
 
-    fn switch_over(&mut self, to: &str) -> anyhow::Result<()> {
-        self.trio.elect(to)
+    /// Any replica in sync will do: a Java replica may stay out for good after a change of master.
+    fn switch_over(&mut self, _preferred: &str) -> anyhow::Result<()> {
+        until_done(IN_SYNC, "a switchover", || self.trio.switch_over())
     }
 
     fn restart(&mut self, member: &str, how: End) -> anyhow::Result<u64> {

@@ -5,13 +5,15 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bytes::BytesMut;
 use rmq_protocol::remoting::{Command, FLAG_RESPONSE, Serializer};
 
 use crate::outbound::{Outbound, Phase};
-use crate::pending::{Pending, Refused};
-use crate::{CallError, SendError};
+use crate::pending::{Pending, Refused, Ticket};
+use crate::{CallError, Outbox, SendError};
 
 /// Number of a connection, unique in this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -30,11 +32,28 @@ impl fmt::Display for ConnectionId {
     }
 }
 
+/// A call that was started; dropping it forgets the call.
+struct Started(Arc<Connection>, i32);
+
+impl Started {
+    fn peer(&self) -> String {
+        self.0.peer.to_string()
+    }
+}
+
+impl Drop for Started {
+    fn drop(&mut self) {
+        self.0.pending.forget(self.1);
+    }
+}
+
 /// An open (or just closed) connection.
 #[derive(Debug)]
 pub struct Connection {
     id: ConnectionId,
     peer: SocketAddr,
+    /// The client for which the peer speaks.
+    client: OnceLock<SocketAddr>,
     local: SocketAddr,
     serializer: Serializer,
     pub(crate) outbound: Outbound,
@@ -55,6 +74,7 @@ impl Connection {
         Self {
             id: ConnectionId::next(),
             peer,
+            client: OnceLock::new(),
             local,
             serializer,
             outbound,
@@ -70,10 +90,21 @@ impl Connection {
         self.id
     }
 
-    /// The other end.
+    /// The other end, or the client for which it speaks.
     #[must_use]
     pub fn peer_addr(&self) -> SocketAddr {
-        self.peer
+        self.client.get().copied().unwrap_or(self.peer)
+    }
+
+    /// Declares that the peer forwards the requests of `client`. False if it has named a client before.
+    pub fn stand_for(&self, client: SocketAddr) -> bool {
+        self.client.set(client).is_ok()
+    }
+
+    /// Whether the peer forwards a client's requests.
+    #[must_use]
+    pub fn stands_for_client(&self) -> bool {
+        self.client.get().is_some()
     }
 
     /// This end.
@@ -124,10 +155,43 @@ impl Connection {
         }
     }
 
-    pub(crate) async fn call_untimed(&self, mut cmd: Command) -> Result<Command, CallError> {
+    /// Like [`Self::call`], but the request is queued before this returns, so calls leave in the order in
+    /// which they were started.
+    pub fn start_call(
+        self: &Arc<Self>,
+        cmd: Command,
+        timeout: Duration,
+    ) -> Result<impl Future<Output = Result<Command, CallError>> + use<>, CallError> {
+        let code = cmd.code;
+        let (opaque, answer) = self.send_call(cmd)?.detach();
+        let started = Started(Arc::clone(self), opaque);
+        Ok(async move {
+            let outcome = tokio::time::timeout(timeout, answer).await;
+            let addr = || started.peer();
+            match outcome {
+                Ok(answer) => answer.map_err(|_| CallError::Closed { addr: addr(), code }),
+                Err(_) => Err(CallError::Timeout {
+                    addr: addr(),
+                    code,
+                    after: timeout,
+                }),
+            }
+        })
+    }
+
+    pub(crate) async fn call_untimed(&self, cmd: Command) -> Result<Command, CallError> {
+        let code = cmd.code;
+        let mut ticket = self.send_call(cmd)?;
+        (&mut ticket.answer).await.map_err(|_| CallError::Closed {
+            addr: self.peer.to_string(),
+            code,
+        })
+    }
+
+    fn send_call(&self, mut cmd: Command) -> Result<Ticket<'_>, CallError> {
         let addr = || self.peer.to_string();
         let code = cmd.code;
-        let mut ticket = self.pending.begin().map_err(|refused| match refused {
+        let ticket = self.pending.begin().map_err(|refused| match refused {
             Refused::Full => CallError::TooManyPending {
                 addr: addr(),
                 max: self.pending.max(),
@@ -148,10 +212,17 @@ impl Connection {
             code,
             source,
         })?;
-        drop(cmd);
-        (&mut ticket.answer)
-            .await
-            .map_err(|_| CallError::Closed { addr: addr(), code })
+        Ok(ticket)
+    }
+
+    /// Sends the replies that `serve` writes, for a request that is served away from its io thread.
+    pub fn reply_with(&self, serve: impl FnOnce(&mut Outbox)) -> Result<(), SendError> {
+        let mut out = Outbox::new(BytesMut::new(), self.serializer);
+        serve(&mut out);
+        match out.buffer() {
+            frames if frames.is_empty() => Ok(()),
+            frames => self.send_frame(frames),
+        }
     }
 
     /// Closes without waiting for what is still to be sent.

@@ -34,14 +34,25 @@ pub(crate) enum Refused {
 /// One waiting call; dropping it forgets the call.
 #[derive(Debug)]
 pub(crate) struct Ticket<'a> {
-    pending: &'a Pending,
+    entry: Entry<'a>,
     pub(crate) opaque: i32,
     pub(crate) answer: oneshot::Receiver<Command>,
 }
 
-impl Drop for Ticket<'_> {
+#[derive(Debug)]
+struct Entry<'a>(&'a Pending, i32);
+
+impl Drop for Entry<'_> {
     fn drop(&mut self) {
-        self.pending.lock().calls.remove(&self.opaque);
+        self.0.forget(self.1);
+    }
+}
+
+impl Ticket<'_> {
+    /// Leaves it to the caller to [`Pending::forget`] the call.
+    pub(crate) fn detach(self) -> (i32, oneshot::Receiver<Command>) {
+        std::mem::forget(self.entry);
+        (self.opaque, self.answer)
     }
 }
 
@@ -78,10 +89,15 @@ impl Pending {
         let (sender, answer) = oneshot::channel();
         state.calls.insert(opaque, sender);
         Ok(Ticket {
-            pending: self,
+            entry: Entry(self, opaque),
             opaque,
             answer,
         })
+    }
+
+    /// Nobody waits for the answer to this call any more.
+    pub(crate) fn forget(&self, opaque: i32) {
+        self.lock().calls.remove(&opaque);
     }
 
     /// True if a call waits under this opaque.

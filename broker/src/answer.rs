@@ -47,6 +47,14 @@ impl Failure {
         }
     }
 
+    /// Code 14, on which clients try another broker.
+    pub(crate) fn stopping() -> Self {
+        Self::new(
+            response_code::SERVICE_NOT_AVAILABLE,
+            "the broker is shutting down; retry on another broker",
+        )
+    }
+
     /// Code 1.
     pub(crate) fn system(remark: impl Into<String>) -> Self {
         Self::new(response_code::SYSTEM_ERROR, remark)

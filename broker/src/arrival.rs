@@ -273,6 +273,7 @@ fn answer_stored(core: &Core, groups: Vec<ParkedGroup>, code: i32) {
                 }
             }
             Replies::Change {
+                code: request,
                 conn,
                 opaque,
                 frame,
@@ -282,19 +283,22 @@ fn answer_stored(core: &Core, groups: Vec<ParkedGroup>, code: i32) {
                     pop::durable(core, core.kept_offset());
                     conn.send_frame(frame)
                 } else {
-                    let failure = Failure::new(
-                        code,
-                        "timed out waiting for flush or replication; the old or the new \
-                         invisible time may apply",
-                    );
+                    let failure = Failure::new(code, not_confirmed(*request));
                     out.clear();
                     send::write_failure(&mut out, *opaque, &failure);
                     conn.send_frame(&out)
                 };
-                let request = request_code::CHANGE_MESSAGE_INVISIBLETIME;
-                tally.add(answered(request, code, &sent));
+                tally.add(answered(*request, code, &sent));
             }
         }
+    }
+}
+
+fn not_confirmed(request: i32) -> &'static str {
+    if request == request_code::LOCK_BATCH_MQ {
+        "timed out waiting for the replicas to store the lock; try again"
+    } else {
+        "timed out waiting for flush or replication; the old or the new invisible time may apply"
     }
 }
 

@@ -24,6 +24,7 @@ use crate::{
     answer::Failure,
     arrival::{Arrivals, HeldPull},
     config::{FlushDiskType, LiveSettings, Settings},
+    forward::Forwarding,
     handler::send::OwnFields,
     hold::Holds,
     identity::Identity,
@@ -100,6 +101,8 @@ pub(crate) struct Core {
     pub registrar: Registrar,
     /// This broker in its group; none without controllers.
     pub replication: Option<Arc<Replication>>,
+    /// Requests on their way to the master.
+    pub forwarding: Forwarding,
     /// Other brokers of the group.
     pub peers: Client,
     /// Queues of topics on all brokers.

@@ -12,6 +12,7 @@ pub mod config;
 mod controllers;
 mod copy;
 mod core;
+mod forward;
 mod handler;
 mod hold;
 mod identity;

@@ -13,7 +13,6 @@ use std::{
 
 use bytes::BytesMut;
 use rmq_net::Connection;
-use rmq_protocol::remoting::request_code;
 use rmq_types::{CommitLogOffset, Timestamp};
 
 use crate::handler::send::SendReplies;
@@ -23,8 +22,10 @@ use crate::handler::send::SendReplies;
 pub(crate) enum Replies {
     /// To sends that were appended together.
     Sends(SendReplies),
-    /// To a change of invisible time.
+    /// To a change of invisible time, or to a request for queue locks.
     Change {
+        /// The request's code.
+        code: i32,
         /// Who waits.
         conn: Arc<Connection>,
         /// Number of the request.
@@ -46,10 +47,9 @@ impl Replies {
     pub(crate) fn requests(&self) -> impl Iterator<Item = (&Connection, i32, i32)> {
         let (sends, change) = match self {
             Self::Sends(replies) => (replies.all(), None),
-            Self::Change { conn, opaque, .. } => {
-                let code = request_code::CHANGE_MESSAGE_INVISIBLETIME;
-                (&[][..], Some((&**conn, *opaque, code)))
-            }
+            Self::Change {
+                conn, opaque, code, ..
+            } => (&[][..], Some((&**conn, *opaque, *code))),
         };
         let sends = sends.iter();
         sends

@@ -2,13 +2,15 @@
 
 use std::{sync::Arc, time::Instant};
 
+use parking_lot::RwLockReadGuard;
 use rmq_net::{Connection, Gathered, Outbox, Request, Service};
 use rmq_protocol::remoting::{Command, request_code, response_code};
 
 use crate::{
     answer::{Answer, Failure},
     core::{Core, lock},
-    handler::{self, Call, KeptCall, Kind, handler_of, pop, pull, send},
+    forward,
+    handler::{self, Call, KeptCall, Kind, handler_of, pop, pull, queue_lock, send},
     metrics::Outcome,
 };
 
@@ -24,6 +26,80 @@ impl Server {
     #[must_use]
     pub(crate) fn new(core: Arc<Core>, fast: bool) -> Self {
         Self { core, fast }
+    }
+
+    /// Serves a request that a relay has held. The caller has entered [`forward::Forwarding`].
+    pub(crate) fn serve_kept(&self, kept: &KeptCall) {
+        let call = kept.call();
+        let request = Request {
+            header: call.header.clone(),
+            body: call.body,
+        };
+        // The client may have closed its connection.
+        let _ = (call.conn).reply_with(|out| self.serve_here(call.conn, &request, out));
+    }
+
+    /// Keeps fences out while requests are admitted and served. A broker without replicas has none.
+    fn enter(&self) -> Option<RwLockReadGuard<'_, ()>> {
+        let is_member = self.core.replication.is_some();
+        is_member.then(|| self.core.forwarding.enter())
+    }
+
+    /// Serves the requests of a connection of which some may belong to the master.
+    fn serve_or_divert(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
+        let since = Instant::now();
+        for (served, request) in requests.iter().enumerate() {
+            if out.is_full() {
+                out.leave(requests.len() - served);
+                return;
+            }
+            let call = Call::new(conn, request, since);
+            match forward::divert(&self.core, &call, self.fast) {
+                Ok(true) => {}
+                Ok(false) => self.serve_here(conn, request, out),
+                Err(failure) => reply(&self.core, &call, Err(failure), out),
+            }
+        }
+    }
+
+    fn serve_here(&self, conn: &Arc<Connection>, request: &Request<'_>, out: &mut Outbox) {
+        if self.core.is_stopping() && !forward::is_served_while_stopping(request.header.code) {
+            let call = Call::new(conn, request, Instant::now());
+            reply(&self.core, &call, Err(Failure::stopping()), out);
+            return;
+        }
+        self.serve_in_groups(conn, std::slice::from_ref(request), out);
+    }
+
+    fn serve_in_groups(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
+        let since = Instant::now();
+        let mut rest = requests;
+        while let Some(first) = rest.first() {
+            if out.is_full() {
+                // Comes again once the peer has taken what is written so far.
+                out.leave(rest.len());
+                return;
+            }
+            let first_of = |wanted: fn(i32) -> bool| {
+                let group = rest.iter().take_while(|one| wanted(one.header.code));
+                rest.split_at(group.count())
+            };
+            let (sends, others) = first_of(send::is_send);
+            if !sends.is_empty() {
+                let calls = sends.iter().map(|send| (0, Call::new(conn, send, since)));
+                send::serve(&self.core, since, calls, &mut [out.buffer()]);
+                rest = others;
+                continue;
+            }
+            let (acks, others) = first_of(pop::is_ack);
+            if !acks.is_empty() {
+                pop::acks(&self.core, (conn, since), acks, out.buffer());
+                rest = others;
+                continue;
+            }
+            self.serve_one((conn, since), first, out);
+            rest = rest.get(1..).unwrap_or_default();
+        }
     }
 
     fn serve_one(
@@ -56,6 +132,13 @@ impl Server {
             }
             Some(Kind::Slow(handler)) => run_on_worker(&self.core, call.kept(), handler),
             Some(Kind::Reply) => pass_reply_on(&self.core, call.kept()),
+            Some(Kind::Lock) => match queue_lock::lock_batch(&self.core, &call).transpose() {
+                Some(answer) => {
+                    reply(&self.core, &call, answer, out);
+                    return;
+                }
+                None => Ok(()),
+            },
             None => Err(Failure::new(
                 response_code::REQUEST_CODE_NOT_SUPPORTED,
                 format!(" request type {code} not supported"),
@@ -155,33 +238,11 @@ fn finish(call: &Call<'_>, answer: Answer) -> Option<Command> {
 
 impl Service for Server {
     fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
-        let since = Instant::now();
-        let mut rest = requests;
-        while let Some(first) = rest.first() {
-            if out.is_full() {
-                // Comes again once the peer has taken what is written so far.
-                out.leave(rest.len());
-                return;
-            }
-            let first_of = |wanted: fn(i32) -> bool| {
-                let group = rest.iter().take_while(|one| wanted(one.header.code));
-                rest.split_at(group.count())
-            };
-            let (sends, others) = first_of(send::is_send);
-            if !sends.is_empty() {
-                let calls = sends.iter().map(|send| (0, Call::new(conn, send, since)));
-                send::serve(&self.core, since, calls, &mut [out.buffer()]);
-                rest = others;
-                continue;
-            }
-            let (acks, others) = first_of(pop::is_ack);
-            if !acks.is_empty() {
-                pop::acks(&self.core, (conn, since), acks, out.buffer());
-                rest = others;
-                continue;
-            }
-            self.serve_one((conn, since), first, out);
-            rest = rest.get(1..).unwrap_or_default();
+        let _admission = self.enter();
+        if forward::is_direct(&self.core, conn) {
+            self.serve_in_groups(conn, requests, out);
+        } else {
+            self.serve_or_divert(conn, requests, out);
         }
     }
 
@@ -190,6 +251,16 @@ impl Service for Server {
     }
 
     fn serve_gathered(&self, all: &[Gathered<'_>], outs: &mut [Outbox]) {
+        let _admission = self.enter();
+        if !all
+            .iter()
+            .all(|one| forward::is_direct(&self.core, one.conn))
+        {
+            for (one, out) in all.iter().zip(outs) {
+                self.serve_or_divert(one.conn, std::slice::from_ref(&one.request), out);
+            }
+            return;
+        }
         let since = Instant::now();
         let calls = all
             .iter()
@@ -199,6 +270,7 @@ impl Service for Server {
     }
 
     fn closed(&self, conn: &Arc<Connection>) {
+        self.core.forwarding.forget(conn.id());
         forget_connection(&self.core, conn.id().0);
     }
 }

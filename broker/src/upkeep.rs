@@ -11,7 +11,8 @@ use tokio::task::JoinHandle;
 use crate::{
     arrival,
     core::{Core, lock},
-    handler, pop, replication,
+    pop,
+    replication::{self, Replication},
     stats::SAMPLE_SECONDS,
 };
 
@@ -86,7 +87,11 @@ fn expire(core: &Arc<Core>) {
         core.notify_members(&group);
     }
     lock(&core.producers).expire(now, silent);
-    lock(&core.locks).expire(now);
+    let mut locks = lock(&core.locks);
+    // Without the record, the next master would give a client that is gone another lock period.
+    for change in locks.expire(now) {
+        replication::record_locks(core, &change);
+    }
 }
 
 /// Writes every table that has changed; waits for the disk.
@@ -122,14 +127,7 @@ pub(crate) fn write_all(core: &Core) {
 
 /// Answers every waiting request, for the shutdown.
 pub(crate) fn answer_everybody(core: &Arc<Core>) {
-    let waiting = lock(&core.holds).drain();
-    core.arrivals.set_waiting(0);
-    for waiter in waiting {
-        arrival::answer_pull(core, &waiter.what);
-    }
-    for held in core.pops.waits.drain() {
-        handler::pop::answer_last(core, &held);
-    }
+    Replication::answer_waiting(core);
     arrival::answer_parked(core, core.parked.take_durable(core.kept_offset()));
     arrival::answer_late(core, core.parked.drain());
 }

@@ -1,12 +1,11 @@
 //! Starting and stopping a broker: every part in order, and in reverse at the end.
 
+mod stop;
+
 use std::{
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, atomic::AtomicBool},
     time::{Duration, Instant},
 };
 
@@ -19,7 +18,8 @@ use tokio::{sync::mpsc, task::JoinSet};
 use crate::{
     arrival::Arrivals,
     config::{self, FlushDiskType, LiveSettings, Settings},
-    core::{Core, lock},
+    core::Core,
+    forward::Forwarding,
     handler::send::OwnFields,
     hold::Holds,
     identity::{Identity, is_host_name, local_ip},
@@ -226,51 +226,6 @@ impl Broker {
     #[must_use]
     pub fn metrics_text(&self) -> String {
         crate::metrics::render(&self.core)
-    }
-
-    /// Stops in order: refuse sends, unregister, read no more, answer who waits, write everything, close.
-    pub async fn shutdown(mut self) -> Result<(), StartError> {
-        self.core.stopping.store(true, Ordering::Release);
-        // Requests are served meanwhile: a NameServer may hang for as long as a producer waits.
-        if self.core.replication.is_none() {
-            register::unregister_all(&self.core, &self.client).await;
-        }
-        // Before a group is handed over: what was answered after that would not move with the master.
-        for listener in &self.listeners {
-            listener.pause();
-        }
-        self.core.workers.drain(Duration::from_secs(10)).await;
-        self.group.leave(&self.core).await;
-        self.core.delays.stop();
-        self.core.pops.alarms.stop();
-        for thread in [self.scheduler.take(), self.popper.take()]
-            .into_iter()
-            .flatten()
-        {
-            let _ = tokio::task::spawn_blocking(move || thread.join()).await;
-        }
-        let core = Arc::clone(&self.core);
-        let flushed = tokio::task::spawn_blocking(move || core.store.flush()).await;
-        if let Ok(Err(error)) = flushed {
-            tracing::error!(%error, "the final flush before shutdown failed");
-        }
-        upkeep::answer_everybody(&self.core);
-        for listener in std::mem::take(&mut self.listeners) {
-            listener.shutdown().await;
-        }
-        self.tasks.shutdown().await;
-        let core = Arc::clone(&self.core);
-        let closed = tokio::task::spawn_blocking(move || upkeep::close(&core)).await;
-        match closed {
-            Ok(Err(source)) => Err(StartError::Io {
-                action: "close the store".into(),
-                source,
-            }),
-            Ok(Ok(())) => Ok(()),
-            Err(error) => Err(StartError::Setting(format!(
-                "closing the store panicked: {error}"
-            ))),
-        }
     }
 }
 
@@ -632,6 +587,7 @@ fn open(
         registrar,
         delays: DelayTable::open(&folder, levels)?,
         replication,
+        forwarding: Forwarding::new(tokio::runtime::Handle::current()),
         peers: Client::new(ClientOptions {
             unacked_max: replication::UNACKED_MAX,
             ..ClientOptions::default()
@@ -730,18 +686,4 @@ fn start_thread(
             action: format!("start the thread {name}"),
             source,
         })
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        // First of all: whoever sees a connection end may elect another master.
-        if let Some(replication) = &self.core.replication {
-            replication.stop();
-        }
-        // Without an orderly shutdown the threads must still end.
-        self.core.delays.stop();
-        self.core.pops.alarms.stop();
-        drop(self.core.pops.waits.drain());
-        drop(lock(&self.core.holds).drain());
-    }
 }

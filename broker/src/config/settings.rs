@@ -97,6 +97,10 @@ settings! {
     Live expected_members: Int<0, 64> = int(0), "expectedMembers", "Number of members in the group, including learners; the first election waits for that many. 0 means unknown.";
     Restart all_ack_in_sync_state_set: bool = false, "allAckInSyncStateSet", "Whether every in-sync broker must hold a message before it is acknowledged.";
     Live slave_timeout: Millis = int(3000), "slaveTimeout", "Milliseconds that a send waits for replicas.";
+    Live forward_to_master: bool = true, "forwardToMaster", "Whether a member that is not master forwards clients' requests to the master instead of refusing them.";
+    Live forward_hold_millis: Int<0, 60_000> = int(2000), "forwardHoldMillis", "Milliseconds for which requests wait when the group changes its master. Keep it below the clients' send timeout.";
+    Live forward_bytes_max: Bytes32 = int(67_108_864), "forwardBytesMax", "Maximum bytes of requests that are held or being forwarded.";
+    Live client_route_lifetime_millis: Int<0, 3_600_000> = int(35_000), "clientRouteLifetimeMillis", "Milliseconds for which clients may keep an old route, and for which a stopping member keeps forwarding their requests.";
     Restart async_learner: bool = false, "asyncLearner", "Whether this broker is a learner, which replicates the log but is never elected.";
     Restart sync_from_last_file: bool = false, "syncFromLastFile", "Whether an empty replica starts copying from the master's newest file.";
     Restart ha_transfer_batch_size: Int<1024, 16_777_216> = int(262_144), "haTransferBatchSize", "Maximum bytes of log in one transfer to a replica.";

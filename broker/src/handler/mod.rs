@@ -24,7 +24,7 @@ use bytes::Bytes;
 use rmq_net::{Connection, Request};
 use rmq_protocol::{
     header::{DecodeHeader, FieldError},
-    remoting::Header,
+    remoting::{Command, Header},
 };
 
 use crate::metrics::{Answered, Outcome};
@@ -60,6 +60,16 @@ impl KeptCall {
             body: &self.body,
             since: self.since,
         }
+    }
+
+    /// The same request, to be sent to another broker.
+    pub(crate) fn to_command(&self) -> Command {
+        Command::from_parts(self.header.clone(), self.body.clone())
+    }
+
+    /// Counts the request as received now.
+    pub(crate) fn restart(&mut self) {
+        self.since = Instant::now();
     }
 }
 

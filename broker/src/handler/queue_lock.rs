@@ -2,15 +2,22 @@
 
 use std::sync::Arc;
 
-use rmq_protocol::body::{LockBatchRequest, LockBatchResponse};
+use bytes::BytesMut;
+use rmq_protocol::{
+    body::{LockBatchRequest, LockBatchResponse},
+    remoting::Command,
+};
 use rmq_types::{GroupName, TopicName};
 
-use super::{Call, client::check_client_id};
+use super::{Call, client::check_client_id, send::no_room};
 use crate::{
     answer::{Answer, Failure, success},
+    arrival,
     core::{Core, lock},
     namespace,
-    session::QueueKey,
+    parked::Replies,
+    replication::{Replication, record_locks},
+    session::{LockChange, QueueKey},
 };
 
 /// Most queues of one request.
@@ -44,20 +51,68 @@ fn read(call: &Call<'_>) -> Result<(LockBatchRequest, Vec<QueueKey>), Failure> {
     Ok((body, queues))
 }
 
-/// Code 41.
-pub(crate) fn lock_batch(core: &Arc<Core>, call: &Call<'_>) -> Answer {
+/// Code 41. `None`: the response is sent when the replicas have the grant, so that no later master gives the
+/// queue to another consumer.
+pub(crate) fn lock_batch(core: &Core, call: &Call<'_>) -> Result<Option<Command>, Failure> {
     let (body, queues) = read(call)?;
-    let won = lock(&core.locks).lock(core.now(), &body.consumer_group, &body.client_id, queues);
-    let queues = body.mq_set.into_iter().zip(won);
-    let answer = LockBatchResponse {
-        lock_ok_mq_set: queues.filter_map(|(mq, won)| won.then_some(mq)).collect(),
+    let settings = core.settings.get();
+    no_room(core, &settings).map_or(Ok(()), Err)?;
+    let term = core.term();
+    let mut locks = lock(&core.locks);
+    let (group, client_id) = (body.consumer_group, body.client_id);
+    let is_renewal = locks.holds_all(&group, &client_id, &queues);
+    let won = locks.lock(core.now(), &group, &client_id, queues.iter().cloned());
+    let change = LockChange {
+        group,
+        client_id,
+        queues: those_won(queues, &won),
+        held: true,
     };
-    Ok(success().with_body(answer.to_json()))
+    if let Some(end) = record_locks(core, &change).filter(|_| !is_renewal) {
+        locks.granted_until = end;
+    }
+    let end = locks.granted_until;
+    drop(locks);
+    let answer = LockBatchResponse {
+        lock_ok_mq_set: those_won(body.mq_set, &won),
+    };
+    let mut answer = success().with_body(answer.to_json());
+    // With too few replicas nothing is acknowledged, and consumers must still be able to go on.
+    let is_pending =
+        |one: &Arc<Replication>| one.waits() && one.admits() && one.acknowledged() < end;
+    if call.header.is_oneway() || !core.replication.as_ref().is_some_and(is_pending) {
+        return Ok(Some(answer));
+    }
+    answer.opaque = call.header.opaque;
+    let mut frame = BytesMut::new();
+    answer.encode(call.conn.serializer(), &mut frame);
+    let replies = Replies::Change {
+        code: call.header.code,
+        conn: Arc::clone(call.conn),
+        opaque: answer.opaque,
+        frame,
+    };
+    arrival::park(core, &settings, call.since, (end, term), replies);
+    Ok(None)
+}
+
+fn those_won<T, C: FromIterator<T>>(queues: impl IntoIterator<Item = T>, won: &[bool]) -> C {
+    let queues = queues.into_iter().zip(won);
+    queues
+        .filter_map(|(queue, won)| won.then_some(queue))
+        .collect()
 }
 
 /// Code 42.
 pub(crate) fn unlock_batch(core: &Arc<Core>, call: &Call<'_>) -> Answer {
     let (body, queues) = read(call)?;
-    lock(&core.locks).unlock(&body.consumer_group, &body.client_id, queues);
+    let mut locks = lock(&core.locks);
+    let change = LockChange {
+        queues: locks.unlock(&body.consumer_group, &body.client_id, queues),
+        group: body.consumer_group,
+        client_id: body.client_id,
+        held: false,
+    };
+    record_locks(core, &change);
     Ok(success())
 }

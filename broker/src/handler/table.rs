@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use rmq_protocol::{
-    header::{FENCE_WRITES, REPORT_NOW, VOUCH},
+    header::{FENCE_WRITES, FORWARD_FOR, REPORT_NOW, VOUCH},
     remoting::request_code as code,
 };
 
 use super::{Call, admin, client, offset, pop, queue_lock, send_back};
-use crate::{answer::Answer, core::Core, integrity, replication};
+use crate::{answer::Answer, core::Core, forward, integrity, replication};
 
 /// A handler.
 pub(crate) type Handler = fn(&Arc<Core>, &Call<'_>) -> Answer;
@@ -22,6 +22,8 @@ pub(crate) enum Kind {
     Slow(Handler),
     /// In the steps of [`super::reply`]: it waits for its requester without a thread.
     Reply,
+    /// On the io thread, but its response may wait for the replicas.
+    Lock,
 }
 
 /// The handler of a code; sends and pulls are not here, they write their answers themselves.
@@ -38,7 +40,7 @@ pub(crate) fn handler_of(request_code: i32) -> Option<Kind> {
         code::GET_MIN_OFFSET => Quick(offset::min),
         code::SEARCH_OFFSET_BY_TIMESTAMP => Slow(offset::search),
         code::GET_EARLIEST_MSG_STORETIME => Slow(offset::earliest),
-        code::LOCK_BATCH_MQ => Quick(queue_lock::lock_batch),
+        code::LOCK_BATCH_MQ => Kind::Lock,
         code::UNLOCK_BATCH_MQ => Quick(queue_lock::unlock_batch),
         code::CONSUMER_SEND_MSG_BACK => Slow(send_back::send_back),
         code::BATCH_ACK_MESSAGE => Quick(pop::batch_ack),
@@ -46,6 +48,7 @@ pub(crate) fn handler_of(request_code: i32) -> Option<Kind> {
         code::POP_ROLLBACK => Quick(pop::rollback),
         code::SEND_REPLY_MESSAGE | code::SEND_REPLY_MESSAGE_V2 => Kind::Reply,
         code::NOTIFY_BROKER_ROLE_CHANGED => Quick(replication::role_changed),
+        FORWARD_FOR => Quick(forward::introduce),
         VOUCH => Quick(replication::vouch),
         REPORT_NOW => Quick(replication::report_now),
         FENCE_WRITES => Slow(replication::fence),

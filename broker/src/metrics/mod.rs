@@ -4,6 +4,7 @@
 //! out, never 0. Reading the page takes no lock that a send or a pull waits for longer than a look-up.
 
 mod created;
+mod forward;
 mod group;
 mod histogram;
 mod integrity;
@@ -69,6 +70,7 @@ pub(crate) fn render(core: &Core) -> String {
     lags(&mut page, core);
     pop::figures(&mut page, core);
     group::figures(&mut page, core);
+    forward::render(&mut page, core);
     page.into_text()
 }
 

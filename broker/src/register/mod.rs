@@ -21,8 +21,8 @@ use rmq_net::{Client, ClientOptions, Connection, Service};
 use rmq_protocol::body::DataVersion;
 use tokio::sync::mpsc;
 
-pub(crate) use run::run;
-pub(crate) use wire::unregister_all;
+pub(crate) use run::{HAND_OVER, run};
+pub(crate) use wire::{disconnect_all, unregister_all};
 
 /// Announcements that may wait.
 const ASKS_MAX: usize = 4096;

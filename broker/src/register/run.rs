@@ -19,6 +19,9 @@ use crate::core::{Core, lock};
 /// Longest sleep: a changed list of NameServers is noticed this often whoever changed it.
 const NAP: Duration = Duration::from_secs(30);
 
+/// The time that a new master is given to register.
+pub(crate) const HAND_OVER: Duration = Duration::from_millis(300);
+
 /// What became of one registration.
 struct Done {
     server: String,
@@ -49,6 +52,10 @@ pub(crate) async fn run(core: Arc<Core>, client: Client, mut asks: mpsc::Receive
     while !state.core.is_stopping() {
         state.follow_list();
         // A member that gets a role or a broker id asks for a registration.
+        if let Some(left) = hand_over_left(&state.core) {
+            tokio::time::sleep(left).await;
+            continue;
+        }
         let id = wire::route_id(&state.core);
         if let Some(id) = id {
             state.start_due(id);
@@ -73,6 +80,14 @@ pub(crate) async fn run(core: Arc<Core>, client: Client, mut asks: mpsc::Receive
             },
         }
     }
+}
+
+/// How much longer a former master stays in the routes as master. Registered as a replica before its successor
+/// has registered, it would leave the group without a master there, and clients would keep that route.
+fn hand_over_left(core: &Core) -> Option<Duration> {
+    let replication = core.replication.as_ref().filter(|one| !one.is_master())?;
+    let left = HAND_OVER.checked_sub(replication.led_until()?.elapsed());
+    left.map(|left| left.min(HAND_OVER / 10))
 }
 
 impl Loop {

@@ -107,6 +107,13 @@ pub(super) async fn leave(client: &Client, server: &str, command: Command) {
     }
 }
 
+/// Leaves every NameServer by closing the connection, which cannot remove a successor that has the same id.
+pub(crate) fn disconnect_all(core: &Core, client: &Client) {
+    for server in std::mem::take(&mut *lock(&core.registrar.registered)) {
+        client.close(&server);
+    }
+}
+
 /// Leaves every NameServer, for the shutdown.
 pub(crate) async fn unregister_all(core: &Core, client: &Client) {
     let servers = std::mem::take(&mut *lock(&core.registrar.registered));

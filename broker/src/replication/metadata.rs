@@ -170,6 +170,11 @@ enum AskError {
 }
 
 impl Shared {
+    /// The system topic that holds the changes.
+    pub(super) fn topic(&self) -> &str {
+        &self.topic
+    }
+
     /// Of the group `name`, with files in `folder`.
     pub(crate) fn open(folder: &std::path::Path, name: &str) -> Self {
         let mark_file = folder.join(MARK_FILE);
@@ -224,26 +229,36 @@ fn append(core: &Core, topic: &str, change: &Change) -> Result<(), AppendError> 
         .text
         .chunks(PART_BYTES_MAX.min(most.saturating_sub(64).max(64)));
     let count = parts.len();
-    let mut text = Vec::new();
-    properties::push(&mut text, names::WAIT, b"false");
     for (index, part) in parts.enumerate() {
         let mut body = format!("{} {index} {count}\n", change.table).into_bytes();
         body.extend_from_slice(part);
-        core.store.append_to_reserve(&Append {
-            topic,
-            queue_id: 0,
-            tags_code: 0,
-            flag: 0,
-            sys_flag: 0,
-            born_at: core.now().millis(),
-            born_host: core.identity.address,
-            reconsume_times: 0,
-            prepared_transaction_offset: 0,
-            body: &body,
-            properties: &text,
-        })?;
+        append_record(core, (topic, 0), &body)?;
     }
     Ok(())
+}
+
+/// Appends one record to a queue of the group's system topic, and returns the end of the log behind it.
+pub(super) fn append_record(
+    core: &Core,
+    (topic, queue_id): (&str, u32),
+    body: &[u8],
+) -> Result<CommitLogOffset, AppendError> {
+    let mut text = Vec::new();
+    properties::push(&mut text, names::WAIT, b"false");
+    let appended = core.store.append_to_reserve(&Append {
+        topic,
+        queue_id,
+        tags_code: 0,
+        flag: 0,
+        sys_flag: 0,
+        born_at: core.now().millis(),
+        born_host: core.identity.address,
+        reconsume_times: 0,
+        prepared_transaction_offset: 0,
+        body,
+        properties: &text,
+    })?;
+    Ok(appended.end)
 }
 
 /// Notes marks of pops, offsets and delays that moved among the changes, in this order.

@@ -17,6 +17,7 @@
 //! | `requests` | what controllers, replicas and tools ask |
 //! | `status`, `safety` | how it stands, and whether it may be stopped |
 //! | `metadata` | topics, groups, offsets and the rest, as a replica takes them over |
+//! | `lock_log` | queue locks, as the next master takes them over |
 //! | `old_queues` | where queues ended whose messages are all older than this log |
 //!
 //! **Invariant:** roles change on the replication thread alone, which also does every action of a
@@ -26,6 +27,7 @@
 mod behind;
 mod duties;
 mod epoch_file;
+mod lock_log;
 mod membership;
 mod metadata;
 mod old_queues;
@@ -45,6 +47,7 @@ mod vouch;
 
 use std::time::Duration;
 
+pub(crate) use lock_log::record_locks;
 pub(crate) use metadata::{FOR_REPLICA_FIELD, mark, note_progress, replicate, store_mark};
 pub(crate) use options::Options;
 pub(crate) use requests::{

@@ -76,7 +76,7 @@ impl Replication {
     }
 
     /// Whoever waits for this broker as it was is answered by what it is now.
-    pub(super) fn answer_waiting(core: &std::sync::Arc<Core>) {
+    pub(crate) fn answer_waiting(core: &std::sync::Arc<Core>) {
         let waiting = lock(&core.holds).drain();
         core.arrivals.set_waiting(0);
         for waiter in waiting {

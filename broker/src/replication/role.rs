@@ -12,10 +12,16 @@ use rmq_store::CutError;
 use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, member::Contact};
 
 use super::{
-    Replication, View, epoch_file, metadata,
+    Replication, View, epoch_file, lock_log, metadata,
     state::{Role, State},
 };
-use crate::{arrival, core::Core, metadata::PersistError, pop};
+use crate::{
+    arrival,
+    core::{Core, lock},
+    metadata::PersistError,
+    pop,
+    session::QueueLocks,
+};
 
 /// Why a broker cannot take its role.
 #[derive(Debug, thiserror::Error)]
@@ -131,6 +137,7 @@ fn leave(core: &Arc<Core>, replication: &Replication) {
     replication.close_links();
     if led {
         pop::forget_all(core);
+        *lock(&core.locks) = QueueLocks::default();
         let code = response_code::SERVICE_NOT_AVAILABLE;
         let reason = "this broker is not master any more: send again";
         arrival::refuse_parked(core, core.parked.drain(), code, reason);
@@ -176,6 +183,7 @@ fn lead(
     core.store.bound_reads(None);
     core.store.take_appends(true);
     metadata::lead(core, replication, view.epoch)?;
+    lock_log::recover(core, replication);
     core.pops.group_marks.inherit(last, start);
     pop::recover(core)?;
     if rule != AckRule::Async {

@@ -1,12 +1,6 @@
 //! Opening what a member of a group has, and the last steps before it leaves.
 
-use std::{
-    net::SocketAddr,
-    path::Path,
-    sync::Arc,
-    thread::JoinHandle,
-    time::{Duration, Instant},
-};
+use std::{net::SocketAddr, path::Path, sync::Arc, thread::JoinHandle, time::Duration};
 
 use rmq_net::BindError;
 use rmq_store::{MessageStore, RecoveryReport};
@@ -22,7 +16,6 @@ use crate::{
 const HAND_OVER_MAX: Duration = Duration::from_secs(3);
 /// How long it waits for the controllers to hear its goodbye.
 const GOODBYE_MAX: Duration = Duration::from_millis(500);
-const LOOK_EVERY: Duration = Duration::from_millis(1);
 
 /// What runs as long as the broker is in its group.
 #[derive(Debug, Default)]
@@ -149,12 +142,7 @@ fn hand_over(core: &Core) {
     pop::close(core);
     metadata::replicate_progress(core);
     let end = core.store.max_offset();
-    let until = Instant::now() + HAND_OVER_MAX;
-    while replication.acknowledged() < end && replication.admits() {
-        if Instant::now() > until {
-            tracing::warn!("shutting down before the replicas have copied this master's whole log");
-            return;
-        }
-        std::thread::park_timeout(LOOK_EVERY);
+    if !replication.await_acknowledged(end, HAND_OVER_MAX) {
+        tracing::warn!("shutting down before the replicas have copied this master's whole log");
     }
 }

@@ -88,7 +88,7 @@ pub(super) async fn follow(core: Arc<Core>, replication: Arc<Replication>, id: L
     replication.dials.store(true, Ordering::Release);
     let _dialling = Dialling(&replication, id);
     let Err(end) = run(&core, &replication, id).await;
-    note_end(&replication, &end);
+    note_end(&core, &replication, &end);
     match end {
         End::Closed
         | End::Other
@@ -130,7 +130,8 @@ pub(super) async fn follow(core: Arc<Core>, replication: Arc<Replication>, id: L
 
 /// The end of a link says nothing about the master, since a proxy may have closed it. A failed attempt to
 /// make the next one does, and the controllers hear of it at once.
-fn note_end(replication: &Replication, end: &End) {
+fn note_end(core: &Core, replication: &Replication, end: &End) {
+    let master = replication.master_address();
     let mut state = replication.state();
     let was_linked = matches!(&state.role, Role::Replica(replica) if replica.hears_master());
     let unreachable = !was_linked && matches!(end, End::Silent | End::Io(_) | End::Ask(_));
@@ -142,6 +143,11 @@ fn note_end(replication: &Replication, end: &End) {
     let changed = state.membership.set_contact(contact);
     if (changed && unreachable) || replication.is_excluded() {
         replication.beat.notify_one();
+    }
+    drop(state);
+    // The connection may date from a time when the master's address led to another member.
+    if let Some(master) = master.filter(|_| !was_linked) {
+        core.peers.close(&master);
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use rmq_protocol::{
-    body::{ConsumeFromWhere, ConsumeType, MessageModel, SubscriptionData},
+    body::{ConsumeFromWhere, ConsumeType, ConsumerData, MessageModel, SubscriptionData},
     remoting::Language,
 };
 use rmq_types::Timestamp;
@@ -181,6 +181,29 @@ impl<C: Clone> Consumers<C> {
             members,
             subscriptions,
         }
+    }
+
+    /// Whether no consumer is online.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.groups.is_empty()
+    }
+
+    /// The groups that a connection is in, as its heartbeat would describe them.
+    pub(crate) fn memberships(&self, connection: u64) -> Vec<(ConsumerData, Member<C>)> {
+        let describe = |(name, group): (&String, &Group<C>)| {
+            let member = group.members.get(&connection)?.clone();
+            let subscriptions = group.subscriptions.values();
+            let data = ConsumerData {
+                consume_from_where: group.from_where,
+                consume_type: group.consume_type,
+                group_name: name.clone(),
+                message_model: group.model,
+                subscription_data_set: subscriptions.map(|one| one.data.clone()).collect(),
+                unit_mode: false,
+            };
+            Some((data, member))
+        };
+        self.groups.iter().filter_map(describe).collect()
     }
 
     /// Takes a connection out of every group; gives the groups it was in.

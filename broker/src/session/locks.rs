@@ -1,15 +1,19 @@
 //! Queue locks of ordered consumers (`RebalanceLockManager`): one client holds a queue of a group
 //! for 60 seconds at a time.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 
-use rmq_types::Timestamp;
+use rmq_types::{CommitLogOffset, Timestamp};
+use serde::{Deserialize, Serialize};
 
 /// Most locks of all groups together; above, no queue that nobody holds is given out.
 const LOCKS_MAX: usize = 100_000;
 
 /// How long a lock lasts without renewal.
-pub(super) const LOCK_MILLIS: i64 = 60_000;
+pub(crate) const LOCK_MILLIS: i64 = 60_000;
 
 /// A queue: topic and number.
 pub(crate) type QueueKey = (String, i32);
@@ -20,12 +24,24 @@ struct Holder {
     since: Timestamp,
 }
 
+/// Queues that one client has locked or renewed, or has lost.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LockChange {
+    pub(crate) group: String,
+    pub(crate) client_id: String,
+    pub(crate) queues: Vec<QueueKey>,
+    pub(crate) held: bool,
+}
+
 /// Locks of all groups.
 #[derive(Debug, Default)]
 pub(crate) struct QueueLocks {
     groups: HashMap<String, HashMap<QueueKey, Holder>>,
     /// Locks of all groups.
     count: usize,
+    /// The end of the newest record in the log that gives a queue to a new holder.
+    pub(crate) granted_until: CommitLogOffset,
 }
 
 impl QueueLocks {
@@ -38,7 +54,7 @@ impl QueueLocks {
         client_id: &str,
         queues: impl IntoIterator<Item = QueueKey>,
     ) -> Vec<bool> {
-        let Self { groups, count } = self;
+        let Self { groups, count, .. } = self;
         let held = groups.entry(group.to_owned()).or_default();
         let client_id: Arc<str> = client_id.into();
         let mut take = |queue: QueueKey| {
@@ -69,15 +85,37 @@ impl QueueLocks {
         won
     }
 
-    /// Gives up queues that the client holds.
+    /// Whether the client is the last one to have locked each of these queues.
+    pub(crate) fn holds_all(&self, group: &str, client_id: &str, queues: &[QueueKey]) -> bool {
+        let holder = |queue| self.groups.get(group)?.get(queue);
+        let is_own = |queue| holder(queue).is_some_and(|holder| *holder.client_id == *client_id);
+        queues.iter().all(is_own)
+    }
+
+    /// Applies what an earlier master decided at `at`.
+    pub(crate) fn replay(&mut self, at: Timestamp, change: LockChange) {
+        if !change.held {
+            self.unlock(&change.group, &change.client_id, change.queues);
+            return;
+        }
+        // That master has judged the earlier holder, perhaps by another clock.
+        if let Some(held) = self.groups.get_mut(&change.group) {
+            let replaced = change.queues.iter().filter_map(|queue| held.remove(queue));
+            self.count -= replaced.count();
+        }
+        self.lock(at, &change.group, &change.client_id, change.queues);
+    }
+
+    /// Gives up queues that the client holds, and returns those.
     pub(crate) fn unlock(
         &mut self,
         group: &str,
         client_id: &str,
         queues: impl IntoIterator<Item = QueueKey>,
-    ) {
+    ) -> Vec<QueueKey> {
+        let mut released = Vec::new();
         let Some(held) = self.groups.get_mut(group) else {
-            return;
+            return released;
         };
         for queue in queues {
             if held
@@ -86,11 +124,13 @@ impl QueueLocks {
             {
                 held.remove(&queue);
                 self.count -= 1;
+                released.push(queue);
             }
         }
         if held.is_empty() {
             self.groups.remove(group);
         }
+        released
     }
 
     /// Whether a group holds any live lock: then it consumes in order.
@@ -101,13 +141,25 @@ impl QueueLocks {
             .any(|holder| now.since(holder.since) <= LOCK_MILLIS)
     }
 
-    /// Drops expired locks, so that groups that are gone cost nothing.
-    pub(crate) fn expire(&mut self, now: Timestamp) {
-        self.groups.retain(|_, held| {
-            held.retain(|_, holder| now.since(holder.since) <= LOCK_MILLIS);
+    /// Drops expired locks, so that groups that are gone cost nothing, and returns who lost what.
+    pub(crate) fn expire(&mut self, now: Timestamp) -> Vec<LockChange> {
+        let mut lost: BTreeMap<(String, Arc<str>), Vec<QueueKey>> = BTreeMap::new();
+        self.groups.retain(|group, held| {
+            let expired = held.extract_if(|_, holder| now.since(holder.since) > LOCK_MILLIS);
+            for (queue, holder) in expired {
+                let owner = (group.clone(), holder.client_id);
+                lost.entry(owner).or_default().push(queue);
+            }
             !held.is_empty()
         });
         self.count = self.groups.values().map(HashMap::len).sum();
+        let change = |((group, client_id), queues): ((String, Arc<str>), _)| LockChange {
+            group,
+            client_id: client_id.to_string(),
+            queues,
+            held: false,
+        };
+        lost.into_iter().map(change).collect()
     }
 }
 
@@ -159,6 +211,23 @@ mod tests {
         assert!(locks.is_held(at(200_000), "g"));
         locks.expire(at(300_000));
         assert!(!locks.is_held(at(300_000), "g"));
+    }
+
+    #[test]
+    fn replayed_changes_leave_each_queue_with_its_last_holder() {
+        let change = |client: &str, ids: &[i32], held| LockChange {
+            group: "g".to_owned(),
+            client_id: client.to_owned(),
+            queues: queues(ids),
+            held,
+        };
+        let mut locks = QueueLocks::default();
+        locks.replay(at(0), change("c1", &[0, 1, 2], true));
+        locks.replay(at(1), change("c2", &[1], true));
+        locks.replay(at(2), change("c1", &[1, 2], false));
+        let third = locks.lock(at(3), "g", "c3", queues(&[0, 1, 2]));
+        assert_eq!(third, [false, false, true]);
+        assert_eq!(locks.expire(at(60_001)), [change("c1", &[0], false)]);
     }
 
     #[test]

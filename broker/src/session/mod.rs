@@ -9,5 +9,5 @@ mod producers;
 pub(crate) mod subscription;
 
 pub(crate) use consumers::{Consumers, Found, Heartbeat, Member, Subscribed};
-pub(crate) use locks::{QueueKey, QueueLocks};
+pub(crate) use locks::{LOCK_MILLIS, LockChange, QueueKey, QueueLocks};
 pub(crate) use producers::{GROUPS_OF_A_CONNECTION_MAX, Producer, Producers};

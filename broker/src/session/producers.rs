@@ -72,6 +72,19 @@ impl<C: Clone> Producers<C> {
         true
     }
 
+    /// Whether no producer is online.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.groups.is_empty()
+    }
+
+    /// The groups that a connection is in.
+    pub(crate) fn memberships(&self, connection: u64) -> Vec<(String, Producer<C>)> {
+        let groups = self.of.get(&connection).into_iter().flatten();
+        let membership =
+            |group: &String| Some((group.clone(), self.member(group, connection)?.clone()));
+        groups.filter_map(membership).collect()
+    }
+
     /// Takes a connection out of every group.
     pub(crate) fn leave_all(&mut self, connection: u64) {
         for group in self.of.remove(&connection).unwrap_or_default() {

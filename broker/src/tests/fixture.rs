@@ -241,6 +241,12 @@ impl TestBroker {
         async move { broker.shutdown().await.unwrap() }
     }
 
+    /// Stops it as SIGTERM does.
+    pub(super) fn begin_retirement(&mut self) -> impl Future<Output = ()> + use<> {
+        let broker = self.broker.take().unwrap();
+        async move { broker.retire().await.unwrap() }
+    }
+
     /// Ends it as a kill does: nothing is written any more.
     pub(super) fn kill(&mut self) {
         drop(self.broker.take().unwrap());

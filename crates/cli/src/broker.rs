@@ -197,6 +197,13 @@ impl Running for Server {
         }
         Ok(self.broker.shutdown().await?)
     }
+
+    async fn retire(self) -> anyhow::Result<()> {
+        if let Some(proxy) = self.gateway {
+            proxy.shutdown().await;
+        }
+        Ok(self.broker.retire().await?)
+    }
 }
 
 struct Health {

@@ -148,6 +148,13 @@ pub(crate) trait Running {
     fn health(&self) -> Arc<dyn HealthSource>;
     /// Stops in order.
     async fn shutdown(self) -> anyhow::Result<()>;
+    /// Stops in order while the rest of the cluster goes on, so clients are given time to move.
+    async fn retire(self) -> anyhow::Result<()>
+    where
+        Self: Sized,
+    {
+        self.shutdown().await
+    }
 }
 
 /// Where a role runs.
@@ -241,9 +248,17 @@ where
     let reason = stop.wait().await;
     tracing::info!(reason, "stopping");
     observer.stopping();
+    let is_terminated = stop.is_terminated();
+    let stopping = async move {
+        if is_terminated {
+            Box::pin(role.retire()).await
+        } else {
+            Box::pin(role.shutdown()).await
+        }
+    };
     tokio::select! {
         biased;
-        result = Box::pin(role.shutdown()) => result?,
+        result = stopping => result?,
         _ = stop.insist() => anyhow::bail!("received a second signal; exiting without a graceful shutdown"),
     }
     tracing::info!("stopped");

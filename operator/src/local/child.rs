@@ -8,7 +8,6 @@ use crate::ha_keys::EXPECTED_MEMBERS_VARIABLE;
 use crate::local::folder::{self, ClaimError};
 use crate::local::plan::{Others, ProcessPlan};
 use crate::local::ready_line::{LINE_BYTES_MAX, ReadyLine};
-use rustix::process::{Pid, Signal, kill_process};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
@@ -36,7 +35,7 @@ pub(crate) struct Child {
     process: Process,
     pub(crate) pid: u32,
     /// Closed when this value goes: the child then stops.
-    _stdin: Option<ChildStdin>,
+    stdin: Option<ChildStdin>,
     stdout: Option<ChildStdout>,
     log: PathBuf,
     log_from: u64,
@@ -73,7 +72,7 @@ impl Child {
             })?;
         Ok(Self {
             pid: process.id().unwrap_or_default(),
-            _stdin: process.stdin.take(),
+            stdin: process.stdin.take(),
             stdout: process.stdout.take(),
             process,
             log: plan.log_path(),
@@ -99,13 +98,9 @@ impl Child {
         self.process.wait().await
     }
 
-    /// Asks for an orderly stop.
-    pub(crate) fn terminate(&self) {
-        let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
-        if let Some(pid) = pid {
-            // An error means that it has ended already.
-            let _ = kill_process(pid, Signal::TERM);
-        }
+    /// Asks for an orderly stop. After SIGTERM a broker would wait for its clients to move to another one.
+    pub(crate) fn terminate(&mut self) {
+        self.stdin = None;
     }
 
     /// Ends it without asking.

@@ -15,6 +15,7 @@ use rmq_types::{Timestamp, system};
 use crate::{
     answer::{Answer, Failure, success},
     core::{Core, lock},
+    forward,
     handler::Call,
     replication,
     stats::Counter,
@@ -89,6 +90,10 @@ fn group(core: &Core, table: &mut Table) {
     table.put("replicationWritable", standing.writable);
     table.put("brokerControllerId", id(standing.id));
     table.put("masterBrokerId", id(standing.master));
+    table.put(
+        "servesOldRoutes",
+        forward::has_clients_with_old_routes(core),
+    );
     table.put("masterEpoch", standing.epoch);
     table.put("syncStateSet", standing.set_text());
     table.put("syncStateSetEpoch", standing.set_epoch);

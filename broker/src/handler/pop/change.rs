@@ -61,6 +61,7 @@ pub(super) fn change_invisible(core: &Core, call: &Call<'_>, out: &mut BytesMut)
                     answer.encode(Serializer::Json, &mut frame);
                     let conn = Arc::clone(call.conn);
                     let replies = Replies::Change {
+                        code: call.header.code,
                         conn,
                         opaque,
                         frame,

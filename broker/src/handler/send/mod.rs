@@ -120,10 +120,7 @@ fn serve_off_thread(core: &Arc<Core>, call: &Call<'_>) {
 /// Why no send is taken at all right now.
 fn refusal(core: &Core, settings: &Settings, now: Timestamp) -> Option<Failure> {
     if core.is_stopping() {
-        return Some(Failure::new(
-            response_code::SERVICE_NOT_AVAILABLE,
-            "the broker is shutting down; retry on another broker",
-        ));
+        return Some(Failure::stopping());
     }
     if now.millis() < settings.start_accept_send_request_time_stamp.get() {
         return Some(Failure::system(

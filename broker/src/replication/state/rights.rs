@@ -4,7 +4,7 @@
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use rmq_replica::{FenceError, NotWritable};
@@ -15,6 +15,9 @@ use crate::{core::Core, pop, replication::metadata};
 
 /// Readers with an old route find a former master for so long.
 const FORMER_MASTER: Duration = Duration::from_mins(2);
+/// How long a fence waits for the replicas to acknowledge what was taken before it.
+const FENCE_DRAIN_MAX: Duration = Duration::from_millis(200);
+const CHECK_EVERY: Duration = Duration::from_millis(1);
 
 impl Replication {
     fn is_before(&self, until: &AtomicU64) -> bool {
@@ -63,7 +66,8 @@ impl Replication {
         epoch: MasterEpoch,
         millis: u64,
     ) -> Option<Result<CommitLogOffset, FenceError>> {
-        let fenced = self.with_master(|master, now| master.fence(now, operation, epoch, millis))?;
+        let fence = || self.with_master(|master, now| master.fence(now, operation, epoch, millis));
+        let fenced = core.forwarding.between_requests(fence)?;
         if fenced.is_ok() && millis > 0 {
             // No pop, ack or commit is taken any more; those that were answered go to the next master.
             if !self.fenced.load(Ordering::Acquire) {
@@ -73,11 +77,25 @@ impl Replication {
             // Whoever was let in before has appended when this returns; only then may heartbeats say
             // that nothing is taken any more.
             core.store.take_appends(false);
-            self.fenced.store(true, Ordering::Release);
             self.advance(core);
+            // Sends that still waited for a replica at the election would be refused.
+            self.await_acknowledged(core.store.log_bounds().end, FENCE_DRAIN_MAX);
+            self.fenced.store(true, Ordering::Release);
         }
         self.beat.notify_one();
         Some(fenced.map(|_| core.store.log_bounds().end))
+    }
+
+    /// Waits until the log is acknowledged up to `end`, for at most `limit`. Not on an io thread.
+    pub(crate) fn await_acknowledged(&self, end: CommitLogOffset, limit: Duration) -> bool {
+        let until = Instant::now() + limit;
+        while self.acknowledged() < end && self.may_answer() {
+            if Instant::now() > until {
+                return false;
+            }
+            std::thread::park_timeout(CHECK_EVERY);
+        }
+        true
     }
 
     /// Takes writes again when a fence is over and the right to write was confirmed since.
@@ -122,8 +140,18 @@ impl Replication {
 
     /// Whether it was master a moment ago: readers with an old route still come here.
     pub(crate) fn led_lately(&self) -> bool {
-        let led = self.state().led_until;
+        let led = self.led_until();
         led.is_some_and(|until| until.elapsed() < FORMER_MASTER)
+    }
+
+    /// When this broker last gave up the role of master.
+    pub(crate) fn led_until(&self) -> Option<Instant> {
+        self.state().led_until
+    }
+
+    /// Whether this process has been master or has caught up with one.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.state().membership.is_unbroken()
     }
 
     /// The id to register with at NameServers; none while the role is not known.

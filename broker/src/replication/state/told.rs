@@ -283,10 +283,25 @@ impl Replication {
 
     /// The address of the present master, if it is somebody else and this broker may copy from it.
     pub(crate) fn master_address(&self) -> Option<String> {
+        self.elected_address().filter(|_| !self.is_excluded())
+    }
+
+    /// The address of the present master, if it is somebody else.
+    pub(crate) fn elected_address(&self) -> Option<String> {
         let state = self.state();
         let master = state.view.as_ref().and_then(|view| view.master.as_ref());
-        let other = master.filter(|(id, _)| Some(*id) != state.id && !self.is_excluded());
+        let other = master.filter(|(id, _)| Some(*id) != state.id);
         other.map(|(_, address)| address.clone())
+    }
+
+    /// The addresses of all other registered members.
+    pub(crate) fn other_addresses(&self) -> Vec<String> {
+        let state = self.state();
+        let others = state
+            .members
+            .iter()
+            .filter(|(id, _)| Some(**id) != state.id);
+        others.map(|(_, address)| address.clone()).collect()
     }
 
     /// The addresses of the other members, the master first. Empty until this log has been compared with

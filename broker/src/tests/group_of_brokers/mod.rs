@@ -2,6 +2,7 @@
 
 mod durability;
 mod failover;
+mod forwarding;
 mod late_replica;
 mod load;
 mod lost_tables;

@@ -46,7 +46,7 @@ async fn pop_and_ack_odd(broker: &TestBroker, count: u32) -> Vec<Message> {
 }
 
 /// Makes the other broker master, which the controller has the first one fence for.
-async fn switch_over(group: &Group, first: usize) -> usize {
+pub(super) async fn switch_over(group: &Group, first: usize) -> usize {
     let ask = Command::request(code::CONTROLLER_GET_SYNC_STATE_DATA).with_body("[\"b\"]");
     let told = BrokerReplicasInfo::from_json(&group.control(ask).await.body).unwrap();
     let told = &told.replicas_info_table["b"];

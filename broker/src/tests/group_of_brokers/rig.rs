@@ -81,8 +81,14 @@ impl Group {
     /// The same, on a disk that may fail.
     pub(super) async fn join_on(&mut self, faults: Option<Arc<dyn FaultHook>>, lines: &str) {
         let address = &self.controller_address;
+        // Most tests ask what each member does by itself.
+        let direct = if lines.contains("forwardToMaster") {
+            ""
+        } else {
+            "forwardToMaster=false\n"
+        };
         let lines = format!(
-            "enableControllerMode=true\ncontrollerAddr={address}\nslaveTimeout=20000\n{lines}"
+            "enableControllerMode=true\ncontrollerAddr={address}\nslaveTimeout=20000\n{direct}{lines}"
         );
         self.brokers
             .push(TestBroker::start_on(faults, &lines).await);

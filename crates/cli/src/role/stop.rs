@@ -49,6 +49,7 @@ pub(crate) struct StopSignal {
     stdin: mpsc::Receiver<()>,
     /// When the first request came.
     first: Option<Instant>,
+    terminated: bool,
     // Held so that a channel nobody writes to stays open.
     _stdin_sender: mpsc::Sender<()>,
 }
@@ -74,6 +75,7 @@ impl StopSignal {
             interrupt: signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?,
             stdin: receiver,
             first: None,
+            terminated: false,
             _stdin_sender: sender,
         })
     }
@@ -90,7 +92,14 @@ impl StopSignal {
     pub(crate) async fn wait(&mut self) -> &'static str {
         let ask = self.ask().await;
         self.first.get_or_insert_with(Instant::now);
+        self.terminated = ask == Ask::Terminate;
         ask.name()
+    }
+
+    /// Whether that request was SIGTERM, with which supervisors restart one process. Ctrl-C and the end of a
+    /// parent process mean that nobody wants to wait for clients.
+    pub(crate) fn is_terminated(&self) -> bool {
+        self.terminated
     }
 
     /// After [`StopSignal::wait`]: waits for a request that means "at once" and names it.

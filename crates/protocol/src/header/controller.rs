@@ -19,6 +19,12 @@ pub const ADD_CONTROLLER: i32 = 10_903;
 pub const REMOVE_CONTROLLER: i32 = 10_904;
 /// Master to replica, ours: confirm that you still follow me, which extends the master's lease.
 pub const VOUCH: i32 = 10_906;
+/// Member to master, ours: the requests that follow on this connection are those of one client.
+pub const FORWARD_FOR: i32 = 10_907;
+/// In the response to a forwarded request, ours: the broker is not the master and has not executed it.
+pub const NOT_EXECUTED_FIELD: &str = "rmqNotExecuted";
+/// In any request to a broker, ours: serve it or refuse it, but neither forward nor hold it.
+pub const DIRECT_FIELD: &str = "rmqDirect";
 /// In a controller's response to 1005, ours: the newest format of the replicated state that it reads.
 pub const FORMAT_FIELD: &str = "rmqFormat";
 /// In a heartbeat (904), ours: a [`rmq_types::member::MemberReport`] as JSON.
@@ -232,6 +238,13 @@ headers! {
     pub struct ReportNow<'a> {
         broker_name: Cow<'a, str> = "brokerName",
         round: i64 = "rmqRound",
+    }
+
+    /// [`FORWARD_FOR`].
+    pub struct ForwardFor<'a> {
+        broker_name: Cow<'a, str> = "brokerName",
+        /// The client's IP address and port.
+        client_address: Cow<'a, str> = "clientAddress",
     }
 
     /// [`VOUCH`].

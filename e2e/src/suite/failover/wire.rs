@@ -1,12 +1,13 @@
 //! Requests of the failover suite: what a client needs to find a master, send and read.
 //!
-//! **Invariant:** nothing is sent twice, and every request has a deadline.
+//! **Invariant:** nothing is sent twice, and every request has a deadline. Sends and pulls are served by the broker
+//! that gets them or not at all, so that the history shows which member acted as master.
 
 use super::history::Seen;
 use anyhow::Context as _;
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::body::{LockBatchRequest, LockBatchResponse, MessageQueue, TopicRouteData};
-use rmq_protocol::header::{GetRoute, PullMessage, SendMessageV1, SendMessageV2};
+use rmq_protocol::header::{DIRECT_FIELD, GetRoute, PullMessage, SendMessageV1, SendMessageV2};
 use rmq_protocol::message::{OffsetId, Record};
 use rmq_protocol::remoting::{Command, request_code as code, response_code as answer};
 use std::time::Duration;
@@ -103,6 +104,7 @@ impl Wire {
         });
         let command = Command::request(code::SEND_MESSAGE_V2)
             .with_header(&header)
+            .with_ext(DIRECT_FIELD, "true")
             .with_body(body(number));
         let answer = self.client.call(broker, command, patience).await?;
         if answer.code != answer::SUCCESS {
@@ -152,7 +154,9 @@ impl Wire {
             offset,
             PULL_MESSAGES,
         );
-        let command = Command::request(code::PULL_MESSAGE).with_header(&header);
+        let command = Command::request(code::PULL_MESSAGE)
+            .with_header(&header)
+            .with_ext(DIRECT_FIELD, "true");
         let answer = self.client.call(broker, command, PULL).await?;
         let mut pulled = Pulled {
             next: offset,

@@ -1,0 +1,187 @@
+//! Forwarding by a broker that is stopping, for as long as clients may hold its address.
+//!
+//! **Invariant:** it needs neither the store nor the controllers. The store is closed first, so a process that
+//! is killed at the end of its grace period has already stopped cleanly.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use rmq_protocol::{
+    body::HaRuntimeInfo,
+    remoting::{Command, request_code, response_code},
+};
+use tokio::{sync::watch, task::JoinSet, time::sleep};
+
+use crate::{
+    core::{Core, lock},
+    register,
+};
+
+/// How often the members are asked who is master: while there is one, and while there is none.
+const ASK_EVERY: Duration = Duration::from_millis(200);
+const ASK_AGAIN: Duration = Duration::from_millis(10);
+const ASK_MAX: Duration = Duration::from_millis(500);
+/// Without a master for this long the whole group is taken to be stopping.
+const MASTERLESS_MAX: Duration = Duration::from_secs(5);
+/// A client whose last request is this old has moved, once its routes are due to have been refreshed.
+const QUIET: Duration = Duration::from_secs(1);
+
+/// When clients last used this broker while it was not their master.
+#[derive(Debug, Default)]
+pub(super) struct LastUse {
+    /// A pull was served from this replica's log.
+    pub(super) read: Option<Instant>,
+    /// A request went into a relay.
+    pub(super) relayed: Option<Instant>,
+}
+
+/// Whether connected clients may still take this broker for the master, although it is not any more.
+pub(crate) fn has_clients_with_old_routes(core: &Core) -> bool {
+    let led_until = core.replication.as_ref().and_then(|one| one.led_until());
+    let is_master = core.replication.as_ref().is_some_and(|one| one.is_master());
+    !is_master && is_recent(led_until, route_lifetime(core)) && has_clients(core)
+}
+
+fn route_lifetime(core: &Core) -> Duration {
+    let settings = core.settings.get();
+    let millis = settings.client_route_lifetime_millis.get().unsigned_abs();
+    Duration::from_millis(if settings.forward_to_master {
+        millis
+    } else {
+        0
+    })
+}
+
+fn is_recent(moment: Option<Instant>, within: Duration) -> bool {
+    moment.is_some_and(|moment| moment.elapsed() < within)
+}
+
+fn has_clients(core: &Core) -> bool {
+    core.forwarding.relay_count() > 0
+        || !lock(&core.consumers).is_empty()
+        || !lock(&core.producers).is_empty()
+}
+
+/// The routes that name a stopping broker, and the search for the master that serves them in its place.
+#[derive(Debug)]
+pub(crate) struct OldRoutes {
+    core: Arc<Core>,
+    was_master: bool,
+    /// Since when no member has said that it is master.
+    masterless: watch::Receiver<Option<Instant>>,
+    _search: JoinSet<()>,
+}
+
+impl OldRoutes {
+    /// Starts the search; `None` for a broker that has no other member to forward to. To be called before the
+    /// broker is marked as stopping.
+    pub(crate) fn follow(core: &Arc<Core>) -> Option<Self> {
+        let replication = core.replication.as_ref()?;
+        let members = replication.other_addresses();
+        if members.is_empty() || !core.settings.get().forward_to_master {
+            return None;
+        }
+        *core.forwarding.successor.lock() = replication.elected_address();
+        let (found, masterless) = watch::channel(Some(Instant::now()));
+        let mut search = JoinSet::new();
+        search.spawn(find_masters(Arc::clone(core), members, found));
+        Some(Self {
+            core: Arc::clone(core),
+            was_master: replication.is_master(),
+            masterless,
+            _search: search,
+        })
+    }
+
+    /// Waits until another member is master, if clients are connected. Routes that name this broker serve
+    /// them better than routes without a master.
+    pub(crate) async fn await_successor(&self) {
+        while self.was_master && has_clients(&self.core) && !self.is_hopeless() {
+            if self.masterless.borrow().is_none() {
+                return sleep(register::HAND_OVER).await;
+            }
+            sleep(ASK_AGAIN).await;
+        }
+    }
+
+    /// Waits until clients have moved. To be called when the NameServers no longer list this broker.
+    pub(crate) async fn await_clients(&self) {
+        let millis = self.core.settings.get().client_route_lifetime_millis.get();
+        let (began, lifetime) = (Instant::now(), Duration::from_millis(millis.unsigned_abs()));
+        let mut announced = false;
+        while began.elapsed() < lifetime && self.is_in_use(lifetime) && !self.is_hopeless() {
+            if !std::mem::replace(&mut announced, true) {
+                tracing::info!(
+                    seconds_max = lifetime.as_secs(),
+                    "the store is closed; forwarding requests until clients have refreshed their routes"
+                );
+            }
+            sleep(ASK_EVERY).await;
+        }
+    }
+
+    fn is_in_use(&self, lifetime: Duration) -> bool {
+        let core = &self.core;
+        let (read, relayed) = {
+            let last = core.forwarding.last_use.lock();
+            (last.read, last.relayed)
+        };
+        let is_busy = is_recent(relayed, QUIET) || core.forwarding.pending_bytes() > 0;
+        let led_until = core.replication.as_ref().and_then(|one| one.led_until());
+        let is_in_routes = self.was_master || is_recent(led_until.max(read), lifetime);
+        has_clients(core) && (is_busy || is_in_routes)
+    }
+
+    fn is_hopeless(&self) -> bool {
+        let since = *self.masterless.borrow();
+        since.is_some_and(|since| since.elapsed() > MASTERLESS_MAX)
+    }
+}
+
+/// Asks the other members, because the controllers take a broker that talks to them for a living one.
+async fn find_masters(
+    core: Arc<Core>,
+    members: Vec<String>,
+    masterless: watch::Sender<Option<Instant>>,
+) {
+    let mut searches: JoinSet<()> = JoinSet::new();
+    for member in members {
+        let (core, masterless) = (Arc::clone(&core), masterless.clone());
+        // One task for each, so that a member that hangs delays no other.
+        searches.spawn(async move {
+            loop {
+                let leads = is_master(&core, &member).await;
+                let is_known = note(&core, &member, leads, &masterless);
+                sleep(if is_known { ASK_EVERY } else { ASK_AGAIN }).await;
+            }
+        });
+    }
+    searches.join_all().await;
+}
+
+/// Records whether `member` leads. Returns whether any master is known.
+fn note(
+    core: &Core,
+    member: &str,
+    leads: bool,
+    masterless: &watch::Sender<Option<Instant>>,
+) -> bool {
+    let mut successor = core.forwarding.successor.lock();
+    if leads {
+        *successor = Some(member.to_owned());
+        masterless.send_replace(None);
+    } else if successor.take_if(|known| known == member).is_some() {
+        masterless.send_replace(Some(Instant::now()));
+    }
+    successor.is_some()
+}
+
+async fn is_master(core: &Core, member: &str) -> bool {
+    let request = Command::request(request_code::GET_BROKER_HA_STATUS);
+    let response = core.peers.call(member, request, ASK_MAX).await.ok();
+    let response = response.filter(|response| response.code == response_code::SUCCESS);
+    let status = response.and_then(|response| HaRuntimeInfo::from_json(&response.body).ok());
+    status.is_some_and(|status| status.master)
+}

@@ -1,0 +1,291 @@
+//! Serving clients whose routes are out of date: their requests go to the master, or wait for one.
+//!
+//! | module | job |
+//! |---|---|
+//! | `class` | which requests are forwarded (pure) |
+//! | `patience` | how long requests wait for a master (pure) |
+//! | `relay` | the task that keeps the requests of one client connection in order |
+//! | `link` | its connection to the master, which stands for the client there |
+//! | `linger` | forwarding after the store is closed, until clients have moved |
+//!
+//! **Invariant:** a request crosses at most one link: a broker that cannot serve a forwarded request returns
+//! it unexecuted. While a connection has a relay, every write of that connection goes through the relay, so
+//! none overtakes another. A request that cannot be delivered in time gets this broker's own response.
+
+mod class;
+mod linger;
+mod link;
+mod patience;
+mod relay;
+
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, AtomicUsize, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use rmq_net::{Connection, ConnectionId};
+use rmq_protocol::{
+    header::{DIRECT_FIELD, PULL_COMMIT_OFFSET, PULL_SUBSCRIPTION, PullMessage},
+    remoting::response_code,
+};
+use tokio::{runtime::Handle, sync::mpsc};
+
+pub(crate) use class::is_served_while_stopping;
+pub(crate) use linger::{OldRoutes, has_clients_with_old_routes};
+pub(crate) use link::introduce;
+
+use crate::{
+    answer::Failure,
+    core::{Core, lock},
+    handler::{Call, KeptCall},
+    namespace,
+    replication::Replication,
+    session::Found,
+};
+use class::Class;
+use patience::Patience;
+
+/// What a request is taken to occupy beside its body and its fields.
+const REQUEST_OVERHEAD_BYTES: usize = 1024;
+/// More requests than this do not fit into the largest `forwardBytesMax`.
+const INBOX_MAX: usize = i32::MAX as usize / REQUEST_OVERHEAD_BYTES + 1;
+/// A fence goes ahead after this time even if an append hangs.
+const GATE_WAIT_MAX: Duration = Duration::from_millis(200);
+
+/// The relays of a broker, and what they share.
+#[derive(Debug)]
+pub(crate) struct Forwarding {
+    runtime: Handle,
+    /// Held for reading from the decision to serve a request here until it has been served.
+    gate: RwLock<()>,
+    relays: Mutex<HashMap<ConnectionId, mpsc::Sender<Pending>>>,
+    /// The length of `relays`, which a master reads without the lock.
+    relay_count: AtomicUsize,
+    pending_bytes: Arc<AtomicUsize>,
+    patience: Mutex<Patience>,
+    /// The master, as a broker that has left its group knows it.
+    successor: Mutex<Option<String>>,
+    last_use: Mutex<linger::LastUse>,
+    pub(crate) counters: Counters,
+}
+
+/// What became of the requests that went through a relay.
+#[derive(Debug, Default)]
+pub(crate) struct Counters {
+    /// The master responded.
+    pub(crate) forwarded: AtomicU64,
+    /// Held, and then served by this broker as master.
+    pub(crate) resumed: AtomicU64,
+    /// No master was reached in time.
+    pub(crate) expired: AtomicU64,
+    /// The link ended before the master responded.
+    pub(crate) interrupted: AtomicU64,
+    /// Refused because too many bytes were pending.
+    pub(crate) rejected: AtomicU64,
+}
+
+/// A request in a relay. It counts against the limit until it is dropped.
+#[derive(Debug)]
+struct Pending {
+    call: KeptCall,
+    class: Class,
+    /// It came on the port that serves no pulls.
+    fast: bool,
+    bytes: usize,
+    total: Arc<AtomicUsize>,
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+/// Who serves the requests that need a master.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Destination {
+    Here,
+    Master(String),
+    /// The group is between two masters.
+    Unknown,
+}
+
+impl Forwarding {
+    /// Relays will run on `runtime`.
+    pub(crate) fn new(runtime: Handle) -> Self {
+        Self {
+            runtime,
+            gate: RwLock::default(),
+            relays: Mutex::default(),
+            relay_count: AtomicUsize::new(0),
+            pending_bytes: Arc::default(),
+            patience: Mutex::default(),
+            successor: Mutex::default(),
+            last_use: Mutex::default(),
+            counters: Counters::default(),
+        }
+    }
+
+    /// While the guard lives, no fence and no stop begins.
+    pub(crate) fn enter(&self) -> RwLockReadGuard<'_, ()> {
+        self.gate.read()
+    }
+
+    /// Runs `close`, which ends the right to write, between requests: none that was admitted is then refused.
+    pub(crate) fn between_requests<T>(&self, close: impl FnOnce() -> T) -> T {
+        let _exclusive = self.gate.try_write_for(GATE_WAIT_MAX);
+        close()
+    }
+
+    /// Client connections that have a relay.
+    pub(crate) fn relay_count(&self) -> usize {
+        self.relay_count.load(Ordering::Acquire)
+    }
+
+    /// Bytes of the requests that are held or on their way.
+    pub(crate) fn pending_bytes(&self) -> usize {
+        self.pending_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Ends the relay of a closed connection.
+    pub(crate) fn forget(&self, connection: ConnectionId) {
+        if self.relay_count() > 0 {
+            let mut relays = self.relays.lock();
+            relays.remove(&connection);
+            self.relay_count.store(relays.len(), Ordering::Release);
+        }
+    }
+
+    fn has_relay(&self, connection: ConnectionId) -> bool {
+        self.relay_count() > 0 && self.relays.lock().contains_key(&connection)
+    }
+
+    /// Removes the relay that reads `inbox`, unless a request has just come for it.
+    fn retire(&self, connection: ConnectionId, inbox: &mpsc::Receiver<Pending>) -> bool {
+        let mut relays = self.relays.lock();
+        if inbox.is_empty() {
+            relays.remove(&connection);
+            self.relay_count.store(relays.len(), Ordering::Release);
+        }
+        inbox.is_empty()
+    }
+}
+
+/// Whether every request of this connection is served here. This is all that a master's sends pay.
+pub(crate) fn is_direct(core: &Core, conn: &Connection) -> bool {
+    core.replication.as_ref().is_none_or(|replication| {
+        replication.admits() && !core.is_stopping() && !core.forwarding.has_relay(conn.id())
+    })
+}
+
+/// Hands a request to its connection's relay if it needs one. `Ok(false)`: it is to be served here.
+pub(crate) fn divert(core: &Arc<Core>, call: &Call<'_>, fast: bool) -> Result<bool, Failure> {
+    let (Some(replication), Some(class)) = (&core.replication, Class::of(call.header.code)) else {
+        return Ok(false);
+    };
+    let settings = core.settings.get();
+    let forwarding = &core.forwarding;
+    let is_off = !settings.forward_to_master || call.header.ext.is_true(DIRECT_FIELD);
+    if is_off || (fast && class.is_poll()) {
+        return Ok(false);
+    }
+    let follows_relay = class.follows_relay() && forwarding.has_relay(call.conn.id());
+    if !follows_relay && can_serve(core, replication, class, call) {
+        if class == Class::Pull && !replication.is_master() {
+            forwarding.last_use.lock().read = Some(call.since);
+        }
+        return Ok(false);
+    }
+    let fields = call.header.ext.iter();
+    let fields: usize = fields.map(|(name, value)| name.len() + value.len()).sum();
+    let remark = call.header.remark.as_deref().map_or(0, str::len);
+    let bytes = REQUEST_OVERHEAD_BYTES + fields + remark + call.body.len();
+    let max = settings.forward_bytes_max.get() as usize;
+    if forwarding.pending_bytes() + bytes > max {
+        if class == Class::Session {
+            return Ok(false);
+        }
+        count(&forwarding.counters.rejected);
+        let remark = format!(
+            "more than {max} bytes of requests would be waiting for the master (forwardBytesMax); try again"
+        );
+        return Err(Failure::new(response_code::SYSTEM_BUSY, remark));
+    }
+    forwarding.pending_bytes.fetch_add(bytes, Ordering::Relaxed);
+    let pending = Pending {
+        call: call.kept(),
+        class,
+        fast,
+        bytes,
+        total: Arc::clone(&forwarding.pending_bytes),
+    };
+    let mut relays = forwarding.relays.lock();
+    let inbox = relays.entry(call.conn.id()).or_insert_with(|| {
+        let (sender, inbox) = mpsc::channel(INBOX_MAX);
+        let relay = relay::run(Arc::clone(core), Arc::clone(call.conn), inbox);
+        forwarding.runtime.spawn(relay);
+        sender
+    });
+    // The relay is gone only if its runtime is shutting down.
+    let taken = inbox.try_send(pending).is_ok();
+    forwarding
+        .relay_count
+        .store(relays.len(), Ordering::Release);
+    Ok(taken && class != Class::Session)
+}
+
+/// Whether this broker can give the response that the master would give.
+fn can_serve(core: &Core, replication: &Replication, class: Class, call: &Call<'_>) -> bool {
+    match class {
+        Class::Session => true,
+        _ if core.is_stopping() => false,
+        Class::Message | Class::Progress | Class::Pop => replication.admits_progress(),
+        _ if replication.is_master() => true,
+        Class::GroupQuery => false,
+        Class::LogQuery => replication.is_somebody() && !replication.is_excluded(),
+        Class::Pull => core.refuses_reads().is_none() && suits_replica(core, replication, call),
+    }
+}
+
+/// A pull that commits an offset is meant for the master. A replica that has just started lacks the newest
+/// messages, and also the subscription until the client's next heartbeat.
+fn suits_replica(core: &Core, replication: &Replication, call: &Call<'_>) -> bool {
+    let Ok(mut header) = call.decode::<PullMessage<'_>>() else {
+        return true;
+    };
+    namespace::join(&call.header.ext, &mut header.topic);
+    namespace::join(&call.header.ext, &mut header.consumer_group);
+    let is_subscribed = || {
+        let found = lock(&core.consumers).subscription(&header.consumer_group, &header.topic);
+        matches!(found, Found::Yes(known) if known.sub_version >= header.sub_version)
+    };
+    header.sys_flag & PULL_COMMIT_OFFSET == 0
+        && replication.has_caught_up()
+        && (header.sys_flag & PULL_SUBSCRIPTION != 0 || is_subscribed())
+}
+
+fn destination(core: &Core) -> Destination {
+    let master = match &core.replication {
+        Some(_) if core.is_stopping() => core.forwarding.successor.lock().clone(),
+        Some(replication) if !replication.admits_progress() => replication.elected_address(),
+        _ => return Destination::Here,
+    };
+    master.map_or(Destination::Unknown, Destination::Master)
+}
+
+/// Whether a request that came at `since` may go on waiting for a master that cannot be reached now.
+fn may_wait(core: &Core, since: Instant) -> bool {
+    let limit = core.settings.get().forward_hold_millis.get();
+    let limit = Duration::from_millis(limit.unsigned_abs());
+    let now = Instant::now();
+    core.forwarding.patience.lock().failed(now) < limit && now.duration_since(since) < limit
+}
+
+fn count(counter: &AtomicU64) {
+    counter.fetch_add(1, Ordering::Relaxed);
+}

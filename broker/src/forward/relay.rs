@@ -1,0 +1,302 @@
+//! The task that delivers the diverted requests of one client connection, in order.
+//!
+//! **Invariant:** requests leave in the order in which they came, and none goes to a new destination before
+//! every request on the previous link has been answered or given up. After a relay has returned one forwarded
+//! request it returns all later ones, so that the sender can repeat them in order.
+
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use rmq_net::{CallError, Connection};
+use rmq_protocol::{
+    header::NOT_EXECUTED_FIELD,
+    remoting::{Command, FLAG_ONEWAY, response_code},
+};
+use tokio::{sync::mpsc, task::JoinSet, time::sleep};
+
+use super::{Destination, Pending, class::Class, count, destination, link::Link, may_wait};
+use crate::{core::Core, server::Server};
+
+/// Held requests are tried again after this time at first, then at twice the interval up to the limit.
+const RETRY_FIRST: Duration = Duration::from_millis(4);
+const RETRY_MAX: Duration = Duration::from_millis(32);
+/// How often a relay that holds nothing checks whether its link still leads to the master.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+/// How long a former master has to respond to what it was sent.
+const RETIRE_MAX: Duration = Duration::from_secs(1);
+/// A client that has sent nothing for this long has refreshed its routes.
+const IDLE_MAX: Duration = Duration::from_secs(40);
+/// The longest wait for a response, and for that to a long poll.
+const RESPONSE_MAX: Duration = Duration::from_secs(15);
+const POLL_RESPONSE_MAX: Duration = Duration::from_secs(315);
+
+struct Relay {
+    core: Arc<Core>,
+    client: Arc<Connection>,
+    /// By order of arrival.
+    held: BTreeMap<u64, Pending>,
+    sent: BTreeMap<u64, Pending>,
+    received: u64,
+    calls: JoinSet<(u64, Result<Command, CallError>)>,
+    link: Option<Link>,
+    /// Since when the link has taken no more requests.
+    retiring: Option<Instant>,
+    /// No link is opened before this time.
+    retry_at: Instant,
+    retry_pause: Duration,
+    last_request: Instant,
+    /// The connection is another member's link, and a request has been returned to it.
+    returns: bool,
+}
+
+/// Runs until the client is gone or needs no relay any more.
+pub(super) async fn run(
+    core: Arc<Core>,
+    client: Arc<Connection>,
+    mut inbox: mpsc::Receiver<Pending>,
+) {
+    let mut relay = Relay {
+        core,
+        client,
+        held: BTreeMap::new(),
+        sent: BTreeMap::new(),
+        received: 0,
+        calls: JoinSet::new(),
+        link: None,
+        retiring: None,
+        retry_at: Instant::now(),
+        retry_pause: RETRY_FIRST,
+        last_request: Instant::now(),
+        returns: false,
+    };
+    let mut connected = true;
+    // A client may close its connection right after a one-way request, which must still arrive.
+    while connected || relay.has_writes() {
+        let pause = if relay.held.is_empty() {
+            CHECK_EVERY
+        } else {
+            relay.retry_pause
+        };
+        tokio::select! {
+            biased;
+            Some(Ok((number, outcome))) = relay.calls.join_next() => relay.finish(number, outcome),
+            pending = inbox.recv(), if connected => match pending {
+                Some(pending) => relay.receive(pending),
+                None => connected = false,
+            },
+            () = sleep(pause) => {}
+        }
+        relay.deliver().await;
+        if relay.is_done() && relay.core.forwarding.retire(relay.client.id(), &inbox) {
+            return;
+        }
+    }
+}
+
+impl Relay {
+    fn receive(&mut self, pending: Pending) {
+        if pending.class == Class::Session {
+            // This broker has responded. A link that is opened later learns the outcome when it opens.
+            if let Some(link) = &self.link {
+                let mut copy = pending.call.to_command();
+                copy.flag |= FLAG_ONEWAY;
+                let _ = link.conn.send(&copy);
+            }
+            return;
+        }
+        self.last_request = Instant::now();
+        self.core.forwarding.last_use.lock().relayed = Some(self.last_request);
+        self.received += 1;
+        self.held.insert(self.received, pending);
+    }
+
+    fn has_writes(&self) -> bool {
+        let mut all = self.held.values().chain(self.sent.values());
+        all.any(|pending| matches!(pending.class, Class::Message | Class::Progress))
+    }
+
+    fn is_done(&self) -> bool {
+        let unneeded = || self.last_request.elapsed() > IDLE_MAX || self.link.is_none();
+        // The relay of a stopping broker counts its client among those that have not moved yet.
+        let remembers = self.returns || self.core.is_stopping();
+        self.held.is_empty() && self.sent.is_empty() && !remembers && unneeded()
+    }
+
+    /// Sends the held requests where they belong now, or gives up those that have waited too long.
+    async fn deliver(&mut self) {
+        let destination = destination(&self.core);
+        if !self.clear_link(&destination) || self.held.is_empty() {
+            return;
+        }
+        let elsewhere = matches!(destination, Destination::Master(_)) || self.core.is_stopping();
+        self.returns |= elsewhere && self.client.stands_for_client();
+        match destination {
+            _ if self.returns => self.return_held(),
+            Destination::Here => self.serve_held(),
+            Destination::Master(address) => {
+                self.connect(address).await;
+                self.send_held();
+            }
+            Destination::Unknown => self.back_off(),
+        }
+        while let Some(first) = self.held.first_entry()
+            && !may_wait(&self.core, first.get().call.call().since)
+        {
+            count(&self.core.forwarding.counters.expired);
+            let pending = first.remove();
+            let _admission = self.core.forwarding.enter();
+            self.serve_here(&pending);
+        }
+    }
+
+    /// Ends a link that does not lead to the master. Returns false while its responses are awaited.
+    fn clear_link(&mut self, destination: &Destination) -> bool {
+        let Some(link) = &self.link else {
+            return true;
+        };
+        let is_current = matches!(destination, Destination::Master(at) if *at == link.address);
+        if is_current && link.conn.is_open() && self.retiring.is_none() {
+            return true;
+        }
+        let since = *self.retiring.get_or_insert_with(Instant::now);
+        if !self.sent.is_empty() && since.elapsed() < RETIRE_MAX {
+            return false;
+        }
+        (self.link, self.retiring) = (None, None);
+        self.calls = JoinSet::new();
+        for (number, pending) in std::mem::take(&mut self.sent) {
+            self.interrupted(number, pending);
+        }
+        true
+    }
+
+    async fn connect(&mut self, address: String) {
+        if self.link.is_some() || Instant::now() < self.retry_at {
+            return;
+        }
+        match Link::open(&self.core, &self.client, address).await {
+            Ok(link) => self.link = Some(link),
+            Err(error) => {
+                tracing::debug!(%error, "cannot forward requests to the master");
+                self.back_off();
+            }
+        }
+    }
+
+    fn back_off(&mut self) {
+        self.retry_at = Instant::now() + self.retry_pause;
+        self.retry_pause = (self.retry_pause * 2).min(RETRY_MAX);
+    }
+
+    fn send_held(&mut self) {
+        let Some(link) = &self.link else { return };
+        while let Some((number, pending)) = self.held.pop_first() {
+            let mut command = pending.call.to_command();
+            // Only a response shows whether the master executed it.
+            command.flag &= !FLAG_ONEWAY;
+            let limit = if pending.class.is_poll() {
+                POLL_RESPONSE_MAX
+            } else {
+                RESPONSE_MAX
+            };
+            let Ok(call) = link.conn.start_call(command, limit) else {
+                self.held.insert(number, pending);
+                return;
+            };
+            self.calls.spawn(async move { (number, call.await) });
+            self.sent.insert(number, pending);
+        }
+    }
+
+    fn finish(&mut self, number: u64, outcome: Result<Command, CallError>) {
+        let Some(mut pending) = self.sent.remove(&number) else {
+            return;
+        };
+        match outcome {
+            Ok(response) if !response.ext.is_true(NOT_EXECUTED_FIELD) => {
+                count(&self.core.forwarding.counters.forwarded);
+                self.core.forwarding.patience.lock().delivered();
+                self.retry_pause = RETRY_FIRST;
+                self.respond(&pending, response);
+                return;
+            }
+            Ok(_) => {
+                pending.restart_if_poll();
+                self.held.insert(number, pending);
+            }
+            Err(error) => {
+                tracing::debug!(%error, "the master did not respond to a forwarded request");
+                self.interrupted(number, pending);
+            }
+        }
+        if self.retiring.is_none() {
+            self.retiring = Some(Instant::now());
+            self.back_off();
+        }
+    }
+
+    /// Nobody knows whether the master executed this request.
+    fn interrupted(&mut self, number: u64, mut pending: Pending) {
+        if pending.class.is_repeatable() {
+            pending.restart_if_poll();
+            self.held.insert(number, pending);
+            return;
+        }
+        count(&self.core.forwarding.counters.interrupted);
+        let remark =
+            "the master did not respond; it may or may not have executed the request. Try again";
+        let response = Command::response(0, response_code::SERVICE_NOT_AVAILABLE);
+        self.respond(&pending, response.with_remark(remark));
+    }
+
+    /// Serves the held requests for as long as this broker is the master.
+    fn serve_held(&mut self) {
+        let core = Arc::clone(&self.core);
+        loop {
+            let _admission = core.forwarding.enter();
+            if destination(&core) != Destination::Here {
+                return;
+            }
+            let Some((_, pending)) = self.held.pop_first() else {
+                core.forwarding.patience.lock().delivered();
+                return;
+            };
+            count(&core.forwarding.counters.resumed);
+            self.serve_here(&pending);
+        }
+    }
+
+    fn serve_here(&self, pending: &Pending) {
+        Server::new(Arc::clone(&self.core), pending.fast).serve_kept(&pending.call);
+    }
+
+    fn return_held(&mut self) {
+        for pending in std::mem::take(&mut self.held).into_values() {
+            let response = Command::response(0, response_code::SERVICE_NOT_AVAILABLE)
+                .with_remark("this broker is not the master")
+                .with_ext(NOT_EXECUTED_FIELD, "true");
+            self.respond(&pending, response);
+        }
+    }
+
+    fn respond(&self, pending: &Pending, response: Command) {
+        let request = pending.call.call().header;
+        if !request.is_oneway() {
+            let opaque = request.opaque;
+            // The client may have closed its connection.
+            let _ = self.client.send(&Command { opaque, ..response });
+        }
+    }
+}
+
+impl Pending {
+    /// The time that a long poll spent at a master was no wait for one.
+    fn restart_if_poll(&mut self) {
+        if self.class.is_poll() {
+            self.call.restart();
+        }
+    }
+}

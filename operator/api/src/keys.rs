@@ -25,6 +25,8 @@ pub const ANNOTATION_PAUSE: &str = "rocketmq.rs/pause";
 pub const ANNOTATION_RESUME_ROLLOUT: &str = "rocketmq.rs/resume-rollout";
 /// Annotation of the cluster: names a group whose draining is not waited for.
 pub const ANNOTATION_SKIP_DRAIN_CHECK: &str = "rocketmq.rs/skip-drain-check";
+/// Annotation of a lost member's Service, written by the operator: the pod that answers in its place.
+pub const ANNOTATION_STAND_IN: &str = "rocketmq.rs/stand-in";
 /// Annotation of a BrokerGroup: `true` lets clients send to it no more.
 pub const ANNOTATION_CORDON: &str = "rocketmq.rs/cordon";
 /// Annotation of a broker's pod: `true` takes it out of service; it runs on.

@@ -20,6 +20,9 @@ use rmq_operator_api::keys::{LABEL_READABLE, LABEL_ROLE};
 use rmq_operator_api::{AdvertisedFrom, ListenerSpec, ListenerType};
 use std::collections::BTreeMap;
 
+/// The label by which a Service selects one pod of a StatefulSet.
+pub const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
+
 /// How far before that of the first broker the NodePorts stand at which clients begin.
 const NAME_SERVER_BEFORE: i32 = 1;
 const GRPC_BEFORE: i32 = 2;
@@ -163,7 +166,7 @@ fn role_service(
 fn one_pod(build: &Build<'_>, index: i32, ordinal: i32) -> BTreeMap<String, String> {
     let mut selector = build.selector(Component::Broker, Some(index));
     selector.insert(
-        "statefulset.kubernetes.io/pod-name".to_owned(),
+        POD_NAME_LABEL.to_owned(),
         build.names().broker_pod(index, ordinal),
     );
     selector

@@ -283,6 +283,8 @@ pub struct BrokerSeen {
     pub fenced: bool,
     /// Whether its store takes no messages: the disk is full, or a write failed.
     pub store_closed: bool,
+    /// Whether clients may still take it for the master, so that it forwards their requests.
+    pub serves_old_routes: bool,
     /// What a master says of its replicas, by broker id; empty when it does not say.
     pub replicas: BTreeMap<i64, ReplicaSaid>,
     /// Why it should not be restarted now.

@@ -15,6 +15,7 @@ mod labels;
 mod members;
 mod name_servers;
 pub mod roll;
+pub mod stand_in;
 pub mod step;
 mod volumes;
 mod window;

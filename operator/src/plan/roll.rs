@@ -390,7 +390,9 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
         return;
     }
     let wanted = draft.desired.groups.get(&index);
-    if let Some(reason) = unsafe_to_restart(seen, wanted, pod).or_else(|| leaver(draft, index, pod))
+    if let Some(reason) = unsafe_to_restart(seen, wanted, pod)
+        .or_else(|| leaver(draft, index, pod))
+        .or_else(|| still_addressed(seen, pod))
     {
         let name = Some(pod.name.clone());
         draft.wait(component, name, WaitKind::Rollout, &reason);
@@ -429,6 +431,15 @@ fn leaver(draft: &Draft<'_>, index: i32, pod: &PodSeen) -> Option<String> {
         (wanted.learns(at) && seen.in_sync(at))
             .then(|| format!("pod {name} must become a learner first"))
     })
+}
+
+/// Why a former master does not restart yet. It could forward requests while it stops, but it would be missing
+/// from its group meanwhile, and a short grace period would cut the forwarding off.
+fn still_addressed(seen: &GroupSeen, pod: &PodSeen) -> Option<String> {
+    let broker = seen.broker(pod.ordinal)?;
+    let reason =
+        || "clients may still send to it until they have refreshed their routes".to_owned();
+    broker.serves_old_routes.then(reason)
 }
 
 /// Whether another member takes the master's place before it restarts.

@@ -255,6 +255,7 @@ async fn broker(
         fenced: runtime.get("replicationRole") != Some("replica")
             && runtime.get("replicationWritable") == Some("false"),
         store_closed: runtime.get("storeWritable") == Some("false"),
+        serves_old_routes: runtime.get("servesOldRoutes") == Some("true"),
         replicas: replicas(&runtime.0.table),
         risks,
         rejected: BTreeMap::new(),

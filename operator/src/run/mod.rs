@@ -38,6 +38,7 @@ mod queue;
 mod refused;
 mod replicas;
 mod scope;
+mod stand_in;
 mod told;
 mod topic;
 mod watch_waits;
@@ -191,7 +192,7 @@ impl Operator {
         // One waits and tells all: of several who wait for a store itself only the last is woken.
         let (known, ready) = watch::channel(false);
         let (all, state) = (stores.clone(), Arc::clone(&self.state));
-        let unread = Arc::clone(unread);
+        let (unread, of_stand_ins) = (Arc::clone(unread), Arc::clone(&context));
         watches.spawn(async move {
             all.ready().await;
             // The last namespace that is read makes the operator ready.
@@ -199,7 +200,7 @@ impl Operator {
                 state.synced();
             }
             let _ = known.send(true);
-            std::future::pending::<()>().await;
+            Box::pin(stand_in::run(of_stand_ins)).await;
         });
         let mut lane = Lane {
             context: &context,

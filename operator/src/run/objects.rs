@@ -144,7 +144,10 @@ impl<'a> Parts<'a> {
         let members = self.members(index).max(build.members());
         let kept = addresses::still_used(self, index);
         let services = build.group_services(index, members, &owner).into_iter();
-        objects.extend(services.filter(|service| !kept.contains(&service.name)));
+        for mut service in services.filter(|service| !kept.contains(&service.name)) {
+            super::stand_in::follow(self, &mut service);
+            objects.push(service);
+        }
         let missing = match self.facts(index) {
             Ok(facts) => {
                 objects.extend(build.group_workload(index, &owner, &facts));

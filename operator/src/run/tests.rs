@@ -26,6 +26,7 @@ mod refused;
 mod replace;
 mod replicas;
 mod restart;
+mod stand_ins;
 mod turns;
 
 use super::Operator;

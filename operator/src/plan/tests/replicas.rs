@@ -98,6 +98,42 @@ fn a_roll_takes_replicas_first_and_the_master_after_another_has_its_place() {
 }
 
 #[test]
+fn a_former_master_is_restarted_only_when_its_clients_have_moved() {
+    let (mut world, desired) = running(THREE);
+    world.template = "t2".to_owned();
+    let is_last =
+        |step: &Step| matches!(step, Step::RestartPod { pod, .. } if pod == "a-broker-0-0");
+    for _ in 0..200 {
+        world.settle(&desired, 5_000);
+        let steps = plan(&world.observed, &desired, world.now).steps;
+        if steps.iter().any(is_last) {
+            break;
+        }
+        for step in &steps {
+            world.apply(step, &desired);
+        }
+    }
+    let mut observed = world.observed.clone();
+    assert!(
+        plan(&observed, &desired, world.now)
+            .steps
+            .iter()
+            .any(is_last)
+    );
+    let brokers = &mut observed.groups.get_mut(&0).unwrap().brokers;
+    if let Some(Answer::Known(broker)) = brokers.get_mut(&0) {
+        broker.serves_old_routes = true;
+    }
+    let held = plan(&observed, &desired, world.now);
+    assert!(!held.steps.iter().any(is_last));
+    assert!(
+        held.waits
+            .iter()
+            .any(|wait| wait.reason.contains("refreshed their routes"))
+    );
+}
+
+#[test]
 fn a_master_restarts_as_it_is_when_the_manifest_says_so() {
     let spec = THREE.replace("{canary", "{masterUpdate: InPlace, canary");
     let (mut world, desired) = running(&spec);

@@ -1,0 +1,126 @@
+//! The Service of a member that the controllers have lost, beside a reconcile loop that runs as usual.
+
+use super::brokers::{Reply, listen};
+use super::*;
+use crate::build::service::POD_NAME_LABEL;
+use crate::run::objects::Parts;
+use crate::run::stand_in::{Losses, check};
+use rmq_operator_api::keys::LABEL_ROLE;
+use rmq_protocol::remoting::{Command, request_code as code};
+use std::sync::Mutex;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+const LOST: &str = "shop-broker-0-0";
+const MASTER: &str = "shop-broker-0-1";
+
+/// A group of two in which the second member is master, with a controller that answers over loopback.
+struct Scene {
+    world: World,
+    losses: Losses,
+    /// What the controller says of the group.
+    group: Arc<Mutex<Value>>,
+    _controller: JoinSet<()>,
+}
+
+impl Scene {
+    async fn new() -> Self {
+        let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = socket.local_addr().unwrap().port();
+        let group = Arc::new(Mutex::new(json!({})));
+        let told = Arc::clone(&group);
+        let reply: Reply = Arc::new(move |request| {
+            let done = Command::success(request.opaque);
+            match request.code {
+                code::CONTROLLER_GET_METADATA_INFO => done
+                    .with_ext("isLeader", "true")
+                    .with_ext("controllerLeaderId", "n0")
+                    .with_ext("controllerLeaderAddress", format!("127.0.0.1:{port}")),
+                _ => done.with_body(told.lock().unwrap().to_string()),
+            }
+        });
+        let mut controller = JoinSet::new();
+        controller.spawn(listen(socket, reply));
+        let mut world = World::new();
+        world.edit(&json!({"controller": {"replicas": 1}, "brokers": {"groups": 1, "replicasPerGroup": 1}}));
+        for _ in 0..PASSES_MAX {
+            pass(&mut world, usize::MAX).await;
+            make_pods(&mut world);
+            if let Some(pod) = world.objects.get_mut(&path(Kind::Pod, "shop-controller-0")) {
+                pod["status"]["podIP"] = json!("127.0.0.1");
+                pod["spec"]["containers"][0]["ports"] =
+                    json!([{"name": "remoting", "containerPort": port}]);
+            }
+        }
+        for pod in [LOST, MASTER] {
+            let labels = json!({"metadata": {"labels": {LABEL_ROLE: "replica"}}});
+            assert!(world.put(&path(Kind::Pod, pod), labels)["spec"].is_object());
+        }
+        Self {
+            world,
+            losses: Losses::new(),
+            group,
+            _controller: controller,
+        }
+    }
+
+    fn service(&self, name: &str) -> &Value {
+        &self.world.objects[&path(Kind::Service, name)]
+    }
+
+    fn selected(&self) -> &str {
+        self.service(LOST)["spec"]["selector"][POD_NAME_LABEL]
+            .as_str()
+            .unwrap()
+    }
+
+    /// One check while the controller does or does not hear the first member; returns how often it wrote.
+    async fn check(&mut self, alive: bool) -> usize {
+        let member = |id: i64, pod: &str, alive: bool| {
+            let host = self.service(pod)["spec"]["clusterIP"].as_str().unwrap();
+            json!({"brokerId": id, "brokerAddress": format!("{host}:10911"), "alive": alive})
+        };
+        *self.group.lock().unwrap() = json!({"replicasInfoTable": {"broker-0": {
+            "masterBrokerId": 2, "masterEpoch": 2,
+            "inSyncReplicas": [member(2, MASTER, true)], "notInSyncReplicas": [member(1, LOST, alive)],
+        }}});
+        let (client, server) = mock::pair();
+        let context = context(client, &self.world);
+        let cluster = context.stores.cluster("mq", "shop").unwrap();
+        let parts = Parts {
+            context: &context,
+            cluster: &cluster,
+        };
+        let checked = Box::pin(check(parts, &mut self.losses));
+        let writes = serve_all(&mut self.world, server, usize::MAX, checked).await;
+        // The server of these tests keeps a null where Kubernetes removes the key.
+        let service = self
+            .world
+            .objects
+            .get_mut(&path(Kind::Service, LOST))
+            .unwrap();
+        let annotations = service["metadata"]["annotations"].as_object_mut().unwrap();
+        annotations.retain(|_, value| !value.is_null());
+        writes.len()
+    }
+}
+
+#[tokio::test]
+async fn the_service_of_a_lost_member_selects_the_master_until_the_member_returns() {
+    let mut scene = Scene::new().await;
+    assert_eq!((scene.check(true).await, scene.selected()), (0, LOST));
+    assert_eq!((scene.check(false).await, scene.selected()), (1, MASTER));
+    let writes = pass(&mut scene.world, usize::MAX).await;
+    assert!(!writes.contains(&path(Kind::Service, LOST)), "{writes:?}");
+    assert_eq!((scene.check(false).await, scene.selected()), (0, MASTER));
+    assert_eq!((scene.check(true).await, scene.selected()), (1, LOST));
+}
+
+#[tokio::test]
+async fn a_paused_cluster_gets_no_stand_in_and_gives_up_the_one_it_has() {
+    let mut scene = Scene::new().await;
+    scene.check(false).await;
+    scene.world.edit(&json!({"operation": {"paused": true}}));
+    assert_eq!((scene.check(false).await, scene.selected()), (1, LOST));
+    assert_eq!((scene.check(false).await, scene.selected()), (0, LOST));
+}

@@ -360,7 +360,7 @@ async fn a_send_makes_no_topic_without_queues() {
     broker.send("new", "x").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_template_creates_a_topic_while_auto_creation_is_off() {
     for (enabled, code) in [(true, 0), (false, 17)] {
         let broker = TestBroker::start_with(&format!("autoCreateTopicEnable={enabled}")).await;

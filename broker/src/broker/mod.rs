@@ -670,6 +670,7 @@ fn listen(
     options.idle_timeout =
         Duration::from_secs(settings.server_channel_max_idle_time_seconds.get() as u64);
     options.connections_max = settings.server_connections_max.get() as usize;
+    options.resets_on_crash = true;
     Listener::bind(io, options, Arc::new(Server::new(Arc::clone(core), fast)))
 }
 

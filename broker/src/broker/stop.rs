@@ -75,6 +75,7 @@ impl Broker {
     }
 
     async fn close_ports(&mut self) {
+        self.core.forwarding.close().await;
         for listener in std::mem::take(&mut self.listeners) {
             listener.shutdown().await;
         }

@@ -22,7 +22,7 @@ use std::{
     collections::HashMap,
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -54,6 +54,8 @@ use patience::Patience;
 const REQUEST_OVERHEAD_BYTES: usize = 1024;
 /// More requests than this do not fit into the largest `forwardBytesMax`.
 const INBOX_MAX: usize = i32::MAX as usize / REQUEST_OVERHEAD_BYTES + 1;
+/// How long relays may take to respond to everything when the broker ends.
+const CLOSE_WAIT_MAX: Duration = Duration::from_secs(1);
 /// A fence goes ahead after this time even if an append hangs.
 const GATE_WAIT_MAX: Duration = Duration::from_millis(200);
 
@@ -67,6 +69,8 @@ pub(crate) struct Forwarding {
     /// The length of `relays`, which a master reads without the lock.
     relay_count: AtomicUsize,
     pending_bytes: Arc<AtomicUsize>,
+    /// The ports are about to be closed.
+    closing: AtomicBool,
     patience: Mutex<Patience>,
     /// The master, as a broker that has left its group knows it.
     successor: Mutex<Option<String>>,
@@ -124,6 +128,7 @@ impl Forwarding {
             relays: Mutex::default(),
             relay_count: AtomicUsize::new(0),
             pending_bytes: Arc::default(),
+            closing: AtomicBool::new(false),
             patience: Mutex::default(),
             successor: Mutex::default(),
             last_use: Mutex::default(),
@@ -158,6 +163,15 @@ impl Forwarding {
             let mut relays = self.relays.lock();
             relays.remove(&connection);
             self.relay_count.store(relays.len(), Ordering::Release);
+        }
+    }
+
+    /// Refuses what the relays still hold. Some clients would wait 30 s for a pull whose connection was closed.
+    pub(crate) async fn close(&self) {
+        self.closing.store(true, Ordering::Release);
+        let until = Instant::now() + CLOSE_WAIT_MAX;
+        while self.pending_bytes() > 0 && Instant::now() < until {
+            tokio::time::sleep(CLOSE_WAIT_MAX / 100).await;
         }
     }
 

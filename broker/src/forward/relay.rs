@@ -6,7 +6,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
@@ -127,6 +127,9 @@ impl Relay {
 
     /// Sends the held requests where they belong now, or gives up those that have waited too long.
     async fn deliver(&mut self) {
+        if self.core.forwarding.closing.load(Ordering::Acquire) {
+            self.give_up();
+        }
         let destination = destination(&self.core);
         if !self.clear_link(&destination) || self.held.is_empty() {
             return;
@@ -148,6 +151,17 @@ impl Relay {
             count(&self.core.forwarding.counters.expired);
             let pending = first.remove();
             let _admission = self.core.forwarding.enter();
+            self.serve_here(&pending);
+        }
+    }
+
+    /// Responds to everything but the writes that the master is about to answer.
+    fn give_up(&mut self) {
+        let polls = self
+            .sent
+            .extract_if(.., |_, pending| pending.class.is_poll());
+        self.held.extend(polls);
+        for pending in std::mem::take(&mut self.held).into_values() {
             self.serve_here(&pending);
         }
     }

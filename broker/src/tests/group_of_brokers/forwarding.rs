@@ -6,7 +6,8 @@ use rmq_net::{Client, ClientOptions, Connection, Outbox, Request, Service};
 use rmq_protocol::{
     body::{ConsumerIdList, LockBatchResponse},
     header::{
-        DIRECT_FIELD, FENCE_WRITES, FORWARD_FOR, FenceWrites, NOT_EXECUTED_FIELD, PullMessage,
+        DIRECT_FIELD, FENCE_WRITES, FORWARD_FOR, FenceWrites, NOT_EXECUTED_FIELD,
+        PULL_COMMIT_OFFSET, PULL_SUBSCRIPTION, PULL_SUSPEND, PullMessage,
     },
     message::Record,
     remoting::{Command, request_code as code, response_code},
@@ -305,6 +306,26 @@ async fn a_stopping_master_forwards_after_its_store_is_closed_and_ends_when_its_
     drop(client);
     soon(stopping.join_all()).await;
     assert_eq!(group.read(1 - first, "T").await, numbers(0..sent));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_member_that_stops_responds_to_the_long_poll_that_it_was_forwarding() {
+    let (mut group, master) = running(2, FORWARDS).await;
+    let (_client, conn) = connect(&group.brokers[1 - master]).await;
+    let header = PullMessage {
+        sys_flag: PULL_SUBSCRIPTION | PULL_SUSPEND | PULL_COMMIT_OFFSET,
+        suspend_timeout_millis: 300_000,
+        ..pull_header("G", ("T", 0), 0)
+    };
+    let pull = Command::request(code::PULL_MESSAGE).with_header(&header);
+    let pull = conn.start_call(pull, WITHIN).unwrap();
+    holds_requests(&group, 1 - master).await;
+    group.brokers[1 - master].stop().await;
+    refused(
+        &pull.await.unwrap(),
+        response_code::SERVICE_NOT_AVAILABLE,
+        "shutting down",
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -55,6 +55,14 @@ impl Failure {
         )
     }
 
+    /// Code 14 too.
+    pub(crate) fn starting() -> Self {
+        Self::new(
+            response_code::SERVICE_NOT_AVAILABLE,
+            "the broker is still opening its store; try again",
+        )
+    }
+
     /// Code 1.
     pub(crate) fn system(remark: impl Into<String>) -> Self {
         Self::new(response_code::SYSTEM_ERROR, remark)

@@ -102,7 +102,7 @@ pub(crate) struct Core {
     /// This broker in its group; none without controllers.
     pub replication: Option<Arc<Replication>>,
     /// Requests on their way to the master.
-    pub forwarding: Forwarding,
+    pub forwarding: Arc<Forwarding>,
     /// Other brokers of the group.
     pub peers: Client,
     /// Queues of topics on all brokers.

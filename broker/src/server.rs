@@ -270,7 +270,6 @@ impl Service for Server {
     }
 
     fn closed(&self, conn: &Arc<Connection>) {
-        self.core.forwarding.forget(conn.id());
         forget_connection(&self.core, conn.id().0);
     }
 }

@@ -1,5 +1,6 @@
 //! Starting and stopping a broker: every part in order, and in reverse at the end.
 
+mod ports;
 mod stop;
 
 use std::{
@@ -9,17 +10,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rmq_net::{BindError, Client, ClientOptions, IoThreads, ListenOptions, Listener, ReservedPort};
+use rmq_net::{BindError, Client, ClientOptions, IoThreads, Listener, ReservedPort};
 use rmq_protocol::{body::TopicConfig, message::UniqueIds};
 use rmq_store::{FaultHook, FlushMode, MessageStore, NotWritable, OpenError, StoreOptions};
 use rmq_types::{BrokerName, Clock, ClusterName, Timestamp, limits::ZONE_BYTES_MAX, system};
 use tokio::{sync::mpsc, task::JoinSet};
 
+use self::ports::Ports;
 use crate::{
     arrival::Arrivals,
     config::{self, FlushDiskType, LiveSettings, Settings},
     core::Core,
-    forward::Forwarding,
+    forward::{self, Forwarding},
     handler::send::OwnFields,
     hold::Holds,
     identity::{Identity, is_host_name, local_ip},
@@ -36,7 +38,6 @@ use crate::{
     replication,
     routes::Routes,
     schedule::{self, DelayTable},
-    server::Server,
     starting::Starting,
     stats::Stats,
     stranded, tuning, upkeep,
@@ -139,28 +140,27 @@ impl Broker {
             faults,
             ..store_options(&settings, &identity)?
         };
-        let (core, asks) = build(settings, identity, clock, options, starting).await?;
-        let client = core.registrar.client();
-        let mut listeners = vec![listen(&io, &core, reserved, false)?];
-        drop(reservation);
-        // The fast channel is an extra: a taken port below is no reason not to start.
-        match fast_port(reserved).map(|addr| listen(&io, &core, addr, true)) {
-            Some(Ok(listener)) => listeners.push(listener),
-            Some(Err(error)) => {
-                tracing::warn!(
-                    %error,
-                    "cannot open the VIP channel on listenPort - 2; clients that enable it \
-                     cannot connect"
-                );
-            }
-            None => {}
+        let forwarding = Arc::new(Forwarding::new(&settings));
+        let mut tasks = JoinSet::new();
+        let bind = |settings: &Settings| Ports::bind(&io, settings, &forwarding, reserved);
+        let members = replication::remembered_members(&settings, &identity);
+        let forwards = settings.forward_to_master && !members.is_empty();
+        let early = forwards.then(|| bind(&settings)).transpose()?;
+        if forwards {
+            tasks.spawn(forward::search_until_role(Arc::clone(&forwarding), members));
         }
+        let shared = (starting, Arc::clone(&forwarding));
+        let (core, asks) = build(settings, identity, clock, options, shared).await?;
+        forwarding.attach(&core);
+        let client = core.registrar.client();
+        let ports = early.map_or_else(|| bind(&core.settings.get()), Ok)?;
+        let listeners = ports.serve(&core);
+        drop(reservation);
         let endpoints = Endpoints {
             advertised: core.identity.address,
             listening: reserved,
             fast: listeners.get(1).map(Listener::local_addr),
         };
-        let mut tasks = JoinSet::new();
         tasks.spawn(register::run(Arc::clone(&core), client.clone(), asks));
         tasks.spawn(upkeep::run(Arc::clone(&core)));
         tasks.spawn(integrity::scrub(Arc::clone(&core)));
@@ -497,7 +497,7 @@ async fn build(
     identity: Identity,
     clock: Arc<dyn Clock>,
     options: StoreOptions,
-    starting: Arc<Starting>,
+    (starting, forwarding): (Arc<Starting>, Arc<Forwarding>),
 ) -> Result<(Arc<Core>, mpsc::Receiver<register::Ask>), StartError> {
     let workers = Workers::new(tokio::runtime::Handle::current());
     let routes = Routes::new(Client::new(ClientOptions::default()));
@@ -507,7 +507,7 @@ async fn build(
             identity,
             clock,
             options,
-            (workers, routes, starting),
+            (workers, routes, starting, forwarding),
         )
     });
     match opened.await {
@@ -523,7 +523,7 @@ fn open(
     identity: Identity,
     clock: Arc<dyn Clock>,
     options: StoreOptions,
-    (workers, routes, starting): (Workers, Routes, Arc<Starting>),
+    (workers, routes, starting, forwarding): (Workers, Routes, Arc<Starting>, Arc<Forwarding>),
 ) -> Result<(Arc<Core>, mpsc::Receiver<register::Ask>), StartError> {
     let arrivals = Arc::new(Arrivals::new(starting));
     let memory_window =
@@ -587,7 +587,7 @@ fn open(
         registrar,
         delays: DelayTable::open(&folder, levels)?,
         replication,
-        forwarding: Forwarding::new(tokio::runtime::Handle::current()),
+        forwarding,
         peers: Client::new(ClientOptions {
             unacked_max: replication::UNACKED_MAX,
             ..ClientOptions::default()
@@ -657,21 +657,6 @@ fn config_folder(settings: &Settings) -> Result<PathBuf, StartError> {
         source,
     })?;
     Ok(folder)
-}
-
-fn listen(
-    io: &IoThreads,
-    core: &Arc<Core>,
-    addr: SocketAddr,
-    fast: bool,
-) -> Result<Listener, BindError> {
-    let settings = core.settings.get();
-    let mut options = ListenOptions::new(addr);
-    options.idle_timeout =
-        Duration::from_secs(settings.server_channel_max_idle_time_seconds.get() as u64);
-    options.connections_max = settings.server_connections_max.get() as usize;
-    options.resets_on_crash = true;
-    Listener::bind(io, options, Arc::new(Server::new(Arc::clone(core), fast)))
 }
 
 fn start_thread(

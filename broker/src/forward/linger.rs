@@ -8,21 +8,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rmq_protocol::{
-    body::HaRuntimeInfo,
-    remoting::{Command, request_code, response_code},
-};
-use tokio::{sync::watch, task::JoinSet, time::sleep};
+use tokio::time::sleep;
 
+use super::search::Search;
 use crate::{
     core::{Core, lock},
     register,
 };
 
-/// How often the members are asked who is master: while there is one, and while there is none.
-const ASK_EVERY: Duration = Duration::from_millis(200);
-const ASK_AGAIN: Duration = Duration::from_millis(10);
-const ASK_MAX: Duration = Duration::from_millis(500);
+const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// Without a master for this long the whole group is taken to be stopping.
 const MASTERLESS_MAX: Duration = Duration::from_secs(5);
 /// A client whose last request is this old has moved, once its routes are due to have been refreshed.
@@ -69,9 +63,7 @@ fn has_clients(core: &Core) -> bool {
 pub(crate) struct OldRoutes {
     core: Arc<Core>,
     was_master: bool,
-    /// Since when no member has said that it is master.
-    masterless: watch::Receiver<Option<Instant>>,
-    _search: JoinSet<()>,
+    search: Search,
 }
 
 impl OldRoutes {
@@ -84,14 +76,10 @@ impl OldRoutes {
             return None;
         }
         *core.forwarding.successor.lock() = replication.elected_address();
-        let (found, masterless) = watch::channel(Some(Instant::now()));
-        let mut search = JoinSet::new();
-        search.spawn(find_masters(Arc::clone(core), members, found));
         Some(Self {
             core: Arc::clone(core),
             was_master: replication.is_master(),
-            masterless,
-            _search: search,
+            search: Search::start(&core.forwarding, members),
         })
     }
 
@@ -99,10 +87,10 @@ impl OldRoutes {
     /// them better than routes without a master.
     pub(crate) async fn await_successor(&self) {
         while self.was_master && has_clients(&self.core) && !self.is_hopeless() {
-            if self.masterless.borrow().is_none() {
+            if self.search.masterless_since().is_none() {
                 return sleep(register::HAND_OVER).await;
             }
-            sleep(ASK_AGAIN).await;
+            sleep(CHECK_EVERY).await;
         }
     }
 
@@ -118,7 +106,7 @@ impl OldRoutes {
                     "the store is closed; forwarding requests until clients have refreshed their routes"
                 );
             }
-            sleep(ASK_EVERY).await;
+            sleep(CHECK_EVERY).await;
         }
     }
 
@@ -135,53 +123,7 @@ impl OldRoutes {
     }
 
     fn is_hopeless(&self) -> bool {
-        let since = *self.masterless.borrow();
+        let since = self.search.masterless_since();
         since.is_some_and(|since| since.elapsed() > MASTERLESS_MAX)
     }
-}
-
-/// Asks the other members, because the controllers take a broker that talks to them for a living one.
-async fn find_masters(
-    core: Arc<Core>,
-    members: Vec<String>,
-    masterless: watch::Sender<Option<Instant>>,
-) {
-    let mut searches: JoinSet<()> = JoinSet::new();
-    for member in members {
-        let (core, masterless) = (Arc::clone(&core), masterless.clone());
-        // One task for each, so that a member that hangs delays no other.
-        searches.spawn(async move {
-            loop {
-                let leads = is_master(&core, &member).await;
-                let is_known = note(&core, &member, leads, &masterless);
-                sleep(if is_known { ASK_EVERY } else { ASK_AGAIN }).await;
-            }
-        });
-    }
-    searches.join_all().await;
-}
-
-/// Records whether `member` leads. Returns whether any master is known.
-fn note(
-    core: &Core,
-    member: &str,
-    leads: bool,
-    masterless: &watch::Sender<Option<Instant>>,
-) -> bool {
-    let mut successor = core.forwarding.successor.lock();
-    if leads {
-        *successor = Some(member.to_owned());
-        masterless.send_replace(None);
-    } else if successor.take_if(|known| known == member).is_some() {
-        masterless.send_replace(Some(Instant::now()));
-    }
-    successor.is_some()
-}
-
-async fn is_master(core: &Core, member: &str) -> bool {
-    let request = Command::request(request_code::GET_BROKER_HA_STATUS);
-    let response = core.peers.call(member, request, ASK_MAX).await.ok();
-    let response = response.filter(|response| response.code == response_code::SUCCESS);
-    let status = response.and_then(|response| HaRuntimeInfo::from_json(&response.body).ok());
-    status.is_some_and(|status| status.master)
 }

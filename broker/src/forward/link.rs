@@ -18,6 +18,7 @@ use rmq_protocol::{
 };
 use tokio::task::JoinSet;
 
+use super::Forwarding;
 use crate::{
     answer::{Answer, Failure, success},
     core::{Core, lock},
@@ -51,7 +52,7 @@ pub(super) struct Link {
 impl Link {
     /// Connects to the master at `address` on behalf of `client`.
     pub(super) async fn open(
-        core: &Core,
+        forwarding: &Forwarding,
         client: &Arc<Connection>,
         address: String,
     ) -> Result<Self, OpenError> {
@@ -69,7 +70,7 @@ impl Link {
         });
         let conn = own.connection(&address).await?;
         let introduction = Command::request(FORWARD_FOR).with_header(&ForwardFor {
-            broker_name: core.identity.name.as_str().into(),
+            broker_name: forwarding.initial.broker_name.as_str().into(),
             client_address: client.peer_addr().to_string().into(),
         });
         match conn.call(introduction, OPEN_STEP_MAX).await?.code {
@@ -77,7 +78,10 @@ impl Link {
             response_code::SUCCESS | response_code::REQUEST_CODE_NOT_SUPPORTED => {}
             code => return Err(OpenError::Refused(code)),
         }
-        if let Some(heartbeat) = heartbeat_of(core, client) {
+        if let Some(heartbeat) = forwarding
+            .core()
+            .and_then(|core| heartbeat_of(&core, client))
+        {
             // Without it only pulls can fail, and the client's next heartbeat repairs that.
             if let Err(error) = conn.call(heartbeat, OPEN_STEP_MAX).await {
                 tracing::debug!(%error, "the master did not confirm a forwarded client's groups");

@@ -6,6 +6,7 @@
 //! | `patience` | how long requests wait for a master (pure) |
 //! | `relay` | the task that keeps the requests of one client connection in order |
 //! | `link` | its connection to the master, which stands for the client there |
+//! | `search` | finding the master without the controllers, while this broker starts or stops |
 //! | `linger` | forwarding after the store is closed, until clients have moved |
 //!
 //! **Invariant:** a request crosses at most one link: a broker that cannot serve a forwarded request returns
@@ -17,11 +18,12 @@ mod linger;
 mod link;
 mod patience;
 mod relay;
+mod search;
 
 use std::{
     collections::HashMap,
     sync::{
-        Arc,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -38,9 +40,11 @@ use tokio::{runtime::Handle, sync::mpsc};
 pub(crate) use class::is_served_while_stopping;
 pub(crate) use linger::{OldRoutes, has_clients_with_old_routes};
 pub(crate) use link::introduce;
+pub(crate) use search::search_until_role;
 
 use crate::{
     answer::Failure,
+    config::Settings,
     core::{Core, lock},
     handler::{Call, KeptCall},
     namespace,
@@ -63,6 +67,10 @@ const GATE_WAIT_MAX: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(crate) struct Forwarding {
     runtime: Handle,
+    /// Set once the store is open. Until then every client request is forwarded.
+    core: OnceLock<Weak<Core>>,
+    /// The settings that apply until then.
+    initial: Arc<Settings>,
     /// Held for reading from the decision to serve a request here until it has been served.
     gate: RwLock<()>,
     relays: Mutex<HashMap<ConnectionId, mpsc::Sender<Pending>>>,
@@ -72,7 +80,7 @@ pub(crate) struct Forwarding {
     /// The ports are about to be closed.
     closing: AtomicBool,
     patience: Mutex<Patience>,
-    /// The master, as a broker that has left its group knows it.
+    /// The master, as the other members report it to a broker that has no role.
     successor: Mutex<Option<String>>,
     last_use: Mutex<linger::LastUse>,
     pub(crate) counters: Counters,
@@ -120,10 +128,12 @@ enum Destination {
 }
 
 impl Forwarding {
-    /// Relays will run on `runtime`.
-    pub(crate) fn new(runtime: Handle) -> Self {
+    /// Relays will run on the current runtime.
+    pub(crate) fn new(settings: &Settings) -> Self {
         Self {
-            runtime,
+            runtime: Handle::current(),
+            core: OnceLock::new(),
+            initial: Arc::new(settings.clone()),
             gate: RwLock::default(),
             relays: Mutex::default(),
             relay_count: AtomicUsize::new(0),
@@ -134,6 +144,20 @@ impl Forwarding {
             last_use: Mutex::default(),
             counters: Counters::default(),
         }
+    }
+
+    /// The store is open, so this broker can serve requests itself from now on.
+    pub(crate) fn attach(&self, core: &Arc<Core>) {
+        let _ = self.core.set(Arc::downgrade(core));
+    }
+
+    fn core(&self) -> Option<Arc<Core>> {
+        self.core.get()?.upgrade()
+    }
+
+    fn settings(&self) -> Arc<Settings> {
+        let core = self.core();
+        core.map_or_else(|| Arc::clone(&self.initial), |core| core.settings.get())
     }
 
     /// While the guard lives, no fence and no stop begins.
@@ -215,11 +239,35 @@ pub(crate) fn divert(core: &Arc<Core>, call: &Call<'_>, fast: bool) -> Result<bo
         }
         return Ok(false);
     }
+    enqueue(forwarding, call, class, fast)
+}
+
+/// Like [`divert`], while the store is being opened. `Ok(false)`: the request cannot be served yet.
+pub(crate) fn divert_at_start(
+    forwarding: &Arc<Forwarding>,
+    call: &Call<'_>,
+    fast: bool,
+) -> Result<bool, Failure> {
+    match Class::of(call.header.code) {
+        _ if call.header.ext.is_true(DIRECT_FIELD) => Ok(false),
+        // There is no table of sessions yet, so the master's response is the only one.
+        Some(Class::Session) => enqueue(forwarding, call, Class::Progress, fast),
+        Some(class) if !(fast && class.is_poll()) => enqueue(forwarding, call, class, fast),
+        _ => Ok(false),
+    }
+}
+
+fn enqueue(
+    forwarding: &Arc<Forwarding>,
+    call: &Call<'_>,
+    class: Class,
+    fast: bool,
+) -> Result<bool, Failure> {
     let fields = call.header.ext.iter();
     let fields: usize = fields.map(|(name, value)| name.len() + value.len()).sum();
     let remark = call.header.remark.as_deref().map_or(0, str::len);
     let bytes = REQUEST_OVERHEAD_BYTES + fields + remark + call.body.len();
-    let max = settings.forward_bytes_max.get() as usize;
+    let max = forwarding.settings().forward_bytes_max.get() as usize;
     if forwarding.pending_bytes() + bytes > max {
         if class == Class::Session {
             return Ok(false);
@@ -241,7 +289,7 @@ pub(crate) fn divert(core: &Arc<Core>, call: &Call<'_>, fast: bool) -> Result<bo
     let mut relays = forwarding.relays.lock();
     let inbox = relays.entry(call.conn.id()).or_insert_with(|| {
         let (sender, inbox) = mpsc::channel(INBOX_MAX);
-        let relay = relay::run(Arc::clone(core), Arc::clone(call.conn), inbox);
+        let relay = relay::run(Arc::clone(forwarding), Arc::clone(call.conn), inbox);
         forwarding.runtime.spawn(relay);
         sender
     });
@@ -283,21 +331,27 @@ fn suits_replica(core: &Core, replication: &Replication, call: &Call<'_>) -> boo
         && (header.sys_flag & PULL_SUBSCRIPTION != 0 || is_subscribed())
 }
 
-fn destination(core: &Core) -> Destination {
-    let master = match &core.replication {
-        Some(_) if core.is_stopping() => core.forwarding.successor.lock().clone(),
-        Some(replication) if !replication.admits_progress() => replication.elected_address(),
-        _ => return Destination::Here,
+fn destination(forwarding: &Forwarding) -> Destination {
+    let reported = || forwarding.successor.lock().clone();
+    let master = match forwarding.core().filter(|core| !core.is_stopping()) {
+        None => reported(),
+        Some(core) => match &core.replication {
+            Some(replication) if !replication.admits_progress() => {
+                let elected = replication.elected_address();
+                elected.or_else(|| reported().filter(|_| !replication.is_somebody()))
+            }
+            _ => return Destination::Here,
+        },
     };
     master.map_or(Destination::Unknown, Destination::Master)
 }
 
 /// Whether a request that came at `since` may go on waiting for a master that cannot be reached now.
-fn may_wait(core: &Core, since: Instant) -> bool {
-    let limit = core.settings.get().forward_hold_millis.get();
+fn may_wait(forwarding: &Forwarding, since: Instant) -> bool {
+    let limit = forwarding.settings().forward_hold_millis.get();
     let limit = Duration::from_millis(limit.unsigned_abs());
     let now = Instant::now();
-    core.forwarding.patience.lock().failed(now) < limit && now.duration_since(since) < limit
+    forwarding.patience.lock().failed(now) < limit && now.duration_since(since) < limit
 }
 
 fn count(counter: &AtomicU64) {

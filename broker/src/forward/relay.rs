@@ -17,8 +17,10 @@ use rmq_protocol::{
 };
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
-use super::{Destination, Pending, class::Class, count, destination, link::Link, may_wait};
-use crate::{core::Core, server::Server};
+use super::{
+    Destination, Forwarding, Pending, class::Class, count, destination, link::Link, may_wait,
+};
+use crate::{answer::Failure, server::Server};
 
 /// Held requests are tried again after this time at first, then at twice the interval up to the limit.
 const RETRY_FIRST: Duration = Duration::from_millis(4);
@@ -34,7 +36,7 @@ const RESPONSE_MAX: Duration = Duration::from_secs(15);
 const POLL_RESPONSE_MAX: Duration = Duration::from_secs(315);
 
 struct Relay {
-    core: Arc<Core>,
+    forwarding: Arc<Forwarding>,
     client: Arc<Connection>,
     /// By order of arrival.
     held: BTreeMap<u64, Pending>,
@@ -54,12 +56,12 @@ struct Relay {
 
 /// Runs until the client is gone or needs no relay any more.
 pub(super) async fn run(
-    core: Arc<Core>,
+    forwarding: Arc<Forwarding>,
     client: Arc<Connection>,
     mut inbox: mpsc::Receiver<Pending>,
 ) {
     let mut relay = Relay {
-        core,
+        forwarding,
         client,
         held: BTreeMap::new(),
         sent: BTreeMap::new(),
@@ -90,7 +92,7 @@ pub(super) async fn run(
             () = sleep(pause) => {}
         }
         relay.deliver().await;
-        if relay.is_done() && relay.core.forwarding.retire(relay.client.id(), &inbox) {
+        if relay.is_done() && relay.forwarding.retire(relay.client.id(), &inbox) {
             return;
         }
     }
@@ -108,7 +110,7 @@ impl Relay {
             return;
         }
         self.last_request = Instant::now();
-        self.core.forwarding.last_use.lock().relayed = Some(self.last_request);
+        self.forwarding.last_use.lock().relayed = Some(self.last_request);
         self.received += 1;
         self.held.insert(self.received, pending);
     }
@@ -121,20 +123,20 @@ impl Relay {
     fn is_done(&self) -> bool {
         let unneeded = || self.last_request.elapsed() > IDLE_MAX || self.link.is_none();
         // The relay of a stopping broker counts its client among those that have not moved yet.
-        let remembers = self.returns || self.core.is_stopping();
+        let remembers = self.returns || self.is_stopping();
         self.held.is_empty() && self.sent.is_empty() && !remembers && unneeded()
     }
 
     /// Sends the held requests where they belong now, or gives up those that have waited too long.
     async fn deliver(&mut self) {
-        if self.core.forwarding.closing.load(Ordering::Acquire) {
+        if self.forwarding.closing.load(Ordering::Acquire) {
             self.give_up();
         }
-        let destination = destination(&self.core);
+        let destination = destination(&self.forwarding);
         if !self.clear_link(&destination) || self.held.is_empty() {
             return;
         }
-        let elsewhere = matches!(destination, Destination::Master(_)) || self.core.is_stopping();
+        let elsewhere = matches!(destination, Destination::Master(_)) || self.is_stopping();
         self.returns |= elsewhere && self.client.stands_for_client();
         match destination {
             _ if self.returns => self.return_held(),
@@ -146,11 +148,11 @@ impl Relay {
             Destination::Unknown => self.back_off(),
         }
         while let Some(first) = self.held.first_entry()
-            && !may_wait(&self.core, first.get().call.call().since)
+            && !may_wait(&self.forwarding, first.get().call.call().since)
         {
-            count(&self.core.forwarding.counters.expired);
+            count(&self.forwarding.counters.expired);
             let pending = first.remove();
-            let _admission = self.core.forwarding.enter();
+            let _admission = self.forwarding.enter();
             self.serve_here(&pending);
         }
     }
@@ -191,7 +193,7 @@ impl Relay {
         if self.link.is_some() || Instant::now() < self.retry_at {
             return;
         }
-        match Link::open(&self.core, &self.client, address).await {
+        match Link::open(&self.forwarding, &self.client, address).await {
             Ok(link) => self.link = Some(link),
             Err(error) => {
                 tracing::debug!(%error, "cannot forward requests to the master");
@@ -231,8 +233,8 @@ impl Relay {
         };
         match outcome {
             Ok(response) if !response.ext.is_true(NOT_EXECUTED_FIELD) => {
-                count(&self.core.forwarding.counters.forwarded);
-                self.core.forwarding.patience.lock().delivered();
+                count(&self.forwarding.counters.forwarded);
+                self.forwarding.patience.lock().delivered();
                 self.retry_pause = RETRY_FIRST;
                 self.respond(&pending, response);
                 return;
@@ -259,7 +261,7 @@ impl Relay {
             self.held.insert(number, pending);
             return;
         }
-        count(&self.core.forwarding.counters.interrupted);
+        count(&self.forwarding.counters.interrupted);
         let remark =
             "the master did not respond; it may or may not have executed the request. Try again";
         let response = Command::response(0, response_code::SERVICE_NOT_AVAILABLE);
@@ -268,23 +270,34 @@ impl Relay {
 
     /// Serves the held requests for as long as this broker is the master.
     fn serve_held(&mut self) {
-        let core = Arc::clone(&self.core);
+        let forwarding = Arc::clone(&self.forwarding);
         loop {
-            let _admission = core.forwarding.enter();
-            if destination(&core) != Destination::Here {
+            let _admission = forwarding.enter();
+            if destination(&forwarding) != Destination::Here {
                 return;
             }
             let Some((_, pending)) = self.held.pop_first() else {
-                core.forwarding.patience.lock().delivered();
+                forwarding.patience.lock().delivered();
                 return;
             };
-            count(&core.forwarding.counters.resumed);
+            count(&forwarding.counters.resumed);
             self.serve_here(&pending);
         }
     }
 
     fn serve_here(&self, pending: &Pending) {
-        Server::new(Arc::clone(&self.core), pending.fast).serve_kept(&pending.call);
+        if let Some(core) = self.forwarding.core() {
+            Server::new(core, pending.fast).serve_kept(&pending.call);
+        } else {
+            let Failure { code, remark } = Failure::starting();
+            self.respond(pending, Command::response(0, code).with_remark(remark));
+        }
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.forwarding
+            .core()
+            .is_some_and(|core| core.is_stopping())
     }
 
     fn return_held(&mut self) {

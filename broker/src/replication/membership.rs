@@ -8,9 +8,11 @@ use std::{path::Path, sync::Arc};
 use rmq_replica::{Membership, Record};
 use rmq_types::member::VolumeId;
 
-use super::{Replication, role, state::random_id};
+use super::{Options, Replication, role, state::random_id};
 use crate::{
+    config::Settings,
     core::{Core, lock},
+    identity::Identity,
     metadata::{LoadError, PersistError, read_json, write_json},
 };
 
@@ -27,6 +29,21 @@ pub(super) fn load(path: &Path, address: &str) -> Result<Membership, LoadError> 
         other => other?,
     };
     Ok(Membership::new(stored, VolumeId(random_id()), address))
+}
+
+/// The addresses of the other members when this broker last ran in a group. An unreadable file is reported when
+/// the store is opened.
+pub(crate) fn remembered_members(settings: &Settings, identity: &Identity) -> Vec<String> {
+    if !settings.enable_controller_mode {
+        return Vec::new();
+    }
+    let text = std::fs::read(Options::of(settings).membership_file).unwrap_or_default();
+    let members = serde_json::from_slice::<Record>(&text).map(|record| record.members);
+    let (own, members) = (identity.advertised(), members.unwrap_or_default());
+    members
+        .into_values()
+        .filter(|other| *other != own)
+        .collect()
 }
 
 impl Replication {

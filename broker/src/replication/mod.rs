@@ -48,6 +48,7 @@ mod vouch;
 use std::time::Duration;
 
 pub(crate) use lock_log::record_locks;
+pub(crate) use membership::remembered_members;
 pub(crate) use metadata::{FOR_REPLICA_FIELD, mark, note_progress, replicate, store_mark};
 pub(crate) use options::Options;
 pub(crate) use requests::{

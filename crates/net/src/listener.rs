@@ -53,9 +53,6 @@ pub struct ListenOptions {
     pub connections_max: usize,
     /// How this side writes its headers.
     pub serializer: Serializer,
-    /// Whether connections are reset when the process dies. Some clients fail their pending requests at a reset,
-    /// but wait for each one's timeout after an orderly close.
-    pub resets_on_crash: bool,
 }
 
 impl ListenOptions {
@@ -70,7 +67,6 @@ impl ListenOptions {
             outbound_bytes_max: 32 * 1024 * 1024,
             connections_max: 50_000,
             serializer: Serializer::Json,
-            resets_on_crash: false,
         }
     }
 }
@@ -298,9 +294,6 @@ impl Acceptor {
     fn hand_over(&mut self, stream: TcpStream, peer: SocketAddr) -> io::Result<()> {
         let local = stream.local_addr()?;
         stream.set_nodelay(true)?;
-        if self.options.resets_on_crash {
-            socket2::SockRef::from(&stream).set_linger(Some(Duration::ZERO))?;
-        }
         let stream = stream.into_std()?;
         let Some(seat) = self.seats.get(self.next % self.seats.len().max(1)) else {
             return Ok(());

@@ -95,13 +95,6 @@ impl Socket {
     }
 }
 
-impl Drop for Socket {
-    /// Undoes [`crate::ListenOptions::resets_on_crash`]: a reset would discard replies that are on their way.
-    fn drop(&mut self) {
-        let _ = socket2::SockRef::from(&self.stream).set_linger(None);
-    }
-}
-
 impl Source for &Socket {
     #[inline]
     fn poll_read(&mut self, cx: &mut Context<'_>, room: &mut [u8]) -> Poll<io::Result<usize>> {

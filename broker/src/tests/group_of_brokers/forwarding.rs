@@ -1,6 +1,9 @@
 //! Clients that take the wrong member for the master.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Condvar, Mutex},
+    time::Duration,
+};
 
 use rmq_net::{Client, ClientOptions, Connection, Outbox, Request, Service};
 use rmq_protocol::{
@@ -12,10 +15,13 @@ use rmq_protocol::{
     message::Record,
     remoting::{Command, request_code as code, response_code},
 };
+use rmq_store::{DiskAction, FaultHook};
 use tokio::{sync::mpsc, task::JoinSet};
 
 use super::{
-    super::{TestBroker, fixture::heartbeat, ok, pull_header, refused, send_header, soon},
+    super::{
+        TestBroker, fixture::heartbeat, ok, own_port, pull_header, refused, send_header, soon,
+    },
     Group,
     pop_handover::switch_over,
 };
@@ -326,6 +332,72 @@ async fn a_member_that_stops_responds_to_the_long_poll_that_it_was_forwarding() 
         response_code::SERVICE_NOT_AVAILABLE,
         "shutting down",
     );
+}
+
+/// A disk that does nothing while it is paused.
+#[derive(Default)]
+struct Pausable(Mutex<bool>, Condvar);
+
+impl Pausable {
+    fn pause(&self, paused: bool) {
+        *self.0.lock().unwrap() = paused;
+        self.1.notify_all();
+    }
+}
+
+impl FaultHook for Pausable {
+    fn before(&self, _action: DiskAction) -> std::io::Result<()> {
+        drop(self.1.wait_while(self.0.lock().unwrap(), |paused| *paused));
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_member_that_restarts_forwards_sends_before_its_store_is_open() {
+    let (mut group, master) = running(1, FORWARDS).await;
+    let (disk, ports) = (Arc::<Pausable>::default(), [own_port(), own_port()]);
+    let [port, replicas] = ports.each_ref().map(|port| port.addr().port());
+    let lines = format!("{FORWARDS}listenPort={port}\nhaListenPort={replicas}\n");
+    group
+        .join_on(Some(Arc::<Pausable>::clone(&disk)), &lines)
+        .await;
+    group.in_sync(1).await;
+    let (address, file) = (
+        group.brokers[1].address().to_owned(),
+        group.brokers[1].folder().join("membership.json"),
+    );
+    let knows_master = || {
+        std::fs::read_to_string(&file)
+            .unwrap()
+            .contains(group.brokers[master].address())
+    };
+    group.until(async || knows_master().then_some(())).await;
+    group.brokers[1].stop().await;
+    disk.pause(true);
+    let client = Client::new(ClientOptions::default());
+    let while_opening = async {
+        let conn = loop {
+            match client.connection(&address).await {
+                Ok(conn) => break conn,
+                Err(_) => tokio::task::yield_now().await,
+            }
+        };
+        let mut calls = JoinSet::new();
+        pipeline(&conn, 0..10, &mut calls);
+        all_succeed(calls).await;
+        let status = Command::request(code::GET_BROKER_HA_STATUS);
+        let status = conn.call(status, WITHIN).await.unwrap();
+        disk.pause(false);
+        status
+    };
+    let (status, ()) =
+        soon(async { tokio::join!(while_opening, group.brokers[1].start_again()) }).await;
+    refused(
+        &status,
+        response_code::SERVICE_NOT_AVAILABLE,
+        "opening its store",
+    );
+    assert_eq!(group.read(master, "T").await, numbers(0..10));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -630,7 +630,9 @@ fn a_version_that_runs_everywhere_is_not_followed_by_an_older_one_but_a_canary_i
     }
     let refused = plan(&world.observed, &desired, world.now);
     assert!(refused.steps.is_empty());
-    assert!(waits(&refused, WaitKind::Approval)[0].contains("older than the running version 0.2.0"));
+    assert!(
+        waits(&refused, WaitKind::Approval)[0].contains("older than the running version 0.2.0")
+    );
     desired.version = "0.2.0".to_owned();
     assert!(plan(&world.observed, &desired, world.now).is_idle());
 }

@@ -146,7 +146,11 @@ fn a_cluster_whose_pods_are_all_away_takes_no_older_version_either() {
     awake.last_version = Some("0.2.0".to_owned());
     let (steps, last) = pass(&mut world, &awake, 2);
     assert!(steps.is_empty(), "{steps:?}");
-    assert!(last.waits[0].reason.contains("older than the running version 0.2.0"));
+    assert!(
+        last.waits[0]
+            .reason
+            .contains("older than the running version 0.2.0")
+    );
     awake.version = "0.2.0".to_owned();
     run(&mut world, &awake);
     assert!(world.observed.groups[&0].is_writable());

@@ -54,7 +54,7 @@ async fn running(members: usize, lines: &str) -> (Group, usize) {
     (group, master)
 }
 
-fn send(body: impl ToString) -> Command {
+fn send(body: impl std::fmt::Display) -> Command {
     Command::request(code::SEND_MESSAGE_V2)
         .with_header(&send_header(("T", 0)))
         .with_body(body.to_string())
@@ -334,7 +334,7 @@ async fn a_member_that_stops_responds_to_the_long_poll_that_it_was_forwarding() 
     );
 }
 
-/// A disk that does nothing while it is paused.
+/// A disk on which a flush of the whole store does not return while it is paused.
 #[derive(Default)]
 struct Pausable(Mutex<bool>, Condvar);
 
@@ -347,8 +347,11 @@ impl Pausable {
 
 impl FaultHook for Pausable {
     fn before(&self, _action: DiskAction) -> std::io::Result<()> {
-        drop(self.1.wait_while(self.0.lock().unwrap(), |paused| *paused));
         Ok(())
+    }
+
+    fn all_synced(&self) {
+        drop(self.1.wait_while(self.0.lock().unwrap(), |paused| *paused));
     }
 }
 
@@ -373,6 +376,8 @@ async fn a_member_that_restarts_forwards_sends_before_its_store_is_open() {
     };
     group.until(async || knows_master().then_some(())).await;
     group.brokers[1].stop().await;
+    // After a crash the store is flushed while it is opened.
+    std::fs::write(group.brokers[1].folder().join("abort"), "1").unwrap();
     disk.pause(true);
     let client = Client::new(ClientOptions::default());
     let while_opening = async {
@@ -390,8 +395,10 @@ async fn a_member_that_restarts_forwards_sends_before_its_store_is_open() {
         disk.pause(false);
         status
     };
-    let (status, ()) =
-        soon(async { tokio::join!(while_opening, group.brokers[1].start_again()) }).await;
+    let (status, ()) = soon(Box::pin(async {
+        tokio::join!(while_opening, group.brokers[1].start_again())
+    }))
+    .await;
     refused(
         &status,
         response_code::SERVICE_NOT_AVAILABLE,

@@ -26,7 +26,7 @@ impl<'de, K: DeserializeOwned + CustomResourceExt> Deserialize<'de> for Guarded<
             Ok(object) => return Ok(Self(Ok(object))),
             Err(error) => error.to_string(),
         };
-        if let Ok(object) = serde_json::from_value(known_part::<K>(value.clone())) {
+        if let Ok(object) = K::deserialize(&known_part::<K>(value.clone())) {
             return Ok(Self(Ok(object)));
         }
         let metadata = ObjectMeta::deserialize(&value["metadata"]).map_err(D::Error::custom)?;

@@ -183,7 +183,7 @@ fn changed(spec: &RocketMQClusterSpec) -> Vec<String> {
 /// A manifest that says nothing it need not say.
 fn usual() -> Value {
     let least = serde_json::json!({ "version": "0.1.0" });
-    let spec: Result<RocketMQClusterSpec, _> = serde_json::from_value(least);
+    let spec: Result<RocketMQClusterSpec, _> = serde::Deserialize::deserialize(&least);
     spec.and_then(serde_json::to_value).unwrap_or_default()
 }
 

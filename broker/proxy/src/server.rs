@@ -80,6 +80,7 @@ impl Proxy {
             // Every broker reads both forms, and this one needs no escaping.
             serializer: Serializer::Binary,
             outbound_bytes_kept: UPSTREAM_BYTES_KEPT,
+            unacked_max: crate::backend::UNACKED_MAX,
             ..ClientOptions::default()
         }));
         Self::start_with(options, Arc::new(Running::new(clock)), upstream).await

@@ -18,6 +18,10 @@ use rmq_protocol::remoting::Command;
 
 pub(crate) use cluster::{Cluster, REQUEST_TIMEOUT, fields, request};
 
+/// A connection whose peer's host acknowledges nothing for this long is closed. That ends the long polls that
+/// were waiting on a lost node, about when its group has elected another master.
+pub(crate) const UNACKED_MAX: Duration = Duration::from_secs(4);
+
 /// An answer that is to come.
 pub type Answer<'a> = Pin<Box<dyn Future<Output = Result<Command, CallError>> + Send + 'a>>;
 
@@ -56,6 +60,7 @@ impl Upstream for Client {
     fn line(&self, peer: Arc<dyn Peer>) -> Arc<dyn Upstream> {
         Arc::new(Self::new(ClientOptions {
             on_request: Some(Arc::new(line::Questions::new(peer))),
+            unacked_max: UNACKED_MAX,
             ..ClientOptions::default()
         }))
     }

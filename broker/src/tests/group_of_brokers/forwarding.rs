@@ -375,9 +375,11 @@ async fn a_member_that_restarts_forwards_sends_before_its_store_is_open() {
             .contains(group.brokers[master].address())
     };
     group.until(async || knows_master().then_some(())).await;
+    // The response waits until the replica has the log up to here.
+    group.brokers[master].topic("U", 1).await;
     group.brokers[1].stop().await;
-    // After a crash the store is flushed while it is opened.
-    std::fs::write(group.brokers[1].folder().join("abort"), "1").unwrap();
+    // A store that rebuilds its queues is flushed while it is opened.
+    std::fs::remove_dir_all(group.brokers[1].folder().join("consumequeue")).unwrap();
     disk.pause(true);
     let client = Client::new(ClientOptions::default());
     let while_opening = async {

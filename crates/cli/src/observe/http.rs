@@ -44,9 +44,9 @@ impl Observer {
         role: &'static str,
         starting: Starting,
     ) -> anyhow::Result<Self> {
-        let listener = TcpListener::bind(addr)
-            .await
-            .with_context(|| format!("cannot listen on {addr} for metrics and health"))?;
+        let listener = TcpListener::bind(addr).await.with_context(|| {
+            format!("cannot listen on {addr} for metrics and health (--http sets another address)")
+        })?;
         let addr = listener
             .local_addr()
             .context("cannot get the address of the metrics and health endpoint")?;

@@ -428,7 +428,7 @@ fn refusals(admin: &Admin<'_>) -> anyhow::Result<()> {
     )?;
     admin.refused(
         &["topic", "create", "other", "-b", "nobody"],
-        "known: java-a",
+        "known brokers: java-a",
     )?;
     let broker = Admin {
         name_server: admin.broker.clone(),

@@ -239,7 +239,7 @@ fn finish(call: &Call<'_>, answer: Answer) -> Option<Command> {
 impl Service for Server {
     fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
         let _admission = self.enter();
-        if forward::is_direct(&self.core, conn) {
+        if forward::are_direct(&self.core, [conn.id()]) {
             self.serve_in_groups(conn, requests, out);
         } else {
             self.serve_or_divert(conn, requests, out);
@@ -252,10 +252,7 @@ impl Service for Server {
 
     fn serve_gathered(&self, all: &[Gathered<'_>], outs: &mut [Outbox]) {
         let _admission = self.enter();
-        if !all
-            .iter()
-            .all(|one| forward::is_direct(&self.core, one.conn))
-        {
+        if !forward::are_direct(&self.core, all.iter().map(|one| one.conn.id())) {
             for (one, out) in all.iter().zip(outs) {
                 self.serve_or_divert(one.conn, std::slice::from_ref(&one.request), out);
             }

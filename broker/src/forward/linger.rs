@@ -96,8 +96,7 @@ impl OldRoutes {
 
     /// Waits until clients have moved. To be called when the NameServers no longer list this broker.
     pub(crate) async fn await_clients(&self) {
-        let millis = self.core.settings.get().client_route_lifetime_millis.get();
-        let (began, lifetime) = (Instant::now(), Duration::from_millis(millis.unsigned_abs()));
+        let (began, lifetime) = (Instant::now(), route_lifetime(&self.core));
         let mut announced = false;
         while began.elapsed() < lifetime && self.is_in_use(lifetime) && !self.is_hopeless() {
             if !std::mem::replace(&mut announced, true) {

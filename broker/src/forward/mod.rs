@@ -30,7 +30,7 @@ use std::{
 };
 
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use rmq_net::{Connection, ConnectionId};
+use rmq_net::ConnectionId;
 use rmq_protocol::{
     header::{DIRECT_FIELD, PULL_COMMIT_OFFSET, PULL_SUBSCRIPTION, PullMessage},
     remoting::response_code,
@@ -214,10 +214,11 @@ impl Forwarding {
     }
 }
 
-/// Whether every request of this connection is served here. This is all that a master's sends pay.
-pub(crate) fn is_direct(core: &Core, conn: &Connection) -> bool {
+/// Whether every request of these connections is served here. This is all that a master's sends pay.
+pub(crate) fn are_direct(core: &Core, connections: impl IntoIterator<Item = ConnectionId>) -> bool {
+    let has_relay = |connection| core.forwarding.has_relay(connection);
     core.replication.as_ref().is_none_or(|replication| {
-        replication.admits() && !core.is_stopping() && !core.forwarding.has_relay(conn.id())
+        replication.admits() && !core.is_stopping() && !connections.into_iter().any(has_relay)
     })
 }
 

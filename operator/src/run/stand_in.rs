@@ -17,8 +17,8 @@ use crate::ha_keys;
 use crate::plan::stand_in::{Loss, Member};
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
+use rmq_operator_api::AdvertisedFrom;
 use rmq_operator_api::keys::{ANNOTATION_STAND_IN, LABEL_ROLE};
-use rmq_operator_api::{AdvertisedFrom, ListenerSpec, ListenerType, RocketMQCluster};
 use rmq_protocol::body::ReplicasInfo;
 use rmq_types::{BrokerName, Clock as _, SystemClock};
 use serde_json::json;
@@ -44,9 +44,14 @@ pub(super) async fn run(context: Arc<Context>) {
         }
         let mut known = std::mem::take(&mut clusters);
         for object in context.stores.clusters.state() {
-            let Some(cluster) = object.0.as_ref().ok().filter(|one| has_stand_ins(one)) else {
-                continue;
+            let Ok(cluster) = &object.0 else { continue };
+            let parts = Parts {
+                context: &context,
+                cluster,
             };
+            if !has_stand_ins(parts) {
+                continue;
+            }
             let name = key(cluster);
             if let Some(mut losses) = known.remove(&name).unwrap_or(Some(Losses::new())) {
                 let (context, object, name) =
@@ -66,18 +71,17 @@ pub(super) async fn run(context: Arc<Context>) {
 }
 
 /// Only the address of a Service can be moved. That of a node or a pod is lost with it.
-fn has_stand_ins(cluster: &RocketMQCluster) -> bool {
-    let listener = cluster.spec.listeners.first();
-    let from = listener.map_or(AdvertisedFrom::Service, ListenerSpec::advertised_from);
-    from == AdvertisedFrom::Service
-        && listener.is_none_or(|listener| listener.kind != ListenerType::NodePort)
-        && ha_keys::controllers(&cluster.spec) > 0
-        && ha_keys::members(&cluster.spec) > 1
+fn has_stand_ins(parts: Parts<'_>) -> bool {
+    let build = parts.build();
+    build.advertised_from() == AdvertisedFrom::Service
+        && !build.is_node_port()
+        && ha_keys::controllers(&parts.cluster.spec) > 0
+        && build.members() > 1
 }
 
 /// Makes a Service that was built for its own pod select the stand-in that the live one names.
 pub(super) fn follow(parts: Parts<'_>, service: &mut Object) {
-    if let Some(pod) = current(parts, &service.name).filter(|_| has_stand_ins(parts.cluster)) {
+    if let Some(pod) = current(parts, &service.name).filter(|_| has_stand_ins(parts)) {
         service.value["spec"]["selector"][POD_NAME_LABEL] = json!(pod);
     }
 }

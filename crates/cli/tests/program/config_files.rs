@@ -1,8 +1,9 @@
 //! Configuration files and start lines as people write them for Java, given to every role.
 
-use crate::program::{Running, eventually, refusal, rocketmq, run, write};
+use crate::program::{
+    Running, assert_reference_is_current, eventually, refusal, rocketmq, run, write,
+};
 use std::fmt::Write as _;
-use std::path::Path;
 
 const FREE: &str = "127.0.0.1:0";
 
@@ -262,13 +263,5 @@ fn the_key_reference_is_what_the_tables_say() {
     ] {
         write!(text, "\n## {role}\n\n{keys}").unwrap();
     }
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/config-keys.md");
-    if std::env::var_os("RMQ_GOLDEN").is_some_and(|value| value == "write") {
-        std::fs::write(&file, &text).unwrap();
-    }
-    let is_current = std::fs::read_to_string(&file).unwrap() == text;
-    assert!(
-        is_current,
-        "run: RMQ_GOLDEN=write cargo test --test program key_reference"
-    );
+    assert_reference_is_current("config-keys.md", &text, "key_reference");
 }

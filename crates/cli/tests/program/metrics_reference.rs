@@ -3,7 +3,7 @@
 //! Types, labels and help texts are scraped from running servers. The tables below supply only what
 //! a scrape cannot show, and the sources are searched for metric names so that none is left out.
 
-use crate::program::{Running, eventually, get, run, write};
+use crate::program::{Running, assert_reference_is_current, eventually, get, run, write};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
@@ -346,13 +346,5 @@ fn the_metrics_reference_lists_every_metric_as_it_is_served() {
     add_descriptions(&mut metrics);
     assert_complete(&metrics);
     let text = render(&metrics);
-    let file = Path::new(ROOT).join("docs/reference/metrics.md");
-    if std::env::var_os("RMQ_GOLDEN").is_some_and(|value| value == "write") {
-        std::fs::write(&file, &text).unwrap();
-    }
-    let is_current = std::fs::read_to_string(&file).unwrap() == text;
-    assert!(
-        is_current,
-        "run: RMQ_GOLDEN=write cargo test --test program metrics_reference"
-    );
+    assert_reference_is_current("metrics.md", &text, "metrics_reference");
 }

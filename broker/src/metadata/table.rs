@@ -585,13 +585,14 @@ fn bytes_of<K: Kind>(value: &K::Value) -> usize {
 }
 
 fn apply<K: Kind>(state: &mut State<K::Value, K::Extra>, entry: Entry<K::Value, K::Extra>) {
+    // Removals come first: the record of a deleted user is both removed and put.
+    for name in entry.remove {
+        let old = state.map.remove(name.as_str());
+        state.bytes -= old.map_or(0, |old| bytes_of::<K>(&old));
+    }
     for value in entry.put {
         state.bytes += bytes_of::<K>(&value);
         let old = state.map.insert(K::name(&value).into(), Arc::new(value));
-        state.bytes -= old.map_or(0, |old| bytes_of::<K>(&old));
-    }
-    for name in entry.remove {
-        let old = state.map.remove(name.as_str());
         state.bytes -= old.map_or(0, |old| bytes_of::<K>(&old));
     }
     if let Some(extra) = entry.extra {

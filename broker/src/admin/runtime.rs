@@ -100,6 +100,7 @@ fn group(features: &Features, table: &mut Table) {
     let id = |id: Option<rmq_types::BrokerId>| id.map_or(-1, |id| id.get() as i64);
     table.put("replicationRole", standing.role);
     table.put("replicationWritable", standing.writable);
+    table.put("controllersReachable", standing.controllers_reachable);
     table.put("brokerControllerId", id(standing.id));
     table.put("masterBrokerId", id(standing.master));
     table.put(

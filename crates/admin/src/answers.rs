@@ -7,7 +7,7 @@ use std::future::Future;
 
 use tokio::task::JoinSet;
 
-use crate::{AskError, Target};
+use crate::{AskError, Gap, Target};
 
 /// Brokers asked at the same time.
 pub(crate) const IN_FLIGHT_MAX: usize = 64;
@@ -48,6 +48,14 @@ impl<T> Answers<T> {
         self.0
             .iter()
             .filter_map(|answer| Some((&answer.target, answer.outcome.as_ref().err()?)))
+    }
+
+    /// The brokers that are missing from the result.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<Gap> {
+        self.failures()
+            .map(|(target, error)| Gap::new(target.label(), error))
+            .collect()
     }
 
     /// The answers of those that did not fail.

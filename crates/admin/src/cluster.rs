@@ -106,7 +106,7 @@ impl AdminClient {
         &self,
         cluster: Option<&ClusterName>,
     ) -> Result<Answers<BrokerRuntime>, TargetError> {
-        let (addr, info) = self.cluster_info().await?;
+        let (addr, info) = self.expected_brokers().await?;
         let members = members(&info, cluster, addr)?;
         let admin = self.clone();
         Ok(ask_all(members, move |_, addr| {
@@ -144,6 +144,9 @@ fn members(
             .iter()
             .filter_map(|broker| info.broker_addr_table.get(broker))
         {
+            if data.broker_addrs.is_empty() {
+                members.push(Target::master(data));
+            }
             for (id, addr) in &data.broker_addrs {
                 members.push(Target {
                     cluster: Some(cluster.clone()),

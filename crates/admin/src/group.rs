@@ -198,7 +198,7 @@ impl AdminClient {
         topic: &TopicName,
         targets: Vec<Target>,
     ) -> Option<TopicDeletion> {
-        let was_there = self.route(topic).await.is_ok();
+        let was_there = self.registered_route(topic).await.is_ok();
         let deletion = self.delete_topic_at(topic, targets, None).await;
         (was_there || !deletion.is_complete()).then_some(deletion)
     }

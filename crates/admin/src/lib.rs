@@ -32,6 +32,7 @@ mod progress;
 mod read;
 mod redrive;
 mod replication;
+mod roster;
 mod route;
 mod search;
 mod send;
@@ -46,6 +47,7 @@ mod transaction;
 mod truncated;
 mod undelivered;
 mod verify;
+mod view;
 
 pub use access::AccessChange;
 pub use address::{AddressError, parse_addresses};
@@ -89,3 +91,7 @@ pub use transaction::TransactionQuery;
 pub use truncated::{ResendError, ResendOutcome, ResendTail, Resent};
 pub use undelivered::Undelivered;
 pub use verify::{Verified, VerifyError, VerifyOptions};
+pub use view::{
+    Availability, ClusterView, ControllerOutage, GroupView, Health, MemberView, Presence,
+    ServerView,
+};

@@ -248,6 +248,12 @@ fn find_queue(route: &TopicRoute, place: &MessagePlace) -> Result<Queue, ReadErr
                 .is_none_or(|broker| *broker == queue.broker)
     };
     let mut found: Vec<_> = all.iter().filter(fits).cloned().collect();
+    // The queue of that number on a missing group may be the one that is meant.
+    let mut gaps = route.gaps().into_iter();
+    if let Some(gap) = gaps.find(|gap| place.broker.as_ref().is_none_or(|only| *only == gap.broker))
+    {
+        return Err(AskError::NoMaster { broker: gap.broker }.into());
+    }
     match (found.pop(), found.is_empty()) {
         (Some(only), true) => Ok(only),
         (Some(last), false) => {

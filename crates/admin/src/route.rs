@@ -3,18 +3,18 @@
 //! **Invariant:** queue numbers taken from a route are bounded by [`limits::QUEUES_MAX`], whatever
 //! the NameServer says. Keeps nothing: a route is asked for when it is needed.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use rmq_protocol::{
     body::{BrokerData, PERM_READ, PERM_WRITE, QueueData, TopicRouteData},
     header::GetRoute,
-    remoting::{request_code, response_code},
+    remoting::{Command, request_code, response_code},
 };
 use rmq_types::{TopicName, limits};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    AdminClient, NameServerError, Target,
+    AdminClient, Gap, NameServerError, Target,
     client::{body, refused, request},
 };
 
@@ -116,13 +116,30 @@ impl TopicRoute {
         queues
     }
 
-    /// Whether a group has queues of the topic.
+    /// Whether a registered group has queues of the topic.
     #[must_use]
     pub fn has(&self, broker: &str) -> bool {
-        self.data
-            .queue_datas
-            .iter()
-            .any(|queues| queues.broker_name == broker)
+        let mut queues = self.data.queue_datas.iter();
+        self.reader(broker).is_some() && queues.any(|queues| queues.broker_name == broker)
+    }
+
+    /// The groups that have or may have the topic, but cannot be reached at any address.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<Gap> {
+        let groups = self.data.broker_datas.iter();
+        groups
+            .filter(|group| group.broker_addrs.is_empty())
+            .map(|group| Gap::no_master(&group.broker_name))
+            .collect()
+    }
+
+    /// Moves a group out of this route.
+    fn take(mut self, broker: &str) -> Option<(BrokerData, QueueData)> {
+        let mut groups = self.data.broker_datas.drain(..);
+        let mut queues = self.data.queue_datas.drain(..);
+        groups
+            .find(|group| group.broker_name == broker)
+            .zip(queues.find(|queues| queues.broker_name == broker))
     }
 
     /// The address of a group's master.
@@ -160,31 +177,89 @@ pub(crate) fn summary(queues: &[Queue]) -> Vec<String> {
         .collect()
 }
 
-impl AdminClient {
-    /// Where a topic is (code 105).
-    pub async fn route(&self, topic: &TopicName) -> Result<TopicRoute, NameServerError> {
-        let header = GetRoute {
-            topic: topic.as_str().into(),
-            accept_standard_json_only: Some(true),
-        };
-        let code = request_code::GET_ROUTEINFO_BY_TOPIC;
-        let (addr, answer) = self.ask_name_servers(&request(code, &header)).await?;
-        match answer.code {
-            response_code::SUCCESS => {
-                let data = body(&addr, code, &answer, TopicRouteData::from_json)
-                    .map_err(NameServerError::Refused)?;
-                Ok(TopicRoute {
-                    topic: topic.clone(),
-                    name_server: addr,
-                    data,
-                })
-            }
-            response_code::TOPIC_NOT_EXIST => Err(NameServerError::NoSuchTopic {
-                topic: topic.clone(),
-                addr,
-            }),
-            _ => Err(NameServerError::Refused(refused(&addr, code, answer))),
+fn route_request(topic: &TopicName) -> Command {
+    let header = GetRoute {
+        topic: topic.as_str().into(),
+        accept_standard_json_only: Some(true),
+    };
+    request(request_code::GET_ROUTEINFO_BY_TOPIC, &header)
+}
+
+fn read_route(
+    topic: &TopicName,
+    addr: String,
+    answer: Command,
+) -> Result<TopicRoute, NameServerError> {
+    let (topic, code) = (topic.clone(), request_code::GET_ROUTEINFO_BY_TOPIC);
+    match answer.code {
+        response_code::SUCCESS => {
+            let data = body(&addr, code, &answer, TopicRouteData::from_json)
+                .map_err(NameServerError::Refused)?;
+            Ok(TopicRoute {
+                topic,
+                name_server: addr,
+                data,
+            })
         }
+        response_code::TOPIC_NOT_EXIST => Err(NameServerError::NoSuchTopic { topic, addr }),
+        _ => Err(NameServerError::Refused(refused(&addr, code, answer))),
+    }
+}
+
+impl AdminClient {
+    /// Where a topic is, including the missing groups that have or may have it. These have no
+    /// addresses and no queues: see [`TopicRoute::gaps`].
+    pub async fn route(&self, topic: &TopicName) -> Result<TopicRoute, NameServerError> {
+        let (listed, roster) = tokio::join!(self.registered_route(topic), self.roster(Some(topic)));
+        let mut route = match listed {
+            Err(NameServerError::NoSuchTopic { topic, addr }) => TopicRoute {
+                topic,
+                name_server: addr,
+                data: TopicRouteData::default(),
+            },
+            listed => listed?,
+        };
+        let groups = route.data.broker_datas.iter();
+        let clusters: BTreeSet<String> = groups.map(|group| group.cluster.clone()).collect();
+        for (name, group) in roster? {
+            let is_likely = clusters.is_empty() || clusters.contains(&group.cluster);
+            if route.group(&name).is_some() || !group.has_topic.unwrap_or(is_likely) {
+                continue;
+            }
+            let mut found = None;
+            if let (Some(other), Some(true)) = (&group.registered_at, group.has_topic)
+                && let Ok(answer) = self.exchange(other, route_request(topic)).await
+            {
+                let other = read_route(topic, other.clone(), answer);
+                found = other.ok().and_then(|other| other.take(&name));
+                if found.is_none() {
+                    // The topic is being deleted, or the group has only just left.
+                    continue;
+                }
+            }
+            let (data, queues) = found.unwrap_or_else(|| {
+                let queues = QueueData {
+                    broker_name: name.clone(),
+                    ..QueueData::default()
+                };
+                (group.placeholder(&name), queues)
+            });
+            route.data.broker_datas.push(data);
+            route.data.queue_datas.push(queues);
+        }
+        if route.data.queue_datas.is_empty() {
+            return Err(NameServerError::NoSuchTopic {
+                topic: route.topic,
+                addr: route.name_server,
+            });
+        }
+        Ok(route)
+    }
+
+    /// The route as clients get it, without missing groups (code 105).
+    pub async fn registered_route(&self, topic: &TopicName) -> Result<TopicRoute, NameServerError> {
+        let (addr, answer) = self.ask_name_servers(&route_request(topic)).await?;
+        read_route(topic, addr, answer)
     }
 
     /// Waits until the route of a topic holds all these broker groups; false if it did not within
@@ -196,7 +271,7 @@ impl AdminClient {
     ) -> Result<bool, NameServerError> {
         let deadline = Instant::now() + self.options.timeout;
         loop {
-            match self.route(topic).await {
+            match self.registered_route(topic).await {
                 Ok(route) if brokers.iter().all(|broker| route.has(broker)) => return Ok(true),
                 Ok(_) | Err(NameServerError::NoSuchTopic { .. }) => {}
                 Err(error) => return Err(error),

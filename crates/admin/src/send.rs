@@ -121,7 +121,7 @@ pub struct Sender {
 impl AdminClient {
     /// A sender to a topic that exists. Brokers that make topics by themselves are not made to.
     pub async fn sender(&self, topic: &TopicName, to: &SendTo) -> Result<Sender, SendError> {
-        let route = self.route(topic).await?;
+        let route = self.registered_route(topic).await?;
         let queues = choose(&route, to)?;
         let conn = self.client().connection(&route.name_server).await;
         let ip = conn.map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |conn| {
@@ -204,7 +204,7 @@ impl Sender {
 
     /// Asks where the topic is now: a group may have another master, or none.
     async fn look_again(&mut self) {
-        match self.admin.route(&self.route.topic).await {
+        match self.admin.registered_route(&self.route.topic).await {
             Ok(route) => {
                 self.queues = choose(&route, &self.to).unwrap_or_default();
                 self.route = route;

@@ -1,15 +1,15 @@
 //! One look at a whole cluster: NameServers, broker groups with their masters and replicas, what
 //! each of them takes now.
 //!
-//! **Invariant:** everything here was said by a NameServer or a broker a moment ago; what nobody
-//! said is absent, never assumed. A server that does not answer stays in its list with the reason.
+//! **Invariant:** everything here was reported by a server a moment ago. A server that does not
+//! respond stays in its list with the reason, and so does a group that the NameServers only expect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_protocol::{
     body::{
         BrokerData, ClusterInfo, EpochEntryCache, HaRuntimeInfo, PERM_READ, PERM_WRITE,
-        ReplicasInfo, TopicRouteData,
+        ReplicasInfo, Roster, TopicRouteData,
     },
     header::GetRoute,
     remoting::{Command, request_code},
@@ -42,6 +42,8 @@ pub struct NameServerSight {
     pub addr: String,
     /// How many brokers are registered there, replicas included.
     pub brokers: Result<usize, AskError>,
+    /// Whether it remembers groups that have left its routes. Java's do not.
+    pub keeps_roster: bool,
 }
 
 /// A broker group.
@@ -53,6 +55,8 @@ pub struct GroupSight {
     pub broker: String,
     /// Its registered members, the master first.
     pub members: Vec<MemberSight>,
+    /// The id and last address of each member that the NameServers expect but no longer list.
+    pub absent: Vec<(i64, String)>,
     /// What clients may do there (4 reads, 2 writes), as every NameServer that answers agrees;
     /// none if no NameServer says.
     pub perm: Option<i32>,
@@ -85,6 +89,7 @@ impl Survey {
                 cluster: cluster.to_owned(),
                 broker: broker.to_owned(),
                 members: Vec::new(),
+                absent: Vec::new(),
                 perm: None,
                 replication: None,
                 epoch: None,
@@ -133,7 +138,7 @@ impl GroupSight {
             let now = members.iter().filter(|(_, in_sync)| *in_sync).count();
             return Some((now, members.len()));
         }
-        let all = self.members.len();
+        let all = self.members.len() + self.absent.len();
         let master = self.master().is_some_and(|master| master.runtime.is_ok());
         if !master {
             return None;
@@ -183,6 +188,7 @@ impl MemberSight {
 struct View {
     addr: String,
     info: Result<ClusterInfo, AskError>,
+    roster: Option<Roster>,
     /// By group; empty if it does not say.
     perms: BTreeMap<String, i32>,
 }
@@ -244,7 +250,14 @@ impl AdminClient {
             Ok(answer) => body(&addr, code, &answer, ClusterInfo::from_json),
             Err(error) => Err(error),
         };
-        let mut perms = BTreeMap::new();
+        let (mut perms, mut roster) = (BTreeMap::new(), None);
+        let info = match info {
+            Ok(info) => self.roster_at(&addr, None).await.map(|found| {
+                roster = found;
+                info
+            }),
+            Err(error) => Err(error),
+        };
         if info.is_ok() {
             let code = request_code::GET_ROUTEINFO_BY_TOPIC;
             let header = GetRoute {
@@ -256,7 +269,12 @@ impl AdminClient {
             let queues = route.map(|route| route.queue_datas).unwrap_or_default();
             perms.extend(queues.into_iter().map(|data| (data.broker_name, data.perm)));
         }
-        View { addr, info, perms }
+        View {
+            addr,
+            info,
+            roster,
+            perms,
+        }
     }
 
     async fn look(&self, found: Found) -> GroupSight {
@@ -272,6 +290,7 @@ impl AdminClient {
             cluster: found.cluster,
             broker: found.broker,
             members,
+            absent: found.absent,
             perm: found.perm,
             replication: None,
             epoch: None,
@@ -307,6 +326,7 @@ fn sights(views: Vec<View>) -> Result<Vec<NameServerSight>, TargetError> {
     if views.iter().any(|view| view.info.is_ok()) {
         let sight = |view: View| NameServerSight {
             addr: view.addr,
+            keeps_roster: view.roster.is_some(),
             brokers: view.info.map(|info| {
                 let groups = info.broker_addr_table.values();
                 groups.map(|group| group.broker_addrs.len()).sum()
@@ -334,11 +354,12 @@ struct Found {
     cluster: String,
     broker: String,
     members: Vec<(i64, String)>,
+    absent: Vec<(i64, String)>,
     perm: Option<i32>,
     missing_on: Vec<String>,
 }
 
-/// All groups that any NameServer knows, and the names of all clusters.
+/// All groups that any NameServer lists or expects, and the names of all clusters.
 fn merge(views: &[View], wanted: Option<&ClusterName>) -> (Vec<Found>, Vec<String>) {
     let mut clusters = BTreeSet::new();
     let mut groups: BTreeMap<(String, String), BTreeMap<i64, String>> = BTreeMap::new();
@@ -355,11 +376,22 @@ fn merge(views: &[View], wanted: Option<&ClusterName>) -> (Vec<Found>, Vec<Strin
             }
         }
     }
+    for (name, group) in rosters(views).flat_map(|roster| &roster.groups) {
+        let cluster = &group.entry.cluster;
+        let is_listed = infos(views).any(|(_, info)| info.broker_addr_table.contains_key(name));
+        if !is_listed {
+            clusters.insert(cluster.clone());
+            if wanted.is_none_or(|wanted| wanted.as_str() == cluster) {
+                groups.entry((cluster.clone(), name.clone())).or_default();
+            }
+        }
+    }
     let found = groups.into_iter().map(|((cluster, broker), members)| {
         let perms = views.iter().filter_map(|view| view.perms.get(&broker));
         let lacking =
             infos(views).filter(|(_, info)| !knows(info.broker_addr_table.get(&broker), &members));
         Found {
+            absent: absent(views, &broker, &members),
             perm: perms.copied().reduce(|a, b| a & b),
             missing_on: lacking.map(|(addr, _)| addr.to_owned()).collect(),
             cluster,
@@ -370,6 +402,23 @@ fn merge(views: &[View], wanted: Option<&ClusterName>) -> (Vec<Found>, Vec<Strin
     (found.collect(), clusters.into_iter().collect())
 }
 
+/// The members that a NameServer remembers and that are registered with none.
+fn absent(views: &[View], broker: &str, registered: &BTreeMap<i64, String>) -> Vec<(i64, String)> {
+    let groups = rosters(views).filter_map(|roster| roster.groups.get(broker));
+    let mut absent = BTreeMap::new();
+    for (id, addr) in groups.flat_map(|group| &group.entry.members) {
+        let mut known = registered.iter().chain(&absent);
+        if !known.any(|(other_id, other_addr)| other_id == id || other_addr == addr) {
+            absent.insert(*id, addr.clone());
+        }
+    }
+    absent.into_iter().collect()
+}
+
+fn rosters(views: &[View]) -> impl Iterator<Item = &Roster> {
+    views.iter().filter_map(|view| view.roster.as_ref())
+}
+
 /// The NameServers that answered, with what they said.
 fn infos(views: &[View]) -> impl Iterator<Item = (&str, &ClusterInfo)> {
     views
@@ -378,10 +427,8 @@ fn infos(views: &[View]) -> impl Iterator<Item = (&str, &ClusterInfo)> {
 }
 
 fn knows(data: Option<&BrokerData>, members: &BTreeMap<i64, String>) -> bool {
-    data.is_some_and(|data| {
-        let mut all = members.iter();
-        all.all(|(id, addr)| data.broker_addrs.get(id) == Some(addr))
-    })
+    let mut all = members.iter();
+    all.all(|(id, addr)| data.and_then(|data| data.broker_addrs.get(id)) == Some(addr))
 }
 
 #[cfg(test)]
@@ -394,6 +441,7 @@ mod tests {
         View {
             addr: addr.to_owned(),
             info: Ok(ClusterInfo::from_json(info).unwrap()),
+            roster: None,
             perms: perms.iter().map(perm).collect(),
         }
     }
@@ -432,6 +480,7 @@ mod tests {
             cluster: "c".to_owned(),
             broker: "a".to_owned(),
             members,
+            absent: Vec::new(),
             perm: Some(6),
             replication: None,
             epoch: None,

@@ -1,7 +1,7 @@
 //! Which brokers an operation is for: the masters of a cluster, or brokers by name or address.
 //!
-//! **Invariant:** a broker group without a master stays in the list, so that its absence is shown
-//! and not passed over.
+//! **Invariant:** an expected broker group stays in the list when it has no master, or no registered
+//! member at all, so that its absence is shown.
 
 use std::{collections::BTreeMap, convert::Infallible, str::FromStr};
 
@@ -112,7 +112,7 @@ impl AdminClient {
             }
             Scope::OnlyCluster | Scope::AllClusters | Scope::Cluster(_) => {}
         }
-        let (addr, info) = self.cluster_info().await?;
+        let (addr, info) = self.expected_brokers().await?;
         resolve(&info, scope, &addr)
     }
 }

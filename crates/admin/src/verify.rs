@@ -84,7 +84,7 @@ fn checked(mut report: Verification) -> Result<Verification, VerifyError> {
 
 impl AdminClient {
     /// Every registered member, replicas included, of all groups or of the one that `only` names. An
-    /// address means that broker alone, registered or not.
+    /// address means that broker alone, registered or not. A missing group is one target without an address.
     pub async fn group_members(
         &self,
         only: Option<&BrokerRef>,
@@ -96,12 +96,15 @@ impl AdminClient {
             Some(BrokerRef::Name(name)) => Some(name),
             None => None,
         };
-        let (addr, info) = self.cluster_info().await?;
+        let (addr, info) = self.expected_brokers().await?;
         let groups = &info.broker_addr_table;
         let mut members = Vec::new();
         for data in groups.values() {
             if group.is_some_and(|name| *name != data.broker_name) {
                 continue;
+            }
+            if data.broker_addrs.is_empty() {
+                members.push(Target::master(data));
             }
             members.extend(data.broker_addrs.iter().map(|(id, addr)| Target {
                 id: BrokerId::new(id.unsigned_abs()),

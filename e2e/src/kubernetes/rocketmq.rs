@@ -29,6 +29,7 @@ const EARLY: &[&str] = &[
     "cannot connect to",
     // NameServers hear of a topic or a new master later than the operator.
     "not every broker has registered it",
+    "has not registered with NameServer",
     "has no master",
     "this broker is a replica",
     // A controller stood still for as long as a lease lasts.

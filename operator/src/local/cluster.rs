@@ -196,6 +196,7 @@ impl LocalCluster {
         };
         self.until_each(waiting, is_up).await?;
         self.await_replicas(waiting).await;
+        self.align_rosters().await;
         Ok(())
     }
 

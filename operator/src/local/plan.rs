@@ -229,6 +229,13 @@ impl LocalPlan {
         first.chain(&self.brokers).chain(&self.proxies)
     }
 
+    /// How many members a broker group has.
+    #[must_use]
+    pub fn members_of(&self, group: &str) -> usize {
+        let groups = self.brokers.iter().map(|broker| broker.group.as_deref());
+        groups.filter(|name| *name == Some(group)).count()
+    }
+
     /// Names of the broker groups, in order.
     #[must_use]
     pub fn groups(&self) -> Vec<String> {

@@ -7,9 +7,10 @@ mod group;
 
 use crate::local::columns::{Columns, Extra, columns};
 use crate::local::plan::LocalPlan;
+use crate::status::group_counts;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
-use rmq_admin::{GroupSight, MemberSight, Survey};
+use rmq_admin::{Availability, ClusterView, GroupSight, GroupView, Survey};
 use rmq_operator_api::{
     BrokerGroup, ConditionReason as Reason, ConditionType, ControllersStatus, Endpoints,
     GroupCounts, NameServerStatus, NameServersStatus, Phase, RocketMQCluster,
@@ -19,9 +20,6 @@ use serde_json::json;
 use std::time::Duration;
 
 pub use group::group_status;
-
-/// Names in `groups.degraded`.
-const DEGRADED_MAX: usize = 20;
 
 /// What is known besides the survey.
 #[derive(Clone, Copy, Debug)]
@@ -41,9 +39,10 @@ pub fn cluster_status(
     facts: &Facts<'_>,
     called: &dyn Fn(&str) -> Option<String>,
 ) -> RocketMQClusterStatus {
-    let groups = group_counts(survey, facts);
+    let view = planned_view(survey, facts.plan);
+    let groups = group_counts(&view, view.groups.iter().filter(|group| !group.is_ready()));
     let name_servers = name_servers(survey);
-    let conditions = conditions(survey, facts, &groups, &name_servers);
+    let conditions = conditions(&view, facts, &groups, &name_servers);
     let addresses = survey.name_servers.iter().map(|server| server.addr.clone());
     let masters = survey.groups.iter().filter_map(|group| {
         let master = group.master()?;
@@ -97,29 +96,19 @@ fn controllers(
     })
 }
 
-fn group_counts(survey: &Survey, facts: &Facts<'_>) -> GroupCounts {
-    let own: Vec<&GroupSight> = own_groups(survey, facts.plan).collect();
-    let desired = facts.plan.groups().len();
-    let is_ready = |group: &&&GroupSight| {
-        group.is_writable() == Some(true)
-            && group.missing_on.is_empty()
-            && group.members.iter().all(MemberSight::is_active)
-    };
-    let ready: Vec<&str> = own
-        .iter()
-        .filter(is_ready)
-        .map(|g| g.broker.as_str())
-        .collect();
-    let degraded = facts.plan.groups().into_iter();
-    let degraded = degraded.filter(|group| !ready.contains(&group.as_str()));
-    GroupCounts {
-        desired: count(desired),
-        ready: count(ready.len()),
-        summary: format!("{}/{desired}", ready.len()),
-        readable: count(own.iter().filter(|g| g.is_readable() == Some(true)).count()),
-        writable: count(own.iter().filter(|g| g.is_writable() == Some(true)).count()),
-        degraded: degraded.take(DEGRADED_MAX).collect(),
+/// The view of the groups that the plan has, each with its planned number of members.
+fn planned_view(survey: &Survey, plan: &LocalPlan) -> ClusterView {
+    let mut view = ClusterView::of(survey);
+    let seen = std::mem::take(&mut view.groups);
+    for name in plan.groups() {
+        let found = seen.iter().find(|group| group.name == name);
+        view.groups.push(GroupView {
+            expected_members: plan.members_of(&name),
+            name,
+            ..found.cloned().unwrap_or_default()
+        });
     }
+    view
 }
 
 fn own_groups<'a>(survey: &'a Survey, plan: &LocalPlan) -> impl Iterator<Item = &'a GroupSight> {
@@ -153,7 +142,7 @@ fn name_servers(survey: &Survey) -> NameServersStatus {
 }
 
 fn conditions(
-    survey: &Survey,
+    view: &ClusterView,
     facts: &Facts<'_>,
     groups: &GroupCounts,
     name_servers: &NameServersStatus,
@@ -185,18 +174,12 @@ fn conditions(
     } else {
         (Reason::AllComponentsReady, String::new())
     };
-    let available = if name_servers.ready == 0 {
-        Reason::NoNameServer
-    } else if groups.writable == 0 {
-        Reason::AllGroupsDown
-    } else {
-        Reason::WritesServed
+    let available = match view.availability() {
+        Availability::NoNameServer => Reason::NoNameServer,
+        Availability::NoWritableGroup => Reason::AllGroupsDown,
+        Availability::Serving => Reason::WritesServed,
     };
-    let lacking = survey
-        .groups
-        .iter()
-        .any(|group| !group.missing_on.is_empty());
-    let routes = if lacking {
+    let routes = if name_servers.route_skew > 0 {
         Reason::BrokerMissingOnNameServer
     } else {
         Reason::Agreed

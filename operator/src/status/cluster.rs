@@ -8,6 +8,7 @@ use crate::build::{PROXY_PORT, PROXY_REMOTING_PORT};
 use crate::observe::{Answer, GroupSeen, PodSeen};
 use crate::plan::{Component, Wait, WaitKind};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use rmq_admin::{ClusterView, GroupView};
 use rmq_operator_api::{
     BrokerGroupStatus, ConditionReason as R, ConditionType as T, ControllersStatus, Endpoints,
     GroupCounts, NameServerStatus, NameServersStatus, OutsideEndpoints, ProxiesStatus,
@@ -307,31 +308,27 @@ fn managed_keys(facts: &Facts<'_>) -> Vec<String> {
 }
 
 fn groups(facts: &Facts<'_>) -> GroupCounts {
-    let desired = facts.desired.groups.len();
-    let of = |holds: &dyn Fn(i32, &GroupSeen) -> bool| {
-        health::wanted(facts)
-            .filter(|(index, group)| group.is_some_and(|group| holds(*index, group)))
-            .count()
-    };
-    let writes = |index: i32, group: &GroupSeen| replication::is_writable(facts, index, group);
-    let ready = of(&|index, group| {
-        let members = facts.desired.groups[&index].members.max(0) as usize;
-        writes(index, group) && group.pods.len() == members && group.unready() == 0
-    });
-    let degraded = health::wanted(facts)
-        .filter(|(index, group)| {
-            group.is_some_and(|g| g.has_served() && !(writes(*index, g) && g.unready() == 0))
-        })
-        .map(|(index, _)| facts.desired.groups[&index].broker_name.clone())
-        .take(DEGRADED_MAX)
-        .collect();
+    let view = super::view::wanted(facts);
+    let served = health::wanted(facts).map(|(_, seen)| seen.is_some_and(GroupSeen::has_served));
+    let groups = view.groups.iter().zip(served);
+    let degraded = groups.filter(|(group, served)| *served && !group.is_ready());
+    group_counts(&view, degraded.map(|(group, _)| group))
+}
+
+/// Renders the groups of a view; `degraded` are those to name.
+pub(crate) fn group_counts<'a>(
+    view: &ClusterView,
+    degraded: impl Iterator<Item = &'a GroupView>,
+) -> GroupCounts {
+    let (ready, desired) = (view.count(GroupView::is_ready), view.groups.len());
+    let degraded = degraded.take(DEGRADED_MAX);
     GroupCounts {
         desired: count(desired),
         ready: count(ready),
         summary: format!("{ready}/{desired}"),
-        readable: count(of(&|_, group| group.is_readable())),
-        writable: count(of(&writes)),
-        degraded,
+        readable: count(view.count(GroupView::is_readable)),
+        writable: count(view.count(GroupView::is_writable)),
+        degraded: degraded.map(|group| group.name.clone()).collect(),
     }
 }
 

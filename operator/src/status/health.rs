@@ -9,6 +9,7 @@ use crate::observe::{
     Answer, DISK_FULL_PERMILLE, GroupSeen, ObjectsState, PodSeen, SetSeen, VolumePhase,
 };
 use crate::plan::{WaitKind, held, roll};
+use rmq_admin::{Availability, GroupView};
 use rmq_operator_api::{ConditionReason as R, ConditionType as T};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -141,40 +142,16 @@ fn silent<'a>(facts: &Facts<'a>) -> Option<&'a PodSeen> {
 }
 
 pub(super) fn available(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
-    let groups = facts.observed.groups.iter();
-    let writable = groups
-        .filter(|(index, group)| is_writable(facts, **index, group))
-        .count();
-    let (truth, reason, message) = if facts.desired.hibernated {
-        (
-            Truth::False,
-            R::Stopped,
-            "operation.hibernated is true".to_owned(),
-        )
-    } else if !facts
-        .observed
-        .name_servers
-        .views
-        .values()
-        .any(|view| view.known().is_some())
-    {
-        (
-            Truth::False,
-            R::NoNameServer,
-            "no NameServer responds".to_owned(),
-        )
-    } else if writable > 0 {
-        (
-            Truth::True,
-            R::WritesServed,
-            format!("{writable} groups accept sends"),
-        )
-    } else {
-        (
-            Truth::False,
-            R::AllGroupsDown,
-            "no group accepts sends".to_owned(),
-        )
+    let view = super::view::running(facts);
+    let no = |reason, message: &str| (Truth::False, reason, message.to_owned());
+    let (truth, reason, message) = match view.availability() {
+        _ if facts.desired.hibernated => no(R::Stopped, "operation.hibernated is true"),
+        Availability::NoNameServer => no(R::NoNameServer, "no NameServer responds"),
+        Availability::NoWritableGroup => no(R::AllGroupsDown, "no group accepts sends"),
+        Availability::Serving => {
+            let message = format!("{} groups accept sends", view.count(GroupView::is_writable));
+            (Truth::True, R::WritesServed, message)
+        }
     };
     conditions.set(T::Available, truth, reason, &message);
 }

@@ -14,6 +14,7 @@ mod nodes;
 mod replication;
 mod security;
 mod texts;
+mod view;
 mod zones;
 
 use crate::observe::Observed;
@@ -24,6 +25,7 @@ use rmq_operator_api::{Problem, RocketMQClusterStatus};
 use rmq_types::Timestamp;
 
 pub use cluster::cluster;
+pub(crate) use cluster::group_counts;
 pub use conditions::{Conditions, Truth, phase};
 pub use events::{About, Note, of_change, of_group_change, of_step};
 pub use group::group;

@@ -177,6 +177,7 @@ impl RouteTable {
             let cluster = group.cluster.clone();
             self.groups.remove(&key.broker);
             self.leave_cluster(&cluster, &key.broker);
+            self.note_departure(&key.broker, cluster);
             departed.headless.remove(&key.broker);
             departed.removed.insert(key.broker.clone());
         } else {

@@ -6,6 +6,7 @@
 //! address. What it does not do: parse bodies, send notices, close connections.
 
 mod answer;
+mod departed;
 mod group;
 mod leave;
 mod listeners;
@@ -22,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use rmq_types::{BrokerId, BrokerName, ClusterName, Timestamp, TopicName};
 
 pub use answer::Flavour;
+pub use departed::REMEMBERED_GROUPS_MAX;
 pub use group::Member;
 pub use leave::Unregister;
 pub use listeners::ListenerAddresses;
@@ -91,6 +93,7 @@ struct MemberKey {
 pub struct RouteTable {
     policy: Policy,
     groups: HashMap<BrokerName, Group>,
+    departed: HashMap<BrokerName, departed::Departure>,
     clusters: BTreeMap<ClusterName, BTreeSet<BrokerName>>,
     topics: HashMap<TopicName, Topic>,
     mappings: HashMap<TopicName, BTreeMap<String, Mapping>>,

@@ -141,6 +141,9 @@ impl RouteTable {
         self.drop_other_ids(registration);
         let previous = self.put_member(now, registration);
         self.apply_topics(registration, previous);
+        if registration.id == MASTER_ID {
+            self.forget_departure(registration.broker.as_str());
+        }
 
         let mut accepted = Accepted {
             is_new: matches!(previous, Previous::Nobody),

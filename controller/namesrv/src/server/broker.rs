@@ -14,7 +14,7 @@ use rmq_protocol::{
 use super::{
     call::{Call, Handled, Refusal, echo},
     core::Core,
-    registration,
+    registration, roster,
 };
 use crate::{
     kv::ORDER_TOPIC_NAMESPACE,
@@ -48,6 +48,7 @@ pub(super) fn register(core: &Core, call: &Call<'_>) -> Handled {
     if accepted.is_new {
         tracing::info!(%cluster, %broker, %id, addr, "broker registered");
     }
+    roster::note(core, broker.as_str());
     core.remember(call.conn);
     core.perform(accepted.actions);
     let header = RegisterBrokerResponse {

@@ -7,7 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rmq_net::{Connection, Outbox, Request, Service, admission::Class};
-use rmq_protocol::remoting::{request_code, response_code};
+use rmq_protocol::{
+    header::GET_ROSTER,
+    remoting::{request_code, response_code},
+};
 
 use super::{
     broker,
@@ -15,7 +18,7 @@ use super::{
     cluster, config,
     core::Core,
     housekeeper::{Job, OwnedCall},
-    kv, route, topic,
+    kv, roster, route, topic,
 };
 
 /// Registrations with a longer body are worked on off the io thread.
@@ -34,7 +37,7 @@ enum Place {
 
 /// Every code but 105, which is open and does not pass through here.
 #[rustfmt::skip]
-static HANDLERS: [(i32, Class, Place, Handler); 22] = [
+static HANDLERS: [(i32, Class, Place, Handler); 23] = [
     (request_code::PUT_KV_CONFIG, Class::AdminChange, Place::Away, kv::put),
     (request_code::GET_KV_CONFIG, Class::Open, Place::Here, kv::get),
     (request_code::DELETE_KV_CONFIG, Class::AdminChange, Place::Away, kv::delete),
@@ -57,6 +60,7 @@ static HANDLERS: [(i32, Class, Place, Handler); 22] = [
     (request_code::ADD_WRITE_PERM_OF_BROKER, Class::AdminChange, Place::Here, cluster::add_write_perm),
     (request_code::GET_BROKER_MEMBER_GROUP, Class::Open, Place::Here, broker::members),
     (request_code::BROKER_HEARTBEAT, Class::Server, Place::Here, broker::heartbeat),
+    (GET_ROSTER, Class::Open, Place::Here, roster::get),
 ];
 
 /// Codes that are counted one by one, beside 105.

@@ -18,6 +18,7 @@ use std::{
 use bytes::Bytes;
 use rmq_net::{Client, ClientOptions, Connection};
 use rmq_protocol::{
+    body::RosterEntry,
     header::NotifyMinBrokerIdChange,
     remoting::{Command, Header, request_code},
 };
@@ -31,6 +32,7 @@ use tokio::{
 use super::{
     call::{Call, Handler, Refusal},
     core::Core,
+    roster,
 };
 use crate::route::MinIdChange;
 
@@ -47,6 +49,8 @@ pub(super) enum Job {
     Call(Box<OwnedCall>),
     /// Tell members of a group.
     Notify(MinIdChange),
+    /// Store a group's registered members in the roster.
+    Enroll(String, RosterEntry),
     /// The time between scans may have changed.
     Rescan,
 }
@@ -71,7 +75,7 @@ impl Job {
                     .map(|(key, value)| key.len() + value.len());
                 call.body.len() + fields.sum::<usize>()
             }
-            Self::Notify(_) | Self::Rescan => 0,
+            Self::Notify(_) | Self::Enroll(..) | Self::Rescan => 0,
         }
     }
 }
@@ -218,6 +222,7 @@ impl Work {
         match job {
             Job::Call(call) => self.answer(&call),
             Job::Notify(change) => self.notify(&change),
+            Job::Enroll(broker, members) => roster::store(&self.core, &broker, &members),
             Job::Rescan => {}
         }
     }

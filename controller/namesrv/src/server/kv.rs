@@ -3,13 +3,14 @@
 
 use rmq_protocol::{
     body::KvTable,
-    header::{GetKvResponse, KvKey, KvNamespace, PutKv},
+    header::{GetKvResponse, KvKey, KvNamespace, PutKv, ROSTER_NAMESPACE},
     remoting::response_code,
 };
 
 use super::{
     call::{Call, Handled, Refusal, echo},
     core::Core,
+    roster,
 };
 use crate::kv::{ChangeError, ORDER_TOPIC_NAMESPACE};
 
@@ -22,6 +23,9 @@ pub(super) fn put(core: &Core, call: &Call<'_>) -> Handled {
 pub(super) fn delete(core: &Core, call: &Call<'_>) -> Handled {
     let header: KvKey<'_> = call.fields()?;
     let changed = core.kv.delete(&header.namespace, &header.key);
+    if changed.is_ok() && header.namespace == ROSTER_NAMESPACE {
+        roster::forget(core, &header.key);
+    }
     finish(core, call, &header.namespace, changed)
 }
 

@@ -14,6 +14,7 @@ mod housekeeper;
 mod kv;
 mod metrics;
 mod registration;
+mod roster;
 mod route;
 mod topic;
 

@@ -13,5 +13,6 @@ mod config;
 mod kv;
 mod lifecycle;
 mod rig;
+mod roster;
 mod routes;
 mod topics;

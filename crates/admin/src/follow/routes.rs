@@ -47,7 +47,7 @@ impl Routes {
         }
         *asked_at = Instant::now();
         let topic = self.current().topic.clone();
-        let route = self.admin.route(&topic).await?;
+        let route = self.admin.registered_route(&topic).await?;
         *self.route.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(route);
         Ok(())
     }

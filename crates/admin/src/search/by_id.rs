@@ -21,7 +21,7 @@ impl AdminClient {
         let Ok(id) = OffsetId::parse(id.trim()) else {
             return Ok(None);
         };
-        let (_, cluster) = self.cluster_info().await?;
+        let (_, cluster) = self.expected_brokers().await?;
         let host = id.host.to_string();
         let (named, others): (Vec<_>, Vec<_>) = cluster
             .broker_addr_table

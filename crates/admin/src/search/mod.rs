@@ -14,13 +14,16 @@ mod merge;
 mod source;
 mod tail;
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use rmq_types::{Timestamp, TopicName, system};
 
 pub use self::{cursor::Cursor, filter::MessageFilter};
 use self::{cursor::Position, merge::Merge};
-use crate::{AdminClient, Message, NameServerError, Queue, TopicRoute};
+use crate::{AdminClient, AskError, Message, NameServerError, Queue, TopicRoute};
+
+/// Stands for every queue of a missing group, whose number of queues is unknown.
+const ALL_QUEUES: u32 = u32::MAX;
 
 /// What to search for.
 #[derive(Clone, Debug)]
@@ -97,11 +100,7 @@ impl Search {
                 ));
                 continue;
             }
-            // Unreadable queues are included, so that the broker's refusal is reported as a gap.
-            let count = u32::try_from(data.read_queue_nums).unwrap_or(0);
-            let ids = 0..count.min(rmq_types::limits::QUEUES_MAX);
-            let ids = ids.filter(|id| self.queue.is_none_or(|only| only == *id));
-            sources.extend(ids.map(|id| (broker.clone(), Position::Unopened { id })));
+            sources.extend(self.queues_on(route, broker));
         }
         if sources.is_empty() {
             return Err(SearchError::NoQueue {
@@ -110,6 +109,36 @@ impl Search {
         }
         sources.sort();
         Ok(Cursor { sources })
+    }
+
+    fn queues_on(&self, route: &TopicRoute, broker: &str) -> Vec<(String, Position)> {
+        let source = |id| (broker.to_owned(), Position::Unopened { id });
+        let mut groups = route.data.queue_datas.iter();
+        let Some(data) = groups.find(|data| data.broker_name == broker) else {
+            return Vec::new();
+        };
+        // Unreadable queues are included, so that the broker's refusal is reported as a gap.
+        let count = u32::try_from(data.read_queue_nums).unwrap_or(0);
+        if count == 0 && !route.has(broker) {
+            return vec![source(ALL_QUEUES)];
+        }
+        (0..count.min(rmq_types::limits::QUEUES_MAX))
+            .filter(|id| self.queue.is_none_or(|only| only == *id))
+            .map(source)
+            .collect()
+    }
+
+    /// Adds the queues of the groups that have come back since the previous page.
+    fn resume(&self, route: &TopicRoute, cursor: &Cursor) -> Cursor {
+        let (mut sources, mut expanded) = (Vec::new(), BTreeSet::new());
+        for (broker, position) in &cursor.sources {
+            if *position != (Position::Unopened { id: ALL_QUEUES }) {
+                sources.push((broker.clone(), *position));
+            } else if expanded.insert(broker) {
+                sources.extend(self.queues_on(route, broker));
+            }
+        }
+        Cursor { sources }
     }
 }
 
@@ -209,6 +238,13 @@ impl Gap {
             reason: reason.to_string(),
         }
     }
+
+    pub(crate) fn no_master(broker: &str) -> Self {
+        let error = AskError::NoMaster {
+            broker: broker.to_owned(),
+        };
+        Self::new(broker, &error)
+    }
 }
 
 impl std::fmt::Display for Gap {
@@ -262,7 +298,7 @@ impl AdminClient {
             route => route?,
         };
         let cursor = match cursor {
-            Some(cursor) if cursor.suits(search) => cursor.clone(),
+            Some(cursor) if cursor.suits(search) => search.resume(&route, cursor),
             Some(_) => return Err(SearchError::Cursor),
             None => search.start(&route)?,
         };

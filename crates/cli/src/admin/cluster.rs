@@ -1,23 +1,35 @@
-//! `admin cluster`: every broker and how it is doing.
+//! `admin cluster`: every broker and how it is doing, and forgetting a group that was removed.
 
-use rmq_admin::{AdminClient, Answer, Answers, BrokerRuntime};
-use rmq_types::{ClusterName, MASTER_ID};
+use anyhow::ensure;
+use rmq_admin::{AdminClient, Answer, Answers, BrokerRef, BrokerRuntime, Scope};
+use rmq_types::{BrokerName, ClusterName, MASTER_ID};
 use serde::Serialize;
 
 use super::{
     advice::advise,
-    outcome::require_all,
+    outcome::{ChangeView, Row, require_all},
     output::{Output, cell, table},
 };
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ClusterArgs {
-    /// Optional; `cluster list` is the same as `cluster`
-    #[arg(value_name = "list", value_parser = ["list"])]
-    verb: Option<String>,
+    #[command(subcommand)]
+    verb: Option<ClusterVerb>,
     /// Show only this cluster
-    #[arg(short = 'c', long, value_name = "NAME")]
+    #[arg(short = 'c', long, value_name = "NAME", global = true)]
     cluster: Option<ClusterName>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum ClusterVerb {
+    /// List the brokers (the default)
+    List,
+    /// Stop expecting a broker group, or its stopped members, after removing them on purpose
+    Forget {
+        /// Name of the broker group
+        #[arg(short = 'g', long, value_name = "NAME")]
+        group: BrokerName,
+    },
 }
 
 #[derive(Debug, Serialize)]
@@ -49,9 +61,35 @@ pub(super) async fn run(
     args: &ClusterArgs,
     out: Output,
 ) -> anyhow::Result<()> {
+    if let Some(ClusterVerb::Forget { group }) = &args.verb {
+        return forget(admin, group, out).await;
+    }
     let brokers = admin.brokers(args.cluster.as_ref()).await.map_err(advise)?;
-    out.answer(&view(&brokers), text)?;
+    out.answer_with_gaps(&view(&brokers), &brokers.gaps(), text)?;
     require_all(&brokers)
+}
+
+async fn forget(admin: &AdminClient, group: &BrokerName, out: Output) -> anyhow::Result<()> {
+    let scope = Scope::Brokers(vec![BrokerRef::Name(group.to_string())]);
+    // Fails for a name that no NameServer expects.
+    let targets = admin.targets(&scope).await.map_err(advise)?;
+    let answers = admin.forget_group(group.as_str()).await;
+    let row = |answer| Row::of_name_server(answer, "forgotten");
+    let view = ChangeView {
+        subject: format!("broker group {group}"),
+        servers: answers.iter().map(row).collect(),
+    };
+    view.print(out)?;
+    if targets.iter().any(|target| target.addr.is_some()) {
+        out.remark(&format!(
+            "{group} is running, so only its stopped members were forgotten"
+        ));
+    }
+    ensure!(
+        answers.iter().all(|answer| answer.outcome.is_ok()),
+        "a NameServer still expects {group}; run the command again when it is available"
+    );
+    Ok(())
 }
 
 fn view(brokers: &Answers<BrokerRuntime>) -> ClusterView {

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
 use rmq_admin::{
-    AdminClient, Batch, Event, FollowOptions, Follower, Selector, StartAt, TagFilter, Trouble,
+    AdminClient, Batch, Event, FollowOptions, Follower, Gap, Selector, StartAt, TagFilter, Trouble,
 };
 use rmq_types::{Clock, GroupName, QueueOffset, SystemClock, TopicName};
 use tokio::time::{MissedTickBehavior, interval};
@@ -17,6 +17,7 @@ use crate::say::{self, say};
 use super::{
     advice::advise,
     output::{Output, json_line, write_line},
+    search::require_no_gaps,
     time,
     view::{self, MessageView},
 };
@@ -115,9 +116,16 @@ pub(super) async fn run(admin: &AdminClient, args: ConsumeArgs, out: Output) -> 
     let mut stop = StopSignal::listen(false)?;
     let options = args.options()?;
     warn_of_members(admin, &args).await;
+    let gaps = gaps_of(admin, &args).await?;
     let follower = admin.follow(options).await.map_err(advise)?;
     if !args.no_follow {
         say!("following topic {}; press Ctrl-C to stop", args.topic);
+        for gap in &gaps {
+            say!(
+                "warning: {}; its queues are read when it returns",
+                gap.reason
+            );
+        }
     }
     let mut reading = Reading {
         follower,
@@ -130,7 +138,25 @@ pub(super) async fn run(admin: &AdminClient, args: ConsumeArgs, out: Output) -> 
     let committed = reading.commit().await;
     let plural = if reading.shown == 1 { "" } else { "s" };
     say!("{} message{plural}", reading.shown);
-    outcome.and(committed)
+    outcome.and(committed)?;
+    if !reading.args.no_follow {
+        return Ok(());
+    }
+    if reading.args.body_only {
+        return require_no_gaps(&gaps);
+    }
+    out.end_list(require_no_gaps(&gaps))
+}
+
+/// The missing groups whose queues would have been read.
+async fn gaps_of(admin: &AdminClient, args: &ConsumeArgs) -> anyhow::Result<Vec<Gap>> {
+    let route = admin.route(&args.topic).await.map_err(advise)?;
+    let mut gaps = route.gaps();
+    gaps.retain(|gap| args.broker.as_ref().is_none_or(|only| *only == gap.broker));
+    if route.read_queues().is_empty() {
+        require_no_gaps(&gaps)?;
+    }
+    Ok(gaps)
 }
 
 /// Members online go on from offsets of their own, so that messages may come to both.

@@ -102,7 +102,7 @@ pub(super) async fn run(admin: &AdminClient, verb: &DlqVerb, out: Output) -> any
         DlqVerb::List(ListArgs {
             group: Some(group),
             selection,
-        }) => list_letters(admin, group, selection, out).await,
+        }) => out.end_list(list_letters(admin, group, selection, out).await),
         DlqVerb::List(args) => {
             ensure!(
                 !args.selection.options.is_given(),
@@ -110,7 +110,7 @@ pub(super) async fn run(admin: &AdminClient, verb: &DlqVerb, out: Output) -> any
             );
             list_groups(admin, out).await
         }
-        DlqVerb::Resend(args) => resend(admin, args, out).await,
+        DlqVerb::Resend(args) => out.end_list(resend(admin, args, out).await),
     }
 }
 
@@ -136,7 +136,9 @@ async fn list_groups(admin: &AdminClient, out: Output) -> anyhow::Result<()> {
     let view = GroupsView {
         groups: groups.collect(),
     };
-    out.answer(&view, |view| {
+    let mut gaps = admin.unlisted_groups(None).await.map_err(advise)?;
+    gaps.extend(queues.iter().flat_map(|queue| queue.gaps.clone()));
+    out.answer_with_gaps(&view, &gaps, |view| {
         let row = |one: &GroupView<'_>| {
             [
                 one.group.to_owned(),
@@ -146,7 +148,7 @@ async fn list_groups(admin: &AdminClient, out: Output) -> anyhow::Result<()> {
         };
         table(["GROUP", "MESSAGES", "NEWEST"], view.groups.iter().map(row))
     })?;
-    search::require_no_gaps(queues.iter().flat_map(|queue| &queue.gaps))
+    search::require_no_gaps(&gaps)
 }
 
 #[derive(Debug, Serialize)]

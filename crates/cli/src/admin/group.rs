@@ -115,7 +115,7 @@ async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Resu
         .await
         .map_err(advise)?;
     let view = list_view(&answers, args.all);
-    out.answer(&view, list_text)?;
+    out.answer_with_gaps(&view, &answers.gaps(), list_text)?;
     require_all(&answers)?;
     if view.groups.is_empty() {
         out.remark(

@@ -18,6 +18,7 @@ mod message;
 mod offset;
 mod outcome;
 mod output;
+mod partial;
 mod progress;
 mod replication;
 mod route;
@@ -131,7 +132,7 @@ async fn perform(args: AdminArgs) -> anyhow::Result<()> {
         Verb::Timer(verb) => timer::run(&admin, &verb, out).await,
         Verb::Transaction(verb) => transaction::run(&admin, &verb, out).await,
         Verb::Consume(args) => consume::run(&admin, args, out).await,
-        Verb::Message(args) => message::run(&admin, &args, out).await,
+        Verb::Message(args) => out.end_list(message::run(&admin, &args, out).await),
         Verb::Dlq(verb) => dlq::run(&admin, &verb, out).await,
         Verb::Switchover(args) => switchover::run(&admin, &args, out).await,
         Verb::Elect(args) => switchover::elect(&admin, &args, out).await,

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::{
     advice::Advice as _,
     output::{Output, table},
+    partial::Incomplete,
 };
 
 /// One broker's or NameServer's row.
@@ -86,7 +87,11 @@ impl ChangeView {
 
 /// An error if a broker failed: how many, the first reason and what to do about it.
 pub(super) fn require_all<T>(answers: &Answers<T>) -> anyhow::Result<()> {
-    require_none(&answers.failures().collect::<Vec<_>>(), answers.len())
+    let outcome = require_none(&answers.failures().collect::<Vec<_>>(), answers.len());
+    outcome.map_err(|error| {
+        let (message, gaps) = (error.to_string(), answers.gaps());
+        Incomplete { message, gaps }.into()
+    })
 }
 
 fn require_none(failures: &[(&Target, &AskError)], asked: usize) -> anyhow::Result<()> {
@@ -97,6 +102,10 @@ fn require_none(failures: &[(&Target, &AskError)], asked: usize) -> anyhow::Resu
     let first = match target.label() {
         label if said.contains(label) => said,
         label => format!("{label}: {said}"),
+    };
+    let first = match error {
+        AskError::NoMaster { .. } => format!("{first}; see `rocketmq admin status`"),
+        _ => first,
     };
     if asked == 1 {
         bail!("{first}");
@@ -123,10 +132,13 @@ mod tests {
         let said = |failures: &[(&Target, &AskError)], asked| {
             require_none(failures, asked).unwrap_err().to_string()
         };
-        assert_eq!(said(&[(&a, &error())], 1), "broker group a has no master");
+        assert_eq!(
+            said(&[(&a, &error())], 1),
+            "broker group a has no master; see `rocketmq admin status`"
+        );
         assert_eq!(
             said(&[(&a, &error()), (&b, &error())], 3),
-            "2 of 3 brokers failed; broker group a has no master"
+            "2 of 3 brokers failed; broker group a has no master; see `rocketmq admin status`"
         );
         assert!(require_none(&[], 3).is_ok());
     }

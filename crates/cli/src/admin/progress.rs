@@ -83,7 +83,7 @@ pub(super) async fn run(
              `rocketmq admin group create {group}`"
         );
     }
-    out.answer(&view, text)?;
+    out.answer_with_gaps(&view, &progress.brokers.gaps(), text)?;
     require_all(&progress.brokers)
 }
 

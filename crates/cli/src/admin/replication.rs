@@ -318,6 +318,7 @@ mod tests {
                 elections: vec![election(1, 1), election(2, 2), election(3, 2)],
                 ..ReplicasInfo::default()
             }),
+            absent: Vec::new(),
             missing_on: Vec::new(),
         }
     }

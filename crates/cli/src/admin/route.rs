@@ -48,7 +48,9 @@ pub(super) async fn show(
     out: Output,
 ) -> anyhow::Result<()> {
     let route = admin.route(&args.topic).await.map_err(advise)?;
-    out.answer(&route_view(&route), route_text)
+    let gaps = route.gaps();
+    out.answer_with_gaps(&route_view(&route), &gaps, route_text)?;
+    super::search::require_no_gaps(&gaps)
 }
 
 fn route_view(route: &TopicRoute) -> RouteView {
@@ -56,6 +58,7 @@ fn route_view(route: &TopicRoute) -> RouteView {
     let mut brokers: Vec<_> = data
         .queue_datas
         .iter()
+        .filter(|queues| route.has(&queues.broker_name))
         .map(|queues| {
             let found = data
                 .broker_datas
@@ -141,7 +144,11 @@ pub(super) async fn status(
     out: Output,
 ) -> anyhow::Result<()> {
     let answers = admin.topic_status(&args.topic).await.map_err(advise)?;
-    out.answer(&status_view(&args.topic, &answers), status_text)?;
+    out.answer_with_gaps(
+        &status_view(&args.topic, &answers),
+        &answers.gaps(),
+        status_text,
+    )?;
     require_all(&answers)
 }
 

@@ -4,7 +4,6 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
 use rmq_admin::{AdminClient, Cursor, Found, Gap, Search, SearchError, Selector, TagFilter};
 use rmq_types::{Clock as _, SystemClock};
 
@@ -113,13 +112,14 @@ impl SearchArgs {
 }
 
 pub(super) fn require_no_gaps<'a>(gaps: impl IntoIterator<Item = &'a Gap>) -> anyhow::Result<()> {
-    let gaps: std::collections::BTreeSet<_> = gaps.into_iter().map(Gap::to_string).collect();
-    ensure!(
-        gaps.is_empty(),
-        "the result may be incomplete: {}",
-        Vec::from_iter(gaps).join("; ")
-    );
-    Ok(())
+    let gaps: Vec<Gap> = gaps.into_iter().cloned().collect();
+    if gaps.is_empty() {
+        return Ok(());
+    }
+    let reasons: std::collections::BTreeSet<_> = gaps.iter().map(Gap::to_string).collect();
+    let reasons = Vec::from_iter(reasons).join("; ");
+    let message = format!("the result may be incomplete: {reasons}");
+    Err(super::partial::Incomplete { message, gaps }.into())
 }
 
 /// The message with this offset ID.

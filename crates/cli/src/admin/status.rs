@@ -1,14 +1,15 @@
 //! `admin status`: the whole cluster on one screen.
 //!
-//! **Invariant:** what does not answer stays on the screen. A silent NameServer or broker, and a group
-//! that takes no sends, make the exit code 1. Figures come from the servers alone.
+//! **Invariant:** what does not answer stays on the screen. A silent NameServer or broker,
+//! controllers without a leader, and a group that is missing or takes no sends make the exit code 1.
 
 use std::collections::BTreeMap;
 
 use anyhow::bail;
 use jiff::Timestamp;
 use rmq_admin::{
-    AdminClient, Answers, GroupLag, GroupLags, GroupSight, Scope, Survey, TOOLS_GROUP,
+    AdminClient, Answers, Availability, ClusterView, ControllerOutage, GroupLag, GroupLags,
+    GroupSight, GroupView, MemberView, Presence, Scope, Survey, TOOLS_GROUP,
 };
 use rmq_operator::local::{Columns, group_columns, group_status};
 use rmq_operator_api::{BrokerGroupStatus, LogStatus, WaitingStatus};
@@ -93,6 +94,9 @@ pub(super) struct BrokerGroupView {
     /// The log of each running member, by address.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     logs: BTreeMap<String, LogStatus>,
+    /// Whether it is expected although none of its members is registered.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    missing: bool,
     /// NameServers that do not know every member.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     missing_on: Vec<String>,
@@ -122,7 +126,8 @@ pub(super) async fn run(admin: &AdminClient, args: &StatusArgs, out: Output) -> 
         Some(admin.group_lags(&scope).await.map_err(advise)?)
     };
     let view = view(&survey, lags.as_ref());
-    out.answer(&view, text)?;
+    let gaps = lags.as_ref().map(Answers::gaps).unwrap_or_default();
+    out.answer_with_gaps(&view, &gaps, text)?;
     match view.failures.as_slice() {
         [] => Ok(()),
         [only] => bail!("{}", visible(only)),
@@ -137,7 +142,7 @@ fn view(survey: &Survey, lags: Option<&Answers<GroupLags>>) -> StatusView {
         let failed = lags.into_iter().flat_map(Answers::failures);
         failures.extend(failed.map(|(_, error)| error.advised()));
     }
-    let is_complete = lags.is_none_or(Answers::is_complete);
+    let is_complete = lags.map_or(survey.groups.is_empty(), Answers::is_complete);
     let consumer_groups = consumers(lags);
     let lag = consumer_groups
         .iter()
@@ -162,25 +167,30 @@ fn view(survey: &Survey, lags: Option<&Answers<GroupLags>>) -> StatusView {
 }
 
 fn failures(survey: &Survey) -> Vec<String> {
-    let servers = survey.name_servers.iter();
-    let silent = servers.filter_map(|server| server.brokers.as_ref().err());
-    let mut failures: Vec<_> = silent
+    let cluster = ClusterView::of(survey);
+    let servers = cluster.name_servers.iter();
+    let mut failures: Vec<_> = servers
+        .filter_map(|server| server.error.as_ref())
         .map(|error| format!("a NameServer is not responding: {error}"))
         .collect();
-    if survey.groups.is_empty() {
+    if cluster.groups.is_empty() {
         failures.push(NO_BROKER.to_owned());
     }
-    for group in &survey.groups {
-        let name = &group.broker;
-        failures.extend(takes_no_sends(survey, group));
-        for (id, error) in group
-            .members
-            .iter()
-            .filter_map(|member| Some((member.id, member.runtime.as_ref().err()?)))
-        {
-            failures.push(format!(
-                "broker {name} (id {id}) is not responding: {error}"
-            ));
+    // A network policy may hide working controllers from this tool.
+    let outage = cluster.controller_outage();
+    let outage = outage.filter(|outage| *outage != ControllerOutage::OutOfSight);
+    for (group, sight) in cluster.groups.iter().zip(&survey.groups) {
+        let name = &group.name;
+        if group.writable == Some(false) {
+            failures.push(takes_no_sends(group, sight, outage));
+        }
+        for member in &group.members {
+            if let Presence::Silent(error) = &member.presence {
+                let id = member.id;
+                failures.push(format!(
+                    "broker {name} (id {id}) is not responding: {error}"
+                ));
+            }
         }
         if !group.missing_on.is_empty() {
             let servers = group.missing_on.join(", ");
@@ -189,6 +199,7 @@ fn failures(survey: &Survey) -> Vec<String> {
             ));
         }
     }
+    failures.extend(outage.map(|outage| format!("{outage}: start the controllers")));
     failures
 }
 
@@ -196,27 +207,18 @@ fn status_of(group: &GroupSight) -> BrokerGroupStatus {
     group_status(group, Timestamp::UNIX_EPOCH, &|_| None)
 }
 
-/// What is wrong with the controllers, if there are some and none leads.
-fn controller_outage(survey: &Survey) -> Option<&'static str> {
-    let beliefs = survey.controllers.iter();
-    let mut beliefs = beliefs
-        .filter_map(|one| one.belief.as_ref().ok())
-        .peekable();
-    if survey.controllers.is_empty() {
-        None
-    } else if beliefs.peek().is_none() {
-        Some("no controller is responding")
-    } else {
-        (!beliefs.any(|belief| belief.leads)).then_some("the controllers have no leader")
-    }
-}
-
-fn takes_no_sends(survey: &Survey, group: &GroupSight) -> Option<String> {
-    if group.is_writable() != Some(false) {
-        return None;
-    }
-    let (name, status) = (&group.broker, status_of(group));
-    let why = match (status.waiting, group.master()) {
+fn takes_no_sends(
+    group: &GroupView,
+    sight: &GroupSight,
+    outage: Option<ControllerOutage>,
+) -> String {
+    let (name, status) = (&group.name, status_of(sight));
+    let runs = sight.replicas().iter().any(|(member, _)| member.alive);
+    let why = match (status.waiting, sight.master()) {
+        _ if group.is_missing() && !runs => format!(
+            "is missing: none of its members is registered. Start them or, if the group was \
+             removed on purpose, run `rocketmq admin cluster forget --group {name}`"
+        ),
         (Some(waiting), _) => format!("has no master: {waiting}"),
         (None, None) => "has no master".to_owned(),
         (None, Some(_)) => format!(
@@ -224,18 +226,19 @@ fn takes_no_sends(survey: &Survey, group: &GroupSight) -> Option<String> {
             status.unwritable_reason.unwrap_or_default()
         ),
     };
-    Some(match controller_outage(survey) {
+    match outage {
         Some(outage) => format!("broker group {name} {why}; {outage}: start the controllers"),
         None => format!("broker group {name} {why}"),
-    })
+    }
 }
 
 fn warnings(survey: &Survey) -> Vec<String> {
-    let serves = survey
-        .groups
-        .iter()
-        .any(|group| group.is_writable() == Some(true));
-    let outage = controller_outage(survey).filter(|_| serves).map(|outage| {
+    let cluster = ClusterView::of(survey);
+    let serves = cluster.availability() == Availability::Serving;
+    let outage = cluster.controller_outage().filter(|_| serves).map(|outage| {
+        if outage == ControllerOutage::OutOfSight {
+            return outage.to_string();
+        }
         format!(
             "{outage}: masters keep accepting sends, but a failed master is not replaced, and a \
              restarted broker has no role until the controllers are back"
@@ -243,7 +246,25 @@ fn warnings(survey: &Survey) -> Vec<String> {
     });
     let groups = survey.groups.iter();
     let notes = groups.flat_map(|group| members::notes(&group.broker, &status_of(group)));
-    outage.into_iter().chain(notes).collect()
+    let absent = cluster.groups.iter().flat_map(absent_members);
+    outage.into_iter().chain(notes).chain(absent).collect()
+}
+
+/// The members that no table shows, because only the NameServers remember them.
+fn absent_members(group: &GroupView) -> Vec<String> {
+    let members = group
+        .members
+        .iter()
+        .filter(|member| member.presence == Presence::Unregistered && member.in_sync.is_none());
+    let name = &group.name;
+    let note = |member: &MemberView| {
+        format!(
+            "{name}: the member at {} is not registered. Start it or, if it was removed on \
+             purpose, run `rocketmq admin cluster forget --group {name}`",
+            member.addr
+        )
+    };
+    members.map(note).collect()
 }
 
 fn broker_group(group: &GroupSight) -> BrokerGroupView {
@@ -265,6 +286,7 @@ fn broker_group(group: &GroupSight) -> BrokerGroupView {
         logs: logs
             .filter_map(|member| Some((member.pod, member.log?)))
             .collect(),
+        missing: GroupView::of(group).is_missing(),
         missing_on: group.missing_on.clone(),
     }
 }
@@ -387,6 +409,7 @@ mod tests {
             replication: None,
             epoch: None,
             decided: None,
+            absent: Vec::new(),
             missing_on: Vec::new(),
         };
         let master = MemberSight {
@@ -396,6 +419,7 @@ mod tests {
         };
         Survey {
             name_servers: vec![NameServerSight {
+                keeps_roster: true,
                 addr: "127.0.0.1:9876".to_owned(),
                 brokers: Ok(1),
             }],
@@ -433,7 +457,14 @@ mod tests {
 
     #[test]
     fn a_group_without_master_is_a_failure_and_so_is_what_does_not_answer() {
-        assert_eq!(failures(&survey()), ["broker group broker-1 has no master"]);
+        let [missing] = &failures(&survey())[..] else {
+            panic!("expected one failure");
+        };
+        assert!(missing.starts_with("broker group broker-1 is missing"));
+        let mut headless = survey();
+        headless.groups.truncate(1);
+        headless.groups[0].members[0].id = 1;
+        assert_eq!(failures(&headless), ["broker group broker-0 has no master"]);
         let mut survey = survey();
         survey.groups.truncate(1);
         assert!(failures(&survey).is_empty());
@@ -531,7 +562,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_controllers_are_a_warning_while_masters_take_sends_and_a_failure_otherwise() {
+    fn silent_controllers_are_a_failure_even_while_masters_take_sends() {
         let without_controllers = |writable: &str| {
             let mut survey = survey();
             survey.groups.truncate(1);
@@ -554,7 +585,10 @@ mod tests {
             view(&survey, None)
         };
         let serving = without_controllers("true");
-        assert!(serving.failures.is_empty(), "{:?}", serving.failures);
+        assert_eq!(
+            serving.failures,
+            ["no controller is responding: start the controllers"]
+        );
         let screen = text(&serving);
         assert!(screen.contains("no controller is responding: masters keep accepting sends"));
         assert!(screen.contains("master  in sync"), "{screen}");

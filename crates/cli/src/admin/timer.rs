@@ -101,10 +101,13 @@ pub(super) async fn run(admin: &AdminClient, verb: &TimerVerb, out: Output) -> a
         .successes()
         .map(|(target, timers)| (target.label(), timers))
         .collect();
+    let gaps = answers.gaps();
     match verb {
         _ if reports.is_empty() => {}
-        TimerVerb::List(_) => out.answer(&ListView::of(&reports, query.max), ListView::text)?,
-        _ => out.answer(&StatusView::of(&reports), StatusView::text)?,
+        TimerVerb::List(_) => {
+            out.answer_with_gaps(&ListView::of(&reports, query.max), &gaps, ListView::text)?
+        }
+        _ => out.answer_with_gaps(&StatusView::of(&reports), &gaps, StatusView::text)?,
     }
     for (broker, timers) in reports.iter().filter(|(_, timers)| timers.unindexed > 0) {
         out.remark(&format!(

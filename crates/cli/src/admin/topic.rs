@@ -176,7 +176,7 @@ struct ListView {
 }
 
 async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Result<()> {
-    let (_, info) = admin.cluster_info().await.map_err(advise)?;
+    let (_, info) = admin.expected_brokers().await.map_err(advise)?;
     let mut topics = match &args.cluster {
         Some(cluster) => {
             require_cluster(&info, cluster)?;
@@ -191,9 +191,12 @@ async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Resu
         });
     }
     let view = ListView { topics };
-    out.answer(&view, |view| {
+    let gaps = admin.unlisted_groups(args.cluster.as_ref()).await;
+    let gaps = gaps.map_err(advise)?;
+    out.answer_with_gaps(&view, &gaps, |view| {
         table(["TOPIC"], view.topics.iter().map(|topic| [topic.clone()]))
     })?;
+    super::search::require_no_gaps(&gaps)?;
     if view.topics.is_empty() {
         out.remark("there are no topics yet: create one with `rocketmq admin topic create NAME`");
     }

@@ -101,7 +101,7 @@ async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Resu
         })
         .collect();
     if !brokers.is_empty() {
-        out.answer(&ListView { brokers }, ListView::text)?;
+        out.answer_with_gaps(&ListView { brokers }, &answers.gaps(), ListView::text)?;
     }
     require_all(&answers)
 }

@@ -19,6 +19,8 @@ mod memory;
 #[cfg(test)]
 mod metrics_reference;
 #[cfg(test)]
+mod missing_group;
+#[cfg(test)]
 mod program;
 #[cfg(test)]
 mod start_failures;

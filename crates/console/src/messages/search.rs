@@ -8,7 +8,7 @@ use rmq_types::{TopicName, system};
 use serde::Serialize;
 
 use super::{export, query, results::Results};
-use crate::frame::{CommandLine, Context, Result, View};
+use crate::frame::{CommandLine, Context, Gap, Result, View};
 
 /// What one poll of a tail may cost the brokers.
 const TAIL_BUDGET: Budget = Budget {
@@ -113,6 +113,9 @@ async fn in_all_topics(cx: &Context) -> Result<Results> {
         .collect();
     let (limit, started) = (usize::from(query::limit(cx)?), Instant::now());
     let mut all = Results::from(SearchPage::default());
+    // The topics that only a missing group has are not among the names.
+    let unlisted = cx.admin().unlisted_groups(cx.cluster()).await?;
+    all.add_gaps(unlisted.into_iter().map(Gap::from).collect());
     let mut left = &topics[..];
     while !left.is_empty() && all.messages.len() < limit && started.elapsed() < TOPICS_STEP {
         let (chunk, rest) = left.split_at(left.len().min(TOPICS_AT_ONCE));

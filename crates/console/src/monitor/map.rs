@@ -2,7 +2,10 @@
 
 use std::{cmp::Reverse, ops::Range};
 
-use rmq_admin::{BrokerRuntime, Controllers, GroupSight, Survey};
+use rmq_admin::{
+    BrokerRuntime, ClusterView, Controllers, GroupSight, GroupView, Health, MemberView, Presence,
+    ServerView, Survey,
+};
 use serde::Serialize;
 
 use super::pauses::{Pause, Pauses};
@@ -14,7 +17,7 @@ const FAILOVERS_MAX: usize = 20;
 pub(crate) struct ClusterMap {
     name: Option<String>,
     taken_at: i64,
-    health: Health,
+    health: &'static str,
     pub(super) rate_in: Option<f64>,
     pub(super) rate_out: Option<f64>,
     name_servers: Vec<Server>,
@@ -24,12 +27,12 @@ pub(crate) struct ClusterMap {
     failovers: Vec<Failover>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "camelCase")]
-enum Health {
-    Healthy,
-    Degraded,
-    Unavailable,
+fn word(health: Health) -> &'static str {
+    match health {
+        Health::Healthy => "healthy",
+        Health::Degraded => "degraded",
+        Health::Unavailable => "unavailable",
+    }
 }
 
 #[derive(Serialize)]
@@ -43,7 +46,9 @@ pub(crate) struct Server {
 #[serde(rename_all = "camelCase")]
 struct BrokerGroup {
     name: String,
-    health: Health,
+    health: &'static str,
+    /// Whether it is expected although none of its members is registered.
+    missing: bool,
     epoch: Option<i32>,
     writable: Option<bool>,
     /// Which readers the master sends to replicas.
@@ -107,24 +112,11 @@ impl ClusterMap {
         failovers.sort_by_key(|failover| Reverse(failover.at));
         failovers.truncate(FAILOVERS_MAX);
 
-        let (name_servers, controllers) =
-            (Server::name_servers(survey), Server::controllers(survey));
-        let brokers: Vec<_> = survey.groups.iter().map(BrokerGroup::new).collect();
-        let mut health = brokers
-            .iter()
-            .map(|group| group.health)
-            .max()
-            .unwrap_or(Health::Unavailable);
-        let lacks_leader =
-            !controllers.is_empty() && !controllers.iter().any(|server| server.leader);
-        if lacks_leader
-            || name_servers
-                .iter()
-                .chain(&controllers)
-                .any(|server| server.problem.is_some())
-        {
-            health = health.max(Health::Degraded);
-        }
+        let view = ClusterView::of(survey);
+        let groups = survey.groups.iter().zip(&view.groups);
+        let brokers: Vec<_> = groups
+            .map(|(group, view)| BrokerGroup::new(group, view))
+            .collect();
         let members = || brokers.iter().flat_map(|group| &group.members);
         let rate_in = members()
             .filter_map(|member| member.rate_in)
@@ -140,75 +132,30 @@ impl ClusterMap {
                 .find(|name| !name.is_empty())
                 .cloned(),
             taken_at: during.end,
-            health,
+            health: word(view.health()),
             rate_in,
             rate_out,
-            name_servers,
-            controllers,
+            name_servers: view.name_servers.into_iter().map(Server::from).collect(),
+            controllers: view.controllers.into_iter().map(Server::from).collect(),
             brokers,
             failovers,
         }
     }
 }
 
-impl Server {
-    fn name_servers(survey: &Survey) -> Vec<Self> {
-        let servers = survey.name_servers.iter();
-        servers
-            .map(|server| Self {
-                addr: server.addr.clone(),
-                leader: false,
-                problem: server.brokers.as_ref().err().map(ToString::to_string),
-            })
-            .collect()
-    }
-
-    fn controllers(survey: &Survey) -> Vec<Self> {
-        let servers = survey.controllers.iter();
-        servers
-            .map(|server| Self {
-                addr: server.addr.clone(),
-                leader: server.belief.as_ref().is_ok_and(|belief| belief.leads),
-                problem: server.belief.as_ref().err().map(ToString::to_string),
-            })
-            .collect()
+impl From<ServerView> for Server {
+    fn from(server: ServerView) -> Self {
+        Self {
+            addr: server.addr,
+            leader: server.leads,
+            problem: server.error,
+        }
     }
 }
 
 impl BrokerGroup {
-    fn new(group: &GroupSight) -> Self {
-        let replicas = group.replicas();
-        let mut members: Vec<_> = replicas
-            .iter()
-            .filter(|(replica, _)| !replica.replaced)
-            .map(|(replica, in_sync)| {
-                Member::new(
-                    group,
-                    replica.broker_id,
-                    &replica.broker_address,
-                    Some(*in_sync),
-                )
-            })
-            .collect();
-        for registered in &group.members {
-            if members.iter().all(|member| member.addr != registered.addr) {
-                members.push(Member::new(group, registered.id, &registered.addr, None));
-            }
-        }
-        let writable = group.is_writable();
-        let health = if !group
-            .master()
-            .is_some_and(rmq_admin::MemberSight::takes_writes)
-        {
-            Health::Unavailable
-        } else if members
-            .iter()
-            .any(|member| member.problem.is_some() || member.in_sync == Some(false))
-        {
-            Health::Degraded
-        } else {
-            Health::Healthy
-        };
+    fn new(group: &GroupSight, view: &GroupView) -> Self {
+        let members = view.members.iter();
         let decided = group.decided.as_ref();
         let of_master = |key: &str| {
             master_runtime(group)?
@@ -224,13 +171,14 @@ impl BrokerGroup {
             });
         Self {
             name: group.broker.clone(),
-            health,
+            health: word(view.health()),
+            missing: view.is_missing(),
             epoch: decided.map(|decided| decided.master_epoch).or(group.epoch),
-            writable,
+            writable: view.writable,
             read_routing: of_master("readRouting"),
             read_choices: of_master("readRoutingChoices"),
             waiting,
-            members,
+            members: members.map(|member| Member::new(group, member)).collect(),
         }
     }
 }
@@ -240,22 +188,18 @@ fn master_runtime(group: &GroupSight) -> Option<&BrokerRuntime> {
 }
 
 impl Member {
-    fn new(group: &GroupSight, id: i64, addr: &str, in_sync: Option<bool>) -> Self {
+    fn new(group: &GroupSight, member: &MemberView) -> Self {
+        let (id, addr) = (member.id, member.addr.as_str());
         let runtime = group.runtime_at(addr);
         let role = match runtime {
             None => Role::Down,
             Some(_) if group.master().is_some_and(|master| master.addr == addr) => Role::Master,
             Some(_) => Role::Replica,
         };
-        let problem = match group
-            .members
-            .iter()
-            .find(|member| member.addr == addr)
-            .map(|member| &member.runtime)
-        {
-            None => Some("Not registered with a NameServer".to_owned()),
-            Some(Err(error)) => Some(error.to_string()),
-            Some(Ok(runtime)) => runtime.get("storageFault").map(str::to_owned),
+        let problem = match &member.presence {
+            Presence::Unregistered => Some("Not registered with a NameServer".to_owned()),
+            Presence::Silent(error) => Some(error.clone()),
+            Presence::Responding | Presence::Stopping => member.fault.clone(),
         };
         let behind = master_runtime(group)
             .filter(|_| role == Role::Replica)
@@ -271,7 +215,7 @@ impl Member {
             id,
             addr: addr.to_owned(),
             role,
-            in_sync,
+            in_sync: member.in_sync,
             behind_bytes: behind,
             rate_in: runtime.and_then(BrokerRuntime::in_tps),
             rate_out: runtime.and_then(BrokerRuntime::out_tps),

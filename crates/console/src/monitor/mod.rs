@@ -31,7 +31,7 @@ use crate::{
 const MAP_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a page waits for a snapshot that is being taken.
 const SNAPSHOT_WAIT: Duration = Duration::from_secs(8);
-/// How long a broker group stays on the map after its last member has left the NameServers.
+/// How long a vanished broker group stays on the map if the NameServers, like Java's, forget it.
 const VANISHED_GROUP_SHOWN: Duration = Duration::from_mins(10);
 
 /// A snapshot, and how many changes the console had made before it was taken.
@@ -148,10 +148,11 @@ impl Monitor {
                 .survey_with(cluster.as_ref(), controllers, &expected)
                 .await;
             let value = survey.map_err(Error::from).map(|survey| {
+                let is_remembered = survey.name_servers.iter().any(|it| it.keeps_roster);
                 for group in survey
                     .groups
                     .iter()
-                    .filter(|group| !group.members.is_empty())
+                    .filter(|group| !is_remembered && !group.members.is_empty())
                 {
                     last_seen.extend(
                         BrokerName::parse(&group.broker).map(|name| (name, Instant::now())),

@@ -21,6 +21,7 @@ mod offsets;
 mod queue;
 mod register;
 mod replicas;
+mod roster;
 mod route;
 mod static_topic;
 mod stats;
@@ -103,6 +104,7 @@ pub use replicas::{
     HaConnectionInfo, HaRuntimeInfo, LogTrust, MemberLog, PastElection, ReplicaIdentity,
     ReplicasInfo, SyncStateSet, WaitCause, Waiting,
 };
+pub use roster::{Roster, RosterEntry, RosterGroup};
 pub use route::{
     BrokerData, BrokerMemberGroup, BrokerMemberGroupResponse, ClusterInfo, QueueData,
     TopicRouteData,

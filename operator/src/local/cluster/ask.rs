@@ -54,6 +54,23 @@ impl LocalCluster {
         Ok(())
     }
 
+    /// Makes the NameServers expect the manifest's groups, and no longer those of an earlier run.
+    pub(super) async fn align_rosters(&self) {
+        let groups = self.plan.groups().into_iter();
+        let wanted: BTreeMap<String, usize> = groups
+            .map(|name| (name.clone(), self.plan.members_of(&name)))
+            .collect();
+        // Other brokers of the same cluster may use NameServers that somebody else runs.
+        let is_own = self.plan.external_name_servers.is_empty();
+        let admin = self.admin();
+        for address in admin.name_servers() {
+            let aligned = admin.align_roster(address, &self.plan.cluster, &wanted, |_| is_own);
+            if let Err(error) = aligned.await {
+                tracing::debug!(%error, "cannot update the broker groups that a NameServer expects");
+            }
+        }
+    }
+
     /// Waits a while until every replica is in sync, so that what is shown first is the usual state.
     pub(super) async fn await_replicas(&self, waiting: &mut dyn FnMut(&str)) {
         if self.plan.controllers.is_empty() || self.unready_brokers().next().is_some() {

@@ -34,6 +34,7 @@ fn group(index: usize) -> GroupSight {
         replication: None,
         epoch: None,
         decided: None,
+        absent: Vec::new(),
         missing_on: Vec::new(),
     }
 }
@@ -41,6 +42,7 @@ fn group(index: usize) -> GroupSight {
 fn survey(groups: Vec<GroupSight>) -> Survey {
     Survey {
         name_servers: vec![NameServerSight {
+            keeps_roster: true,
             addr: "127.0.0.1:9876".to_owned(),
             brokers: Ok(groups.len()),
         }],

@@ -14,6 +14,7 @@ mod layout;
 mod mastership;
 pub(super) mod objects;
 pub(super) mod preview;
+mod roster;
 pub(super) mod stand_in;
 mod told;
 
@@ -91,6 +92,7 @@ impl Reconcile for RocketMQCluster {
             desired: &desired,
             observed: &observed,
         };
+        Box::pin(roster::align(&hands)).await;
         let (failures, opened) = Box::pin(carry_out(&hands, &plan)).await;
         if ends(&plan, &failures) {
             context.forget(self);

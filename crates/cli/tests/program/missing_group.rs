@@ -1,0 +1,213 @@
+//! The CLI and the console after the NameServer has dropped one of two broker groups.
+
+use crate::program::{Running, eventually, run, write};
+use serde_json::Value;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use tempfile::TempDir;
+
+const SMALL: &str = "mappedFileSizeCommitLog=1048576\nmaxHashSlotNum=1000\nmaxIndexNum=4000\n\
+    diskMaxUsedSpaceRatio=99\ndiskSpaceCleanForciblyRatio=99\ndiskSpaceWarningLevelRatio=99\n";
+
+/// The groups `alive` and `lost`. Topic `both` is on both, and the others are named after theirs.
+struct Cluster {
+    address: String,
+    _alive: Running,
+    name_server: Running,
+    dir: TempDir,
+}
+
+fn start(args: &[&str], listen: &str) -> (Running, String) {
+    let mut running = Running::start(&[args, &["--ready-line", "--listen", listen]].concat());
+    let address = running.json()["address"].as_str().unwrap().to_owned();
+    (running, address)
+}
+
+fn start_name_server(dir: &TempDir) -> (Running, String) {
+    let data = format!("--data={}", dir.path().join("namesrv").display());
+    start(&["namesrv", &data, "--http=127.0.0.1:0"], "127.0.0.1:0")
+}
+
+fn start_broker(dir: &TempDir, name: &str, name_server: &str) -> Running {
+    let config = format!("{SMALL}brokerName={name}\n");
+    let config = write(dir.path(), &format!("{name}.conf"), &config);
+    let data = format!("--data={}", dir.path().join(name).display());
+    let http = "--http=127.0.0.1:0";
+    let args = ["broker", &data, http, "-c", &config, "-n", name_server];
+    start(&args, "127.0.0.1:0").0
+}
+
+/// Whether the command succeeded, and what it wrote to standard output and standard error.
+fn admin(name_server: &str, line: &str) -> (bool, String, String) {
+    let mut args = vec!["admin", "--timeout=30", "-n", name_server];
+    args.extend(line.split(' '));
+    let output = run(&args);
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let (out, err) = (text(&output.stdout), text(&output.stderr));
+    (output.status.success(), out, err)
+}
+
+impl Cluster {
+    fn with_a_lost_group() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let (name_server, address) = start_name_server(&dir);
+        let lost = start_broker(&dir, "lost", &address);
+        let cluster = Self {
+            _alive: start_broker(&dir, "alive", &address),
+            address,
+            name_server,
+            dir,
+        };
+        eventually("both groups are writable", || {
+            cluster.admin("status").1.contains("2 of 2")
+        });
+        for line in [
+            "topic create both -q 1",
+            "topic create onlyAlive -q 1 -b alive",
+            "topic create onlyLost -q 1 -b lost",
+            "group create readers",
+            "send both hello -k order-1 -b lost -q 0",
+        ] {
+            cluster.succeeds(line);
+        }
+        lost.kill();
+        eventually("the NameServer has dropped the group", || {
+            let status = cluster.admin("status -o json").1;
+            serde_json::from_str::<Value>(&status).unwrap()["nameServers"][0]["brokers"] == 1
+        });
+        cluster
+    }
+
+    fn admin(&self, line: &str) -> (bool, String, String) {
+        admin(&self.address, line)
+    }
+
+    #[track_caller]
+    fn succeeds(&self, line: &str) -> String {
+        let (ok, out, err) = self.admin(line);
+        assert!(ok, "{line}: {out}{err}");
+        out
+    }
+
+    #[track_caller]
+    fn fails(&self, line: &str) -> String {
+        let (ok, out, err) = self.admin(line);
+        assert!(!ok && err.contains("lost"), "{line}: {out}{err}");
+        out
+    }
+}
+
+#[test]
+fn every_command_that_fans_out_fails_and_names_a_group_that_the_name_server_dropped() {
+    let cluster = Cluster::with_a_lost_group();
+    let status = cluster.fails("status");
+    assert!(status.contains("1 of 2 broker groups writable"), "{status}");
+    for line in [
+        "message -t both --key order-1",
+        "message -t onlyLost --key order-1",
+        "message -t both --from 1h",
+        "consume both --from first --no-follow",
+        "topic list",
+        "topic route both",
+        "topic status both",
+        "group list",
+        "group progress readers",
+        "dlq list",
+        "timer status",
+        "timer list",
+        "transaction list",
+    ] {
+        let table = cluster.fails(line);
+        assert!(table.contains("partial result"), "{line}: {table}");
+        let json = cluster.fails(&format!("{line} -o json"));
+        let last: Value = serde_json::from_str(json.lines().last().unwrap()).unwrap();
+        assert_eq!(last["partial"], true, "{line}: {json}");
+        assert_eq!(last["gaps"][0]["broker"], "lost", "{line}: {json}");
+    }
+    for line in [
+        "cluster",
+        "verify",
+        "offset reset -g readers -t both --to first",
+        "topic create another",
+        "topic alter both -q 2",
+        "group create writers",
+        "group delete writers",
+        "topic delete both",
+    ] {
+        let table = cluster.fails(line);
+        assert!(table.contains("lost"), "{line}: {table}");
+    }
+    // The group is known not to hold this topic, so nothing is missing.
+    cluster.succeeds("topic status onlyAlive");
+
+    cluster.succeeds("cluster forget --group lost");
+    assert!(cluster.succeeds("status").contains("1 of 1"));
+    cluster.succeeds("topic create later");
+}
+
+#[test]
+fn a_lost_group_is_still_expected_after_the_name_server_restarts() {
+    let cluster = Cluster::with_a_lost_group();
+    assert!(cluster.name_server.terminate().success());
+    let (_name_server, address) = start_name_server(&cluster.dir);
+    for line in ["status", "topic status onlyLost", "dlq list readers"] {
+        let (ok, out, err) = admin(&address, line);
+        assert!(!ok && out.contains("lost"), "{line}: {out}{err}");
+    }
+}
+
+#[test]
+fn the_console_marks_reads_as_partial_refuses_exports_and_audits_what_a_change_left_out() {
+    let cluster = Cluster::with_a_lost_group();
+    let args = ["console", "-n", &cluster.address, "--allow-changes"];
+    let (mut console, address) = start(&args, "127.0.0.1:0");
+    let request = |line: &str, body: &str| {
+        let mut stream = TcpStream::connect(&address).unwrap();
+        let request = format!(
+            "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        stream.write_all(request.as_bytes()).unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        (head.split(' ').nth(1).unwrap().to_owned(), body.to_owned())
+    };
+    eventually("the console lists topics", || {
+        request("GET /api/v1/topics", "").0 == "200"
+    });
+    for path in [
+        "/messages?q=order-1",
+        "/messages?q=order-1&topic=onlyLost",
+        "/messages?q=7F00000100002A9F0000000000000000",
+        "/messages?topic=both",
+        "/overview",
+        "/topics",
+        "/topics/both",
+        "/groups",
+        "/groups/readers",
+        "/dead-letters",
+        "/timers",
+        "/transactions",
+    ] {
+        let (_, json) = request(&format!("GET /api/v1{path}"), "");
+        assert!(
+            json.contains(r#""gaps":[{"broker":"lost""#),
+            "{path}: {json}"
+        );
+        let (_, page) = request(&format!("GET {}", path.replace("overview", "")), "");
+        assert!(page.contains("This result is incomplete"), "{path}: {page}");
+    }
+    let (status, text) = request("GET /api/v1/messages/export?topic=both", "");
+    assert!(status == "503" && text.contains("lost"), "{status}: {text}");
+    for path in [
+        "/groups/readers/reset?topic=both&to=earliest",
+        "/new-topic?name=another",
+    ] {
+        let (status, text) = request(&format!("POST /api/v1{path}"), r#"{"confirm":"yes"}"#);
+        assert!(status == "207" && text.contains("lost"), "{path}: {text}");
+        let audit = console.said("console change");
+        assert!(audit.contains("1 failed"), "{audit}");
+    }
+}

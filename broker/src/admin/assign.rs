@@ -78,9 +78,13 @@ pub(crate) fn query(features: &Arc<Features>, call: &Call<'_>) -> Answer {
             )));
         }
     }
-    let as_asked = std::mem::take(&mut asked.topic);
-    asked.topic = namespace::joined(&call.header.ext, &as_asked);
-    asked.consumer_group = namespace::joined(&call.header.ext, &asked.consumer_group);
+    let as_asked = asked.topic.clone();
+    namespace::pair(
+        &features.shared,
+        call,
+        &mut asked.topic,
+        &mut asked.consumer_group,
+    );
     TopicName::check(&asked.topic)?;
     let settings = features.shared.settings.get();
     let mode = mode_of(&features.shared, &settings, &asked);
@@ -213,17 +217,14 @@ fn shared_by_pop(
 pub(crate) fn set_mode(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let what = "topic, consumerGroup, mode, popShareQueueNum";
     let mut mode = SetMessageRequestMode::from_json(body_of(call, what)?)?;
-    mode.topic = namespace::joined(&call.header.ext, &mode.topic);
-    mode.consumer_group = namespace::joined(&call.header.ext, &mode.consumer_group);
+    namespace::pair(shared, call, &mut mode.topic, &mut mode.consumer_group);
     if mode.topic.starts_with(system::RETRY_PREFIX) {
         return Err(Failure::no_permission(
             "retry topic is not allowed to set mode",
         ));
     }
     shared.topic(&mode.topic)?;
-    if !shared.groups.contains(&mode.consumer_group) {
-        return Err(Failure::no_group(&mode.consumer_group));
-    }
+    shared.find_group(&mode.consumer_group)?;
     shared.modes.set(mode)?;
     Ok(success())
 }

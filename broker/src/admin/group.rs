@@ -27,7 +27,7 @@ use crate::{
 pub(crate) fn create(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let body = body_of(call, "groupName and its settings")?;
     let mut config = SubscriptionGroupConfig::from_json(body)?;
-    config.group_name = namespace::joined(&call.header.ext, &config.group_name);
+    namespace::group(shared, call, &mut config.group_name);
     let system = system::is_system_group(&config.group_name);
     shared.group_creation.measure(system, || {
         prepare(shared, &mut config)?;
@@ -43,7 +43,7 @@ pub(crate) fn create_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         return Err(Failure::parameter("groupConfigList is empty"));
     }
     for config in &mut body.group_config_list {
-        config.group_name = namespace::joined(&call.header.ext, &config.group_name);
+        namespace::group(shared, call, &mut config.group_name);
     }
     shared.group_creation.measure(false, || {
         for config in &mut body.group_config_list {
@@ -94,7 +94,7 @@ fn check(shared: &Shared, config: &SubscriptionGroupConfig) -> Result<(), Failur
 /// Code 352.
 pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: GroupHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.group);
+    namespace::group(shared, call, &mut header.group);
     let group = shared
         .groups
         .get(&header.group)
@@ -137,7 +137,7 @@ pub(crate) fn all(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 207. Retry and dead-letter topics stay: tools delete them with code 215.
 pub(crate) fn delete(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: DeleteGroup<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.group_name);
+    namespace::group(shared, call, &mut header.group_name);
     delete_all(
         shared,
         &[header.group_name.into_owned()],
@@ -148,7 +148,9 @@ pub(crate) fn delete(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 5003.
 pub(crate) fn delete_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let body = DeleteGroupList::from_json(body_of(call, "groupNameList")?)?;
-    let groups = names_of(call, "groupNameList", &body.group_name_list)?;
+    let groups = names_of("groupNameList", &body.group_name_list, |name| {
+        namespace::group(shared, call, name);
+    })?;
     delete_all(shared, &groups, body.clean_offset)
 }
 
@@ -176,8 +178,7 @@ fn delete_all(shared: &Shared, groups: &[String], clean_offset: bool) -> Answer 
 /// Code 353: without `readable` it only tells.
 pub(crate) fn forbid(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: header::GroupForbidden<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.group);
-    namespace::join(&call.header.ext, &mut header.topic);
+    namespace::pair(shared, call, &mut header.topic, &mut header.group);
     let (group, topic) = (header.group.as_ref(), header.topic.as_ref());
     GroupName::check(group)?;
     TopicName::check(topic)?;

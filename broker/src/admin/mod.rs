@@ -74,15 +74,16 @@ fn is_left_behind(shared: &Shared, group: &str, topic: &str) -> bool {
     })
 }
 
-/// The names in the list `field` of a batch request, with the request's namespace.
+/// The names in the list `field` of a batch request, each resolved in the request's namespace.
 fn names_of(
-    call: &Call<'_>,
     field: &str,
     names: &std::collections::BTreeSet<String>,
+    resolve: impl Fn(&mut String),
 ) -> Result<Vec<String>, Failure> {
     if names.is_empty() {
         return Err(Failure::parameter(format!("{field} is empty")));
     }
-    let joined = |name: &String| crate::shared::namespace::joined(&call.header.ext, name);
-    Ok(names.iter().map(joined).collect())
+    let mut names: Vec<_> = names.iter().cloned().collect();
+    names.iter_mut().for_each(resolve);
+    Ok(names)
 }

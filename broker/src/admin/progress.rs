@@ -29,7 +29,7 @@ const TOPICS_MAX: usize = 10_000;
 /// Code 208. A group that never consumed has an empty table.
 pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let mut header: GetConsumeStats<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::group(&features.shared, call, &mut header.consumer_group);
     let group = header.consumer_group.as_ref();
     let list = header.topic_list.as_deref().unwrap_or_default();
     let listed: Vec<&str> = list
@@ -41,7 +41,7 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let mut topics: BTreeSet<String> = BTreeSet::new();
     if listed.is_empty() {
         let mut topic = header.topic.unwrap_or_default();
-        namespace::join(&call.header.ext, &mut topic);
+        namespace::topic(&features.shared, call, &mut topic);
         if topic.trim().is_empty() {
             topics.extend(features.shared.offsets.topics_of(group));
         } else {
@@ -49,7 +49,10 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         }
         topics.retain(|topic| !is_left_behind(&features.shared, group, topic));
     } else {
-        topics.extend(listed.into_iter().map(str::to_owned));
+        for mut topic in listed.into_iter().map(str::to_owned) {
+            namespace::topic(&features.shared, call, &mut topic);
+            topics.insert(topic);
+        }
     }
     let mut stats = ConsumeStats::default();
     for topic in &topics {
@@ -57,6 +60,13 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
             continue;
         };
         add_queues(features, &mut stats, (topic, group), config.read_queue_nums);
+    }
+    if let own @ Some(_) = namespace::of(&features.shared, call) {
+        let shown = |(queue, entry): (MessageQueue, _)| {
+            let topic = namespace::shown(own, &queue.topic);
+            (MessageQueue { topic, ..queue }, entry)
+        };
+        stats.offset_table = stats.offset_table.into_iter().map(shown).collect();
     }
     Ok(success().with_body(stats.to_json()))
 }
@@ -160,8 +170,8 @@ pub(crate) fn of_all_groups(features: &Arc<Features>, call: &Call<'_>) -> Answer
 /// Code 303.
 pub(crate) fn time_span(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let mut header: QueryConsumeTimeSpan<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.group);
+    namespace::topic(&features.shared, call, &mut header.topic);
+    namespace::group(&features.shared, call, &mut header.group);
     let config = features.shared.topic(&header.topic)?;
     let spans = (0..config.write_queue_nums)
         .map(|queue_id| span(features, &header.topic, &header.group, queue_id));
@@ -223,8 +233,8 @@ pub(super) fn span(features: &Features, topic: &str, group: &str, queue_id: i32)
 /// behind it (Java's `Long.MAX_VALUE`).
 pub(crate) fn corrections(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: QueryCorrectionOffset<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.compare_group);
+    namespace::topic(shared, call, &mut header.topic);
+    namespace::group(shared, call, &mut header.compare_group);
     let topic = header.topic.as_ref();
     let left_out: HashSet<&str> = header
         .filter_groups

@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use bytes::BytesMut;
 use rmq_protocol::{
     body::{ConsumeQueueData, QueryConsumeQueueResponse},
     header::{QueryConsumeQueue, QueryMessage, QueryMessageResponse, ViewMessage},
@@ -25,7 +24,7 @@ const ENTRIES_MAX: i32 = 1024;
 /// Code 12.
 pub(crate) fn by_key(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: QueryMessage<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    let added = namespace::topic(shared, call, &mut header.topic);
     let default = shared.settings.get().default_query_max_num.get() as i32;
     let unique = call.header.ext.is_true("_UNIQUE_KEY_QUERY");
     let asked = if unique { default } else { header.max_num };
@@ -61,10 +60,8 @@ pub(crate) fn by_key(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         fits
     });
     let first = found.messages.len() - fitting.count();
-    let mut body = BytesMut::new();
-    for record in found.messages.iter().skip(first) {
-        body.extend_from_slice(record);
-    }
+    let records = found.messages.iter().skip(first).map(|record| &**record);
+    let body = namespace::records(added, records);
     Ok(success().with_header(&fields).with_body(body))
 }
 
@@ -83,13 +80,13 @@ pub(crate) fn by_offset(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         .read_at(CommitLogOffset::new(offset))
         .map_err(|error| Failure::damaged(error).unwrap_or_else(none))?;
     shared.authorize(call, |on| on.record(&record, READ))?;
-    Ok(success().with_body(record.to_vec()))
+    Ok(success().with_body(namespace::record(namespace::of(shared, call), &record).into_owned()))
 }
 
 /// Code 321.
 pub(crate) fn queue_entries(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: QueryConsumeQueue<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    namespace::topic(shared, call, &mut header.topic);
     let topic = header.topic.as_ref();
     let none = || Failure::system(format!("{}@{topic} is not exist!", header.queue_id));
     let queue = u32::try_from(header.queue_id).map_err(|_| none())?;
@@ -107,7 +104,7 @@ pub(crate) fn queue_entries(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         ..QueryConsumeQueueResponse::default()
     };
     if let Some(group) = &mut header.consumer_group {
-        namespace::join(&call.header.ext, group);
+        namespace::group(shared, call, group);
         let found = lock(&shared.consumers).subscription(group, topic);
         body.subscription_data = found.into_option();
         if body.subscription_data.is_none() {

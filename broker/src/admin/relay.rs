@@ -31,7 +31,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Code 307.
 pub(crate) fn running_info(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: GetConsumerRunningInfo<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::group(shared, call, &mut header.consumer_group);
     let request = passed_on(call);
     ask(shared, &header.consumer_group, &header.client_id, request)
 }
@@ -39,7 +39,7 @@ pub(crate) fn running_info(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 309.
 pub(crate) fn consume_directly(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: ConsumeDirectly<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::group(shared, call, &mut header.consumer_group);
     let group = header.consumer_group.as_ref();
     let missing = |field: &str| Failure::system(format!("the custom field <{field}> is null"));
     let client_id = header
@@ -54,7 +54,7 @@ pub(crate) fn consume_directly(shared: &Arc<Shared>, call: &Call<'_>) -> Answer 
         .ext
         .set("brokerName", shared.identity.name.to_string());
     if let Some(topic) = &mut header.topic {
-        namespace::join(&call.header.ext, topic);
+        namespace::topic(shared, call, topic);
         if let Some(config) = shared.topics.get(topic) {
             request
                 .ext
@@ -120,9 +120,21 @@ fn ask(shared: &Shared, group: &str, client_id: &str, request: Command) -> Answe
 fn wait(
     shared: &Shared,
     member: &Member<Channel>,
-    request: Command,
+    mut request: Command,
     limit: Duration,
 ) -> Result<Command, CallError> {
+    // A client with a namespace knows its groups and topics by their bare names.
+    if let Some(own) = shared.namespaces.of_client(member.channel.id().0) {
+        for field in ["consumerGroup", "group", "topic"] {
+            if let Some(name) = request.ext.get(field) {
+                let name = namespace::shown(Some(&own), name);
+                request.ext.set(field, name);
+            }
+        }
+        request.body = namespace::record(Some(&own), &request.body)
+            .into_owned()
+            .into();
+    }
     shared
         .workers
         .handle()
@@ -132,8 +144,8 @@ fn wait(
 /// Code 223: each member, or the one named, tells its offsets; those that do not answer are left out.
 pub(crate) fn consumer_status(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: GetConsumerStatus<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.group);
+    namespace::topic(shared, call, &mut header.topic);
+    namespace::group(shared, call, &mut header.group);
     let group = header.group.as_ref();
     let view = lock(&shared.consumers)
         .view(group)

@@ -23,8 +23,7 @@ use crate::{
 /// Code 222.
 pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let mut header: ResetOffset<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.group);
+    let added = namespace::pair(&features.shared, call, &mut header.topic, &mut header.group);
     if !features.shared.settings.get().use_server_side_reset_offset {
         return Err(Failure::system(
             "client-side offset resets are not supported: set useServerSideResetOffset=true",
@@ -62,7 +61,7 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         let queue = MessageQueue {
             broker_name: features.shared.identity.name.to_string(),
             queue_id,
-            topic: topic.to_owned(),
+            topic: namespace::shown(added, topic),
         };
         body.offset_table.insert(queue, offset);
     }
@@ -114,14 +113,14 @@ fn checked(shared: &Shared, topic: &str, queue_id: i32, offset: i64) -> Result<i
 /// Code 314. Without a topic: all topics in which the source group has progress.
 pub(crate) fn clone_offsets(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let mut header: CloneGroupOffset<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.src_group);
-    namespace::join(&call.header.ext, &mut header.dest_group);
+    namespace::group(&features.shared, call, &mut header.src_group);
+    namespace::group(&features.shared, call, &mut header.dest_group);
     let (from, to) = (header.src_group.as_ref(), header.dest_group.as_ref());
     GroupName::check(from)?;
     GroupName::check(to)?;
     features.shared.find_group(to)?;
     let mut topic = header.topic.unwrap_or_default();
-    namespace::join(&call.header.ext, &mut topic);
+    namespace::topic(&features.shared, call, &mut topic);
     let topics = if topic.trim().is_empty() {
         features.shared.offsets.topics_of(from)
     } else {

@@ -24,7 +24,7 @@ pub(super) fn not_online(group: &str) -> Failure {
 /// Code 203.
 pub(crate) fn consumers(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: ConsumerGroupHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::group(shared, call, &mut header.consumer_group);
     let view = lock(&shared.consumers).view(&header.consumer_group);
     let view = view.ok_or_else(|| not_online(&header.consumer_group))?;
     let members = view.members.into_iter().map(|member| Connection {
@@ -45,9 +45,11 @@ pub(crate) fn consumers(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 /// Code 204.
 pub(crate) fn producers(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let mut header: ProducerGroupHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.producer_group);
-    let members = lock(&shared.producers).members(&header.producer_group);
+    let header: ProducerGroupHeader<'_> = call.decode()?;
+    let groups = namespace::producer_groups(shared, call, &header.producer_group);
+    let members = groups
+        .first()
+        .and_then(|group| lock(&shared.producers).members(group));
     let members = members.ok_or_else(|| {
         Failure::system(format!(
             "the producer group[{}] not exist",

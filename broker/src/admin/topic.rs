@@ -21,7 +21,7 @@ use crate::{
 /// Code 17.
 pub(crate) fn create(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: CreateTopic<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    namespace::topic(shared, call, &mut header.topic);
     let system = system::is_system_topic(&header.topic);
     shared
         .topic_creation
@@ -64,7 +64,7 @@ pub(crate) fn create_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         return Err(Failure::parameter("topicConfigList is empty"));
     }
     for topic in &mut body.topic_config_list {
-        topic.topic_name = namespace::joined(&call.header.ext, &topic.topic_name);
+        namespace::topic(shared, call, &mut topic.topic_name);
     }
     shared
         .topic_creation
@@ -124,7 +124,7 @@ fn merged(shared: &Shared, asked: TopicConfig, attributes: &str) -> Result<Topic
 /// Code 215. A topic that is not there is deleted already; remains on the disk go all the same.
 pub(crate) fn delete(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    namespace::topic(shared, call, &mut header.topic);
     let topic = header.topic.as_ref();
     TopicName::check(topic)?;
     check_not_system(shared, topic)?;
@@ -135,7 +135,9 @@ pub(crate) fn delete(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 5002. Deletes nothing if a name is illegal.
 pub(crate) fn delete_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let body = DeleteTopicList::from_json(body_of(call, "topicList")?)?;
-    let topics = names_of(call, "topicList", &body.topic_list)?;
+    let topics = names_of("topicList", &body.topic_list, |name| {
+        namespace::topic(shared, call, name);
+    })?;
     for topic in &topics {
         TopicName::check(topic).map_err(|error| Failure::from(error).about(topic))?;
         check_not_system(shared, topic)?;

@@ -27,9 +27,12 @@ use crate::{
 /// Code 351.
 pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    let added = namespace::topic(shared, call, &mut header.topic);
     let topic = shared.topic(&header.topic)?;
-    let body = TopicConfigAndQueueMapping::from(TopicConfig::clone(&topic));
+    let body = TopicConfigAndQueueMapping::from(TopicConfig {
+        topic_name: namespace::shown(added, &topic.topic_name),
+        ..TopicConfig::clone(&topic)
+    });
     Ok(success().with_body(body.to_json()))
 }
 
@@ -80,7 +83,7 @@ pub(crate) fn system_list(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
 /// Code 202.
 pub(crate) fn stats(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    let added = namespace::topic(shared, call, &mut header.topic);
     let topic = header.topic.as_ref();
     let config = shared.topic(topic)?;
     let count = config.read_queue_nums.max(config.write_queue_nums);
@@ -89,7 +92,7 @@ pub(crate) fn stats(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         let queue = MessageQueue {
             broker_name: shared.identity.name.to_string(),
             queue_id,
-            topic: topic.to_owned(),
+            topic: namespace::shown(added, topic),
         };
         offset_table.insert(queue, bounds(shared, topic, queue_id as u32));
     }

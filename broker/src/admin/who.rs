@@ -15,23 +15,25 @@ use crate::{
 /// Code 300: groups that are online for the topic, and those that have offsets in it.
 pub(crate) fn groups_of_topic(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    let added = namespace::topic(shared, call, &mut header.topic);
     let online = lock(&shared.consumers).groups_of(&header.topic);
     let stored = shared.offsets.groups_of(&header.topic);
-    let group_list = online.into_iter().chain(stored).collect();
+    let groups = online.into_iter().chain(stored);
+    let group_list = groups.map(|it| namespace::shown(added, &it)).collect();
     Ok(success().with_body(GroupList { group_list }.to_json()))
 }
 
 /// Code 343.
 pub(crate) fn topics_of_group(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: GroupHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.group);
+    namespace::group(shared, call, &mut header.group);
     let body = TopicList {
         broker_addr: Some(shared.identity.advertised()),
         topic_list: shared
             .offsets
             .topics_of(&header.group)
             .into_iter()
+            .map(|topic| namespace::shown(namespace::of(shared, call), &topic))
             .collect(),
     };
     Ok(success().with_body(body.to_json()))
@@ -40,14 +42,14 @@ pub(crate) fn topics_of_group(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 345.
 pub(crate) fn subscription(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: QuerySubscription<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.group);
+    namespace::group(shared, call, &mut header.group);
     let mut topic = header.topic.unwrap_or_default();
-    namespace::join(&call.header.ext, &mut topic);
+    namespace::topic(shared, call, &mut topic);
     let found = lock(&shared.consumers).subscription(&header.group, &topic);
     let body = QuerySubscriptionResponse {
-        group: header.group.into_owned(),
+        group: namespace::shown(namespace::of(shared, call), &header.group),
         subscription_data: found.into_option(),
-        topic: topic.into_owned(),
+        topic: namespace::shown(namespace::of(shared, call), &topic),
     };
     Ok(success().with_body(body.to_json()))
 }

@@ -137,6 +137,7 @@ pub(super) fn open(opening: Opening) -> Result<(Arc<Features>, mpsc::Receiver<As
         consumers: Mutex::default(),
         selectors: Mutex::default(),
         producers: Mutex::default(),
+        namespaces: crate::shared::namespace::Namespaces::default(),
         locks: Mutex::default(),
         parked: Parked::default(),
         stats,

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use rmq_config::NamespaceMode;
 use rmq_protocol::{
-    body::{CheckClientRequest, ConsumerData, ConsumerIdList, HeartbeatData},
+    body::{CheckClientRequest, ConsumerData, ConsumerIdList, HeartbeatData, SubscriptionData},
     header::{ConsumerGroupHeader, UnregisterClient},
 };
 use rmq_types::{GroupName, system};
@@ -67,9 +68,13 @@ pub(crate) fn heartbeat(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         return Err(Failure::system("the connection is closed"));
     }
     let now = shared.now();
-    for producer in &data.producer_data_set {
-        let mut group = producer.group_name.as_str().into();
-        namespace::join(&call.header.ext, &mut group);
+    // A member that forwards sends `ns` without `nsd`, because it has already resolved the names.
+    if shared.settings.get().namespace_mode != NamespaceMode::Ignore {
+        let namespace = call.header.ext.get("ns");
+        shared.namespaces.set_client(call.conn.id().0, namespace);
+    }
+    let producers = data.producer_data_set.iter();
+    for group in producers.flat_map(|it| namespace::producer_groups(shared, call, &it.group_name)) {
         if GroupName::check(&group).is_err() {
             continue;
         }
@@ -89,7 +94,7 @@ pub(crate) fn heartbeat(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     }
     let mut changed = false;
     for consumer in &data.consumer_data_set {
-        changed |= consumer_beat(shared, call, &data, consumer);
+        changed |= consumer_beats(shared, call, &data, consumer);
     }
     // The connection may have closed in between; its `closed` call may then have come too early.
     if !call.conn.is_open() {
@@ -101,6 +106,39 @@ pub(crate) fn heartbeat(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         .with_ext("version", rmq_protocol::remoting::VERSION.to_string()))
 }
 
+/// Takes one consumer in, under each name that its group has here.
+fn consumer_beats(
+    shared: &Arc<Shared>,
+    call: &Call<'_>,
+    data: &HeartbeatData,
+    beat: &ConsumerData,
+) -> bool {
+    let connection = call.conn.id().0;
+    let mut groups = namespace::memberships(shared, call, beat);
+    for other in namespace::spellings(shared, call, &beat.group_name) {
+        if groups.iter().any(|(group, _)| *group == other) {
+            continue;
+        }
+        if lacks_subscriptions(data) {
+            let joined = lock(&shared.consumers).memberships(connection);
+            if joined.iter().any(|(it, _)| it.group_name == other) {
+                groups.push((other, Vec::new()));
+            }
+        } else if lock(&shared.consumers).leave(&other, connection) {
+            shared.notify_members(&other);
+        }
+    }
+    let mut changed = false;
+    for (group, subscriptions) in &groups {
+        changed |= consumer_beat(shared, call, data, beat, (group, subscriptions));
+    }
+    changed
+}
+
+fn lacks_subscriptions(data: &HeartbeatData) -> bool {
+    data.heartbeat_fingerprint != 0 && data.without_sub
+}
+
 /// Takes one group in; a group that may not be made is left out, the others go on. Says whether
 /// the next heartbeat must be a full one.
 fn consumer_beat(
@@ -108,10 +146,9 @@ fn consumer_beat(
     call: &Call<'_>,
     data: &HeartbeatData,
     beat: &ConsumerData,
+    (group, subscriptions): (&str, &[SubscriptionData]),
 ) -> bool {
-    let mut group = beat.group_name.as_str().into();
-    namespace::join(&call.header.ext, &mut group);
-    let config = match shared.find_group(&group) {
+    let config = match shared.find_group(group) {
         Ok(config) => config,
         Err(failure) => {
             tracing::debug!(
@@ -121,7 +158,7 @@ fn consumer_beat(
             return false;
         }
     };
-    let retry = system::retry_topic(&group);
+    let retry = system::retry_topic(group);
     if config.retry_queue_nums > 0
         && shared.check_leads().is_ok()
         && let Err(failure) =
@@ -133,13 +170,9 @@ fn consumer_beat(
             "cannot create a retry topic"
         );
     }
-    let without = data.heartbeat_fingerprint != 0 && data.without_sub;
-    let mut subscriptions = beat.subscription_data_set.clone();
-    for subscription in &mut subscriptions {
-        subscription.topic = namespace::joined(&call.header.ext, &subscription.topic);
-    }
+    let without = lacks_subscriptions(data);
     let change = lock(&shared.consumers).heartbeat(
-        &group,
+        group,
         Heartbeat {
             connection: call.conn.id().0,
             member: Member {
@@ -153,29 +186,30 @@ fn consumer_beat(
             model: beat.message_model,
             from_where: beat.consume_from_where,
             fingerprint: data.heartbeat_fingerprint,
-            subscriptions: (!without).then_some(&subscriptions),
+            subscriptions: (!without).then_some(subscriptions),
         },
     );
     if change.any() {
-        shared.notify_members(&group);
+        shared.notify_members(group);
     }
     change.subscriptions
         || (without
-            && !lock(&shared.consumers).has_subscriptions(&group, data.heartbeat_fingerprint))
+            && !lock(&shared.consumers).has_subscriptions(group, data.heartbeat_fingerprint))
 }
 
 /// Code 35.
 pub(crate) fn unregister(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let mut header: UnregisterClient<'_> = call.decode()?;
+    let header: UnregisterClient<'_> = call.decode()?;
     let connection = call.conn.id().0;
-    if let Some(group) = &mut header.producer_group {
-        namespace::join(&call.header.ext, group);
-        lock(&shared.producers).leave(group, connection);
+    let spellings = |group: Option<&str>| {
+        group.map_or_else(Vec::new, |it| namespace::spellings(shared, call, it))
+    };
+    for group in spellings(header.producer_group.as_deref()) {
+        lock(&shared.producers).leave(&group, connection);
     }
-    if let Some(group) = &mut header.consumer_group {
-        namespace::join(&call.header.ext, group);
-        if lock(&shared.consumers).leave(group, connection) {
-            shared.notify_members(group);
+    for group in spellings(header.consumer_group.as_deref()) {
+        if lock(&shared.consumers).leave(&group, connection) {
+            shared.notify_members(&group);
         }
     }
     Ok(success())
@@ -184,7 +218,7 @@ pub(crate) fn unregister(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 38.
 pub(crate) fn consumer_ids(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: ConsumerGroupHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::group(shared, call, &mut header.consumer_group);
     let ids = lock(&shared.consumers).client_ids(&header.consumer_group);
     if ids.is_empty() {
         return Err(Failure::system(format!(

@@ -33,14 +33,16 @@ fn read(shared: &Shared, call: &Call<'_>) -> Result<(LockBatchRequest, Vec<Queue
         return Err(Failure::system("clientId or consumerGroup is empty"));
     }
     check_client_id(&body.client_id)?;
-    body.consumer_group = namespace::joined(&call.header.ext, &body.consumer_group);
+    let topics = body.mq_set.iter().map(|mq| mq.topic.as_str());
+    body.consumer_group = namespace::group_of(shared, call, &body.consumer_group, topics);
     GroupName::check(&body.consumer_group)?;
     // A queue of another broker must not lock or unlock the local queue with the same ID.
     body.mq_set
         .retain(|mq| mq.broker_name == shared.identity.name.as_str());
     let mut queues = Vec::with_capacity(body.mq_set.len());
     for mq in &body.mq_set {
-        let topic = namespace::joined(&call.header.ext, &mq.topic);
+        let mut topic = mq.topic.clone();
+        namespace::topic(shared, call, &mut topic);
         TopicName::check(&topic)?;
         queues.push((topic, mq.queue_id));
     }

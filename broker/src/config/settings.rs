@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::PathBuf};
 
 use rmq_config::{
-    Form, Key, Table, java, key,
+    Form, Key, NamespaceMode, Table, java, key,
     syntax::{HostPort, Int},
 };
 
@@ -177,6 +177,7 @@ settings! {
     Live clear_retry_topic_on_delete: bool = true, "clearRetryTopicWhenDeleteTopic", "Whether deleting a topic also deletes its pop retry topics.";
     Live use_server_side_reset_offset: bool = true, "useServerSideResetOffset", "Whether offsets are reset on the broker instead of in the clients.";
     Live server_load_balancer_enable: bool = true, "serverLoadBalancerEnable", "Whether the broker assigns queues to consumers (request code 400).";
+    Restart namespace_mode: NamespaceMode = NamespaceMode::Auto, "namespaceMode", "Whether topic T of a client with a 5.x namespace means namespace%T: if that topic exists (AUTO), never, as in Java (IGNORE), or always (PREFIX). Set the same value on NameServers and proxies.";
     Live default_message_request_mode: RequestMode = RequestMode::Pull, "defaultMessageRequestMode", "Request mode of groups that have none set.";
     Live default_pop_share_queue_num: Int<-1, 65_536> = int(-1), "defaultPopShareQueueNum", "How many other consumers share their queues with a consumer in POP mode.";
     Live enable_retry_topic_v2: bool = false, "enableRetryTopicV2", "Whether popped messages are redelivered through %RETRY%group+topic instead of %RETRY%group_topic.";

@@ -139,10 +139,14 @@ fn heartbeat_of(shared: &Shared, client: &Connection) -> Option<Command> {
             .collect(),
         ..HeartbeatData::default()
     };
+    let mut beat = Command::request(request_code::HEART_BEAT).with_body(data.to_json());
+    if let Some(namespace) = shared.namespaces.of_client(client.id().0) {
+        beat = beat.with_ext("ns", namespace.to_string());
+    }
     Some(Command {
         language,
         version,
-        ..Command::request(request_code::HEART_BEAT).with_body(data.to_json())
+        ..beat
     })
 }
 

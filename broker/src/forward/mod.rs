@@ -324,8 +324,7 @@ fn suits_replica(shared: &Shared, replication: &Replication, call: &Call<'_>) ->
     let Ok(mut header) = call.decode::<PullMessage<'_>>() else {
         return true;
     };
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     let is_subscribed = || {
         let found = lock(&shared.consumers).subscription(&header.consumer_group, &header.topic);
         matches!(found, Found::Yes(known) if known.sub_version >= header.sub_version)

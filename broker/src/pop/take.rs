@@ -45,6 +45,8 @@ pub(crate) struct Wish {
     pub(crate) order: bool,
     /// The client's attempt, of ordered pops.
     pub(crate) attempt: Option<Box<str>>,
+    /// The namespace that was added to the topic.
+    pub(crate) namespace: Option<Box<str>>,
     /// Messages, or to hear of them.
     pub(crate) kind: WishKind,
 }

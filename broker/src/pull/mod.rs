@@ -39,6 +39,8 @@ pub(crate) struct HeldPull {
     pub header: PullMessage<'static>,
     /// The zone that its client named.
     pub zone: Option<Box<str>>,
+    /// The namespace that was added to its topic.
+    pub namespace: Option<Box<str>>,
     /// What it wants.
     pub filter: Filter,
     /// Its code.

@@ -29,8 +29,7 @@ fn queue_number(id: i32) -> u32 {
 /// Code 14.
 pub(crate) fn query(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: QueryConsumerOffset<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     let stored = shared
         .offsets
         .committed(&header.topic, &header.consumer_group, header.queue_id);
@@ -75,8 +74,7 @@ fn begins_at_0(shared: &Shared, header: &QueryConsumerOffset<'_>) -> Result<bool
 /// Code 15.
 pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: UpdateConsumerOffset<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     if !shared.groups.contains(&header.consumer_group) {
         return Err(Failure::no_group(&header.consumer_group));
     }
@@ -113,7 +111,7 @@ pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 30.
 pub(crate) fn max(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: GetMaxOffset<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    namespace::topic(shared, call, &mut header.topic);
     let queue = queue_number(header.queue_id);
     let offset = if header.committed {
         shared.store.max_queue_offset(&header.topic, queue)
@@ -126,7 +124,7 @@ pub(crate) fn max(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 31.
 pub(crate) fn min(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: QueueHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    namespace::topic(shared, call, &mut header.topic);
     let offset = shared
         .store
         .min_queue_offset(&header.topic, queue_number(header.queue_id));
@@ -136,7 +134,7 @@ pub(crate) fn min(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 29.
 pub(crate) fn search(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: SearchOffset<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    namespace::topic(shared, call, &mut header.topic);
     let upper = header
         .boundary_type
         .is_some_and(|kind| kind.eq_ignore_ascii_case("upper"));
@@ -156,7 +154,7 @@ pub(crate) fn search(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 32.
 pub(crate) fn earliest(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: QueueHeader<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
+    namespace::topic(shared, call, &mut header.topic);
     let time = shared
         .store
         .earliest_time_of(&header.topic, queue_number(header.queue_id));

@@ -39,6 +39,8 @@ struct Admitted<'a> {
     header: PullMessage<'a>,
     filter: Filter,
     topic: Arc<TopicConfig>,
+    /// The namespace that was added to the topic.
+    namespace: Option<&'a str>,
 }
 
 /// Serves one pull.
@@ -108,7 +110,7 @@ fn answer(
     write(
         (call.header.opaque, next),
         header,
-        &admitted.topic,
+        (&admitted.topic, admitted.namespace),
         found,
         out,
     );
@@ -147,7 +149,7 @@ fn fetch(
         write(
             (held.opaque, next),
             &held.header,
-            &topic,
+            (&topic, held.namespace.as_deref()),
             found,
             &mut buffer,
         );
@@ -176,9 +178,6 @@ fn defer(pulls: &Arc<Pulls>, call: &Call<'_>, out: &mut Outbox) {
     let (header, since) = (call.header.clone().into_owned(), call.since);
     let queue_max = pulls.shared.settings.get().admin_queue_capacity.get() as usize;
     let outcome = pulls.shared.workers.run(queue_max, move || {
-        let group = header.ext.get("consumerGroup").unwrap_or_default();
-        let mut group = Cow::Borrowed(group);
-        namespace::join(&header.ext, &mut group);
         let mut buffer = BytesMut::new();
         let call = Call {
             conn: &conn,
@@ -186,6 +185,7 @@ fn defer(pulls: &Arc<Pulls>, call: &Call<'_>, out: &mut Outbox) {
             body: &[],
             since,
         };
+        let group = namespace::consumer_group(&owned.shared, &call);
         let settings = owned.shared.settings.get();
         let admitted = match owned.shared.find_group(&group) {
             Ok(_) => admit(&owned.shared, &settings, &call),
@@ -241,8 +241,7 @@ fn admit<'a>(
         return Err(failure.into());
     }
     let mut header: PullMessage<'a> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    let namespace = namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     if settings.broker_permission.get() as i32 & PERM_READ == 0 {
         return Err(forbidden(1, "the broker pulling message is forbidden"));
     }
@@ -294,6 +293,7 @@ fn admit<'a>(
         header,
         filter,
         topic,
+        namespace,
     }))
 }
 
@@ -565,6 +565,7 @@ fn held(call: &Call<'_>, admitted: &Admitted<'_>) -> HeldPull {
         opaque: call.header.opaque,
         header: to_held(&admitted.header),
         zone: zone_of(call).map(Box::from),
+        namespace: admitted.namespace.map(Box::from),
         filter: admitted.filter.clone(),
         code: call.header.code,
         since: call.since,
@@ -627,7 +628,7 @@ pub(crate) fn answer_again(shared: &Shared, held: &HeldPull) -> (i32, Result<(),
         write(
             (held.opaque, next),
             header,
-            &topic,
+            (&topic, held.namespace.as_deref()),
             (code, outcome),
             &mut out,
         );
@@ -678,7 +679,7 @@ fn note(shared: &Shared, header: &PullMessage<'_>, outcome: &ReadOutcome) {
 fn write(
     (opaque, ask_next): (i32, i64),
     header: &PullMessage<'_>,
-    topic: &TopicConfig,
+    (topic, namespace): (&TopicConfig, Option<&str>),
     (code, outcome): (i32, &ReadOutcome),
     out: &mut BytesMut,
 ) {
@@ -698,10 +699,12 @@ fn write(
     } else {
         outcome.status.name()
     };
-    writer.finish(
-        Some(remark),
-        outcome.messages.iter().map(|record| &**record),
-    );
+    let records = outcome.messages.iter().map(|record| &**record);
+    if namespace.is_some() {
+        writer.finish(Some(remark), [&namespace::records(namespace, records)[..]]);
+    } else {
+        writer.finish(Some(remark), records);
+    }
 }
 
 fn write_refused(out: &mut BytesMut, opaque: i32, refused: &Refused) {

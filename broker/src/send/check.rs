@@ -13,14 +13,14 @@ use crate::{
     shared::{Call, Failure, Shared, namespace},
 };
 
-/// Reads either form of the header, with the namespace joined in.
-pub(super) fn decode<'a>(call: &Call<'a>) -> Result<SendMessageV2<'a>, Failure> {
+/// Reads either form of the header, with the topic resolved in its namespace.
+pub(super) fn decode<'a>(shared: &Shared, call: &Call<'a>) -> Result<SendMessageV2<'a>, Failure> {
     let mut header: SendMessageV2<'a> = if call.header.code == request_code::SEND_MESSAGE {
         call.decode::<SendMessageV1<'a>>()?.into()
     } else {
         call.decode()?
     };
-    namespace::join(&call.header.ext, &mut header.topic);
+    namespace::topic(shared, call, &mut header.topic);
     Ok(header)
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn topic_for_send(
     settings: &Settings,
     call: &Call<'_>,
 ) -> Result<(), Failure> {
-    let header = decode(call)?;
+    let header = decode(shared, call)?;
     let topic = header.topic.as_ref();
     check_name(topic)?;
     if shared.topics.contains(topic) {

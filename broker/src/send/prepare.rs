@@ -208,7 +208,7 @@ impl<'a> Group<'a> {
     }
 
     fn try_add(&mut self, call: &Call<'a>, out: usize) -> Result<(), Refusal> {
-        let mut header = check::decode(call)?;
+        let mut header = check::decode(self.shared, call)?;
         if header.sys_flag & sys_flag::TRANSACTION_MASK != 0
             && header.topic.starts_with(system::RETRY_PREFIX)
         {

@@ -17,7 +17,7 @@ use rmq_types::system;
 use crate::{
     metrics::MessageType,
     send,
-    shared::{Answer, Call, Channel, Failure, KeptCall, Shared, namespace, success},
+    shared::{Answer, Call, Channel, Failure, KeptCall, Shared, success},
     sync::lock,
 };
 
@@ -47,13 +47,11 @@ pub(crate) struct Pushed {
 }
 
 fn decode<'a>(call: &Call<'a>) -> Result<SendMessageV2<'a>, Failure> {
-    let mut header: SendMessageV2<'a> = if call.header.code == request_code::SEND_REPLY_MESSAGE {
+    Ok(if call.header.code == request_code::SEND_REPLY_MESSAGE {
         call.decode::<SendMessageV1<'a>>()?.into()
     } else {
         call.decode()?
-    };
-    namespace::join(&call.header.ext, &mut header.topic);
-    Ok(header)
+    })
 }
 
 /// Codes 324 and 325: checks a reply and finds its requester.

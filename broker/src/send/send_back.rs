@@ -68,7 +68,7 @@ pub(crate) fn make_dead_letter_topic(
 /// Code 36.
 pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
     let mut header: SendBack<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.group);
+    namespace::group(&sends.shared, call, &mut header.group);
     let group = header.group.as_ref();
     let config = sends
         .shared

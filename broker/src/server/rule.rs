@@ -14,7 +14,10 @@ use rmq_protocol::{
 };
 use rmq_types::system;
 
-use crate::shared::access::{READ, Rule, Scope, Verdict};
+use crate::shared::{
+    access::{READ, Rule, Scope, Verdict},
+    namespace,
+};
 
 /// Tools browse topics as this group, which needs no permission of its own.
 const TOOLS_GROUP: &str = "TOOLS_CONSUMER";
@@ -35,9 +38,9 @@ pub(super) const CLUSTER_UPDATE: Rule = Rule::Change(|on| on.cluster(Actions::UP
 
 pub(super) const SEND: Rule = Rule::Use(|on| {
     let has_long_names = on.call.header.code == request_code::SEND_MESSAGE;
-    on.publish(&on.field(if has_long_names { "topic" } else { "b" }))
+    on.publish(&on.topic_field(if has_long_names { "topic" } else { "b" }))
 });
-pub(super) const RECALL: Rule = Rule::Use(|on| on.publish(&on.field("topic")));
+pub(super) const RECALL: Rule = Rule::Use(|on| on.publish(&on.topic_field("topic")));
 /// A reply is stored in the cluster's reply topic, whichever topic it names.
 pub(super) const REPLY: Rule = Rule::Use(|on| {
     on.publish(&format!(
@@ -52,31 +55,30 @@ pub(super) const REPLY: Rule = Rule::Use(|on| {
 pub(super) const HEARTBEAT: Rule = Rule::Use(|on| {
     with_body(HeartbeatData::from_json(on.call.body), |body| {
         body.consumer_data_set.iter().try_for_each(|consumer| {
-            let topics = consumer
-                .subscription_data_set
-                .iter()
-                .map(|one| one.topic.as_str());
-            subscribe(on, &consumer.group_name, topics, Actions::SUB)
+            let groups = namespace::memberships(on.shared, on.call, consumer);
+            groups.iter().try_for_each(|(group, subscriptions)| {
+                let topics = subscriptions.iter().map(|one| one.topic.as_str());
+                subscribe(on, group, topics, Actions::SUB)
+            })
         })
     })
 });
 pub(super) const UNREGISTER: Rule = Rule::Use(|on| match on.raw_field("consumerGroup") {
     "" => Ok(()),
-    group => subscribe(on, group, [], Actions::SUB),
+    group => subscribe(on, &on.group_name(group), [], Actions::SUB),
 });
 pub(super) const LOCK: Rule = Rule::Use(|on| {
     with_body(LockBatchRequest::from_json(on.call.body), |body| {
-        subscribe(
-            on,
-            &body.consumer_group,
-            body.mq_set.iter().map(|queue| queue.topic.as_str()),
-            Actions::SUB,
-        )
+        let topics = body.mq_set.iter().map(|queue| queue.topic.as_str());
+        let group = namespace::group_of(on.shared, on.call, &body.consumer_group, topics.clone());
+        let topics: Vec<_> = topics.map(|topic| on.topic_name(topic)).collect();
+        subscribe(on, &group, topics.iter().map(|it| &**it), Actions::SUB)
     })
 });
 pub(super) const ASSIGNMENT: Rule = Rule::Use(|on| {
     with_body(QueryAssignmentRequest::from_json(on.call.body), |body| {
-        subscribe(on, &body.consumer_group, [body.topic.as_str()], READ)
+        let (topic, group) = on.pair(&body.topic, &body.consumer_group);
+        subscribe(on, &group, [&*topic], READ)
     })
 });
 pub(super) const PULL: Rule = Rule::Use(|on| browse_or_consume(on, Actions::SUB));
@@ -84,19 +86,21 @@ pub(super) const OFFSET_GET: Rule = Rule::Use(|on| browse_or_consume(on, READ));
 pub(super) const OFFSET_COMMIT: Rule = Rule::Use(|on| browse_or_consume(on, COMMIT));
 pub(super) const POP: Rule = Rule::Use(|on| {
     consume(on, Actions::SUB)?;
-    on.pop_retries(&on.field("consumerGroup"), &on.field("topic"))
+    let (topic, group) = on.pair_fields("consumerGroup");
+    on.pop_retries(&group, &topic)
 });
 pub(super) const ACK: Rule = Rule::Use(|on| consume(on, Actions::SUB));
 pub(super) const BATCH_ACK: Rule = Rule::Use(|on| {
     with_body(BatchAckRequest::from_json(on.call.body), |body| {
-        body.acks
-            .iter()
-            .try_for_each(|ack| subscribe(on, &ack.group, [ack.topic.as_str()], Actions::SUB))
+        body.acks.iter().try_for_each(|ack| {
+            let (topic, group) = on.pair(&ack.topic, &ack.group);
+            subscribe(on, &group, [&*topic], Actions::SUB)
+        })
     })
 });
 /// The handler also checks the topic of the message.
 pub(super) const SEND_BACK: Rule = Rule::Use(|on| {
-    let group = on.field("group");
+    let group = on.group_field("group");
     on.group(&group, Actions::SUB)?;
     on.publish(&format!("{}{group}", system::RETRY_PREFIX))
 });
@@ -104,8 +108,8 @@ pub(super) const SEND_BACK: Rule = Rule::Use(|on| {
 // Topics.
 
 pub(super) const TOPIC_GET: Rule =
-    Rule::Use(|on| on.topic_metadata(&on.field("topic"), READ.or(Actions::PUB)));
-pub(super) const TOPIC_READ: Rule = Rule::Use(|on| on.topic(&on.field("topic"), READ));
+    Rule::Use(|on| on.topic_metadata(&on.topic_field("topic"), READ.or(Actions::PUB)));
+pub(super) const TOPIC_READ: Rule = Rule::Use(|on| on.topic(&on.topic_field("topic"), READ));
 /// Lists the waiting messages of one topic, or of all. These requests have no namespace.
 pub(super) const WAITING_LIST: Rule = Rule::Use(|on| match on.raw_field("topic") {
     "" => on.cluster(LIST),
@@ -120,23 +124,23 @@ pub(super) const TOPICS_PUT: Rule = Rule::Change(|on| {
     })
 });
 pub(super) const TOPIC_DELETE: Rule =
-    Rule::Change(|on| on.topic(&on.field("topic"), Actions::DELETE));
+    Rule::Change(|on| on.topic(&on.topic_field("topic"), Actions::DELETE));
 pub(super) const TOPICS_DELETE: Rule = Rule::Change(|on| {
     with_body(DeleteTopicList::from_json(on.call.body), |body| {
         body.topic_list
             .iter()
-            .try_for_each(|name| on.topic(&on.qualified(name), Actions::DELETE))
+            .try_for_each(|name| on.topic(&on.topic_name(name), Actions::DELETE))
     })
 });
 
 // Groups.
 
-pub(super) const GROUP_GET: Rule = Rule::Use(|on| on.group(&on.field("group"), READ));
+pub(super) const GROUP_GET: Rule = Rule::Use(|on| on.group(&on.group_field("group"), READ));
 pub(super) const CONSUMERS_GET: Rule =
-    Rule::Use(|on| subscribe(on, on.raw_field("consumerGroup"), [], READ));
+    Rule::Use(|on| subscribe(on, &on.group_field("consumerGroup"), [], READ));
 /// Unlike the list of members, this makes no exception for the tools' group.
 pub(super) const CONSUMERS_INSPECT: Rule =
-    Rule::Use(|on| on.group(&on.field("consumerGroup"), READ));
+    Rule::Use(|on| on.group(&on.group_field("consumerGroup"), READ));
 /// This request has no namespace.
 pub(super) const DELIVERY_GET: Rule = Rule::Use(|on| {
     on.group(on.raw_field("consumerGroup"), READ)?;
@@ -144,7 +148,7 @@ pub(super) const DELIVERY_GET: Rule = Rule::Use(|on| {
 });
 /// The handler also checks the topic of the message.
 pub(super) const CONSUME_DIRECTLY: Rule =
-    Rule::Change(|on| on.group(&on.field("consumerGroup"), COMMIT));
+    Rule::Change(|on| on.group(&on.group_field("consumerGroup"), COMMIT));
 pub(super) const GROUP_PUT: Rule = Rule::Change(|on| {
     with_body(SubscriptionGroupConfig::from_json(on.call.body), |body| {
         put_group(on, &body.group_name)
@@ -158,25 +162,27 @@ pub(super) const GROUPS_PUT: Rule = Rule::Change(|on| {
     })
 });
 pub(super) const GROUP_DELETE: Rule =
-    Rule::Change(|on| on.group(&on.field("groupName"), Actions::DELETE));
+    Rule::Change(|on| on.group(&on.group_field("groupName"), Actions::DELETE));
 pub(super) const GROUPS_DELETE: Rule = Rule::Change(|on| {
     with_body(DeleteGroupList::from_json(on.call.body), |body| {
         body.group_name_list
             .iter()
-            .try_for_each(|name| on.group(&on.qualified(name), Actions::DELETE))
+            .try_for_each(|name| on.group(&on.group_name(name), Actions::DELETE))
     })
 });
 pub(super) const GROUP_UPDATE: Rule = Rule::Change(|on| {
-    on.group(&on.field("group"), Actions::UPDATE)?;
-    on.topic(&on.field("topic"), COMMIT)
+    let (topic, group) = on.pair_fields("group");
+    on.group(&group, Actions::UPDATE)?;
+    on.topic(&topic, COMMIT)
 });
 pub(super) const OFFSETS_CLONE: Rule = Rule::Change(|on| {
-    on.group(&on.field("destGroup"), Actions::UPDATE)?;
-    on.group(&on.field("srcGroup"), READ)
+    on.group(&on.group_field("destGroup"), Actions::UPDATE)?;
+    on.group(&on.group_field("srcGroup"), READ)
 });
 pub(super) const MODE_UPDATE: Rule = Rule::Change(|on| {
     with_body(SetMessageRequestMode::from_json(on.call.body), |body| {
-        on.group(&on.qualified(&body.consumer_group), Actions::UPDATE)
+        let (_, group) = on.pair(&body.topic, &body.consumer_group);
+        on.group(&group, Actions::UPDATE)
     })
 });
 
@@ -186,18 +192,19 @@ fn with_body<T, E>(body: Result<T, E>, check: impl FnOnce(T) -> Verdict) -> Verd
 }
 
 fn consume(on: &Scope<'_>, actions: Actions) -> Verdict {
-    on.group(&on.field("consumerGroup"), actions)?;
-    on.topic(&on.field("topic"), actions)
+    let (topic, group) = on.pair_fields("consumerGroup");
+    on.group(&group, actions)?;
+    on.topic(&topic, actions)
 }
 
 fn browse_or_consume(on: &Scope<'_>, actions: Actions) -> Verdict {
     if on.raw_field("consumerGroup") == TOOLS_GROUP {
-        return on.topic(&on.field("topic"), READ);
+        return on.topic(&on.pair_fields("consumerGroup").0, READ);
     }
     consume(on, actions)
 }
 
-/// For requests that return no message.
+/// For requests that return no message. The names are already resolved.
 fn subscribe<'t>(
     on: &Scope<'_>,
     group: &str,
@@ -207,10 +214,10 @@ fn subscribe<'t>(
     if group == TOOLS_GROUP {
         return Ok(());
     }
-    on.group(&on.qualified(group), actions)?;
+    on.group(group, actions)?;
     topics
         .into_iter()
-        .try_for_each(|topic| on.topic(&on.qualified(topic), actions))
+        .try_for_each(|topic| on.topic(topic, actions))
 }
 
 /// As in Java, Create also allows changes.
@@ -223,11 +230,11 @@ fn put_actions(exists: bool) -> Actions {
 }
 
 fn put_topic(on: &Scope<'_>, name: &str) -> Verdict {
-    let name = on.qualified(name);
+    let name = on.topic_name(name);
     on.topic(&name, put_actions(on.shared.topics.contains(&name)))
 }
 
 fn put_group(on: &Scope<'_>, name: &str) -> Verdict {
-    let name = on.qualified(name);
+    let name = on.group_name(name);
     on.group(&name, put_actions(on.shared.groups.contains(&name)))
 }

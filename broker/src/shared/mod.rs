@@ -110,6 +110,8 @@ pub(crate) struct Shared {
     pub selectors: Mutex<filter::Selectors>,
     /// Producers online.
     pub producers: Mutex<Producers<Channel>>,
+    /// The namespaces of clients and topics.
+    pub namespaces: namespace::Namespaces,
     /// Queue locks.
     pub locks: Mutex<QueueLocks>,
     /// Sends that wait for their flush.
@@ -332,6 +334,7 @@ impl Shared {
     pub(crate) fn forget_connection(&self, connection: u64) {
         self.each_subsystem(|it| it.connection_closed(connection));
         lock(&self.producers).leave_all(connection);
+        self.namespaces.set_client(connection, None);
         let left = lock(&self.consumers).leave_all(connection);
         for group in left {
             self.notify_members(&group);
@@ -351,9 +354,11 @@ impl Shared {
         let channels = lock(&self.consumers).members_to_notify(group, self.now());
         let notice = rmq_protocol::remoting::Command::oneway(
             rmq_protocol::remoting::request_code::NOTIFY_CONSUMER_IDS_CHANGED,
-        )
-        .with_ext("consumerGroup", group);
+        );
         for channel in channels {
+            let namespace = self.namespaces.of_client(channel.id().0);
+            let name = namespace::shown(namespace.as_deref(), group);
+            let notice = notice.clone().with_ext("consumerGroup", name);
             if let Err(error) = channel.send(&notice) {
                 tracing::debug!(
                     group, peer = %channel.peer_addr(), %error,

@@ -99,6 +99,17 @@ async fn a_mode_is_set_for_known_names_only_and_counts_over_a_restart() {
         "retry topic",
     );
     refused(&set(&broker, "none", "G", "PULL").await, 17, "none");
+    ok(set(&broker, "T", "new", "PULL").await);
+    let group = [("group", "new")];
+    ok(broker
+        .ask_with(code::GET_SUBSCRIPTIONGROUP_CONFIG, &group)
+        .await);
+    ok(broker
+        .ask_body(
+            code::UPDATE_BROKER_CONFIG,
+            "autoCreateSubscriptionGroup=false",
+        )
+        .await);
     refused(&set(&broker, "T", "none", "PULL").await, 26, "none");
     ok(set(&broker, "T", "G", "POP").await);
     broker.restart().await;

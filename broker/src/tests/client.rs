@@ -237,6 +237,8 @@ async fn a_short_heartbeat_of_a_group_without_subscriptions_is_asked_for_a_full_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_namespace_has_locks_of_its_own_under_the_names_that_its_clients_use() {
     let broker = TestBroker::start().await;
+    broker.topic("N%T", 1).await;
+    broker.topic("M%T", 1).await;
     let ask = async |request, namespace: &str, client: &str| {
         let queue = r#"{"topic":"T","brokerName":"b","queueId":0}"#;
         let body = format!(r#"{{"clientId":"{client}","consumerGroup":"G","mqSet":[{queue}]}}"#);
@@ -283,7 +285,7 @@ async fn the_template_follows_the_settings_at_a_start_and_while_the_broker_runs(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_and_lists_of_an_administrator_with_a_namespace_are_made_in_it() {
-    let broker = TestBroker::start().await;
+    let broker = TestBroker::start_with("namespaceMode=PREFIX").await;
     for (request, body) in [
         (
             code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,

@@ -29,6 +29,7 @@ mod group_of_brokers;
 mod json;
 mod metrics;
 mod name_server;
+mod namespaces;
 mod offset;
 mod pop;
 mod pop_bad;

@@ -166,7 +166,8 @@ fn checked_handle(
             "recall failed: the broker is read-only and allowRecallWhenBrokerNotWriteable is false",
         ));
     }
-    let topic = namespace::joined(&call.header.ext, &header.topic);
+    let mut topic = header.topic.to_string();
+    namespace::topic(shared, call, &mut topic);
     shared.topic(&topic)?;
     let handle = RecallHandle::decode(&header.recall_handle).map_err(refusal)?;
     if handle.topic != topic {

@@ -16,7 +16,7 @@ use rmq_types::system::{self, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
 
 use super::{Transactions, half::HalfRecord, unavailable};
 use crate::{
-    shared::{Channel, Failure, Shared, copy},
+    shared::{Channel, Failure, Shared, copy, namespace},
     sync::lock,
 };
 
@@ -112,6 +112,10 @@ pub(super) fn producers(shared: &Shared, topic: &str, group: &str) -> Vec<Channe
         .into_iter()
         .flatten()
         .map(|member| member.channel)
+        .filter(|channel| {
+            let own = shared.namespaces.of_client(channel.id().0);
+            own.is_none_or(|own| namespace::is_topic_of(shared, &own, topic, group))
+        })
         .filter(|channel| shared.access.may_be_asked(channel, topic))
         .collect()
 }
@@ -155,7 +159,7 @@ fn take_step(
         }
         (Some(half), Some(producer)) => {
             producer
-                .send(&request(shared, &half, due.open.checks + 1)?)
+                .send(&request(shared, &half, due.open.checks + 1, &producer)?)
                 .map_err(unavailable)?;
             ledger.checked(due.offset, &transactions.rules(), shared.now().millis());
             transactions.counters.checked(half.topic);
@@ -178,7 +182,12 @@ fn take_step(
 }
 
 /// The check, whose body is the message as the producer sent it.
-fn request(shared: &Shared, half: &HalfRecord<'_>, checks: u32) -> Result<Command, Failure> {
+fn request(
+    shared: &Shared,
+    half: &HalfRecord<'_>,
+    checks: u32,
+    producer: &Channel,
+) -> Result<Command, Failure> {
     let text = half.properties_after(checks);
     let record = Record {
         topic: half.topic,
@@ -188,6 +197,8 @@ fn request(shared: &Shared, half: &HalfRecord<'_>, checks: u32) -> Result<Comman
     };
     let mut body = vec![0; record.encoded_len()];
     record.encode_into(&mut body).map_err(unavailable)?;
+    let namespace = shared.namespaces.of_client(producer.id().0);
+    let body = namespace::record(namespace.as_deref(), &body).into_owned();
     // Java's client repeats `topic` and `bname` in its response, and a proxy finds this broker by them.
     Ok(Command::oneway(request_code::CHECK_TRANSACTION_STATE)
         .with_ext("topic", half.topic)

@@ -10,6 +10,7 @@
 mod error;
 mod file;
 pub mod java;
+mod namespace;
 mod reader;
 mod reference;
 pub mod security;
@@ -21,5 +22,6 @@ pub mod tls;
 
 pub use error::{ConfigError, Problems, printable};
 pub use file::{Entry, Form, Given, decode, decode_secret, entries};
+pub use namespace::NamespaceMode;
 pub use reader::{Outcome, Reader, Sources};
 pub use table::{Change, Key, Meaning, Pinned, Table, pin};

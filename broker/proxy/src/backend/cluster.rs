@@ -27,6 +27,8 @@ const SECOND_OPINION: Duration = Duration::from_millis(500);
 /// Names kept of each kind.
 const NAMES_MAX: usize = 20_000;
 const FRESH: Duration = Duration::from_secs(20);
+/// How long clients with a namespace go on using a bare topic after the prefixed one was created.
+const PREFIXED_FRESH: Duration = Duration::from_secs(1);
 const STALE: Duration = Duration::from_mins(5);
 /// Brokers asked for a group's settings before it counts as unknown.
 const GROUP_ASKS_MAX: usize = 8;
@@ -37,6 +39,7 @@ pub(crate) struct Cluster {
     upstream: Arc<dyn Upstream>,
     name_servers: Vec<String>,
     routes: Cache<Arc<Route>>,
+    prefixed: Cache<bool>,
     kinds: Cache<TopicKind>,
     groups: Cache<Arc<GroupTerms>>,
     masters: Cache<Masters>,
@@ -59,6 +62,7 @@ impl Cluster {
             name_servers,
             routes: Cache::<Arc<Route>>::new(NAMES_MAX, FRESH, STALE)
                 .with_passing(|route| route.lacks_master()),
+            prefixed: Cache::new(NAMES_MAX, PREFIXED_FRESH, STALE),
             kinds: Cache::new(NAMES_MAX, FRESH, STALE),
             groups: Cache::new(NAMES_MAX, FRESH, STALE),
             masters: Cache::<Masters>::new(1, FRESH, STALE).with_passing(|all| all.lacking),
@@ -142,6 +146,33 @@ impl Cluster {
     pub(crate) async fn route(self: &Arc<Self>, topic: &str) -> Result<Arc<Route>, Refusal> {
         let ask = || Arc::clone(self).ask_route(topic.to_owned());
         self.routes.get(topic, Instant::now(), ask).await
+    }
+
+    /// Whether the topic `prefixed` exists. Unlike a missing route, a "no" outlasts an outage of the NameServers, so
+    /// that clients can go on using the topic `bare`.
+    pub(crate) async fn has_prefixed(
+        self: &Arc<Self>,
+        prefixed: &str,
+        bare: &str,
+    ) -> Result<bool, Refusal> {
+        let ask = || Arc::clone(self).ask_prefixed(prefixed.to_owned(), bare.to_owned());
+        match self.prefixed.get(prefixed, Instant::now(), ask).await {
+            Err(refusal) if refusal.code == Code::TopicNotFound => Ok(false),
+            known => known,
+        }
+    }
+
+    async fn ask_prefixed(
+        self: Arc<Self>,
+        prefixed: String,
+        bare: String,
+    ) -> Result<bool, Refusal> {
+        match self.route(&prefixed).await {
+            Err(refusal) if refusal.code == Code::TopicNotFound => {
+                self.route(&bare).await.map(|_| false)
+            }
+            found => found.map(|_| true),
+        }
     }
 
     async fn ask_route(self: Arc<Self>, topic: String) -> Result<Arc<Route>, Refusal> {
@@ -231,6 +262,15 @@ impl Cluster {
                 Ok(Arc::new(GroupTerms::new(&config)))
             }
             known => known,
+        }
+    }
+
+    /// Whether a consumer group exists.
+    pub(crate) async fn has_group(self: &Arc<Self>, group: &str) -> Result<bool, Refusal> {
+        let ask = || Arc::clone(self).ask_group(group.to_owned());
+        match self.groups.get(group, Instant::now(), ask).await {
+            Err(refusal) if refusal.code == Code::ConsumerGroupNotFound => Ok(false),
+            known => known.map(|_| true),
         }
     }
 

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use rmq_config::syntax::{Millis, Number, Port, Seconds, Syntax};
-use rmq_config::{Form, Key, Pinned, Table, choice, java, key, pin};
+use rmq_config::{Form, Key, NamespaceMode, Pinned, Table, choice, java, key, pin};
 
 use super::{AccessAddr, Options, RemotingPort};
 use crate::tls::{TlsFiles, TlsMode};
@@ -171,6 +171,8 @@ const KEYS: &[Key<Draft>] = &[
         "Whether calls that would be denied are logged and served."),
     key!(Draft, Restart "authRecheckIntervalMs": Millis<100, 60_000> => options.access.recheck,
         "Milliseconds between checks that the users of open streams and long polls still have access."),
+    key!(Draft, Restart "namespaceMode": NamespaceMode => options.namespace_mode,
+        "Whether topic T of a gRPC client with a namespace means namespace%T; set it as on the brokers."),
     key!(Draft, Restart "enableTopicMessageTypeCheck": bool => options.check_message_type,
         "Whether a message must have its topic's message type."),
     key!(Draft, Restart "grpcShutdownTimeSeconds": Seconds<0, 3600> => options.shutdown_patience,

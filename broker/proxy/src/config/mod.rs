@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use rmq_config::{Outcome, Problems, Reader, Sources};
+use rmq_config::{NamespaceMode, Outcome, Problems, Reader, Sources};
 use rmq_net::tls::PeerMode;
 use tonic::codegen::http::uri::Authority;
 
@@ -174,6 +174,8 @@ pub struct Options {
     pub limits: Limits,
     /// Whether a message must be of the kind its topic takes.
     pub check_message_type: bool,
+    /// What the namespace of a gRPC client does to its names.
+    pub namespace_mode: NamespaceMode,
     /// How long an orderly stop waits for calls.
     pub shutdown_patience: Duration,
     /// How the port of gRPC speaks TLS.
@@ -194,6 +196,7 @@ impl Default for Options {
             access: AccessOptions::default(),
             limits: Limits::default(),
             check_message_type: true,
+            namespace_mode: NamespaceMode::Auto,
             shutdown_patience: Duration::from_secs(30),
             tls: TlsOptions::default(),
             remoting_tls: TlsSettings::default(),

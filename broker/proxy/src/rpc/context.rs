@@ -8,8 +8,10 @@ use rmq_protocol::remoting::Language;
 use tonic::Request;
 use tonic::metadata::MetadataMap;
 
-use crate::access::{Access, Caller, Claim};
-use crate::proto::v2::Code;
+use crate::access::{Caller, Claim};
+use crate::proto::v2::{Code, Resource};
+use crate::rpc::Gateway;
+use crate::rules::namespace::Named;
 use crate::rules::permission::Protected;
 use crate::rules::polling;
 use crate::rules::refusal::Refusal;
@@ -22,6 +24,8 @@ const CLIENT_ID_BYTES_MAX: usize = 1_024;
 pub(crate) struct Context {
     /// The client's id.
     pub(crate) client: String,
+    /// The namespace that the request came with; empty if it had none.
+    namespace: String,
     /// What the client is written in.
     pub(crate) language: Language,
     /// Time until the client gives up, as it said when the call began.
@@ -34,15 +38,21 @@ pub(crate) struct Context {
 
 impl Context {
     /// The only way to a context, so that no handler runs for a call that was not admitted.
-    pub(crate) async fn admit<T: Protected>(
-        access: &Access,
+    pub(crate) async fn admit<T: Protected + Named>(
+        gateway: &Gateway,
         call: &'static str,
-        request: &Request<T>,
+        request: &mut Request<T>,
     ) -> Result<Self, Refusal> {
+        let access = &gateway.access;
         let claim = access.claim(call, request);
+        let client = text(request.metadata(), "x-mq-client-id")
+            .unwrap_or_default()
+            .to_owned();
+        let namespace = gateway
+            .resolve(claim.as_ref(), &client, request.get_mut())
+            .await?;
         let caller = access.admit(claim.as_ref(), request.get_ref()).await?;
         let headers = request.metadata();
-        let client = text(headers, "x-mq-client-id").unwrap_or_default();
         if client.is_empty() || client.len() > CLIENT_ID_BYTES_MAX {
             return Err(Refusal::new(
                 Code::ClientIdRequired,
@@ -50,12 +60,21 @@ impl Context {
             ));
         }
         Ok(Self {
-            client: client.to_owned(),
+            client,
+            namespace,
             language: Language::from_name(text(headers, "x-mq-language").unwrap_or_default()),
             left: text(headers, "grpc-timeout").and_then(polling::grpc_timeout),
             caller,
             claim,
         })
+    }
+
+    /// A resolved name as the client wrote it.
+    pub(crate) fn as_named(&self, resolved: Option<Resource>) -> Resource {
+        Resource {
+            resource_namespace: self.namespace.clone(),
+            ..resolved.unwrap_or_default()
+        }
     }
 
     /// How long a broker may take to answer.

@@ -22,7 +22,9 @@ use crate::proto::v2::{
 };
 use crate::rpc::Gateway;
 use crate::rules::incoming::{self, Popped};
+use crate::rules::namespace::{self, Named as _};
 use crate::rules::transactions::Half;
+use crate::rules::validate::full_name;
 use crate::rules::{member, refusal};
 
 /// A client's time for an answer; brokers wait 10 s.
@@ -191,7 +193,7 @@ impl Gateway {
 
     /// Has a client consume one message now (code 309).
     async fn verify(&self, client: &str, question: &Command) -> Command {
-        let Some(message) = message_of(question) else {
+        let Some(message) = self.message_of(client, question) else {
             let text = "cannot decode the message";
             return Command::response(0, response_code::SYSTEM_ERROR).with_remark(text);
         };
@@ -214,11 +216,39 @@ impl Gateway {
         Command::success(0).with_body(outcome.to_json())
     }
 
+    /// The message whose record a broker's question carries, under the name that the client has for its topic.
+    fn message_of(&self, client: &str, question: &Command) -> Option<Message> {
+        let (record, _) = Record::decode(&question.body).ok()?;
+        let known = self.sessions.get(client);
+        let mut settings = known.map(|it| (*it.settings).clone()).unwrap_or_default();
+        let namespace = settings.namespace().unwrap_or_default();
+        let inside = Resource {
+            name: namespace::bare(&namespace, record.topic).to_owned(),
+            resource_namespace: namespace,
+        };
+        let topic = if full_name(Some(&inside)) == record.topic {
+            inside
+        } else {
+            Resource {
+                resource_namespace: String::new(),
+                ..inside
+            }
+        };
+        let popped = Popped {
+            topic: &topic,
+            answer: &question.body,
+            handle: String::new(),
+            consumed: record.reconsume_times,
+            invisible: Duration::ZERO,
+        };
+        Some(incoming::message(&record, popped))
+    }
+
     /// Asks a producer what became of a transaction (code 39). Its answer is an EndTransaction.
     fn check_transaction(&self, client: &str, question: &Command) {
         let field = |name: &str| question.ext.get(name).unwrap_or_default();
         let number = |name: &str| field(name).parse::<i64>().ok();
-        let Some(message) = message_of(question) else {
+        let Some(message) = self.message_of(client, question) else {
             return tracing::warn!(client, "cannot decode the message of a transaction check");
         };
 
@@ -260,23 +290,6 @@ impl Gateway {
 fn gone() -> Command {
     Command::response(0, response_code::CONSUMER_NOT_ONLINE)
         .with_remark("the client is no longer connected")
-}
-
-/// The message whose record a broker's question carries.
-fn message_of(question: &Command) -> Option<Message> {
-    let (record, _) = Record::decode(&question.body).ok()?;
-    let topic = Resource {
-        resource_namespace: String::new(),
-        name: record.topic.to_owned(),
-    };
-    let popped = Popped {
-        topic: &topic,
-        answer: &question.body,
-        handle: String::new(),
-        consumed: record.reconsume_times,
-        invisible: Duration::ZERO,
-    };
-    Some(incoming::message(&record, popped))
 }
 
 /// A client, asked by a broker over its own connection.

@@ -8,6 +8,7 @@ mod ack;
 mod context;
 mod delivery;
 mod members;
+mod namespace;
 mod query;
 mod recall;
 mod receive;
@@ -33,6 +34,7 @@ use crate::incoming::Seats;
 use crate::metrics::{Gauges, Metrics};
 use crate::proto::v2::messaging_service_server::MessagingService;
 use crate::proto::v2::{self, Code, Status};
+use crate::rules::namespace::Named;
 use crate::rules::permission::Protected;
 use crate::rules::refusal::Refusal;
 use crate::rules::renewal::Renewals;
@@ -202,18 +204,18 @@ impl Rpc {
     async fn answer<I, O, W>(
         &self,
         call: &'static str,
-        request: Request<I>,
+        mut request: Request<I>,
         work: impl FnOnce(Arc<Gateway>, Context, I) -> W,
     ) -> Result<Response<O>, tonic::Status>
     where
-        I: Protected,
+        I: Protected + Named,
         O: Outcome,
         W: Future<Output = Result<O, Refusal>>,
     {
         let gateway = &self.0;
         let outcome = match gateway.requests.try_acquire() {
             Err(_) => Err(no_seat()),
-            Ok(_seat) => match Context::admit(&gateway.access, call, &request).await {
+            Ok(_seat) => match Context::admit(gateway, call, &mut request).await {
                 Ok(context) => work(Arc::clone(gateway), context, request.into_inner()).await,
                 Err(refusal) => Err(refusal),
             },

@@ -20,14 +20,14 @@ fn endpoints(told: Option<Endpoints>) -> Result<Endpoints, Refusal> {
 
 pub(super) async fn route(
     gateway: Arc<Gateway>,
-    _context: Context,
+    context: Context,
     request: QueryRouteRequest,
 ) -> Result<QueryRouteResponse, Refusal> {
     let topic = validate::topic(request.topic.as_ref())?;
     let endpoints = endpoints(request.endpoints)?;
     let route = gateway.cluster.route(&topic).await?;
     let kind = gateway.cluster.kind(&topic, &route).await?;
-    let named = request.topic.unwrap_or_default();
+    let named = context.as_named(request.topic);
     Ok(QueryRouteResponse {
         status: Some(refusal::ok()),
         message_queues: route.message_queues(&named, kind, &endpoints),
@@ -36,7 +36,7 @@ pub(super) async fn route(
 
 pub(super) async fn assignment(
     gateway: Arc<Gateway>,
-    _context: Context,
+    context: Context,
     request: QueryAssignmentRequest,
 ) -> Result<QueryAssignmentResponse, Refusal> {
     let topic = validate::topic(request.topic.as_ref())?;
@@ -44,7 +44,7 @@ pub(super) async fn assignment(
     let endpoints = endpoints(request.endpoints)?;
     let route = gateway.cluster.route(&topic).await?;
     let terms = gateway.cluster.group(&group).await?;
-    let named = request.topic.unwrap_or_default();
+    let named = context.as_named(request.topic);
     let assignments = route.assignments(&named, terms.fifo, &endpoints);
     if assignments.is_empty() {
         return Err(route.no_queue("readable"));

@@ -92,7 +92,7 @@ pub(super) async fn receive(
 
 async fn attempt(
     gateway: &Arc<Gateway>,
-    request: Request<ReceiveMessageRequest>,
+    mut request: Request<ReceiveMessageRequest>,
 ) -> Result<Delivery, Refusal> {
     let seat = Arc::clone(&gateway.receives)
         .try_acquire_owned()
@@ -100,7 +100,7 @@ async fn attempt(
     if !gateway.deliveries.has_room() {
         return Err(no_room());
     }
-    let mut context = Context::admit(&gateway.access, "ReceiveMessage", &request).await?;
+    let mut context = Context::admit(gateway, "ReceiveMessage", &mut request).await?;
     let claim = context.claim.take();
     let needed = request.get_ref().permissions();
     let plan = plan(gateway, context, request.into_inner()).await?;
@@ -173,12 +173,12 @@ async fn plan(
     };
     Ok(Plan {
         terms: gateway.cluster.group(&group).await?,
+        named: context.as_named(queue.topic),
         caller: context.caller,
         owner: Owner {
             client: context.client,
             group,
         },
-        named: queue.topic.unwrap_or_default(),
         broker: broker.to_owned(),
         addr: addr.to_owned(),
         topic,

@@ -36,8 +36,8 @@ pub(super) async fn open(
         .map_err(|_| ended(&no_seat()))?;
     // Opening needs only a user. Permissions are checked whenever settings arrive.
     let (headers, extensions, inbound) = request.into_parts();
-    let opening = Request::from_parts(headers, extensions, Settings::default());
-    let context = Context::admit(&gateway.access, "Telemetry", &opening).await;
+    let mut opening = Request::from_parts(headers, extensions, Settings::default());
+    let context = Context::admit(gateway, "Telemetry", &mut opening).await;
     let context = context.map_err(|refusal| ended(&refusal))?;
     let (sender, receiver) = mpsc::channel(QUEUE);
     let stream = Telemetry {
@@ -52,6 +52,7 @@ pub(super) async fn open(
             end: Arc::default(),
         },
         told: false,
+        needed: None,
         _seat: seat,
     };
     gateway.tasks.spawn(stream.run(inbound));
@@ -77,6 +78,8 @@ struct Telemetry {
     channel: Channel,
     /// Settings were told on this stream.
     told: bool,
+    /// The permissions of settings that were just accepted.
+    needed: Option<Vec<Permission>>,
     _seat: OwnedSemaphorePermit,
 }
 
@@ -100,10 +103,10 @@ impl Telemetry {
                 command = inbound.message() => command,
             };
             let Ok(Some(command)) = command else { break };
-            if let Some(Command::Settings(settings)) = &command.command {
-                revoked = Box::pin(self.revoked(settings.permissions()));
-            }
             let taken = self.take(command).await;
+            if let Some(needed) = self.needed.take() {
+                revoked = Box::pin(self.revoked(needed));
+            }
             self.gateway.metrics.count("Telemetry", code_of(&taken));
             let sent = match taken {
                 Ok(None) => true,
@@ -182,7 +185,9 @@ impl Telemetry {
         }
     }
 
-    async fn settings(&mut self, told: Settings) -> Result<Settings, Refusal> {
+    async fn settings(&mut self, as_sent: Settings) -> Result<Settings, Refusal> {
+        let (claim, mut told) = (self.channel.claim.as_ref(), as_sent.clone());
+        self.gateway.resolve(claim, &self.client, &mut told).await?;
         self.gateway
             .access
             .admit(self.channel.claim.as_ref(), &told)
@@ -190,15 +195,16 @@ impl Telemetry {
         let role = settings::check(&told)?;
         let merged = match &role {
             Role::Producer(_) => {
-                settings::for_producer(told.clone(), self.gateway.options.limits.body_bytes_max)
+                settings::for_producer(as_sent, self.gateway.options.limits.body_bytes_max)
             }
             Role::Consumer { group, .. } => {
                 let terms = self.gateway.cluster.group(group).await?;
-                settings::for_consumer(told.clone(), &terms)
+                settings::for_consumer(as_sent, &terms)
             }
         };
         let now = (self.gateway.now(), self.gateway.steady());
         let sessions = &self.gateway.sessions;
+        self.needed = Some(told.permissions());
         let told = (told, self.language);
         sessions.told(&self.client, told, &self.channel, now)?;
         self.told = true;

@@ -16,8 +16,8 @@ use rmq_types::limits;
 use crate::proto::v2::{
     DeadLetterQueue, Digest, DigestType, Encoding, Message, Resource, SystemProperties,
 };
-use crate::rules::kind;
 use crate::rules::reserved::is_reserved;
+use crate::rules::{kind, namespace};
 
 /// What a pop adds to a record.
 #[derive(Debug)]
@@ -56,8 +56,8 @@ pub(crate) fn message(record: &Record<'_>, popped: Popped<'_>) -> Message {
     };
     let owned = |name| text(name).map(str::to_owned);
     let number = |name| text(name).and_then(|value| value.parse::<i64>().ok());
-    let dead = owned(names::DLQ_ORIGIN_TOPIC).map(|topic| DeadLetterQueue {
-        topic,
+    let dead = text(names::DLQ_ORIGIN_TOPIC).map(|topic| DeadLetterQueue {
+        topic: namespace::bare(&popped.topic.resource_namespace, topic).to_owned(),
         message_id: owned(names::DLQ_ORIGIN_MESSAGE_ID).unwrap_or_default(),
     });
     let keys = text(names::KEYS).unwrap_or_default().split(' ');

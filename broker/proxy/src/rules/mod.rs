@@ -8,6 +8,7 @@ pub(crate) mod handle;
 pub(crate) mod incoming;
 pub(crate) mod kind;
 pub(crate) mod member;
+pub(crate) mod namespace;
 pub(crate) mod outgoing;
 pub(crate) mod permission;
 pub(crate) mod polling;

@@ -16,7 +16,7 @@ use crate::rules::refusal::Refusal;
 use crate::rules::{polling, validate};
 
 /// Most topics of a producer or subscriptions of a consumer.
-const TOPICS_MAX: usize = 4_096;
+pub(crate) const TOPICS_MAX: usize = 4_096;
 /// Most messages of a receive.
 pub(crate) const RECEIVE_BATCH_MAX: i32 = 32;
 /// A client's request timeout if it names none.

@@ -22,7 +22,8 @@ pub(crate) fn full_name(resource: Option<&Resource>) -> String {
     match resource {
         None => String::new(),
         Some(one) if one.resource_namespace.is_empty() => one.name.clone(),
-        Some(one) => format!("{}%{}", one.resource_namespace, one.name),
+        Some(one) => system::in_namespace(&one.resource_namespace, &one.name)
+            .unwrap_or_else(|| one.name.clone()),
     }
 }
 

@@ -186,8 +186,7 @@ impl<'a> Plain<'a> {
     /// `None`: it goes the long way, where it is told what is wrong.
     fn read(shared: &Shared, call: &Call<'a>) -> Option<Self> {
         let mut header: AckMessage<'a> = call.decode().ok()?;
-        namespace::join(&call.header.ext, &mut header.topic);
-        namespace::join(&call.header.ext, &mut header.consumer_group);
+        namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
         let receipt = ReceiptHandle::parse(&header.extra_info).ok()?;
         receipt.check(shared.identity.name.as_str()).ok()?;
         if receipt.is_order() {
@@ -254,8 +253,12 @@ fn answer(shared: &Shared, call: &Call<'_>, outcome: Result<(), Failure>, out: &
 /// An unordered ack that comes here is of nothing in flight, and changes nothing.
 fn ack_checked(pops: &Pops, call: &Call<'_>) -> Result<(), Failure> {
     let mut header: AckMessage<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::pair(
+        &pops.shared,
+        call,
+        &mut header.topic,
+        &mut header.consumer_group,
+    );
     let named = named(
         pops,
         call,
@@ -317,8 +320,7 @@ pub(crate) fn batch_ack(pops: &Arc<Pops>, call: &Call<'_>) -> Answer {
         return Err(HandleError::Foreign { found }.into());
     }
     for mut ack in request.acks {
-        ack.topic = namespace::joined(&call.header.ext, &ack.topic);
-        ack.group = namespace::joined(&call.header.ext, &ack.group);
+        namespace::pair(&pops.shared, call, &mut ack.topic, &mut ack.group);
         ack_many(pops, &ack);
     }
     pops.shared.leads().then(success).ok_or_else(fenced)

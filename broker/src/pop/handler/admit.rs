@@ -3,13 +3,13 @@
 //! **Invariant:** what passes here is bounded: messages, times, names. Nothing is made and nothing
 //! is read yet.
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use rmq_pop::{Init, Invisible, polls::is_late};
 use rmq_protocol::{
     body::{SubscriptionGroupConfig, TopicConfig},
     header::{Notification, POP_INIT_MAX, PeekMessage, PopMessage},
-    remoting::{Header, request_code, response_code},
+    remoting::{request_code, response_code},
 };
 use rmq_types::{GroupName, pop::POP_MESSAGES_MAX};
 
@@ -32,22 +32,18 @@ pub(super) struct Admitted {
     pub(super) poll_millis: i64,
 }
 
-/// The group that a request names.
-pub(super) fn group_of(header: &Header<'_>) -> String {
-    let group = header.ext.get("consumerGroup").unwrap_or_default();
-    let mut group = Cow::Borrowed(group);
-    namespace::join(&header.ext, &mut group);
-    group.into_owned()
-}
-
 /// `None`: the group does not exist yet but may be made.
 pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Failure> {
     if call.header.code == request_code::NOTIFICATION {
         return notification(&pops.shared, call);
     }
     let mut header: PopMessage<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    let namespace = namespace::pair(
+        &pops.shared,
+        call,
+        &mut header.topic,
+        &mut header.consumer_group,
+    );
     check_late(pops, header.born_time, header.poll_time)?;
     let Some((topic, group)) = check(
         &pops.shared,
@@ -74,6 +70,7 @@ pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Fa
         )?,
         order: header.order,
         attempt: header.attempt_id.as_deref().map(Into::into),
+        namespace: namespace.map(Into::into),
         kind: WishKind::Pop {
             max: header.max_msg_nums as usize,
             invisible,
@@ -93,8 +90,7 @@ pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Fa
 
 fn notification(shared: &Shared, call: &Call<'_>) -> Result<Option<Admitted>, Failure> {
     let mut header: Notification<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    let namespace = namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     let names = (&*header.topic, &*header.consumer_group);
     let Some((topic, group)) = check(shared, call, names, (header.queue_id, 1))? else {
         return Ok(None);
@@ -106,6 +102,7 @@ fn notification(shared: &Shared, call: &Call<'_>) -> Result<Option<Admitted>, Fa
         filter: Filter::All,
         order: header.order,
         attempt: header.attempt_id.as_deref().map(Into::into),
+        namespace: namespace.map(Into::into),
         kind: WishKind::Notification,
     };
     Ok(Some(Admitted {
@@ -118,8 +115,12 @@ fn notification(shared: &Shared, call: &Call<'_>) -> Result<Option<Admitted>, Fa
 /// A peek takes nothing, so its group must be there.
 pub(super) fn peek(pops: &Pops, call: &Call<'_>) -> Result<Wish, Failure> {
     let mut header: PeekMessage<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    let namespace = namespace::pair(
+        &pops.shared,
+        call,
+        &mut header.topic,
+        &mut header.consumer_group,
+    );
     let names = (&*header.topic, &*header.consumer_group);
     let found = check(
         &pops.shared,
@@ -136,6 +137,7 @@ pub(super) fn peek(pops: &Pops, call: &Call<'_>) -> Result<Wish, Failure> {
         filter: Filter::All,
         order: false,
         attempt: None,
+        namespace: namespace.map(Into::into),
         kind: WishKind::Pop {
             max: header.max_msg_nums as usize,
             invisible,

@@ -21,7 +21,7 @@ use rmq_types::{QueueOffset, Timestamp, pop::PopTopic};
 
 use crate::{
     pop::{Taken, TakenBatch, Wish, WishKind},
-    shared::Shared,
+    shared::{Shared, namespace},
 };
 
 /// A record as it goes out.
@@ -97,7 +97,11 @@ pub(super) fn messages(
             })
         })
         .collect();
-    writer.finish(Some(taken.status.name()), parts.iter().map(AsRef::as_ref));
+    let (remark, parts) = (Some(taken.status.name()), parts.iter().map(AsRef::as_ref));
+    match wish.namespace.as_deref() {
+        None => writer.finish(remark, parts),
+        namespace => writer.finish(remark, [&namespace::records(namespace, parts)[..]]),
+    }
 }
 
 /// The record with its handle in it, and under the topic that was popped.
@@ -138,7 +142,7 @@ fn with_handle(
 /// The answer of a peek.
 pub(super) fn peeked(
     now: Timestamp,
-    records: &[RecordSlice],
+    (records, namespace): (&[RecordSlice], Option<&str>),
     rest: i64,
     opaque: i32,
     out: &mut BytesMut,
@@ -154,7 +158,8 @@ pub(super) fn peeked(
         .number("popTime", now.millis())
         .number("restNum", rest)
         .number("reviveQid", 0);
-    writer.finish(None, records.iter().map(|record| &**record));
+    let records = namespace::records(namespace, records.iter().map(|record| &**record));
+    writer.finish(None, [&records[..]]);
 }
 
 /// The answer of a notification.

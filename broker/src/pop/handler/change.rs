@@ -71,8 +71,12 @@ pub(super) fn change_invisible(pops: &Pops, call: &Call<'_>, out: &mut BytesMut)
 
 fn change(pops: &Pops, call: &Call<'_>) -> Outcome {
     let mut header: ChangeInvisibleTime<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::pair(
+        &pops.shared,
+        call,
+        &mut header.topic,
+        &mut header.consumer_group,
+    );
     let named = named(
         pops,
         call,

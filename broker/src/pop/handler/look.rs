@@ -31,12 +31,12 @@ pub(super) fn peek(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
         }
     };
     if let Some(found) = pop::peek(pops, &wish, false) {
-        write_peeked(&pops.shared, call, found, out.buffer());
+        write_peeked(&pops.shared, call, &wish, found, out.buffer());
         return;
     }
     let begun = on_worker(pops, call, move |pops, call, buffer| {
         let found = pop::peek(pops, &wish, true).unwrap_or_default();
-        write_peeked(&pops.shared, call, found, buffer);
+        write_peeked(&pops.shared, call, &wish, found, buffer);
     });
     if let Err(failure) = begun {
         refuse(&pops.shared, call, &failure, out.buffer());
@@ -46,10 +46,12 @@ pub(super) fn peek(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
 fn write_peeked(
     shared: &Shared,
     call: &Call<'_>,
+    wish: &pop::Wish,
     (records, rest): (Vec<RecordSlice>, i64),
     out: &mut BytesMut,
 ) {
-    answer::peeked(shared.now(), &records, rest, call.header.opaque, out);
+    let found = (&records[..], wish.namespace.as_deref());
+    answer::peeked(shared.now(), found, rest, call.header.opaque, out);
     let code = if records.is_empty() {
         response_code::PULL_NOT_FOUND
     } else {
@@ -63,8 +65,12 @@ fn write_peeked(
 /// Code 200055. Ours in the answer: the time by which handles expire, for gateways.
 pub(crate) fn polling_info(pops: &Arc<Pops>, call: &Call<'_>) -> Answer {
     let mut header: PollingInfo<'_> = call.decode()?;
-    namespace::join(&call.header.ext, &mut header.topic);
-    namespace::join(&call.header.ext, &mut header.consumer_group);
+    namespace::pair(
+        &pops.shared,
+        call,
+        &mut header.topic,
+        &mut header.consumer_group,
+    );
     let config = pops.shared.topic(&header.topic)?;
     if config.perm & PERM_READ == 0 {
         return Err(Failure::no_permission(format!(

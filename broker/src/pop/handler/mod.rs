@@ -24,9 +24,9 @@ use rmq_types::Moment;
 use super::{Held, OnDisk, Pops, Wish, WishKind, is_ready, take};
 use crate::{
     metrics::{Answered, Outcome},
-    shared::{Call, Failure, Shared, write_failure},
+    shared::{Call, Failure, Shared, namespace, write_failure},
 };
-use admit::{Admitted, admit, check_again, group_of};
+use admit::{Admitted, admit, check_again};
 use change::change_invisible;
 use look::peek;
 
@@ -100,7 +100,7 @@ fn refuse(shared: &Shared, call: &Call<'_>, failure: &Failure, out: &mut BytesMu
 /// A pop whose group must be made first.
 fn defer(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
     let outcome = on_worker(pops, call, |pops, call, buffer| {
-        let group = group_of(call.header);
+        let group = namespace::consumer_group(&pops.shared, call);
         let admitted = pops.shared.find_group(&group).and_then(|_| {
             let admitted = admit(pops, call)?;
             admitted.ok_or_else(|| Failure::no_group(&group))

@@ -48,16 +48,40 @@ impl<'a> Scope<'a> {
         self.call.header.ext.get(field).unwrap_or_default()
     }
 
-    /// A name from the header, in the request's namespace.
-    pub(crate) fn field(&self, field: &str) -> Cow<'a, str> {
-        self.qualified(self.raw_field(field))
+    /// A topic from the header, resolved in the request's namespace.
+    pub(crate) fn topic_field(&self, field: &str) -> Cow<'a, str> {
+        self.topic_name(self.raw_field(field))
     }
 
-    /// A name from the body, in the request's namespace.
-    pub(crate) fn qualified<'n>(&self, name: &'n str) -> Cow<'n, str> {
+    /// A group from the header that is named without a topic.
+    pub(crate) fn group_field(&self, field: &str) -> Cow<'a, str> {
+        self.group_name(self.raw_field(field))
+    }
+
+    /// A topic from the body.
+    pub(crate) fn topic_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
         let mut name = Cow::Borrowed(name);
-        namespace::join(&self.call.header.ext, &mut name);
+        namespace::topic(self.shared, self.call, &mut name);
         name
+    }
+
+    /// A group from the body that is named without a topic.
+    pub(crate) fn group_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
+        let mut name = Cow::Borrowed(name);
+        namespace::group(self.shared, self.call, &mut name);
+        name
+    }
+
+    /// A topic and the group that consumes it.
+    pub(crate) fn pair<'n>(&self, topic: &'n str, group: &'n str) -> (Cow<'n, str>, Cow<'n, str>) {
+        let (mut topic, mut group) = (Cow::Borrowed(topic), Cow::Borrowed(group));
+        namespace::pair(self.shared, self.call, &mut topic, &mut group);
+        (topic, group)
+    }
+
+    /// The header's `topic`, and the group in the field `group`.
+    pub(crate) fn pair_fields(&self, group: &str) -> (Cow<'a, str>, Cow<'a, str>) {
+        self.pair(self.raw_field("topic"), self.raw_field(group))
     }
 
     pub(crate) fn cluster(&self, actions: Actions) -> Verdict {

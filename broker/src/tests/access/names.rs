@@ -17,6 +17,8 @@ use crate::tests::{
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_namespace_or_a_second_field_does_not_reach_another_topic() {
     let broker = Secured::start("").await;
+    broker.topic("own%T", 1).await;
+    broker.topic("other%T", 1).await;
     let app = broker
         .user("app", &["Topic:T=Pub", "Topic:own%*=Pub"])
         .await;
@@ -34,6 +36,50 @@ async fn a_namespace_or_a_second_field_does_not_reach_another_topic() {
         16,
         "Topic:Secret",
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_with_a_namespace_needs_permissions_for_the_names_that_are_really_used() {
+    let broker = Secured::start("").await;
+    broker.topic("own%T", 1).await;
+    let tenant = ["Topic:own%*=All", "Group:own%*=Sub"];
+    let tenant = broker.user("tenant", &tenant).await;
+    let plain = ["Topic:Secret=All", "Group:G=Sub"];
+    let plain = broker.user("plain", &plain).await;
+    let own = |command: Command| command.with_ext("ns", "own").with_ext("nsd", "true");
+    let beat = |topic| {
+        let body = heartbeat("c", "G", &[topic, "%RETRY%G"]).to_json();
+        Command::request(code::HEART_BEAT).with_body(body)
+    };
+    for (allowed, denied, topic, names) in [
+        (&plain, &tenant, "Secret", ["Topic:Secret", "Group:G"]),
+        (&tenant, &plain, "T", ["Topic:own%T", "Group:own%G"]),
+    ] {
+        for (request, name) in [(send(topic), 0), (beat(topic), 1), (pull("G", topic), 1)] {
+            ok(broker.call_as(allowed, own(request.clone())).await);
+            refused(&broker.call_as(denied, own(request)).await, 16, names[name]);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleting_a_prefixed_topic_many_times_at_once_does_not_delete_the_bare_one() {
+    let broker = Secured::start("").await;
+    broker.topic("own%T", 1).await;
+    let tenant = broker.user("tenant", &["Topic:own%*=All"]).await;
+    let delete = Command::request(code::DELETE_TOPIC_IN_BROKER)
+        .with_ext("topic", "T")
+        .with_ext("ns", "own")
+        .with_ext("nsd", "true");
+    let delete = || broker.call_as(&tenant, delete.clone());
+    tokio::join!(delete(), delete(), delete(), delete(), delete(), delete());
+    let config = async |topic| {
+        broker
+            .ask_with(code::GET_TOPIC_CONFIG, &[("topic", topic)])
+            .await
+    };
+    refused(&config("own%T").await, 17, "own%T");
+    ok(config("T").await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

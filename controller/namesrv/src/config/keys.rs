@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf};
 
 use rmq_config::{
-    Form, Key, Pinned, Table, java, key, pin,
+    Form, Key, NamespaceMode, Pinned, Table, java, key, pin,
     syntax::{Millis, Number, Port, Seconds},
 };
 
@@ -54,6 +54,8 @@ const KEYS: &[Key<NamesrvOptions>] = &[
         "Port to listen on; 0 picks a free one."),
     key!(NamesrvOptions, Restart "listenerPorts": BTreeMap<String, Port> => listener_ports,
         "Additional ports, such as external=9877. Routes on each carry the brokers' advertisedListeners address of that name."),
+    key!(NamesrvOptions, Restart "namespaceMode": NamespaceMode => namespace_mode,
+        "Whether a client with a 5.x namespace receives the route of namespace%topic; set it as on the brokers."),
     key!(NamesrvOptions, Live "needWaitForService": bool => live.need_wait_for_service,
         "Whether route queries are refused after a start until brokers have had time to register."),
     key!(NamesrvOptions, Live "notifyMinBrokerIdChanged": bool => live.notify_min_broker_id_changed,

@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use rmq_config::{Given, Outcome, Problems, Reader, Sources};
+use rmq_config::{Given, NamespaceMode, Outcome, Problems, Reader, Sources};
 use rmq_net::admission::AdmissionOptions;
 use rmq_protocol::java_properties;
 
@@ -100,6 +100,8 @@ pub struct NamesrvOptions {
     pub connections_max: usize,
     /// Whether a connection may start with a PROXY protocol header.
     pub proxy_protocol: bool,
+    /// Which route a client with a namespace receives.
+    pub namespace_mode: NamespaceMode,
     /// TLS, and how servers identify each other.
     pub tls: rmq_config::tls::TlsSettings,
     /// Keys that cannot be changed over the wire, beyond those that never can.
@@ -130,6 +132,7 @@ impl NamesrvOptions {
             idle_timeout: Duration::from_mins(2),
             connections_max: 65_536,
             proxy_protocol: false,
+            namespace_mode: NamespaceMode::Auto,
             tls: rmq_config::tls::TlsSettings::default(),
             black_list: Vec::new(),
             live: LiveOptions::default(),

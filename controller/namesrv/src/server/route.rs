@@ -3,6 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
+use rmq_config::NamespaceMode;
 use rmq_net::Outbox;
 use rmq_protocol::{
     header::{DecodeHeader, GetRoute},
@@ -30,13 +31,17 @@ fn answer(core: &Core, call: &Call<'_>, out: &mut Outbox) -> Result<(), Refusal>
     let ext = &call.header.ext;
     let request = GetRoute::decode(ext)?;
     let state = core.read();
-    // Brokers join the namespace as well. Where it has no such topic, the bare one leads to brokers at
-    // which a send may make it.
+    // The route must be that of the topic which the brokers will use.
     let joined = ext
         .get("ns")
         .filter(|namespace| !namespace.is_empty() && ext.is_true("nsd"))
         .and_then(|namespace| system::in_namespace(namespace, &request.topic))
-        .filter(|joined| state.table.has_topic(joined));
+        .filter(|joined| match state.options.namespace_mode {
+            NamespaceMode::Auto => state.table.has_topic(joined),
+            NamespaceMode::Ignore => false,
+            // All namespaces share the topic for replies.
+            NamespaceMode::Prefix => !joined.ends_with(system::REPLY_TOPIC_SUFFIX),
+        });
     let topic = joined.as_deref().unwrap_or(&request.topic);
     if core.waits_for_brokers(&state.options) {
         return Err(Refusal::error("name server not ready"));

@@ -160,3 +160,20 @@ async fn a_client_in_a_namespace_gets_the_route_of_its_own_topic_or_else_the_bar
         assert_eq!(route.broker_datas[0].broker_name, broker, "{topic}");
     }
 }
+
+#[tokio::test]
+async fn the_namespace_mode_forces_the_bare_or_the_prefixed_route() {
+    let query = |topic| {
+        route_query(topic)
+            .with_ext("ns", "N")
+            .with_ext("nsd", "true")
+    };
+    for (mode, broker, only_bare) in [("IGNORE", "bare", 0), ("PREFIX", "own", 17)] {
+        let rig = Rig::with(&format!("namespaceMode={mode}"));
+        rig.done(registration("bare", 0)).await;
+        rig.done(registration_of("own", 0, 1, &["N%T", "N%V"])).await;
+        let route: TopicRouteData = json::from_slice(&rig.done(query("T")).await.body).unwrap();
+        assert_eq!(route.broker_datas[0].broker_name, broker, "{mode}");
+        assert_eq!(rig.call(query("U")).await.code, only_bare, "{mode}");
+    }
+}

@@ -8,10 +8,10 @@
 use std::collections::BTreeMap;
 
 use rmq_types::{
-    BrokerId, CommitLogOffset, MasterEpoch, Moment,
+    BrokerId, CommitLogOffset, MasterEpoch, Moment, SyncStateSetEpoch,
     member::{
-        Ahead, Claim, Contact, Continuity, Directive, Discard, HistoryId, Led, LogMark,
-        MemberReport, VolumeId, histories_differ,
+        Ahead, Claim, Contact, Continuity, Directive, Discard, GroupVersion, HistoryId, Led,
+        LogMark, MemberReport, VolumeId, histories_differ,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,9 @@ pub struct Record {
     /// The members of the group; kept for controllers that lose their state.
     #[serde(default)]
     pub members: BTreeMap<BrokerId, String>,
+    /// The newest decision of the controllers; kept for controllers that are restored from a backup.
+    #[serde(default)]
+    pub known: GroupVersion,
 }
 
 /// The machine. It lives as long as the process.
@@ -76,6 +79,7 @@ impl Membership {
             discard: Discard::default(),
             address: address.to_owned(),
             members: BTreeMap::new(),
+            known: GroupVersion::default(),
         });
         Self {
             continuity: if record.address == address {
@@ -104,6 +108,12 @@ impl Membership {
         (self.stored.as_ref() != Some(&self.record)).then(|| self.record.clone())
     }
 
+    /// Whether the volume holds its id, so that a crash cannot replace it with another.
+    #[must_use]
+    pub fn is_volume_stored(&self) -> bool {
+        self.stored.as_ref().map(|stored| stored.volume) == Some(self.record.volume)
+    }
+
     /// The shell tried to write `record`. A fence counts even if the volume refused it: the process keeps to
     /// it, and one that restarts follows nobody before the controllers have repeated the fence.
     pub fn saved(&mut self, record: Record, durable: bool) {
@@ -128,6 +138,7 @@ impl Membership {
             // Epochs of the former history mean nothing in this one.
             self.record.fenced = MasterEpoch::default();
             self.record.discard = Discard::default();
+            self.record.known = GroupVersion::default();
             self.fence_wanted = MasterEpoch::default();
             self.fence_done = MasterEpoch::default();
             self.record.history = None;
@@ -138,6 +149,13 @@ impl Membership {
         if !self.is_foreign() {
             self.fence_wanted = self.fence_wanted.max(directive.fence.unwrap_or_default());
             self.record.discard = self.record.discard.merged(directive.discard);
+        }
+    }
+
+    /// The controllers have decided on the set of `set_epoch` in `epoch`.
+    pub fn learned(&mut self, epoch: MasterEpoch, set_epoch: SyncStateSetEpoch) {
+        if self.directive.is_some() && !self.is_foreign() {
+            self.record.known = self.record.known.max(GroupVersion { epoch, set_epoch });
         }
     }
 
@@ -321,6 +339,7 @@ impl Membership {
             ahead,
             unrelated: self.refused.is_some() && ahead.is_none(),
             leaving: self.leaving,
+            known: self.record.known,
             ..MemberReport::default()
         }
     }
@@ -333,7 +352,7 @@ impl Membership {
             volume: self.record.volume,
             incarnation,
             history: self.record.history,
-            epoch: known.max(self.fence_wanted),
+            epoch: known.max(self.fence_wanted).max(self.record.known.epoch),
             discard: self.record.discard,
             members: self.record.members.clone(),
             serving: None,

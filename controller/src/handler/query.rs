@@ -112,6 +112,7 @@ fn replicas(
 ) -> ReplicasInfo {
     let alive = detector.alive(now, state, name);
     let logs = detector.logs(now, state, name);
+    let short = detector.short_logs(now, state, name);
     let members = group.replicas().iter().map(|(id, replica)| {
         let log = logs.get(id).map(|(facts, trust)| MemberLog {
             epoch: facts.epoch,
@@ -119,6 +120,8 @@ fn replicas(
             trust: *trust,
             storage_failed: facts.member.is_some_and(|report| report.storage_failed),
             damaged: facts.member.is_some_and(|report| report.damaged),
+            start: facts.member.and_then(|report| report.start),
+            short_by: short.get(id).copied().unwrap_or(0),
         });
         let identity = ReplicaIdentity {
             alive: alive.contains(id),

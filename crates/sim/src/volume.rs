@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use rmq_replica::{EpochStart, Epochs, Record};
 use rmq_types::{
     BrokerId, CommitLogOffset, MasterEpoch,
-    member::{Discard, HistoryId, VolumeId},
+    member::{Discard, GroupVersion, HistoryId, VolumeId},
 };
 
 use crate::{
@@ -102,6 +102,7 @@ impl Volume {
             discard: Discard::default(),
             address: address(id.get()),
             members,
+            known: GroupVersion::default(),
         });
         volume
     }

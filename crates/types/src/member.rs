@@ -55,6 +55,17 @@ pub struct LogMark {
     pub epoch: MasterEpoch,
 }
 
+/// Identifies a decision of the controllers about a group: an election or a change of the SyncStateSet.
+/// Later decisions compare greater.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct GroupVersion {
+    /// The master epoch.
+    pub epoch: MasterEpoch,
+    /// The epoch of the SyncStateSet.
+    pub set_epoch: SyncStateSetEpoch,
+}
+
 /// Which confirmed bytes a member may truncate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -160,6 +171,10 @@ pub struct MemberReport {
     pub damaged: bool,
     /// How many members its configuration gives the group; 0 if it does not say.
     pub expected: u32,
+    /// The offset at which its log begins; absent if the log is empty, and from older releases.
+    pub start: Option<u64>,
+    /// The newest decision that it knows of. Controllers that know less have gone back in time.
+    pub known: GroupVersion,
 }
 
 /// What a member presents when it registers. Controllers that lost their state rebuild it from these.

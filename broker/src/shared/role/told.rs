@@ -86,15 +86,18 @@ impl Replication {
                 state
                     .membership
                     .confirmed(master.epoch(), master.confirmed_mark());
+                state.membership.learned(master.epoch(), master.set_epoch());
                 Some(master.heartbeat(now, sequence))
             }
             Role::Nobody | Role::Replica(_) => None,
         };
-        let end = shared.store.log_bounds().end;
+        let bounds = shared.store.log_bounds();
+        let end = bounds.end;
         let member = MemberReport {
             storage_failed: storage_failed || state.membership_failed,
             damaged,
             expected,
+            start: (bounds.min < end).then_some(bounds.min.get()),
             ..state.membership.report(now, end)
         };
         Some(Report {
@@ -148,6 +151,7 @@ impl Replication {
             return;
         }
         let Heard { view, .. } = heard;
+        state.membership.learned(view.epoch, view.set_epoch);
         if view.set.iter().any(|id| !state.members.contains_key(id)) {
             // A new master accepts links only from members that it knows of.
             self.ask_members.notify_one();

@@ -28,6 +28,7 @@
 //!   whatever became of it goes to [`Detector::decided`].
 //! - On losing leadership: drop it.
 
+mod evidence;
 mod fencing;
 mod watch;
 
@@ -424,6 +425,20 @@ impl Detector {
     ) -> BTreeMap<BrokerId, (ReplicaFacts, LogTrust)> {
         let found = self.groups.get(name).zip(state.group(name));
         found.map_or_else(BTreeMap::new, |(watch, group)| watch.logs(now, group))
+    }
+
+    /// The running members whose logs begin later than another's, each with the number of bytes it lacks.
+    #[must_use]
+    pub fn short_logs(
+        &self,
+        now: Moment,
+        state: &State,
+        name: &BrokerName,
+    ) -> BTreeMap<BrokerId, u64> {
+        let found = self.groups.get(name).zip(state.group(name));
+        found.map_or_else(BTreeMap::new, |(watch, group)| {
+            evidence::short_logs(group, &watch.alive(now, group))
+        })
     }
 
     /// Why the group has no master; nothing if it has one.

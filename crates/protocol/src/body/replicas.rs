@@ -100,6 +100,11 @@ pub struct MemberLog {
     pub storage_failed: bool,
     /// The log has damaged records that are not repaired yet.
     pub damaged: bool,
+    /// Where the log begins, in bytes; absent if it is empty or the member does not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start: Option<u64>,
+    /// How many bytes another running member holds before `start`.
+    pub short_by: u64,
 }
 
 /// An election that was held; Java's controllers do not tell.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::local::plan::{Placement, PortChoice, plan};
-use rmq_admin::{AskError, BrokerRuntime, NameServerSight};
+use rmq_admin::{AskError, BrokerRuntime, MemberSight, NameServerSight};
 
 fn local_plan(groups: i32) -> LocalPlan {
     let text = format!(

@@ -193,6 +193,7 @@ impl AdminClient {
             topic: topic.map(|topic| topic.as_str().into()),
         };
         match self.ask(addr, request(GET_ROSTER, &header)).await {
+            Ok(response) if response.body.is_empty() => Ok(None),
             Ok(response) => body(addr, GET_ROSTER, &response, Roster::from_json).map(Some),
             Err(AskError::Refused { .. }) => Ok(None),
             Err(error) => Err(error),

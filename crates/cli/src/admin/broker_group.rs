@@ -1,6 +1,6 @@
 //! `--group` of a broker group, given as a name or as the index that `kubectl rmq` takes.
 //!
-//! **Invariant:** an index stands for a name only if exactly one registered group has it.
+//! **Invariant:** an index stands for a name only if exactly one expected group has it.
 
 use anyhow::bail;
 use rmq_admin::AdminClient;
@@ -9,7 +9,7 @@ use rmq_types::BrokerName;
 pub(super) async fn resolve(admin: &AdminClient, given: &str) -> anyhow::Result<BrokerName> {
     // Controllers can be asked by name while no NameServer responds.
     if given.parse::<u32>().is_ok()
-        && let Ok((_, info)) = admin.cluster_info().await
+        && let Ok((_, info)) = admin.expected_brokers().await
     {
         let names: Vec<&str> = info.broker_addr_table.keys().map(String::as_str).collect();
         return Ok(BrokerName::parse(with_index(given, &names)?)?);

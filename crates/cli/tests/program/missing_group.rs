@@ -134,8 +134,8 @@ fn every_command_that_fans_out_fails_and_names_a_group_that_the_name_server_drop
         "group delete writers",
         "topic delete both",
     ] {
-        let table = cluster.fails(line);
-        assert!(table.contains("lost"), "{line}: {table}");
+        let (ok, table, _) = cluster.admin(line);
+        assert!(!ok && table.contains("lost"), "{line}: {table}");
     }
     // The group is known not to hold this topic, so nothing is missing.
     cluster.succeeds("topic status onlyAlive");
@@ -154,6 +154,32 @@ fn a_lost_group_is_still_expected_after_the_name_server_restarts() {
         let (ok, out, err) = admin(&address, line);
         assert!(!ok && out.contains("lost"), "{line}: {out}{err}");
     }
+}
+
+#[test]
+fn a_group_that_returns_between_two_pages_of_a_search_is_searched() {
+    let cluster = Cluster::with_a_lost_group();
+    cluster.succeeds("send both other --count 2");
+    let (_, _, said) = cluster.admin("message -t both --from 1h --max 1");
+    let mut words = said.split_whitespace();
+    let cursor = words.find(|word| word.contains("lost:")).unwrap();
+    let _lost = start_broker(&cluster.dir, "lost", &cluster.address);
+    eventually("the group is back", || cluster.admin("status").0);
+    let rest = cluster.succeeds(&format!("message -t both --from 1h --cursor {cursor}"));
+    assert!(rest.contains("hello") && rest.contains("other"), "{rest}");
+}
+
+#[test]
+fn a_name_server_that_has_just_started_hides_no_group_that_another_one_knows() {
+    let cluster = Cluster::with_a_lost_group();
+    let empty = tempfile::tempdir().unwrap();
+    let (_name_server, fresh) = start_name_server(&empty);
+    let both = format!("{fresh};{}", cluster.address);
+    // Waiting for a second NameServer has a short limit, which a busy host may exceed.
+    eventually("both groups are reported", || {
+        let (ok, out, _) = admin(&both, "topic status both");
+        !ok && out.contains("alive") && out.contains("the data of lost is missing")
+    });
 }
 
 #[test]

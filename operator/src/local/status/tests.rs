@@ -7,7 +7,8 @@ use rmq_admin::{AskError, BrokerRuntime, MemberSight, NameServerSight};
 fn local_plan(groups: i32) -> LocalPlan {
     let text = format!(
         "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata:\n  name: a\n\
-         spec: {{version: 0.1.0, nameServer: {{replicas: 1}}, brokers: {{groups: {groups}}}}}\n"
+         spec: {{version: 0.1.0, nameServer: {{replicas: 1}}, \
+         brokers: {{groups: {groups}, replicasPerGroup: 0}}}}\n"
     );
     let placement = Placement {
         host: "127.0.0.1".parse().unwrap(),

@@ -26,6 +26,8 @@ pub(crate) struct Use {
     lags: BTreeMap<String, i64>,
     members: BTreeSet<String>,
     known: bool,
+    /// Whether a broker group did not report, so that any sum would be too small.
+    partial: bool,
 }
 
 impl Use {
@@ -114,6 +116,7 @@ impl BrokerResource for ConsumerGroup {
             }
             look(&target.admin, &address, name, &mut seen).await;
         }
+        seen.partial |= !outcome.failed.is_empty();
         Ok((outcome, seen))
     }
 
@@ -147,8 +150,12 @@ impl BrokerResource for ConsumerGroup {
             members: seen
                 .known
                 .then(|| i32::try_from(seen.members.len()).unwrap_or(i32::MAX)),
-            lag: seen.known.then(|| rounded(seen.lag())),
-            topics: seen.topics(),
+            lag: (seen.known && !seen.partial).then(|| rounded(seen.lag())),
+            topics: if seen.partial {
+                Vec::new()
+            } else {
+                seen.topics()
+            },
             summary: report.outcome.summary(),
             applied: report.outcome.applied,
             conditions: vec![report.ready],
@@ -199,8 +206,9 @@ fn settled(group: &ConsumerGroup, has: Option<&SubscriptionGroupConfig>) -> Opti
 
 /// Lag and members; what cannot be had is left out.
 async fn look(admin: &AdminClient, address: &str, name: &GroupName, seen: &mut Use) {
-    if let Ok(progress) = admin.progress_at(address, name, None).await {
-        seen.add(&progress);
+    match admin.progress_at(address, name, None).await {
+        Ok(progress) => seen.add(&progress),
+        Err(_) => seen.partial = true,
     }
 }
 

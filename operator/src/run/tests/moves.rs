@@ -1,8 +1,9 @@
 //! A topic that goes from one broker group to another.
 
-use super::brokers::Scene;
+use super::brokers::{Reply, Scene, listen};
 use super::*;
 use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
+use rmq_protocol::header::GET_ROSTER;
 use rmq_protocol::remoting::{Command, request_code as code, response_code};
 
 /// What a broker has of the topic `orders`, which the consumer group `billing` reads.
@@ -224,4 +225,58 @@ async fn the_last_group_of_a_topic_is_not_closed_until_the_topic_names_another()
     place(&mut scene, &json!({"groups": [0]}));
     scene.settle().await;
     assert!(!scene.brokers[1].runs);
+}
+
+#[tokio::test]
+async fn a_consumer_group_has_no_lag_while_a_broker_group_does_not_report() {
+    let mut scene = Scene::new("Internal").await;
+    scene.settle().await;
+    let at = path(Kind::ConsumerGroup, "second");
+    let object = json!({
+        "apiVersion": "rocketmq.rs/v1alpha1", "kind": "ConsumerGroup",
+        "metadata": {"name": "second"}, "spec": {"cluster": "shop"},
+    });
+    scene.world.put(&at, object);
+    scene.look_at_topic().await;
+    assert_eq!(scene.world.objects[&at]["status"]["lag"], 0);
+    let pod = path(Kind::Pod, "shop-broker-1-0");
+    scene.world.objects.remove(&pod);
+    scene.look_at_topic().await;
+    assert_eq!(scene.world.objects[&at]["status"]["lag"], Value::Null);
+}
+
+#[tokio::test]
+async fn a_name_server_is_told_to_expect_a_lost_group_and_to_forget_only_a_removed_one() {
+    let mut scene = Scene::new("Internal").await;
+    scene.settle().await;
+    let cluster = &scene.brokers[0].config["brokerClusterName"];
+    let of = |cluster: &str| json!({"entry": {"cluster": cluster}});
+    let roster = json!({"groups": {
+        "broker-0": of(cluster), "broker-2": of(cluster), "java-0": of(cluster), "broker-3": of("other"),
+    }});
+    let changes = Arc::new(parking_lot::Mutex::new(BTreeSet::new()));
+    let noted = Arc::clone(&changes);
+    let reply: Reply = Arc::new(move |request| {
+        let success = Command::success(request.opaque);
+        if let Some(key) = request.ext.get("key") {
+            noted.lock().insert((request.code, key.to_owned()));
+        }
+        match request.code {
+            GET_ROSTER => success.with_body(roster.to_string()),
+            code::GET_BROKER_CLUSTER_INFO => success.with_body("{}".to_owned()),
+            _ => success,
+        }
+    });
+    let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    let mut server = tokio::task::JoinSet::new();
+    server.spawn(listen(socket, reply));
+    let spec = json!({"nameServer": {"externalRef": [address]}});
+    scene.world.edit(&spec);
+    scene.pass(usize::MAX).await;
+    let expected = [
+        (code::PUT_KV_CONFIG, "broker-1".to_owned()),
+        (code::DELETE_KV_CONFIG, "broker-2".to_owned()),
+    ];
+    assert_eq!(*changes.lock(), expected.into());
 }

@@ -184,6 +184,23 @@ impl Controller {
         }
     }
 
+    /// Has another controller elected if this one leads. To be followed by [`Self::shutdown`].
+    pub async fn hand_over(&self) {
+        if self.core.node.hand_over().await {
+            tracing::info!("another controller has taken over as the leader");
+        }
+    }
+
+    /// Returns the error that has ended this controller's work, such as a full volume. Only a new process can go on.
+    pub async fn failure(&self) -> String {
+        let mut failed = self.failed.clone();
+        let error = failed.wait_for(Option::is_some).await;
+        match error.ok().and_then(|error| error.clone()) {
+            Some(error) => error,
+            None => std::future::pending().await,
+        }
+    }
+
     /// Stops: leaves the group of controllers, lets answers leave, closes the port.
     pub async fn shutdown(mut self) {
         self.listener.pause();
@@ -212,7 +229,15 @@ impl Probe {
         self.live()?;
         match self.core.node.leader() {
             Some(_) => Ok(()),
-            None => Err("the controllers have no known leader".to_owned()),
+            None if self.core.node.votes() => {
+                Err("the controllers have no known leader".to_owned())
+            }
+            None => Err(
+                "the controllers have no known leader, and this one started with an empty volume, so it \
+                 must hear from all the others. Start them; if one is gone for good, empty the volumes of \
+                 all controllers and they rebuild their state from the brokers"
+                    .to_owned(),
+            ),
         }
     }
 

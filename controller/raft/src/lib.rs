@@ -4,20 +4,22 @@
 //! [`rmq_controller_fsm::State`] on every controller in the same order.
 //!
 //! **Invariant:** a vote, an entry and a snapshot are on the disk before anybody is told of them. A
-//! controller whose disk is empty neither votes nor stands for election until it holds all that it
-//! may have promised before it lost the disk (`standing`).
+//! controller whose disk was emptied does not stand for election until it holds all that it may have
+//! promised before, and votes only for a candidate that holds it (`standing`).
 //!
 //! It knows no request of brokers and no clock of theirs: that is `rmq-controller`.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod disk;
+mod handover;
 mod log;
 mod machine;
 mod members;
 mod network;
 mod node;
 mod rounds;
+mod runtime;
 mod standing;
 mod types;
 mod wire;

@@ -20,10 +20,11 @@ use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
 use crate::{
+    runtime::CALL_LIMIT_MIN,
     types::{NodeId, Types},
     wire::{
-        Address, RAFT_APPEND, RAFT_SNAPSHOT, RAFT_STANDING, RAFT_VOTE, Standing, WireError,
-        from_body, snapshot_to_body, to_body,
+        Address, RAFT_APPEND, RAFT_CAMPAIGN, RAFT_SNAPSHOT, RAFT_STANDING, RAFT_VOTE, Standing,
+        WireError, from_body, snapshot_to_body, to_body,
     },
 };
 
@@ -62,6 +63,12 @@ impl Network {
             target,
             address: address.to_owned(),
         }
+    }
+
+    /// Asks a peer to stand for election now.
+    pub(crate) async fn campaign(&self, peer: NodeId, address: &str) -> Result<(), AskError> {
+        let link = self.link(peer, address);
+        link.ask(RAFT_CAMPAIGN, Vec::new(), ANSWER_MAX).await
     }
 
     /// Asks a peer how far it is until it gives a `wanted` answer.
@@ -137,8 +144,9 @@ impl Link {
         E: std::error::Error + DeserializeOwned,
     {
         let body = body.map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
-        let answer: Result<Result<T, RaftError<NodeId, E>>, AskError> =
-            self.ask(code, body, option.hard_ttl()).await;
+        let answer: Result<Result<T, RaftError<NodeId, E>>, AskError> = self
+            .ask(code, body, option.hard_ttl().max(CALL_LIMIT_MIN))
+            .await;
         match answer {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(error)) => Err(RPCError::RemoteError(RemoteError::new(self.target, error))),

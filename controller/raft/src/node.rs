@@ -17,6 +17,7 @@ use std::{
 use openraft::{
     BasicNode, Config, ServerState, SnapshotPolicy,
     error::{ClientWriteError, Fatal, RaftError},
+    raft::VoteRequest,
 };
 use rmq_controller_fsm::{Command, Outcome, State};
 use rmq_net::Client;
@@ -37,8 +38,8 @@ use crate::{
     standing::{Rights, asked, begin, is_first},
     types::{NodeId, Raft, Vote},
     wire::{
-        Address, Known, RAFT_APPEND, RAFT_SNAPSHOT, RAFT_STANDING, RAFT_VOTE, SNAPSHOT_PART_BYTES,
-        Standing, WireError, from_body, snapshot_from_body, to_body,
+        Address, Known, RAFT_APPEND, RAFT_CAMPAIGN, RAFT_SNAPSHOT, RAFT_STANDING, RAFT_VOTE,
+        SNAPSHOT_PART_BYTES, Standing, WireError, from_body, snapshot_from_body, to_body,
     },
 };
 
@@ -182,6 +183,8 @@ pub struct Node {
     network: Network,
     raft: OnceLock<Raft>,
     votes: AtomicBool,
+    /// It has given up leadership and is about to stop.
+    resigned: AtomicBool,
     rounds: Rounds,
     proposals: Semaphore,
     leadership: watch::Sender<Option<Leadership>>,
@@ -237,6 +240,7 @@ impl Node {
             state: machine.state(),
             machine: Mutex::new(Some(machine)),
             votes: AtomicBool::new(rights == Some(Rights::Full)),
+            resigned: AtomicBool::new(false),
             options,
             disk,
             network,
@@ -335,8 +339,8 @@ impl Node {
             Rights::Following(target) => {
                 tracing::warn!(
                     %target,
-                    "this controller's volume is empty; it will not vote until it has copied the \
-                     log up to the target entry"
+                    "this controller's volume is empty; until it has copied the log up to the target \
+                     entry, it votes only for a controller that has that entry"
                 );
             }
         }
@@ -395,6 +399,7 @@ impl Node {
             let led_by = now.vote.leader_id;
             let applied = now.last_applied.map(|id| id.leader_id);
             let leads = now.state == ServerState::Leader
+                && !self.resigned.load(Ordering::Acquire)
                 && applied.is_some_and(|id| (id.term, id.node_id) == (led_by.term, led_by.node_id));
             let leadership = leads.then_some(Leadership {
                 term: (led_by.term << 8) | (led_by.node_id & 0xff),
@@ -456,10 +461,19 @@ impl Node {
         Ok(match code {
             RAFT_APPEND => to_body(&raft.append_entries(from_body(body)?).await)?,
             RAFT_SNAPSHOT => to_body(&raft.install_snapshot(snapshot_from_body(body)?).await)?,
-            RAFT_VOTE if self.votes.load(Ordering::Acquire) => {
-                to_body(&raft.vote(from_body(body)?).await)?
+            RAFT_VOTE => {
+                let request: VoteRequest<NodeId> = from_body(body)?;
+                let rights: Option<Rights> = self.disk.get(STANDING)?;
+                if !rights.is_some_and(|rights| rights.may_vote_for(request.last_log_id)) {
+                    return Err(ServeError::NoVote);
+                }
+                to_body(&raft.vote(request).await)?
             }
-            RAFT_VOTE => return Err(ServeError::NoVote),
+            RAFT_CAMPAIGN if self.votes() => {
+                let triggered = raft.trigger().elect().await;
+                to_body(&triggered.map_err(|_| ServeError::NotStarted)?)?
+            }
+            RAFT_CAMPAIGN => return Err(ServeError::NoVote),
             _ => return Err(ServeError::Code(code)),
         })
     }
@@ -535,6 +549,17 @@ impl Node {
 
     pub(crate) fn raft(&self) -> Option<&Raft> {
         self.raft.get()
+    }
+
+    pub(crate) fn network(&self) -> &Network {
+        &self.network
+    }
+
+    /// Stops proposing and standing for election, so that the log ends where it is.
+    pub(crate) fn resign(&self, raft: &Raft) {
+        self.resigned.store(true, Ordering::Release);
+        self.leadership.send_replace(None);
+        raft.runtime_config().elect(false);
     }
 
     /// The members, once this controller takes part.

@@ -11,6 +11,8 @@
 //!   Whatever it once acknowledged that was committed is on at least one peer, so it is below that.
 //!   A vote that it may have given is not above the highest vote of its peers, for whoever it voted
 //!   for had given itself the same one: that is the vote it begins with.
+//! - Until then it votes as if it held that furthest entry. So a majority of emptied controllers
+//!   elects the survivor with the longest log; what only they held is rebuilt from the brokers.
 //!
 //! Who the peers are, those say that know: a list in a configuration may be an old one. A controller
 //! that the others do not count on, because it is new, has lost nothing: it waits for a majority of
@@ -35,6 +37,16 @@ pub(crate) enum Rights {
     Full,
     /// Not before it has applied this entry.
     Following(LogId),
+}
+
+impl Rights {
+    /// Whether a candidate whose log ends at `last` may be given a vote.
+    pub(crate) fn may_vote_for(self, last: Option<LogId>) -> bool {
+        match self {
+            Self::Full => true,
+            Self::Following(target) => last >= Some(target),
+        }
+    }
 }
 
 /// How a controller with an empty disk begins.
@@ -229,6 +241,9 @@ mod tests {
         let target = LogId::new(CommittedLeaderId::new(3, 1), 70);
         assert_eq!(found.rights, Rights::Following(target));
         assert_eq!(found.vote, Some(Vote::new(4, 2)));
+        assert!(found.rights.may_vote_for(Some(target)));
+        assert!(!found.rights.may_vote_for(peers[1].last));
+        assert!(!found.rights.may_vote_for(None));
         assert!(!found.founds);
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! | code | request body | answer body |
 //! |---|---|---|
+//! | 10910 | none: the leader resigns, so stand for election now | `null` |
 //! | 10911 | append entries, JSON | result, JSON |
 //! | 10912 | vote, JSON | result, JSON |
 //! | 10913 | u32 length · part of a snapshot without its bytes, JSON · the bytes | result, JSON |
@@ -22,6 +23,8 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::types::{LogId, NodeId, Types, Vote};
 
+/// Stand for election now.
+pub(crate) const RAFT_CAMPAIGN: i32 = 10_910;
 /// Append entries.
 pub const RAFT_APPEND: i32 = 10_911;
 /// Vote.
@@ -36,7 +39,7 @@ pub(crate) const SNAPSHOT_PART_BYTES: u64 = 512 * 1024;
 /// Whether a request is one of ours.
 #[must_use]
 pub const fn is_raft_code(code: i32) -> bool {
-    matches!(code, RAFT_APPEND..=RAFT_STANDING)
+    matches!(code, RAFT_CAMPAIGN..=RAFT_STANDING)
 }
 
 /// Who the controllers are, as one of them knows.

@@ -84,12 +84,21 @@ impl Running for Server {
         Arc::new(Health(self.controller.probe()))
     }
 
+    async fn failure(&self) -> String {
+        self.controller.failure().await
+    }
+
     async fn shutdown(self) -> anyhow::Result<()> {
+        self.controller.shutdown().await;
+        Ok(())
+    }
+
+    async fn retire(self) -> anyhow::Result<()> {
         if std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
             tokio::time::sleep(EVICTION_OVERLAP).await;
         }
-        self.controller.shutdown().await;
-        Ok(())
+        self.controller.hand_over().await;
+        self.shutdown().await
     }
 }
 

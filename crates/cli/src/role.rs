@@ -159,6 +159,10 @@ pub(crate) trait Running {
     fn addr(&self) -> SocketAddr;
     /// Who answers for its health.
     fn health(&self) -> Arc<dyn HealthSource>;
+    /// Returns why the role cannot go on. The process then exits, so that its supervisor starts it again.
+    async fn failure(&self) -> String {
+        std::future::pending().await
+    }
     /// Stops in order.
     async fn shutdown(self) -> anyhow::Result<()>;
     /// Stops in order while the rest of the cluster goes on, so clients are given time to move.
@@ -261,7 +265,10 @@ where
     tracing::info!(
         role = place.role, address = %role.addr(), health = %observer.local_addr(), "serving"
     );
-    let reason = stop.wait().await;
+    let reason = tokio::select! {
+        reason = stop.wait() => reason,
+        error = role.failure() => anyhow::bail!("the {} cannot go on: {error}", place.role),
+    };
     tracing::info!(reason, "stopping");
     observer.stopping();
     let is_terminated = stop.is_terminated();

@@ -53,6 +53,25 @@ async fn the_group_goes_on_without_its_leader_which_comes_back_with_what_it_had(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_hands_over_is_replaced_while_it_still_runs() {
+    for count in [3, 5] {
+        let mut rig = Rig::new(count);
+        rig.start_all();
+        rig.propose(apply_id("a", 1)).await;
+        let first = rig.leader().await;
+        for id in 0..count {
+            rig.same_state(id, first).await;
+        }
+        // Its heartbeats go on, so no follower would stand for election by itself.
+        rig.node(first).hand_over().await;
+        assert_ne!(rig.leader().await, first);
+        rig.stop(first).await;
+        rig.propose(apply_id("a", 2)).await;
+        assert_eq!(next_id(rig.node(rig.leader().await), "a"), 3);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_lost_its_majority_confirms_nothing() {
     let mut rig = Rig::new(3);
     rig.start_all();

@@ -78,3 +78,28 @@ async fn a_restart_after_compaction_finds_the_state_in_snapshot_and_log() {
     rig.start(0);
     eventually("all ids are there", || next_id(rig.node(0), "a") == 36).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_majority_with_empty_disks_elects_the_survivor_and_copies_its_state() {
+    for count in [3, 5] {
+        let mut rig = Rig::new(count);
+        rig.start_all();
+        many_ids(&rig, 1..=3).await;
+        let leader = rig.leader().await;
+        let survivor = (leader + 1) % count;
+        rig.same_state(survivor, leader).await;
+        let lost = || (0..count).filter(|id| *id != survivor);
+        for id in lost() {
+            rig.stop(id).await;
+            rig.empty_disk(id);
+        }
+        for id in lost() {
+            rig.start(id);
+        }
+        rig.propose(apply_id("b", 1)).await;
+        for id in lost() {
+            eventually("it votes again", || rig.node(id).votes()).await;
+            assert_eq!(next_id(rig.node(id), "a"), 4);
+        }
+    }
+}

@@ -7,6 +7,7 @@
     reason = "the rig of tests fails where it stands"
 )]
 
+mod distance;
 mod life;
 mod lost_disk;
 mod members;

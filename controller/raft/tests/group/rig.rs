@@ -19,6 +19,7 @@ const PATIENCE: Duration = Duration::from_mins(1);
 struct Serve {
     node: Arc<Node>,
     runtime: Handle,
+    round_trip: Duration,
 }
 
 impl Service for Serve {
@@ -28,11 +29,15 @@ impl Service for Serve {
             let body = request.body.to_vec();
             let ext = request.header.ext.clone().into_owned();
             let (code, opaque) = (request.header.code, request.header.opaque);
+            let round_trip = self.round_trip;
             self.runtime.spawn(async move {
                 let answer = match node.serve(code, &ext, &body).await {
                     Ok(body) => Frame::success(opaque).with_body(body),
                     Err(remark) => Frame::response(opaque, 1).with_remark(remark),
                 };
+                if !round_trip.is_zero() {
+                    tokio::time::sleep(round_trip).await;
+                }
                 let _ = conn.send(&answer);
             });
         }
@@ -54,6 +59,8 @@ pub(crate) struct Rig {
     pub(crate) snapshot_after: u64,
     /// So many know of each other when the group begins; the others come later.
     pub(crate) founders: usize,
+    /// The delay of every response, which stands for the distance between the controllers.
+    pub(crate) round_trip: Duration,
 }
 
 impl Rig {
@@ -68,6 +75,7 @@ impl Rig {
             io: IoThreads::start(1, "raft-test").unwrap(),
             snapshot_after: 1000,
             founders: count,
+            round_trip: Duration::ZERO,
         }
     }
 
@@ -91,6 +99,7 @@ impl Rig {
         let service = Serve {
             node: Arc::clone(&node),
             runtime: Handle::current(),
+            round_trip: self.round_trip,
         };
         let listen = ListenOptions::new(self.ports[id].addr());
         let listener = Listener::bind(&self.io, listen, Arc::new(service)).unwrap();

@@ -23,6 +23,7 @@ use tokio::sync::Notify;
 use crate::{
     answer::Refusal,
     config::{ControllerOptions, Peer},
+    format::Releases,
     peers::Others,
     tasks::Tasks,
 };
@@ -41,6 +42,7 @@ pub(crate) struct Core {
     pub(crate) tasks: Tasks,
     /// What the other controllers say.
     pub(crate) others: Others,
+    pub(crate) releases: Releases,
     /// Wakes the leader's work before its next tick.
     pub(crate) due: Notify,
     clock: Arc<dyn Clock>,
@@ -73,6 +75,7 @@ impl Core {
             admission,
             tasks,
             others: Others::default(),
+            releases: Releases::default(),
             due: Notify::new(),
             clock,
             started: Instant::now(),
@@ -102,8 +105,10 @@ impl Core {
     /// A heartbeat came, which counts when this controller comes to lead.
     pub(crate) fn note(&self, received: Moment, heartbeat: &Heartbeat) {
         let mut heard = self.heard();
-        self.node
-            .state(|state| heard.note(received, state, heartbeat));
+        self.node.state(|state| {
+            heard.note(received, state, heartbeat);
+            self.releases.note(received, state, heartbeat);
+        });
     }
 
     /// Begins or ends the lead as the node's leadership did; true if a new one began.

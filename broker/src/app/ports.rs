@@ -41,6 +41,7 @@ impl Ports {
             options.connections_max = settings.server_connections_max.get() as usize;
             options.tls = forwarding.tls.clone();
             options.proxy_protocol = settings.enable_proxy_protocol;
+            options.resets_on_crash = true;
             let port = Arc::new(Port {
                 forwarding: Arc::clone(forwarding),
                 fast,

@@ -3,6 +3,9 @@
 //! **Invariant:** pure. Administrative requests have no class: a tool that names a broker means that broker.
 //! Changes of users are the exception, because `mqadmin` sends them to every member and stops at the first error.
 
+use std::time::Duration;
+
+use rmq_net::CLIENT_TIMEOUT;
 use rmq_protocol::{
     header::{FORWARD_FOR, REPORT_NOW, VOUCH},
     remoting::request_code as code,
@@ -77,6 +80,26 @@ impl Class {
     }
 }
 
+/// Whether the client has gone on without a request that has been held for `age`. `hold` is `forwardHoldMillis`,
+/// which is raised for clients with longer timeouts.
+pub(super) fn is_abandoned(
+    (request, is_oneway): (i32, bool),
+    is_connected: bool,
+    age: Duration,
+    hold: Duration,
+) -> bool {
+    let limit = hold.max(CLIENT_TIMEOUT);
+    // Clients give an unlock a third of the time of a send. A late one would release a lock that was taken again,
+    // while a lost one only lets the lock expire.
+    if request == code::UNLOCK_BATCH_MQ {
+        return !is_connected || age >= limit / 3;
+    }
+    let is_write = matches!(Class::of(request), Some(Class::Message | Class::Progress));
+    // A client may close its connection right after a one-way write, which must still arrive.
+    let is_awaited = is_connected || (is_write && is_oneway);
+    !is_awaited || (is_write && age >= limit)
+}
+
 /// Whether a member that is leaving its group still serves this request itself. None of these needs the store.
 pub(crate) const fn is_served_while_stopping(request: i32) -> bool {
     matches!(
@@ -104,6 +127,26 @@ mod tests {
             let class = Class::of(send).unwrap();
             assert!(class.follows_relay() && !class.is_repeatable(), "{send}");
         }
+    }
+
+    #[test]
+    fn a_write_is_abandoned_after_its_clients_timeout_and_a_poll_only_with_its_connection() {
+        let abandoned = |request, is_connected, millis, hold| {
+            let [age, hold] = [millis, hold].map(Duration::from_millis);
+            is_abandoned((request, false), is_connected, age, hold)
+        };
+        for (request, limit) in [
+            (code::SEND_MESSAGE_V2, 3000),
+            (code::UPDATE_CONSUMER_OFFSET, 3000),
+            (code::UNLOCK_BATCH_MQ, 1000),
+        ] {
+            assert!(!abandoned(request, true, limit - 1, 50), "{request}");
+            assert!(abandoned(request, true, limit, 2000), "{request}");
+            assert!(!abandoned(request, true, limit, 9000), "{request}");
+            assert!(abandoned(request, false, 0, 9000), "{request}");
+        }
+        assert!(!abandoned(code::POP_MESSAGE, true, 60_000, 2000));
+        assert!(abandoned(code::POP_MESSAGE, false, 0, 2000));
     }
 
     #[test]

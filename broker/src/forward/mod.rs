@@ -11,7 +11,8 @@
 //!
 //! **Invariant:** a request crosses at most one link: a broker that cannot serve a forwarded request returns
 //! it unexecuted. While a connection has a relay, every write of that connection goes through the relay, so
-//! none overtakes another. A request that cannot be delivered in time gets this broker's own response.
+//! none overtakes another. A request that cannot be delivered in time gets this broker's own response, and
+//! one that its client has given up is never executed.
 
 mod class;
 mod linger;
@@ -30,7 +31,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rmq_net::ConnectionId;
+use rmq_net::{ConnectionId, Pauses};
 use rmq_protocol::{
     header::{DIRECT_FIELD, PULL_COMMIT_OFFSET, PULL_SUBSCRIPTION, PullMessage},
     remoting::response_code,
@@ -81,6 +82,7 @@ pub(crate) struct Forwarding {
     /// The ports are about to be closed.
     closing: AtomicBool,
     patience: Mutex<Patience>,
+    pauses: Arc<Pauses>,
     /// The master, as the other members report it to a broker that has no role.
     successor: Mutex<Option<String>>,
     last_use: Mutex<linger::LastUse>,
@@ -94,7 +96,7 @@ pub(crate) struct Counters {
     pub(crate) forwarded: AtomicU64,
     /// Held, and then served by this broker as master.
     pub(crate) resumed: AtomicU64,
-    /// No master was reached in time.
+    /// No master was reached in time, or the client has given it up.
     pub(crate) expired: AtomicU64,
     /// The link ended before the master responded.
     pub(crate) interrupted: AtomicU64,
@@ -106,6 +108,8 @@ pub(crate) struct Counters {
 #[derive(Debug)]
 struct Pending {
     call: KeptCall,
+    /// The earliest time at which it may have reached this host.
+    arrival: Instant,
     class: Class,
     /// It came on the port that serves no pulls.
     fast: bool,
@@ -143,6 +147,7 @@ impl Forwarding {
             pending_bytes: Arc::default(),
             closing: AtomicBool::new(false),
             patience: Mutex::default(),
+            pauses: Pauses::watch(),
             successor: Mutex::default(),
             last_use: Mutex::default(),
             counters: Counters::default(),
@@ -285,6 +290,7 @@ fn enqueue(
     forwarding.pending_bytes.fetch_add(bytes, Ordering::Relaxed);
     let pending = Pending {
         call: call.kept(),
+        arrival: forwarding.pauses.arrival(call.since),
         class,
         fast,
         bytes,
@@ -351,10 +357,13 @@ fn destination(forwarding: &Forwarding) -> Destination {
 
 /// Whether a request that came at `since` may go on waiting for a master that cannot be reached now.
 fn may_wait(forwarding: &Forwarding, since: Instant) -> bool {
-    let limit = forwarding.settings().forward_hold_millis.get();
-    let limit = Duration::from_millis(limit.unsigned_abs());
-    let now = Instant::now();
+    let (limit, now) = (hold_limit(forwarding), Instant::now());
     forwarding.patience.lock().failed(now) < limit && now.duration_since(since) < limit
+}
+
+fn hold_limit(forwarding: &Forwarding) -> Duration {
+    let millis = forwarding.settings().forward_hold_millis.get();
+    Duration::from_millis(millis.unsigned_abs())
 }
 
 fn count(counter: &AtomicU64) {

@@ -18,7 +18,11 @@ use rmq_protocol::{
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
 use super::{
-    Destination, Forwarding, Pending, class::Class, count, destination, link::Link, may_wait,
+    Destination, Forwarding, Pending,
+    class::{self, Class},
+    count, destination, hold_limit,
+    link::Link,
+    may_wait,
 };
 use crate::shared::Failure;
 
@@ -133,7 +137,9 @@ impl Relay {
             self.give_up();
         }
         let destination = destination(&self.forwarding);
-        if !self.clear_link(&destination) || self.held.is_empty() {
+        let is_clear = self.clear_link(&destination);
+        self.drop_abandoned();
+        if !is_clear || self.held.is_empty() {
             return;
         }
         let elsewhere = matches!(destination, Destination::Master(_)) || self.is_stopping();
@@ -143,6 +149,7 @@ impl Relay {
             Destination::Here => self.serve_held(),
             Destination::Master(address) => {
                 self.connect(address).await;
+                self.drop_abandoned();
                 self.send_held();
             }
             Destination::Unknown => self.back_off(),
@@ -154,6 +161,24 @@ impl Relay {
             let pending = first.remove();
             let _admission = self.forwarding.gate.enter();
             self.serve_here(&pending);
+        }
+    }
+
+    /// Refuses the held requests whose client has gone on without them. They would land behind its later ones.
+    fn drop_abandoned(&mut self) {
+        let (is_connected, hold) = (self.client.is_open(), hold_limit(&self.forwarding));
+        let is_abandoned = |_: &u64, pending: &mut Pending| {
+            let request = pending.call.call().header;
+            let age = pending.arrival.elapsed();
+            class::is_abandoned((request.code, request.is_oneway()), is_connected, age, hold)
+        };
+        let abandoned: Vec<_> = self.held.extract_if(.., is_abandoned).collect();
+        for (_, pending) in abandoned {
+            count(&self.forwarding.counters.expired);
+            let remark =
+                "the request waited too long at a broker that is not the master. Try again";
+            let response = Command::response(0, response_code::SERVICE_NOT_AVAILABLE);
+            self.respond(&pending, response.with_remark(remark));
         }
     }
 

@@ -245,10 +245,10 @@ impl Future for Driver {
         if driver.io.unsent.is_empty() {
             buffers::give_back(&mut driver.io.unsent);
         }
-        match ready!(outcome) {
-            Ok(()) => {}
-            Err(end) => driver.io.report(&end),
+        if let Err(end) = ready!(outcome) {
+            driver.io.report(&end);
         }
+        driver.io.socket.conn.outbound.advance(Phase::Closed);
         Poll::Ready(())
     }
 }
@@ -428,6 +428,10 @@ impl Io {
 
 impl Drop for Io {
     fn drop(&mut self) {
+        // A task that is dropped while its connection is open ends it as a crash would.
+        if !self.socket.conn.is_open() {
+            self.socket.reset_on_close(false);
+        }
         self.socket.conn.outbound.advance(Phase::Closed);
         self.socket.conn.pending.close();
         self.endpoint.leave(self.socket.conn.id());

@@ -59,6 +59,9 @@ pub struct ListenOptions {
     pub proxy_protocol: bool,
     /// The certificates, and who may or must use TLS.
     pub tls: Tls,
+    /// Whether clients get a reset, and not the end of the stream, when this process dies. Java 4.x clients
+    /// fail their pending requests only on a reset. An orderly close is not affected.
+    pub resets_on_crash: bool,
 }
 
 impl ListenOptions {
@@ -75,6 +78,7 @@ impl ListenOptions {
             serializer: Serializer::Json,
             proxy_protocol: false,
             tls: Tls::default(),
+            resets_on_crash: false,
         }
     }
 }
@@ -370,6 +374,9 @@ impl Acceptor {
             .endpoint
             .enter_with(client, local, Some(seat.mailbox), protection);
         let socket = crate::socket::Socket::new(stream, tls, conn);
+        if self.options.resets_on_crash {
+            socket.reset_on_close(true);
+        }
         let driver = Driver::new(socket, Arc::clone(&self.endpoint), Side::Listener);
         self.tasks.spawn_on(driver, &seat.handle);
     }

@@ -614,3 +614,31 @@ fn a_byte_now_and_then_keeps_no_connection_open() {
     assert!(writes.any(|written| written.is_err()));
     assert_eq!(server.toy.served.load(Ordering::SeqCst), 0);
 }
+
+#[test]
+fn a_port_that_resets_on_a_crash_still_ends_an_orderly_close_with_every_response() {
+    use std::io::{ErrorKind, Read as _};
+    let start = || {
+        let server = Server::with(|options| options.resets_on_crash = true);
+        let mut peer = server.peer();
+        peer.assert_works();
+        (server, peer)
+    };
+    let (server, mut peer) = start();
+    drop(server.io);
+    let end = peer.stream.read(&mut [0]).map_err(|error| error.kind());
+    assert_eq!(end, Err(ErrorKind::ConnectionReset));
+
+    let (server, mut peer) = start();
+    server.toy.any_connection().unwrap().close();
+    assert_eq!(peer.stream.read(&mut [0]).unwrap(), 0);
+
+    let (server, mut peer) = start();
+    peer.send(&Command::request(LARGE).with_ext("n", "100000"));
+    until("served", || server.toy.served.load(Ordering::SeqCst) == 2);
+    // The peer reads nothing until the server is gone.
+    block_on(server.listener.shutdown());
+    drop(server.io);
+    assert_eq!(peer.receive().unwrap().body.len(), 100_000);
+    assert_eq!(peer.stream.read(&mut [0]).unwrap(), 0);
+}

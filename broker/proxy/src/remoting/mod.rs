@@ -10,11 +10,12 @@ mod tunnel;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use bytes::Bytes;
 use rmq_net::{
-    BindError, Connection, ConnectionId, IoThreads, ListenOptions, Listener, Outbox, Request,
-    Service,
+    BindError, CLIENT_TIMEOUT, Connection, ConnectionId, IoThreads, ListenOptions, Listener,
+    Outbox, Pauses, Request, Service,
 };
 use rmq_protocol::remoting::{Command, response_code};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -59,11 +60,13 @@ impl Port {
             tunnels: Mutex::default(),
             room: Arc::new(Semaphore::new(gateway.options.limits.remoting_bytes_max)),
             tasks: Tasks::default(),
+            pauses: Pauses::watch(),
         });
         let options = ListenOptions {
             connections_max: gateway.options.limits.connections_max,
             proxy_protocol: gateway.options.proxy_protocol,
             tls: rmq_net::tls::Tls::open(&gateway.options.remoting_tls)?,
+            resets_on_crash: true,
             ..ListenOptions::new(addr)
         };
         match Listener::bind(&io, options, front) {
@@ -100,6 +103,7 @@ struct Front {
     /// One permit for each byte.
     room: Arc<Semaphore>,
     tasks: Tasks,
+    pauses: Arc<Pauses>,
 }
 
 impl Front {
@@ -133,8 +137,12 @@ impl Service for Front {
 
     fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
         let tunnel = self.lock().get(&conn.id()).cloned();
+        let now = Instant::now();
+        let is_stale = now.duration_since(self.pauses.arrival(now)) >= CLIENT_TIMEOUT;
         for request in requests {
             let why = match self.admit(request) {
+                // Its client may have repeated it through another proxy, and gone on.
+                _ if is_stale => "the proxy was paused for longer than clients wait; try again",
                 None => "the proxy's memory limit for pending requests is reached; try again later",
                 Some(admitted) => {
                     if tunnel

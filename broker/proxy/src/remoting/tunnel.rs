@@ -52,6 +52,10 @@ pub(super) async fn run(
             request = requests.recv(), if open.len() < OPEN_MAX => {
                 let Some(mut request) = request else { return };
                 let command = &mut request.0;
+                // A client closes its connection when a request times out, and repeats the request elsewhere.
+                if !conn.is_open() && !command.is_oneway() {
+                    continue;
+                }
                 if let Err(refusal) = tunnel.gateway.access.relay(command, conn.peer_addr()).await {
                     give(&conn, (!command.is_oneway()).then(|| refused(command.opaque, refusal)));
                     continue;

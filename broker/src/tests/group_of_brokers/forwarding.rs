@@ -13,7 +13,7 @@ use rmq_protocol::{
         PULL_COMMIT_OFFSET, PULL_SUBSCRIPTION, PULL_SUSPEND, PullMessage,
     },
     message::Record,
-    remoting::{Command, request_code as code, response_code},
+    remoting::{Command, FLAG_ONEWAY, request_code as code, response_code},
 };
 use rmq_store::{DiskAction, FaultHook};
 use tokio::{sync::mpsc, task::JoinSet};
@@ -110,11 +110,14 @@ async fn fence(master: &TestBroker, millis: i64) {
     ok(master.call(fence).await);
 }
 
-async fn locks(broker: &TestBroker, request: i32, client: &str) -> bool {
-    let body = format!(
+fn lock_body(client: &str) -> String {
+    format!(
         r#"{{"clientId":"{client}","consumerGroup":"G","mqSet":[{{"topic":"T","brokerName":"b","queueId":0}}]}}"#
-    );
-    let response = ok(broker.ask_body(request, body).await);
+    )
+}
+
+async fn locks(broker: &TestBroker, request: i32, client: &str) -> bool {
+    let response = ok(broker.ask_body(request, lock_body(client)).await);
     LockBatchResponse::from_json(&response.body).is_ok_and(|won| !won.lock_ok_mq_set.is_empty())
 }
 
@@ -174,6 +177,40 @@ async fn a_fenced_master_holds_sends_and_stores_them_when_the_fence_is_lifted() 
     all_succeed(calls).await;
     assert_eq!(group.read(master, "T").await, numbers(0..40));
     assert!(requests(&group.brokers[master], "resumed") >= 20);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn held_requests_of_a_closed_connection_are_dropped_unless_they_are_one_way_writes() {
+    let (group, master) = running(2, FORWARDS).await;
+    let broker = &group.brokers[master];
+    assert!(locks(broker, code::LOCK_BATCH_MQ, "holder").await);
+    let (client, conn) = connect(broker).await;
+    fence(broker, 10_000).await;
+    let one_way = |mut command: Command| {
+        command.flag |= FLAG_ONEWAY;
+        command
+    };
+    let unlock = || Command::request(code::UNLOCK_BATCH_MQ).with_body(lock_body("holder"));
+    for command in [
+        send("given up"),
+        unlock(),
+        one_way(unlock()),
+        one_way(send(0)),
+    ] {
+        conn.send(&command).unwrap();
+    }
+    // Its response shows that the broker has read the requests before it.
+    let status = Command::request(code::GET_BROKER_HA_STATUS);
+    ok(conn.call(status, WITHIN).await.unwrap());
+    drop(client);
+    let is_forgotten = || metric(broker, "rocketmq_forward_connections", "") == 0;
+    group.until(async || is_forgotten().then_some(())).await;
+    fence(broker, 0).await;
+    let is_empty = || metric(broker, "rocketmq_forward_pending_bytes", "") == 0;
+    group.until(async || is_empty().then_some(())).await;
+    group.send("T", "1").await;
+    assert_eq!(group.read(master, "T").await, numbers(0..2));
+    assert!(!locks(broker, code::LOCK_BATCH_MQ, "rival").await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -68,6 +68,14 @@ impl Socket {
         }
     }
 
+    /// Chooses whether closing the socket resets the connection, or sends what is left and ends the stream. The
+    /// kernel follows this choice when the process dies, too.
+    pub(crate) fn reset_on_close(&self, resets: bool) {
+        let linger = resets.then_some(std::time::Duration::ZERO);
+        // It fails only for a connection that is already lost.
+        let _ = socket2::SockRef::from(&self.stream).set_linger(linger);
+    }
+
     /// Tells the peer that nothing more will come, unless it is gone.
     pub(crate) fn shut_down(&self) -> io::Result<()> {
         if let Some(tls) = &self.tls {

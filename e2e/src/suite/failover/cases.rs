@@ -7,8 +7,11 @@ use super::group::{Broker, Group, MEMBERS};
 use super::load::{Load, Shared};
 use super::times::Times;
 use super::verdict::verdict;
+use super::wire::send_request;
 use crate::poll::{patience, until_done, until_every};
 use anyhow::Context as _;
+use rmq_net::{Client, ClientOptions};
+use rmq_protocol::remoting::response_code;
 use rustix::process::Signal;
 use serde::Deserialize;
 use std::fs::File;
@@ -100,17 +103,27 @@ impl Run {
         })
     }
 
-    /// Stops the master's process for a while and lets it go on: it must know that it is none.
+    /// Stops the master's process for a while and lets it go on. It must know that it is no longer the master,
+    /// and must not forward a send that waited in its socket, which a producer has long repeated elsewhere.
     pub(super) fn freeze(&mut self) -> anyhow::Result<String> {
         self.group.await_whole()?;
         let master = self.group.master()?;
+        let runtime = &self.group.runtime;
+        let client = Client::new(ClientOptions::default());
+        let conn = runtime.block_on(client.connection(&master.addr))?;
         let moment = self.shared.now();
         self.group.signal(&master.name, Signal::STOP)?;
         let taken_over = self.await_ack(moment, Some(&master));
+        let stale = conn.start_call(send_request(u64::MAX), WRITABLE * patience());
         let rest = FROZEN.saturating_sub(Duration::from_micros(self.shared.now() - moment));
         std::thread::park_timeout(rest);
         self.group.signal(&master.name, Signal::CONT)?;
         let time = taken_over?;
+        let code = runtime.block_on(stale?)?.code;
+        anyhow::ensure!(
+            code == response_code::SERVICE_NOT_AVAILABLE,
+            "a send that waited through the freeze got code {code}"
+        );
         self.group.await_whole()?;
         Ok(format!(
             "frozen → first accepted send: {} ms",

@@ -85,27 +85,7 @@ impl Wire {
         number: u64,
         patience: Duration,
     ) -> anyhow::Result<Sent> {
-        let queue = queue_of(number);
-        let header = SendMessageV2::from(SendMessageV1 {
-            producer_group: "failover-producer".into(),
-            topic: TOPIC.into(),
-            default_topic: "TBW102".into(),
-            default_topic_queue_nums: 4,
-            queue_id: queue.into(),
-            sys_flag: 0,
-            born_timestamp: 0,
-            flag: 0,
-            properties: Some("".into()),
-            reconsume_times: Some(0),
-            unit_mode: false,
-            max_reconsume_times: None,
-            batch: false,
-            broker_name: None,
-        });
-        let command = Command::request(code::SEND_MESSAGE_V2)
-            .with_header(&header)
-            .with_ext(DIRECT_FIELD, "true")
-            .with_body(body(number));
+        let command = send_request(number).with_ext(DIRECT_FIELD, "true");
         let answer = self.client.call(broker, command, patience).await?;
         if answer.code != answer::SUCCESS {
             return Ok(Sent::Refused(answer.code));
@@ -187,6 +167,30 @@ impl Wire {
         pulled.next = field(&answer, "nextBeginOffset")?;
         Ok(pulled)
     }
+}
+
+/// The send of message `number`, which a member may forward.
+pub(super) fn send_request(number: u64) -> Command {
+    let queue = queue_of(number);
+    let header = SendMessageV2::from(SendMessageV1 {
+        producer_group: "failover-producer".into(),
+        topic: TOPIC.into(),
+        default_topic: "TBW102".into(),
+        default_topic_queue_nums: 4,
+        queue_id: queue.into(),
+        sys_flag: 0,
+        born_timestamp: 0,
+        flag: 0,
+        properties: Some("".into()),
+        reconsume_times: Some(0),
+        unit_mode: false,
+        max_reconsume_times: None,
+        batch: false,
+        broker_name: None,
+    });
+    Command::request(code::SEND_MESSAGE_V2)
+        .with_header(&header)
+        .with_body(body(number))
 }
 
 /// The queue of a message.

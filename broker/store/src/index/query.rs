@@ -5,7 +5,6 @@
 
 use std::{
     ops::RangeInclusive,
-    thread,
     time::{Duration, Instant},
 };
 
@@ -21,10 +20,8 @@ const HITS_MAX: usize = 200_000;
 /// An entry's time is cut to whole seconds.
 const COARSE: i64 = 1_000;
 
-/// Longest time a query waits for the index to reach what was stored before it.
+/// Longest time that a query spends on indexing what was stored before it.
 const CATCH_UP_MAX: Duration = Duration::from_millis(300);
-/// How often it looks.
-const CATCH_UP_STEP: Duration = Duration::from_millis(5);
 
 /// What a key query found.
 #[derive(Clone, Debug, Default)]
@@ -38,13 +35,15 @@ pub struct Found {
 }
 
 impl Index {
-    /// Waits for what was stored before: a message is found as soon as its send was answered, as in
-    /// Java, whose index follows within a millisecond. One that is far behind answers with what it
-    /// has.
+    /// Indexes what was stored before, so that a message is found as soon as its send was answered. The thread of
+    /// the index is not waited for, because a busy host may not run it. An index that is far behind, or cannot
+    /// be written, answers with what it has.
     fn catch_up(&self, core: &Core) {
         let (wanted, began) = (core.readable(), Instant::now());
         while self.enabled && self.seen() < wanted && began.elapsed() < CATCH_UP_MAX {
-            thread::park_timeout(CATCH_UP_STEP);
+            if !self.index_batch(core).unwrap_or(false) {
+                return;
+            }
         }
     }
 

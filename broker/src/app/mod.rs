@@ -182,6 +182,11 @@ impl Broker {
         }
     }
 
+    #[cfg(test)]
+    pub(crate) fn shared(&self) -> &crate::shared::Shared {
+        &self.features.shared
+    }
+
     /// The metrics page.
     #[must_use]
     pub fn metrics_text(&self) -> String {

@@ -27,13 +27,16 @@ use rmq_protocol::{
     remoting::{Command, request_code, response_code},
 };
 use rmq_store::{ReadRequest, ReadStatus};
-use rmq_types::{CommitLogOffset, MasterEpoch};
+use rmq_types::{CommitLogOffset, MasterEpoch, Timestamp};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::requests::{LOG_MIN_FIELD, QUEUE_ENDS};
 use crate::{
     files::{PersistError, write_json},
-    metadata::{ConfigTable, REQUEST_MODES_FILE, TakeOverError, add_system_topics, align_template},
+    metadata::{
+        ConfigTable, REQUEST_MODES_FILE, TakeOverError, add_system_topics, align_template,
+        restore_topics,
+    },
     shared::{
         ReplicatedTable, Replication, Shared,
         change_log::{
@@ -492,12 +495,17 @@ pub(super) fn lead(
     taking.whole_of = None;
     drop(taking);
     replication.metadata.changes.clear();
-    let now = shared.now();
+    let (now, known_until) = (shared.now(), shared.topics.version().timestamp);
     shared.topics.begin_state(i64::from(epoch.get()), now)?;
     shared.groups.begin_state(i64::from(epoch.get()), now)?;
     let settings = shared.settings.get();
     add_system_topics(&shared.topics, &settings, now)?;
     align_template(&shared.topics, &settings, now)?;
+    if replication.follows_java.load(Ordering::Acquire) {
+        // A Java master may have created a topic and stored its messages since its tables were last copied.
+        let known_until = Timestamp::from_millis(known_until);
+        restore_topics(&shared.topics, &shared.store, known_until, now)?;
+    }
 
     begin_old_queues(shared, &replication.metadata.old_queues);
     shared.take_progress_back();

@@ -482,6 +482,11 @@ impl TestBroker {
         SystemClock.now().millis()
     }
 
+    /// Its inner state, for situations that only a Java member could bring about.
+    pub(super) fn shared(&self) -> &crate::shared::Shared {
+        self.broker.as_ref().unwrap().shared()
+    }
+
     /// What its health pages ask.
     pub(super) fn probe(&self) -> Probe {
         self.still_young();

@@ -59,6 +59,21 @@ async fn a_java_master_gives_way_with_a_message_in_its_epoch() {
 }
 
 #[tokio::test]
+async fn a_replica_of_a_java_master_takes_over_only_once_it_has_the_newest_topic() {
+    let rig = rig();
+    {
+        let mut world = rig.world.lock().unwrap();
+        (world.java, world.topic_lag) = (true, 3);
+    }
+    let report = rig
+        .admin
+        .switch_over(&rig.controllers, &group(), None)
+        .await;
+    assert_eq!(report.outcome, Outcome::Completed, "{report:?}");
+    assert_eq!(rig.world.lock().unwrap().topic_lag, 0);
+}
+
+#[tokio::test]
 async fn a_refused_election_gives_the_old_master_its_writes_back() {
     let rig = rig();
     rig.world.lock().unwrap().stubborn = true;

@@ -286,3 +286,23 @@ async fn a_topic_that_is_made_while_the_masters_disk_is_too_full_is_known_to_the
     assert_eq!(group.master().await, 1);
     assert_eq!(queues_of(&group, 1, "U").await, Some(8));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_successor_of_a_lost_java_master_restores_a_topic_that_it_had_not_copied_yet() {
+    let mut group = pair("allAckInSyncStateSet=true\nslaveReadEnable=true\n").await;
+    let last_copy = ok(group.brokers[0].ask(code::GET_ALL_TOPIC_CONFIG).await).body;
+    group.brokers[0].topic("Young", 1).await;
+    group.send_all("Young", 0..3).await;
+    group.has_all(1, "Young", 0..3).await;
+    group.stop_controller().await;
+    group.brokers[0].kill();
+    // A Java master writes no change of a table to the log, so its replica has only the last copy.
+    let shared = group.brokers[1].shared();
+    shared.topics.take_over(&last_copy).unwrap();
+    let replication = shared.replication.as_ref().unwrap();
+    (replication.follows_java).store(true, std::sync::atomic::Ordering::Release);
+    group.start_controller().await;
+    assert_eq!(group.master().await, 1);
+    assert!(group.brokers[1].shared().topics.contains("Young"));
+    group.has_all(1, "Young", 0..3).await;
+}

@@ -18,7 +18,7 @@ use super::{
     machine::{Action, Election, Event, Switchover},
 };
 use crate::{
-    AdminClient, AdminOptions, Controllers, Elect, Fence,
+    AdminClient, AdminOptions, AskError, Controllers, Elect, Fence,
     answers::in_parallel,
     client::{refused, request},
 };
@@ -27,6 +27,8 @@ use crate::{
 const FENCE_MILLIS: u32 = 10_000;
 /// Between two equal questions.
 const ASK_EVERY: Duration = Duration::from_millis(3);
+/// Between two comparisons of whole tables.
+const COMPARE_EVERY: Duration = Duration::from_millis(100);
 const PRODUCER_GROUP: &str = "CLIENT_INNER_PRODUCER";
 
 impl AdminClient {
@@ -59,7 +61,8 @@ impl AdminClient {
                 return *report;
             }
             if next == action {
-                sleep(ASK_EVERY).await;
+                let compares = matches!(next, Action::CompareTables { .. });
+                sleep(if compares { COMPARE_EVERY } else { ASK_EVERY }).await;
             } else {
                 tracing::debug!(%group, ?next, "switchover");
             }
@@ -169,6 +172,7 @@ fn members(info: &ReplicasInfo) -> Vec<Member> {
             alive: replica.alive,
             in_sync,
             log_end: None,
+            logs_tables: replica.log.is_some(),
         }
     };
     let in_sync = info.in_sync_replicas.iter().map(of(true));
@@ -202,6 +206,10 @@ impl Driver<'_> {
                 let epochs = admin.epochs(addr).await;
                 Event::End(epochs.ok().map(|epochs| epochs.max_offset))
             }
+            Action::CompareTables { from, to } => {
+                let compared = self.uncopied(from, to).await;
+                Event::Uncopied(compared.map_err(|error| error.to_string()))
+            }
             Action::Elect { id, epoch } => {
                 let wanted = Elect {
                     id: Some(*id),
@@ -231,6 +239,19 @@ impl Driver<'_> {
                 Event::Lifted
             }
         }
+    }
+
+    /// The topics and groups of the broker at `from` that the one at `to` lacks or has with other settings.
+    async fn uncopied(&self, from: &str, to: &str) -> Result<Vec<String>, AskError> {
+        let (admin, group) = (self.admin, self.group.as_str());
+        let cluster = admin.epochs(from).await?.cluster_name;
+        let mut wanted = admin.metadata(from, &cluster, group).await?;
+        let has = admin.metadata(to, &cluster, group).await?;
+        (wanted.topics).retain(|name, topic| has.topics.get(name) != Some(topic));
+        (wanted.groups).retain(|name, group| has.groups.get(name) != Some(group));
+        let topics = wanted.topics.keys().map(|name| format!("topic {name}"));
+        let groups = wanted.groups.keys().map(|name| format!("group {name}"));
+        Ok(topics.chain(groups).collect())
     }
 
     fn fence(&self, epoch: i32, millis: u32) -> Fence {

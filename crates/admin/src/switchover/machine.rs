@@ -1,5 +1,8 @@
 //! A planned change of master, step by step: look, fence, catch up, elect, verify.
 //!
+//! Where the log does not carry topics and groups, they are compared before the fence, which keeps the pause
+//! short, and again behind it, which decides.
+//!
 //! Pure. Whoever drives it performs each [`Action`] and hands its [`Event`] to [`Switchover::step`],
 //! with the time of its own clock.
 //!
@@ -35,6 +38,13 @@ pub enum Action {
     AskEnd {
         /// The broker.
         addr: String,
+    },
+    /// Ask which topics and groups the successor has not copied yet: [`Event::Uncopied`].
+    CompareTables {
+        /// The master.
+        from: String,
+        /// Its successor.
+        to: String,
     },
     /// Have this broker elected: [`Event::Elected`].
     Elect {
@@ -73,6 +83,8 @@ pub enum Event {
     Fenced(Result<i64, String>),
     /// The end of a log; none if the broker did not say.
     End(Option<i64>),
+    /// The topics and groups that the successor lacks or has with other settings.
+    Uncopied(Result<Vec<String>, String>),
     /// What the controllers decided.
     Elected(Election),
     /// Whether the write was taken.
@@ -99,6 +111,7 @@ enum Step {
     Look,
     Fence,
     CatchUp,
+    Tables,
     Elect,
     /// The election's answer was lost.
     Doubt(String),
@@ -154,6 +167,7 @@ impl Switchover {
             (Step::Look, Event::Seen(seen)) => self.looked(now, seen),
             (Step::Fence, Event::Fenced(fenced)) => self.fenced(now, fenced),
             (Step::CatchUp, Event::End(end)) => self.caught_up(now, end),
+            (Step::Tables, Event::Uncopied(uncopied)) => self.compared(now, uncopied),
             (Step::Elect, Event::Elected(election)) => self.elected(now, election),
             (Step::Doubt(why), Event::Seen(seen)) => self.doubted(now, why, seen),
             (Step::Write, Event::Written(written)) => self.written(now, written),
@@ -173,6 +187,7 @@ impl Switchover {
             Step::Look | Step::Doubt(_) => Action::Look,
             Step::Fence => Action::Fence { addr: from, epoch },
             Step::CatchUp => Action::AskEnd { addr: to },
+            Step::Tables => Action::CompareTables { from, to },
             Step::Elect => Action::Elect {
                 id: self.to.id,
                 epoch,
@@ -219,8 +234,39 @@ impl Switchover {
         if self.from.id == self.to.id {
             return self.finish(Outcome::AlreadyMaster);
         }
+        if self.logs_tables() {
+            return self.fence(now);
+        }
+        self.until = now.plus_millis(CATCH_UP_MILLIS);
+        self.go(Step::Tables)
+    }
+
+    fn logs_tables(&self) -> bool {
+        self.from.logs_tables && self.to.logs_tables
+    }
+
+    fn fence(&mut self, now: Moment) -> Action {
         self.fenced_at = now;
         self.go(Step::Fence)
+    }
+
+    fn compared(&mut self, now: Moment, uncopied: Result<Vec<String>, String>) -> Action {
+        let id = self.to.id;
+        let why = match uncopied.as_deref() {
+            Ok([]) => None,
+            _ if now < self.until => return self.action(),
+            Ok([first, others @ ..]) => Some(format!(
+                "broker {id} has not copied {first} and {} more changes of the master's tables",
+                others.len()
+            )),
+            Err(error) => Some(format!("cannot compare the tables of broker {id}: {error}")),
+        };
+        match (self.fenced_offset, why) {
+            // Sends that keep creating topics end with the fence.
+            (None, _) => self.fence(now),
+            (Some(_), None) => self.go(Step::Elect),
+            (Some(_), Some(why)) => self.roll_back("catching up", why),
+        }
     }
 
     fn fenced(&mut self, now: Moment, fenced: Result<i64, String>) -> Action {
@@ -238,7 +284,11 @@ impl Switchover {
     fn caught_up(&mut self, now: Moment, end: Option<i64>) -> Action {
         let wanted = self.fenced_offset.unwrap_or_default();
         if end.is_some_and(|end| end >= wanted) {
-            return self.go(Step::Elect);
+            return self.go(if self.logs_tables() {
+                Step::Elect
+            } else {
+                Step::Tables
+            });
         }
         if now < self.until {
             return self.action();

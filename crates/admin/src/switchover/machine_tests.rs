@@ -10,6 +10,7 @@ fn member(id: i64, end: i64) -> Member {
         alive: true,
         in_sync: true,
         log_end: Some(end),
+        logs_tables: true,
     }
 }
 
@@ -187,4 +188,36 @@ fn an_event_that_answers_nothing_changes_nothing() {
     let action = Action::Elect { id: 3, epoch: 4 };
     assert_eq!(machine.step(at(31), Event::Lifted), action);
     assert_eq!(machine.step(at(32), Event::Written(Ok(()))), action);
+}
+
+#[test]
+fn beside_java_the_tables_are_compared_before_and_behind_the_fence() {
+    let (from, to) = ("b1:10911".to_owned(), "b3:10911".to_owned());
+    let compare = Action::CompareTables { from, to };
+    let lacks = || Event::Uncopied(Ok(vec!["topic young".to_owned()]));
+    let copied = || Event::Uncopied(Ok(Vec::new()));
+    let fenced = |java: usize| {
+        let mut mixed = group();
+        mixed.members[java].logs_tables = false;
+        let (mut machine, action) = begun(None, mixed);
+        assert_eq!(action, compare);
+        assert_eq!(machine.step(at(10), lacks()), compare);
+        assert!(matches!(
+            machine.step(at(20), copied()),
+            Action::Fence { .. }
+        ));
+        machine.step(at(30), Event::Fenced(Ok(1100)));
+        assert_eq!(machine.step(at(40), Event::End(Some(1100))), compare);
+        assert_eq!(machine.step(at(50), lacks()), compare);
+        machine
+    };
+    let elect = Action::Elect { id: 3, epoch: 4 };
+    assert_eq!(fenced(0).step(at(60), copied()), elect);
+    let mut machine = fenced(2);
+    assert!(matches!(
+        machine.step(at(5030), lacks()),
+        Action::Lift { .. }
+    ));
+    let outcome = finished(machine.step(at(5040), Event::Lifted)).outcome;
+    assert!(matches!(outcome, Outcome::RolledBack { why, .. } if why.contains("topic young")));
 }

@@ -25,6 +25,9 @@ pub struct Member {
     pub in_sync: bool,
     /// Where its log ends; none if it did not say.
     pub log_end: Option<i64>,
+    /// Whether it is known to keep topics and groups in the log. A Java broker keeps them beside it, and
+    /// they are copied only every few seconds.
+    pub logs_tables: bool,
 }
 
 /// A group before its master changes.

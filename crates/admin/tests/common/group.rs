@@ -7,7 +7,7 @@ use rmq_net::{IoThreads, Listener, Request};
 use rmq_protocol::{
     body::{
         BrokerData, BrokerReplicasInfo, ClusterInfo, EpochEntry, EpochEntryCache, ReplicaIdentity,
-        ReplicasInfo,
+        ReplicasInfo, TopicConfig, TopicConfigWrapper,
     },
     header::FENCE_WRITES,
     remoting::{Command, request_code as req, response_code as resp},
@@ -33,6 +33,8 @@ pub struct World {
     pub java: bool,
     /// Messages of the present epoch.
     pub written: i64,
+    /// The master has a new topic, which the replica lacks in so many more responses.
+    pub topic_lag: usize,
 }
 
 pub type Shared = Arc<Mutex<World>>;
@@ -89,6 +91,17 @@ impl Answering for Member {
                 };
                 ok().with_body(cache.to_json())
             }
+            req::GET_ALL_TOPIC_CONFIG => {
+                let lacks = world.master != self.id && world.topic_lag > 0;
+                world.topic_lag -= usize::from(lacks);
+                let mut all = TopicConfigWrapper::default();
+                if !lacks {
+                    let topic = TopicConfig::named("young");
+                    all.topic_config_table.insert("young".to_owned(), topic);
+                }
+                ok().with_body(all.to_json())
+            }
+            req::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => ok().with_body("{}"),
             FENCE_WRITES if world.java => error(resp::REQUEST_CODE_NOT_SUPPORTED, "Java"),
             req::UPDATE_BROKER_CONFIG => {
                 world.fenced = true;

@@ -32,6 +32,11 @@ pub enum X509Error {
     /// The PEM or DER encoding is broken.
     #[error("it contains an incomplete or malformed certificate")]
     Malformed,
+    /// A certificate is in one of OpenSSL's own forms.
+    #[error(
+        "it contains a TRUSTED CERTIFICATE or X509 CERTIFICATE block; convert that with `openssl x509`"
+    )]
+    Label,
     /// A time cannot be encoded.
     #[error("the validity period is out of range")]
     Validity,
@@ -177,14 +182,31 @@ pub struct Certificate {
 
 /// Reads every certificate of a chain or bundle; there is at least one.
 pub fn parse(pem: &str) -> Result<Vec<Certificate>, X509Error> {
+    let pem = normalized(pem);
     let all = CertificateDer::pem_slice_iter(pem.as_bytes())
         .map(|der| der.ok().and_then(Certificate::from_der))
         .collect::<Option<Vec<_>>>()
         .ok_or(X509Error::Malformed)?;
+    if pem.contains("TRUSTED CERTIFICATE-----") || pem.contains("X509 CERTIFICATE-----") {
+        return Err(X509Error::Label);
+    }
+    // The parser skips a certificate whose first line is damaged.
+    if pem.matches("CERTIFICATE-----").count() != 2 * all.len() {
+        return Err(X509Error::Malformed);
+    }
     if all.is_empty() {
         return Err(X509Error::Empty);
     }
     Ok(all)
+}
+
+/// Starts every block on a line of its own. The parser would silently skip one that is indented, or that follows
+/// another file without a line break or with a byte order mark.
+pub(crate) fn normalized(pem: &str) -> String {
+    let pem = pem.replace('\u{feff}', "");
+    let lines = pem.split(['\r', '\n']).map(str::trim);
+    let lines: Vec<&str> = lines.filter(|line| !line.starts_with('#')).collect();
+    lines.join("\n").replace("-----BEGIN ", "\n-----BEGIN ")
 }
 
 impl Certificate {
@@ -229,7 +251,7 @@ impl Certificate {
 
     /// Whether `key_pem` is its private key.
     pub fn matches_key(&self, key_pem: &str) -> bool {
-        let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).ok();
+        let key = PrivateKeyDer::from_pem_slice(normalized(key_pem).as_bytes()).ok();
         let key = key.and_then(|key| any_supported_type(&key).ok());
         key.is_some_and(|key| self.belongs_to(&*key))
     }

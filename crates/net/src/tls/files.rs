@@ -109,7 +109,7 @@ impl Files {
         if text.contains("ENCRYPTED") {
             return Err(key.error("the key is encrypted; decrypt it with `openssl pkey`"));
         }
-        let der = PrivateKeyDer::from_pem_slice(text.as_bytes())
+        let der = PrivateKeyDer::from_pem_slice(x509::normalized(&text).as_bytes())
             .map_err(|_| key.error("it contains no complete private key in PEM form"))?;
         let signer = any_supported_type(&der).map_err(|_| {
             key.error("the key must be RSA of 2048 to 4096 bits, ECDSA P-256 or P-384, or Ed25519")
@@ -186,12 +186,8 @@ pub(super) fn read_credentials(path: &Path) -> Result<Credentials, TlsError> {
 }
 
 fn read_pem(path: &Path) -> io::Result<String> {
-    let text = rmq_config::decode(&read(path)?).map_err(|_| {
-        io::Error::other("it is a binary file; convert DER, PKCS #12 or JKS to PEM")
-    })?;
-    // The parser would silently skip an indented certificate, such as one copied from a manifest.
-    let lines: Vec<&str> = text.split(['\r', '\n']).map(str::trim).collect();
-    Ok(lines.join("\n"))
+    rmq_config::decode(&read(path)?)
+        .map_err(|_| io::Error::other("it is a binary file; convert DER, PKCS #12 or JKS to PEM"))
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {

@@ -36,3 +36,33 @@ fn every_truncation_of_a_certificate_is_an_error() {
 fn an_endless_validity_is_an_error() {
     assert!(x509::authority("CA", Validity::starting(0, Duration::MAX)).is_err());
 }
+
+#[test]
+fn joined_files_give_every_certificate_or_an_error() {
+    let [first, second] = ["A", "B"].map(|name| authority(name).certificate);
+    let count = |text: String| x509::parse(&text).map(|all| all.len()).ok();
+    for joint in [
+        "",
+        " ",
+        "\r",
+        "\n\u{feff}",
+        "\u{feff}",
+        "\n\t",
+        "subject=CN=B\n",
+    ] {
+        assert_eq!(
+            count(format!("{}{joint}{second}", first.trim_end())),
+            Some(2),
+            "{joint:?}"
+        );
+    }
+    let commented = format!("# {}", second.replace('\n', "\n# "));
+    assert_eq!(count(format!("{first}{commented}")), Some(1));
+    for damaged in [
+        second.replacen("-----BEGIN", "----BEGIN", 1),
+        second.replacen("-----BEGIN CERTIFICATE-----", "", 1),
+        second.replace("CERTIFICATE", "TRUSTED CERTIFICATE"),
+    ] {
+        assert_eq!(count(format!("{first}{damaged}")), None, "{damaged}");
+    }
+}

@@ -66,6 +66,9 @@ pub(crate) fn info(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
     for (key, value) in timer::report::runtime(&features.timers) {
         table.put(&key, value);
     }
+    for (key, value) in features.users.runtime() {
+        table.put(key, value);
+    }
     for (topic, count) in features.transactions.open_by_topic() {
         table.put(&format!("{OPEN_TRANSACTIONS_PREFIX}{topic}"), count);
     }

@@ -54,6 +54,7 @@ pub(crate) fn put(users: &Users, call: &Call<'_>) -> Answer {
     let given = Acl::new(&info.policies).map_err(invalid)?;
     users.edit(call, name, |user, _| {
         let user = user.ok_or_else(|| no_user(name))?;
+        given.check_effective(&user.acl()).map_err(invalid)?;
         let acl = if replaces {
             given
         } else {

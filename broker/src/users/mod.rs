@@ -3,6 +3,7 @@
 //! **Invariant:** only a master with complete tables changes users, and only while every member can store them.
 
 pub(crate) mod acl;
+mod copy;
 mod metrics;
 pub(crate) mod requests;
 
@@ -39,6 +40,7 @@ pub(crate) struct Users {
     needs_resealing: AtomicBool,
     /// Why the key file was last rejected.
     key_problem: Mutex<Option<String>>,
+    others: copy::OtherGroups,
 }
 
 impl Users {
@@ -55,11 +57,17 @@ impl Users {
             editing: Mutex::default(),
             needs_resealing: AtomicBool::new(true),
             key_problem: Mutex::default(),
+            others: copy::OtherGroups::default(),
         }
     }
 
     fn table(&self) -> &ConfigTable<StoredUser> {
         &self.shared.access.table
+    }
+
+    /// A broker without keys can store no user.
+    fn has_keys(&self) -> bool {
+        !self.shared.access.directory().keys.is_empty()
     }
 
     /// Replaces a user by what `change` makes of it; `None` is a user that does not exist.
@@ -78,24 +86,27 @@ impl Users {
                 "the user {name} is defined in the broker's configuration; change it there"
             )));
         }
-        let old = self.table().get(name);
+        let (record, now) = (self.table().get(name), self.shared.now());
+        let old = record
+            .as_deref()
+            .filter(|user| !user.revision().is_deleted());
         let new = change(
-            old.as_deref(),
+            old,
             Sealer {
                 keys: &directory.keys,
                 random: &SystemRandom::new(),
             },
         )?;
-        if new.as_ref() == old.as_deref() {
-            return Ok(success());
-        }
+        let next = match new {
+            Some(user) if Some(&user) == old => return Ok(success()),
+            Some(user) => user.revised(record.as_deref(), now),
+            None if old.is_none() && !self.has_keys() => return Ok(success()),
+            // Recorded even for an unknown user, which a group that is away may have.
+            None => StoredUser::deleted(name, record.as_deref(), now),
+        };
         self.begin_change()?;
-        if let Some(user) = new {
-            self.table().check_fits(&user).map_err(Failure::parameter)?;
-            self.table().put(vec![user], self.shared.now())?;
-        } else {
-            self.table().remove(name, self.shared.now())?;
-        }
+        self.table().check_fits(&next).map_err(Failure::parameter)?;
+        self.table().store(vec![next], now)?;
         access.spare(call.conn.id(), name);
         access.refresh();
         access
@@ -170,9 +181,30 @@ fn no_user(name: &str) -> Failure {
 }
 
 impl Subsystem for Users {
+    fn thread_name(&self) -> Option<&'static str> {
+        self.has_keys().then_some("users")
+    }
+
+    fn run(&self) {
+        self.keep_copying();
+    }
+
     fn promote(&self, _promotion: &Promotion) -> Result<(), LoadError> {
         self.needs_resealing.store(true, Ordering::Relaxed);
+        self.others.read_again();
+        // Its ports are still closed, so it serves nobody with outdated users. An election must not wait for this.
+        if self.shared.replication.is_none() && self.has_keys() {
+            self.catch_up();
+        }
         Ok(())
+    }
+
+    fn wake(&self) {
+        self.others.scheduler.wake();
+    }
+
+    fn stop(&self) {
+        self.others.stop();
     }
 
     fn checkpoint(&self) -> Result<(), PersistError> {

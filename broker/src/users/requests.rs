@@ -2,14 +2,14 @@
 //!
 //! **Invariant:** no response holds a readable password.
 
-use rmq_auth::{Signed, StoredUser};
+use rmq_auth::{LOGIN_REVISION, Signed, StoredUser, USER_REVISION};
 use rmq_protocol::{
     body::UserInfo,
     header::{Authenticate, ListUsers, UserHeader},
-    remoting::response_code,
+    remoting::{Command, response_code},
 };
 
-use super::{Users, invalid, no_user};
+use super::{Users, copy, invalid, no_user};
 use crate::shared::{Answer, Call, Failure, Shared, success};
 
 fn info_of(call: &Call<'_>) -> Result<UserInfo, Failure> {
@@ -87,11 +87,23 @@ pub(crate) fn list(shared: &Shared, call: &Call<'_>) -> Answer {
     Ok(success().with_body(UserInfo::list_to_json(&list)))
 }
 
-/// Verifies the signature of a gRPC call for a proxy, which writes the audit line.
+/// Verifies the signature of a gRPC call for a proxy, which writes the audit line. The response says how new
+/// this group's version of the user is, so that the proxy can tell whom to believe.
 pub(crate) fn authenticate(shared: &Shared, call: &Call<'_>) -> Answer {
     let header: Authenticate<'_> = call.decode()?;
-    let directory = shared.access.directory();
     let signed = Signed::grpc(&header.authorization, &header.date_time);
+    let record = signed
+        .as_ref()
+        .ok()
+        .and_then(|it| shared.access.table.get(it.access_key()));
+    let directory = shared.access.directory();
+    let record = record.filter(|user| !directory.is_configured(&user.username));
+    let revision = record.map(|user| user.revision()).unwrap_or_default();
+    let dated = |response: Command| {
+        Ok(response
+            .with_ext(LOGIN_REVISION, revision.of_login().to_string())
+            .with_ext(USER_REVISION, revision.latest().to_string()))
+    };
     let is_behind = shared
         .replication
         .as_ref()
@@ -102,14 +114,19 @@ pub(crate) fn authenticate(shared: &Shared, call: &Call<'_>) -> Answer {
             "this replica may not have the latest users yet; ask the master",
         )),
         Ok(login) => {
-            Ok(success().with_body(login.user.grants(header.known_version.as_deref()).to_json()))
+            dated(success().with_body(login.user.grants(header.known_version.as_deref()).to_json()))
         }
-        Err(denial) => Err(Failure::no_permission(denial.to_string())),
+        Err(denial) => dated(
+            Command::response(0, response_code::NO_PERMISSION).with_remark(denial.to_string()),
+        ),
     }
 }
 
 /// [`super::GET_USER_TABLE`].
-pub(crate) fn table(shared: &Shared, _call: &Call<'_>) -> Answer {
+pub(crate) fn table(shared: &Shared, call: &Call<'_>) -> Answer {
     shared.check_tables_complete()?;
+    if let Some(known) = call.header.ext.get(copy::VERSION) {
+        return copy::offer(shared, known);
+    }
     Ok(success().with_body(shared.access.table.whole()))
 }

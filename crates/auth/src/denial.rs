@@ -23,6 +23,10 @@ pub enum Denial {
     SuperOnly,
     #[error("no permission: the user needs {actions} on {resource}")]
     Forbidden { resource: String, actions: Actions },
+    #[error(
+        "no permission: another user holds this client id; give each client its own instance name"
+    )]
+    ForeignClientId,
 }
 
 impl Denial {
@@ -44,7 +48,7 @@ impl Denial {
             Self::Disabled => 3,
             Self::ServersOnly => 4,
             Self::SuperOnly => 5,
-            Self::Forbidden { .. } => 6,
+            Self::Forbidden { .. } | Self::ForeignClientId => 6,
         }
     }
 

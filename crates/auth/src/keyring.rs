@@ -94,6 +94,15 @@ impl Keyring {
     pub(crate) fn open(&self, user: &str, sealed: &Sealed) -> Option<String> {
         self.keys.iter().find_map(|key| sealed.open(key, user))
     }
+
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// Whether [`Sealer::prove`] made `proof` with one of these keys.
+    pub fn verifies(&self, purpose: &str, bytes: &[u8], proof: &str) -> bool {
+        self.open(purpose, &Sealed(proof.to_owned())) == Some(hex::encode(digest(&SHA256, bytes)))
+    }
 }
 
 /// Keys with a source of nonces.
@@ -104,6 +113,13 @@ pub struct Sealer<'a> {
 }
 
 impl Sealer<'_> {
+    /// Shows that `bytes` come from a holder of the key. `purpose` must not be a valid user name.
+    pub fn prove(self, purpose: &str, bytes: &[u8]) -> Result<String, KeyringError> {
+        Ok(self
+            .seal(purpose, &hex::encode(digest(&SHA256, bytes)), None)?
+            .0)
+    }
+
     /// Returns `existing` if it holds this password under the first key, so that a repeated update changes nothing.
     pub(crate) fn seal(
         self,

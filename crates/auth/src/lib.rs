@@ -11,6 +11,7 @@ mod denial;
 pub mod fuzz;
 mod keyring;
 mod resource;
+mod revision;
 mod signature;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ pub use credentials::{Credentials, CredentialsError, check_password, check_usern
 pub use denial::Denial;
 pub use keyring::{Keyring, KeyringError, Sealed, Sealer};
 pub use resource::Resource;
+pub use revision::{LOGIN_REVISION, Revision, USER_REVISION, USERS_COPIED_TO, USERS_COPY_PROBLEM};
 pub use signature::{
     ACCESS_KEY, ANONYMOUS, GRPC_AUTHORIZATION, GRPC_DATE_TIME, SIGNATURE, Signed, act_for,
     mark_relayed,

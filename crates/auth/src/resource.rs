@@ -12,23 +12,27 @@ pub enum Resource<'a> {
     Cluster(&'a str),
     Topic(&'a str),
     Group(&'a str),
+    /// A dead-letter topic, with its prefix. Its group guards it, unless an entry names it.
+    DeadLetters(&'a str),
 }
 
 impl<'a> Resource<'a> {
-    /// The resource that guards a topic. Retry and dead-letter topics belong to their group.
+    /// The resource that guards a topic. Retry topics belong to their group.
     #[inline]
     pub fn topic(name: &'a str) -> Self {
         if let Some(rest) = name.strip_prefix(RETRY_PREFIX) {
             return Self::Group(rest.split_once('+').map_or(rest, |(group, _)| group));
         }
-        name.strip_prefix(DLQ_PREFIX)
-            .map_or(Self::Topic(name), Self::Group)
+        if name.starts_with(DLQ_PREFIX) {
+            return Self::DeadLetters(name);
+        }
+        Self::Topic(name)
     }
 
     pub(crate) const fn parts(self) -> (Kind, &'a str) {
         match self {
             Self::Cluster(name) => (Kind::Cluster, name),
-            Self::Topic(name) => (Kind::Topic, name),
+            Self::Topic(name) | Self::DeadLetters(name) => (Kind::Topic, name),
             Self::Group(name) => (Kind::Group, name),
         }
     }
@@ -74,6 +78,14 @@ pub(crate) enum Pattern {
 }
 
 impl Pattern {
+    /// The name or prefix, if this is a pattern of topics.
+    pub(crate) fn topic_stem(&self) -> Option<&str> {
+        match self {
+            Self::Literal(Kind::Topic, stem) | Self::Prefix(Kind::Topic, stem) => Some(stem),
+            _ => None,
+        }
+    }
+
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         if text == "*" {

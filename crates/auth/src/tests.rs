@@ -256,3 +256,50 @@ proptest! {
         fuzz::fuzz_auth(text.as_bytes());
     }
 }
+
+#[test]
+fn a_change_outdates_what_it_follows_although_the_clock_is_behind() {
+    let keys = Keyring::parse(&"k".repeat(32)).unwrap();
+    let sealer = Sealer {
+        keys: &keys,
+        random: &SystemRandom::new(),
+    };
+    let info = UserInfo {
+        username: "app".into(),
+        password: Some("secret".into()),
+        ..UserInfo::default()
+    };
+    let (ahead, now) = (Timestamp::from_millis(9_000), Timestamp::from_millis(1_000));
+    let undated = StoredUser::create(&info, sealer).unwrap();
+    let created = undated.clone().revised(None, ahead);
+    let deleted = StoredUser::deleted("app", Some(&created), now);
+    let again = undated.clone().revised(Some(&deleted), now);
+    let history = [undated, created, deleted, again];
+    for (at, older) in history.iter().enumerate() {
+        for newer in &history[at.max(2)..] {
+            assert_eq!((&older.merged(newer), &newer.merged(older)), (newer, newer));
+        }
+    }
+    let spreads = |now| history.each_ref().map(|user| user.revision().spreads(now));
+    assert_eq!(spreads(now), [false, true, true, true]);
+    assert_eq!(
+        spreads(now.plus_millis(400 * 24 * 3_600_000)),
+        [false, true, false, true]
+    );
+
+    // Creating a user on a new group does not wipe the policies that it has elsewhere.
+    let acl = Acl::new(&[policy("Custom", "Topic:T", "Pub", "Allow")]).unwrap();
+    assert_eq!(
+        history[1]
+            .merged(&history[0].with_acl(&acl))
+            .acl()
+            .policies(),
+        acl.policies()
+    );
+
+    let proof = sealer.prove("a purpose", b"text").unwrap();
+    assert!(keys.verifies("a purpose", b"text", &proof));
+    assert!(
+        !keys.verifies("a purpose", b"test", &proof) && !keys.verifies("another", b"text", &proof)
+    );
+}

@@ -8,8 +8,8 @@ use rmq_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Acl, Credentials, CredentialsError, Denial, Keyring, KeyringError, Sealed, Sealer, Signed,
-    check_password, check_username,
+    Acl, Credentials, CredentialsError, Denial, Keyring, KeyringError, Revision, Sealed, Sealer,
+    Signed, check_password, check_username, revision::NEVER_SET,
 };
 
 const TYPES: [&str; 2] = ["Normal", "Super"];
@@ -41,6 +41,7 @@ pub struct StoredUser {
     #[serde(skip_serializing_if = "Option::is_none")]
     previous: Option<Previous<Sealed>>,
     policies: Vec<PolicyInfo>,
+    revision: Revision,
 }
 
 /// The password that still works during a rotation.
@@ -107,6 +108,80 @@ impl StoredUser {
             });
         }
         Ok(next)
+    }
+
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// The record that stays in place of a deleted user. `old` is the record that it replaces.
+    pub fn deleted(name: &str, old: Option<&Self>, now: Timestamp) -> Self {
+        let at = old.map(Self::revision).unwrap_or_default().next(now);
+        Self {
+            username: name.to_owned(),
+            revision: Revision::deletion(at),
+            ..Self::default()
+        }
+    }
+
+    /// Dates the parts that differ from `old`, which may be the record of a deletion.
+    pub fn revised(mut self, old: Option<&Self>, now: Timestamp) -> Self {
+        let before = old.map(Self::revision).unwrap_or_default();
+        let at = before.next(now);
+        let date = |is_same: bool, before: i64| if is_same { before } else { at };
+        self.revision = match old.filter(|_| !before.is_deleted()) {
+            Some(old) => Revision {
+                password: date(
+                    self.password == old.password && self.previous == old.previous,
+                    before.password,
+                ),
+                status: date(self.disabled == old.disabled, before.status),
+                kind: date(self.is_super == old.is_super, before.kind),
+                policies: date(self.policies == old.policies, before.policies),
+                ..before
+            },
+            None => Revision {
+                created: at,
+                deleted: before.deleted,
+                password: at,
+                status: at,
+                kind: at,
+                policies: date(self.policies.is_empty(), NEVER_SET),
+            },
+        };
+        self
+    }
+
+    /// The newer version of each part. Of two parts of the same age, this record's stays.
+    pub fn merged(&self, other: &Self) -> Self {
+        let revision = self.revision.merged(other.revision);
+        let newest = |part: fn(Revision) -> i64| {
+            let age = |user: &Self| {
+                (
+                    user.revision.survives(revision.deleted),
+                    part(user.revision),
+                )
+            };
+            if age(other) > age(self) { other } else { self }
+        };
+        let username = self.username.clone();
+        if revision.is_deleted() {
+            return Self {
+                username,
+                revision,
+                ..Self::default()
+            };
+        }
+        let with_password = newest(|it| it.password);
+        Self {
+            username,
+            is_super: newest(|it| it.kind).is_super,
+            disabled: newest(|it| it.status).disabled,
+            password: with_password.password.clone(),
+            previous: with_password.previous.clone(),
+            policies: newest(|it| it.policies).policies.clone(),
+            revision,
+        }
     }
 
     /// Forgets a second password that has expired, so that no later update can revive it.

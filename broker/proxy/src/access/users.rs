@@ -1,7 +1,8 @@
 //! Asks brokers whose signature a call carries. Passwords never leave the brokers.
 //!
-//! **Invariant:** calls with equal headers share one request, whose result is used for [`FRESH`] at most. A broker
-//! that is down, or that does not have the user yet, denies nobody whom another master knows.
+//! **Invariant:** calls with equal headers share one request, whose result is used for [`FRESH`] at most. Where
+//! masters disagree, the one with the newest version of the user decides. A broker that is down, or that does not have
+//! the user yet, denies nobody.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,12 +11,12 @@ use std::time::{Duration, Instant};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use rmq_auth::{Acl, Denial};
+use rmq_auth::{Acl, Denial, LOGIN_REVISION, USER_REVISION};
 use rmq_protocol::body::Grants;
 use rmq_protocol::header::{AUTHENTICATE, Authenticate};
-use rmq_protocol::remoting::response_code;
+use rmq_protocol::remoting::{Command, response_code};
 use tokio::sync::OnceCell;
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 
 use super::caller::Proof;
 use crate::backend::{Cluster, REQUEST_TIMEOUT, request};
@@ -24,8 +25,10 @@ use crate::rules::refusal::Refusal;
 const FRESH: Duration = Duration::from_secs(2);
 /// Of signatures, and of users.
 const ENTRIES_MAX: usize = 10_000;
-/// How long the preferred master may take before all are asked.
-const HEAD_START: Duration = Duration::from_millis(250);
+/// How long the other masters may take once one has accepted a signature.
+const GRACE: Duration = Duration::from_millis(500);
+/// A master that has taken longer is not waited for during this time, so that it does not delay every call.
+const LATE_FOR: Duration = Duration::from_secs(10);
 
 /// A user whose signature a broker has verified.
 #[derive(Debug)]
@@ -46,6 +49,21 @@ pub(super) enum Failure {
 
 type Verdict = Result<Arc<User>, Failure>;
 
+/// One broker's verdict, and the age of the user that it is based on. Older releases report no age.
+struct Opinion {
+    verdict: Verdict,
+    login_revision: i64,
+    revision: i64,
+}
+
+impl Opinion {
+    /// A decision beats an outage, a newer one an older one, and an acceptance a denial of the same age.
+    fn weight(&self) -> (bool, i64, bool) {
+        let is_decision = !matches!(self.verdict, Err(Failure::Unavailable(_)));
+        (is_decision, self.login_revision, self.verdict.is_ok())
+    }
+}
+
 /// Recent verdicts. Clients sign anew every second, so all expire together.
 #[derive(Debug)]
 struct Recent {
@@ -61,8 +79,8 @@ pub(super) struct Users {
     recent: Mutex<Recent>,
     /// By name, so that policies are transferred and compiled only when they change.
     known: Mutex<HashMap<String, Arc<User>>>,
-    /// The broker that last accepted a signature.
-    preferred: Mutex<String>,
+    /// When each broker last missed [`GRACE`].
+    late: Mutex<HashMap<String, Instant>>,
 }
 
 impl Users {
@@ -75,7 +93,7 @@ impl Users {
                 verdicts: HashMap::new(),
             }),
             known: Mutex::default(),
-            preferred: Mutex::default(),
+            late: Mutex::default(),
         }
     }
 
@@ -105,41 +123,67 @@ impl Users {
 
     async fn look_up(&self, name: &str, proof: &Proof) -> Verdict {
         let masters = self.cluster.masters().await.map_err(Failure::Unavailable)?;
-        let preferred = self.preferred.lock().clone();
-        if masters.len() > 1
-            && masters.contains(&preferred)
-            && let Ok(Ok(user)) = timeout(HEAD_START, self.ask(&preferred, name, proof)).await
-        {
-            return Ok(user);
-        }
         let verdict = self.ask_all(&masters, name, proof).await;
         if !matches!(verdict, Err(Failure::Unavailable(_))) {
             return verdict;
         }
         // During an election replicas stand in. A new one may lack users, so their denials do not count.
-        self.cluster.doubt_masters();
         let members = self.cluster.members().await.map_err(Failure::Unavailable)?;
         self.ask_all(&members, name, proof).await.or(verdict)
     }
 
-    /// The first acceptance, or else a denial if there is one.
+    /// The verdict of the broker with the newest version of the user.
     async fn ask_all(&self, brokers: &[String], name: &str, proof: &Proof) -> Verdict {
         let mut pending = FuturesUnordered::new();
         for addr in brokers {
-            pending.push(self.ask(addr, name, proof));
+            pending.push(async move { (addr, self.ask(addr, name, proof).await) });
         }
-        let mut failure = Failure::Unavailable(Refusal::no_master());
-        while let Some(verdict) = pending.next().await {
-            match verdict {
-                Ok(user) => return Ok(user),
-                Err(_) if matches!(failure, Failure::Denied(_)) => {}
-                Err(next) => failure = next,
+        let mut awaited: Vec<&String> = {
+            let mut late = self.late.lock();
+            late.retain(|_, since| since.elapsed() < LATE_FOR);
+            brokers
+                .iter()
+                .filter(|addr| !late.contains_key(*addr))
+                .collect()
+        };
+        let mut opinions: Vec<Opinion> = Vec::new();
+        let mut deadline = None;
+        while deadline.is_none() || !awaited.is_empty() {
+            let next = match deadline {
+                Some(at) => timeout_at(at, pending.next()).await.ok().flatten(),
+                None => pending.next().await,
+            };
+            let Some((addr, opinion)) = next else { break };
+            awaited.retain(|other| *other != addr);
+            match opinion.verdict {
+                Ok(_) => deadline = deadline.or_else(|| Some((Instant::now() + GRACE).into())),
+                Err(Failure::Unavailable(_)) => self.cluster.doubt_masters(),
+                Err(Failure::Denied(_)) => {}
+            }
+            opinions.push(opinion);
+        }
+        for addr in awaited {
+            self.late.lock().insert(addr.clone(), Instant::now());
+            self.cluster.doubt_masters();
+        }
+        let login = opinions.iter().max_by_key(|it| it.weight());
+        match login {
+            None => Err(Failure::Unavailable(Refusal::no_master())),
+            Some(Opinion {
+                verdict: Err(failure),
+                ..
+            }) => Err(failure.clone()),
+            Some(accepting) => {
+                let all = opinions.iter().filter(|it| it.verdict.is_ok());
+                all.max_by_key(|it| it.revision)
+                    .unwrap_or(accepting)
+                    .verdict
+                    .clone()
             }
         }
-        Err(failure)
     }
 
-    async fn ask(&self, addr: &str, name: &str, proof: &Proof) -> Verdict {
+    async fn ask(&self, addr: &str, name: &str, proof: &Proof) -> Opinion {
         let known = self.known.lock().get(name).cloned();
         let header = Authenticate {
             authorization: proof.authorization.as_str().into(),
@@ -148,7 +192,18 @@ impl Users {
         };
         let command = request(AUTHENTICATE, &header);
         let response = self.cluster.exchange(addr, command, REQUEST_TIMEOUT).await;
-        let response = response.map_err(|error| Failure::Unavailable(Refusal::of_call(&error)))?;
+        let number = |field| response.as_ref().ok()?.ext.get(field)?.parse().ok();
+        Opinion {
+            login_revision: number(LOGIN_REVISION).unwrap_or(0),
+            revision: number(USER_REVISION).unwrap_or(0),
+            verdict: match &response {
+                Ok(response) => self.verdict_of(response, name, known.as_deref()),
+                Err(error) => Err(Failure::Unavailable(Refusal::of_call(error))),
+            },
+        }
+    }
+
+    fn verdict_of(&self, response: &Command, name: &str, known: Option<&User>) -> Verdict {
         if response.code != response_code::SUCCESS {
             return Err(failure_of(
                 response.code,
@@ -156,7 +211,7 @@ impl Users {
             ));
         }
         let grants = Grants::from_json(&response.body).map_err(unavailable)?;
-        let acl = match (&grants.policies, &known) {
+        let acl = match (&grants.policies, known) {
             (Some(policies), _) => Arc::new(Acl::new(policies).map_err(unavailable)?),
             (None, Some(known)) => Arc::clone(&known.acl),
             (None, None) => Arc::default(),
@@ -167,7 +222,6 @@ impl Users {
             version: grants.version,
             acl,
         });
-        addr.clone_into(&mut self.preferred.lock());
         let mut all = self.known.lock();
         if all.len() > ENTRIES_MAX {
             all.clear();

@@ -8,6 +8,7 @@
 mod calls;
 #[path = "../common/mod.rs"]
 mod common;
+mod groups;
 mod grpc;
 mod remoting;
 mod rig;

@@ -11,6 +11,7 @@ use rmq_config::Sources;
 use rmq_namesrv::{NameServer, NamesrvOptions};
 use rmq_net::tls::{PeerMode, TestCluster, Tls};
 use rmq_net::{Client, ClientOptions, IoThreads};
+use rmq_protocol::body::KvTable;
 use rmq_protocol::remoting::{Command, request_code as code};
 use rmq_proxy::{Options, Proxy, RemotingPort};
 use rmq_types::SystemClock;
@@ -42,6 +43,8 @@ pub(crate) enum Trust {
 pub(crate) struct Setup {
     pub(crate) trust: Trust,
     pub(crate) groups: &'static [&'static str],
+    /// Groups with keys of their own cannot copy each other's users.
+    pub(crate) shares_key: bool,
     pub(crate) broker: &'static str,
     pub(crate) proxy: &'static str,
 }
@@ -49,6 +52,7 @@ pub(crate) struct Setup {
 pub(crate) const SECURED: Setup = Setup {
     trust: Trust::Certificates,
     groups: &["a"],
+    shares_key: true,
     broker: ENFORCED,
     proxy: ENFORCED,
 };
@@ -96,11 +100,12 @@ impl Rig {
         let name_server = NameServer::start(&io, options, Arc::new(SystemClock)).unwrap();
         let names = name_server.local_addr().to_string();
         let shared = format!("{shared}namesrvAddr={names}\n");
-        std::fs::write(folder.path().join("users.key"), "k".repeat(32)).unwrap();
         let mut brokers = Vec::new();
         for name in setup.groups {
+            let key = if setup.shares_key { "k" } else { name };
+            std::fs::write(folder.path().join(format!("{name}.key")), key.repeat(32)).unwrap();
             let own = format!(
-                "brokerName={name}\nstorePathRootDir={root}/{name}\nauthKeyFile={root}/users.key"
+                "brokerName={name}\nstorePathRootDir={root}/{name}\nauthKeyFile={root}/{name}.key"
             );
             let text = format!("{shared}{SMALL_BROKER}{}{own}", setup.broker);
             brokers.push(Managed::start(&text, peer.clone()).await);
@@ -187,6 +192,48 @@ impl Managed {
         Self::open(&format!("{}\n{lines}", self.config), self.peer).await
     }
 
+    /// Stops the broker, and starts it again when the result is awaited.
+    pub(crate) async fn pause(self) -> impl Future<Output = Self> {
+        let Self {
+            broker,
+            config,
+            peer,
+        } = self;
+        Box::pin(broker.shutdown()).await.unwrap();
+        async move { Self::open(&config, peer).await }
+    }
+
+    /// The response code to a remoting send.
+    pub(crate) async fn send_as(&self, user: &str, password: &str, topic: &str) -> i32 {
+        let mut request = send(topic, "");
+        Credentials::new(user, password).sign(&mut request);
+        let (client, addr) = (
+            Client::new(ClientOptions::default()),
+            self.broker.local_addr().to_string(),
+        );
+        // A revocation may close the connection first.
+        client
+            .call(&addr, request, WITHIN)
+            .await
+            .map_or(-1, |response| response.code)
+    }
+
+    pub(crate) async fn change_user(&self, code: i32, user: &str, fields: serde_json::Value) {
+        let request = Command::request(code).with_ext("username", user.to_owned());
+        self.done(request.with_body(fields.to_string())).await;
+    }
+
+    /// A value of the runtime table.
+    pub(crate) async fn runtime(&self, key: &str) -> Option<String> {
+        let response = self
+            .done(Command::request(code::GET_BROKER_RUNTIME_INFO))
+            .await;
+        KvTable::from_json(&response.body)
+            .unwrap()
+            .table
+            .remove(key)
+    }
+
     async fn start(config: &str, peer: Client) -> Self {
         let this = Self::open(config, peer).await;
         for topic in ["t", "secret"] {
@@ -243,6 +290,25 @@ impl Managed {
     pub(crate) async fn stop(self) {
         Box::pin(self.broker.shutdown()).await.unwrap();
     }
+}
+
+/// A remoting send by the producer group `t`.
+pub(crate) fn send(topic: &str, properties: &str) -> Command {
+    let fields = [
+        ("a", "t"),
+        ("b", topic),
+        ("c", "TBW102"),
+        ("d", "1"),
+        ("e", "0"),
+        ("f", "0"),
+        ("g", "1"),
+        ("h", "0"),
+        ("i", properties),
+    ];
+    let request = Command::request(code::SEND_MESSAGE_V2).with_body("body");
+    fields.into_iter().fold(request, |request, (name, value)| {
+        request.with_ext(name, value.to_owned())
+    })
 }
 
 pub(crate) async fn eventually(mut holds: impl AsyncFnMut() -> bool) {

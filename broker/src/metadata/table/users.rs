@@ -1,4 +1,6 @@
 //! The table of users with their policies. Java keeps these in RocksDB, so the file is our own.
+//!
+//! **Invariant:** a release that keeps no records of deletions never reads one as a user.
 
 use std::sync::Arc;
 
@@ -10,7 +12,7 @@ use rmq_protocol::{
 use rmq_types::{Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
-use super::{ConfigTable, Content, Kind, TakeOverError, bytes_of};
+use super::{ConfigTable, Content, Entry, Kind, TakeOverError, bytes_of};
 use crate::files::PersistError;
 
 /// A replica fetches the table in one frame.
@@ -24,6 +26,8 @@ const FILE_START: &[u8] = br#"{"dataVersion""#;
 struct File<U> {
     data_version: DataVersion,
     users: Vec<U>,
+    #[serde(default = "Vec::new")]
+    deleted_users: Vec<U>,
 }
 
 impl Kind for StoredUser {
@@ -40,16 +44,20 @@ impl Kind for StoredUser {
         let file: File<Self> = json::from_slice(text)?;
         Ok(Content {
             version: file.data_version,
-            values: file.users,
+            values: file.users.into_iter().chain(file.deleted_users).collect(),
             extra: (),
         })
     }
 
     fn render(data_version: DataVersion, values: &[Arc<Self>], (): &()) -> Vec<u8> {
-        let users: Vec<&Self> = values.iter().map(Arc::as_ref).collect();
+        let (deleted_users, users): (Vec<&Self>, _) = values
+            .iter()
+            .map(Arc::as_ref)
+            .partition(|user| user.revision().is_deleted());
         serde_json::to_vec(&File {
             data_version,
             users,
+            deleted_users,
         })
         .expect("users have no maps")
     }
@@ -60,6 +68,35 @@ impl ConfigTable<StoredUser> {
     pub(crate) fn whole(&self) -> Vec<u8> {
         let (version, users) = self.snapshot();
         StoredUser::render(version, &users, &())
+    }
+
+    /// The records in another broker's [`Self::whole`].
+    pub(crate) fn records_in(whole: &[u8]) -> Result<Vec<StoredUser>, JsonError> {
+        Ok(StoredUser::parse(whole)?.values)
+    }
+
+    /// Puts users and records of deletions, and forgets expired ones; waits for the disk.
+    pub(crate) fn store(&self, put: Vec<StoredUser>, now: Timestamp) -> Result<(), PersistError> {
+        let mut journal = self.journal();
+        let is_replaced = |name: &str| put.iter().any(|user| user.username == name);
+        let all = self.snapshot().1;
+        let expired = all
+            .iter()
+            .map(Arc::as_ref)
+            .filter(|user| user.revision().is_expired(now) && !is_replaced(&user.username));
+        // An older release applies the removals last, so it ends up without the record.
+        let deleted = put.iter().filter(|user| user.revision().is_deleted());
+        let remove = deleted
+            .chain(expired)
+            .map(|user| user.username.clone())
+            .collect();
+        let entry = Entry {
+            version: self.next_version(now),
+            put,
+            remove,
+            extra: None,
+        };
+        self.commit(&mut journal, entry)
     }
 
     /// Applies a record of the log, which holds one change or a snapshot.
@@ -82,7 +119,10 @@ impl ConfigTable<StoredUser> {
     /// Checks the limits. Unlike a topic, an existing user can grow a lot.
     pub(crate) fn check_fits(&self, user: &StoredUser) -> Result<(), String> {
         let old = self.get(&user.username);
-        if old.is_none() && self.len() >= USERS_MAX {
+        let is_user = |record: &StoredUser| !record.revision().is_deleted();
+        let users = || self.read().map.values().filter(|one| is_user(one)).count();
+        let is_new = is_user(user) && !old.as_deref().is_some_and(is_user);
+        if is_new && self.len() >= USERS_MAX && users() >= USERS_MAX {
             return Err(format!(
                 "a broker group holds at most {USERS_MAX} users; delete unused ones"
             ));
@@ -95,5 +135,35 @@ impl ConfigTable<StoredUser> {
             ));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_deletion_survives_a_restart_and_is_a_plain_removal_to_an_older_release() {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || ConfigTable::<StoredUser>::open(folder.path()).unwrap();
+        let now = Timestamp::from_millis(1_000);
+        let record = StoredUser::deleted("app", None, now);
+        open().store(vec![record.clone()], now).unwrap();
+        let read = |name| {
+            serde_json::from_slice::<Value>(&std::fs::read(folder.path().join(name)).unwrap())
+                .unwrap()
+        };
+        assert_eq!(read("users.json.journal")["remove"], json!(["app"]));
+        open().compact().unwrap();
+        assert_eq!(read("users.json")["users"], json!([]));
+        assert_eq!(open().get("app").as_deref(), Some(&record));
+
+        let later = now.plus_millis(400 * 24 * 3_600_000);
+        open()
+            .store(vec![StoredUser::deleted("other", None, later)], later)
+            .unwrap();
+        assert!(!open().contains("app"));
     }
 }

@@ -63,7 +63,11 @@ impl Directory {
                 stored: Some(stored),
             },
         };
-        let mut entries: Vec<_> = stored.into_iter().map(open).collect();
+        let mut entries: Vec<_> = stored
+            .into_iter()
+            .filter(|user| !user.revision().is_deleted())
+            .map(open)
+            .collect();
         entries.extend(
             self.users
                 .values()

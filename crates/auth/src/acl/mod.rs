@@ -9,8 +9,9 @@ mod index;
 use std::{collections::BTreeSet, net::IpAddr};
 
 use rmq_protocol::body::PolicyInfo;
+use rmq_types::system::{DLQ_PREFIX, RETRY_PREFIX};
 
-use crate::{Actions, Denial, Resource};
+use crate::{Actions, Denial, Resource, resource::Pattern};
 use entry::{Entry, PolicyType, parse_pattern};
 use index::Index;
 
@@ -40,6 +41,10 @@ pub enum AclError {
         "a user may have at most {ENTRIES_MAX} policy entries; use prefixes such as Topic:eu-*"
     )]
     TooManyEntries,
+    #[error(
+        "a Deny on {0} would have no effect, because a retry topic belongs to its group; deny Group:NAME instead"
+    )]
+    RetryTopic(String),
 }
 
 /// Validated and indexed policies. The default allows nothing.
@@ -125,23 +130,91 @@ impl Acl {
         )
     }
 
+    /// Refuses a denial that would never apply. One that `old` has stays valid, so that applying it again works.
+    pub fn check_effective(&self, old: &Self) -> Result<(), AclError> {
+        let is_useless = |entry: &&Entry| {
+            !entry.allows
+                && entry
+                    .pattern
+                    .topic_stem()
+                    .is_some_and(|stem| stem.starts_with(RETRY_PREFIX))
+                && old.entries.binary_search(entry).is_err()
+        };
+        let useless = self.entries.iter().find(is_useless);
+        useless.map_or(Ok(()), |entry| {
+            Err(AclError::RetryTopic(entry.pattern.to_string()))
+        })
+    }
+
+    /// Whether some entry allows sending to a topic.
+    pub fn allows_publishing(&self, source: IpAddr) -> bool {
+        self.entries.iter().any(|entry| {
+            let covers_topics =
+                entry.pattern == Pattern::Everything || entry.pattern.topic_stem().is_some();
+            entry.allows && covers_topics && entry.applies(Actions::PUB, source)
+        })
+    }
+
     /// Whether one of `actions` is allowed.
     ///
     /// As in Java, the first entry that names any of them decides, so a broad `Get` does not undo a specific Deny of
     /// `Sub`. `Pub` is decided separately, so that denying one direction does not hide a topic's route from the other.
     pub fn allows(&self, resource: Resource<'_>, actions: Actions, source: IpAddr) -> bool {
         let decide = |actions: Actions| {
-            let covering = self
-                .indexes
-                .iter()
-                .flat_map(|index| index.covering(resource));
-            let first = covering
-                .map(|at| &self.entries[at])
-                .find(|entry| entry.applies(actions, source));
+            let (resource, actions) = self.guard_of(resource, actions, source);
+            let first = self.applying(resource, actions, source).next();
             first.is_some_and(|entry| entry.allows)
         };
         (actions.overlaps(Actions::PUB) && decide(Actions::PUB))
             || decide(actions.without(Actions::PUB))
+    }
+
+    fn applying(
+        &self,
+        resource: Resource<'_>,
+        actions: Actions,
+        source: IpAddr,
+    ) -> impl Iterator<Item = &Entry> {
+        // `Topic:*` says nothing about dead letters, which are copies of other topics' messages.
+        let counts = move |entry: &Entry| {
+            !matches!(resource, Resource::DeadLetters(_))
+                || entry
+                    .pattern
+                    .topic_stem()
+                    .is_some_and(|stem| stem.starts_with('%'))
+        };
+        let covering = self
+            .indexes
+            .iter()
+            .flat_map(move |index| index.covering(resource));
+        covering
+            .map(|at| &self.entries[at])
+            .filter(move |entry| entry.applies(actions, source) && counts(entry))
+    }
+
+    /// A dead-letter topic that no entry names falls to its group, whose consumers also send to it.
+    fn guard_of<'r>(
+        &self,
+        resource: Resource<'r>,
+        actions: Actions,
+        source: IpAddr,
+    ) -> (Resource<'r>, Actions) {
+        match resource {
+            Resource::DeadLetters(topic)
+                if self.applying(resource, actions, source).next().is_none() =>
+            {
+                let group = Resource::Group(topic.strip_prefix(DLQ_PREFIX).unwrap_or(topic));
+                (
+                    group,
+                    if actions == Actions::PUB {
+                        Actions::SUB
+                    } else {
+                        actions
+                    },
+                )
+            }
+            _ => (resource, actions),
+        }
     }
 
     /// As [`Self::allows`], with the reason.
@@ -154,6 +227,7 @@ impl Acl {
         if self.allows(resource, actions, source) {
             return Ok(());
         }
+        let (resource, actions) = self.guard_of(resource, actions, source);
         Err(Denial::Forbidden {
             resource: resource.to_string(),
             actions,

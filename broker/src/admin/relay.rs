@@ -6,10 +6,13 @@
 
 use std::{sync::Arc, time::Duration};
 
+use rmq_auth::Actions;
 use rmq_net::CallError;
 use rmq_protocol::{
     body::ConsumerStatusBody,
-    header::{ConsumeDirectly, GetConsumerRunningInfo, GetConsumerStatus},
+    header::{
+        ACTING_USER, ConsumeDirectly, GetConsumerRunningInfo, GetConsumerStatus, RELAYED_FOR,
+    },
     message::OffsetId,
     remoting::{Command, request_code, response_code},
 };
@@ -33,7 +36,8 @@ pub(crate) fn running_info(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: GetConsumerRunningInfo<'_> = call.decode()?;
     namespace::group(shared, call, &mut header.consumer_group);
     let request = passed_on(call);
-    ask(shared, &header.consumer_group, &header.client_id, request)
+    let member = member_of(shared, &header.consumer_group, &header.client_id)?;
+    ask(shared, &header.consumer_group, &member, request)
 }
 
 /// Code 309.
@@ -49,6 +53,8 @@ pub(crate) fn consume_directly(shared: &Arc<Shared>, call: &Call<'_>) -> Answer 
     let id = header.msg_id.as_deref().ok_or_else(|| missing("msgId"))?;
     let record = record_of(shared, id)?;
     shared.authorize(call, |on| on.record(&record, READ))?;
+    let member = member_of(shared, group, client_id)?;
+    shared.authorize_receiver(call, &member.channel, |on| on.record(&record, Actions::SUB))?;
     let mut request = passed_on(call).with_body(record);
     request
         .ext
@@ -66,7 +72,7 @@ pub(crate) fn consume_directly(shared: &Arc<Shared>, call: &Call<'_>) -> Answer 
             .ext
             .set("groupSysFlag", config.group_sys_flag.to_string());
     }
-    ask(shared, group, client_id, request)
+    ask(shared, group, &member, request)
 }
 
 /// The record that an offset id names.
@@ -91,19 +97,30 @@ fn passed_on(call: &Call<'_>) -> Command {
     request.ext = call.header.ext.clone().into_owned();
     // A signature does not cover the request code, so the consumer could reuse it for other requests.
     request.ext.remove(rmq_auth::SIGNATURE);
-    request.ext.remove(rmq_auth::ACCESS_KEY);
+    for field in [
+        rmq_auth::ACCESS_KEY,
+        "SecurityToken",
+        ACTING_USER,
+        RELAYED_FOR,
+    ] {
+        request.ext.remove(field);
+    }
     request
 }
 
-fn ask(shared: &Shared, group: &str, client_id: &str, request: Command) -> Answer {
+fn member_of(shared: &Shared, group: &str, client_id: &str) -> Result<Member<Channel>, Failure> {
     let member = lock(&shared.consumers).member(group, client_id);
-    let Some(member) = member else {
-        return Err(Failure::new(
+    member.ok_or_else(|| {
+        Failure::new(
             response_code::CONSUMER_NOT_ONLINE,
             format!("The Consumer <{group}> <{client_id}> not online"),
-        ));
-    };
-    let answer = wait(shared, &member, request, ANSWER_TIMEOUT);
+        )
+    })
+}
+
+fn ask(shared: &Shared, group: &str, member: &Member<Channel>, request: Command) -> Answer {
+    let client_id = &member.client_id;
+    let answer = wait(shared, member, request, ANSWER_TIMEOUT);
     answer.map_err(|error| {
         let code = match error {
             CallError::Timeout { .. } => response_code::CONSUME_MSG_TIMEOUT,

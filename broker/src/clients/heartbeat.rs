@@ -67,6 +67,7 @@ pub(crate) fn heartbeat(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     if !call.conn.is_open() {
         return Err(Failure::system("the connection is closed"));
     }
+    shared.access.note_client(call, &data.client_id);
     let now = shared.now();
     // A member that forwards sends `ns` without `nsd`, because it has already resolved the names.
     if shared.settings.get().namespace_mode != NamespaceMode::Ignore {
@@ -200,6 +201,7 @@ fn consumer_beat(
 /// Code 35.
 pub(crate) fn unregister(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let header: UnregisterClient<'_> = call.decode()?;
+    shared.access.note_leaving(call.conn, &header.client_id);
     let connection = call.conn.id().0;
     let spellings = |group: Option<&str>| {
         group.map_or_else(Vec::new, |it| namespace::spellings(shared, call, it))

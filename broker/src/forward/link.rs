@@ -143,6 +143,10 @@ fn heartbeat_of(shared: &Shared, client: &Connection) -> Option<Command> {
     if let Some(namespace) = shared.namespaces.of_client(client.id().0) {
         beat = beat.with_ext("ns", namespace.to_string());
     }
+    // In this broker's name, the client could have any id at the master.
+    if let Some(user) = shared.access.client_user(client) {
+        rmq_auth::act_for(&mut beat.ext, &user, client.peer_addr());
+    }
     Some(Command {
         language,
         version,
@@ -158,7 +162,7 @@ struct Callbacks {
 }
 
 impl Callbacks {
-    /// This broker has registered the client's groups in its own name, so the master may not know the user.
+    /// A master of an older release does not check a user that this broker has only named.
     fn may_pass(&self, request: &Request<'_>) -> bool {
         let topic = request.header.ext.get("topic").unwrap_or_default();
         request.header.code != request_code::CHECK_TRANSACTION_STATE

@@ -130,7 +130,8 @@ fn push_of(
 ) -> Result<Push, Failure> {
     let asker = properties::get_str(text, names::REPLY_TO_CLIENT)
         .ok_or_else(|| Failure::system("reply message has no REPLY_TO_CLIENT property"))?;
-    let producer = lock(&shared.producers).by_client_id(asker);
+    let holds_id = |channel: &Channel| shared.access.may_get_replies(channel, asker);
+    let producer = lock(&shared.producers).by_client_id(asker, holds_id);
     let Some(producer) = producer else {
         return Err(Failure::system(format!(
             "push reply message to {asker} fail, channel is null"

@@ -58,7 +58,14 @@ pub(super) const HEARTBEAT: Rule = Rule::Use(|on| {
             let groups = namespace::memberships(on.shared, on.call, consumer);
             groups.iter().try_for_each(|(group, subscriptions)| {
                 let topics = subscriptions.iter().map(|one| one.topic.as_str());
-                subscribe(on, group, topics, Actions::SUB)
+                // Tools browse with Get, and some of them send heartbeats.
+                let actions = if *group == TOOLS_GROUP {
+                    READ
+                } else {
+                    Actions::SUB
+                };
+                subscribe(on, group, topics, actions)?;
+                on.member_id(group, &body.client_id)
             })
         })
     })
@@ -72,7 +79,8 @@ pub(super) const LOCK: Rule = Rule::Use(|on| {
         let topics = body.mq_set.iter().map(|queue| queue.topic.as_str());
         let group = namespace::group_of(on.shared, on.call, &body.consumer_group, topics.clone());
         let topics: Vec<_> = topics.map(|topic| on.topic_name(topic)).collect();
-        subscribe(on, &group, topics.iter().map(|it| &**it), Actions::SUB)
+        subscribe(on, &group, topics.iter().map(|it| &**it), Actions::SUB)?;
+        on.member_id(&group, &body.client_id)
     })
 });
 pub(super) const ASSIGNMENT: Rule = Rule::Use(|on| {
@@ -211,12 +219,15 @@ fn subscribe<'t>(
     topics: impl IntoIterator<Item = &'t str>,
     actions: Actions,
 ) -> Verdict {
-    if group == TOOLS_GROUP {
-        return Ok(());
+    let is_tool = group == TOOLS_GROUP;
+    if !is_tool {
+        on.group(group, actions)?;
     }
-    on.group(group, actions)?;
+    // A push consumer subscribes to its group's retry topic by itself.
+    let is_own = |topic: &str| is_tool && topic.strip_prefix(system::RETRY_PREFIX) == Some(group);
     topics
         .into_iter()
+        .filter(|topic| !is_own(topic))
         .try_for_each(|topic| on.topic(topic, actions))
 }
 

@@ -1,6 +1,6 @@
 //! Who calls, from the headers of a call.
 //!
-//! **Invariant:** a call without the client's id is refused. Only `caller` is verified.
+//! **Invariant:** a call without a client id, or with another user's, is refused. Only `caller` is verified.
 
 use std::time::Duration;
 
@@ -59,6 +59,7 @@ impl Context {
                 "the header x-mq-client-id is missing or too long",
             ));
         }
+        gateway.sessions.check_owner(&client, caller.name())?;
         Ok(Self {
             client,
             namespace,

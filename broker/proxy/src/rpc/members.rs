@@ -23,6 +23,7 @@ use crate::proto::v2::{
 use crate::rpc::Gateway;
 use crate::rules::incoming::{self, Popped};
 use crate::rules::namespace::{self, Named as _};
+use crate::rules::permission::Permission;
 use crate::rules::transactions::Half;
 use crate::rules::validate::full_name;
 use crate::rules::{member, refusal};
@@ -191,8 +192,32 @@ impl Gateway {
         Command::success(0).with_body(member::running(&known.settings, known.since, stacks))
     }
 
+    /// Whether a client may see the message in a broker's question. A broker that only audits does not check that.
+    async fn may_see(
+        &self,
+        client: &str,
+        question: &Command,
+        needed: fn(String) -> Permission,
+    ) -> bool {
+        let (Some(known), Ok((record, _))) =
+            (self.sessions.get(client), Record::decode(&question.body))
+        else {
+            // Nothing will be passed on.
+            return true;
+        };
+        let needed = needed(record.topic.to_owned());
+        self.access
+            .admit(known.claim.as_ref(), &needed)
+            .await
+            .is_ok()
+    }
+
     /// Has a client consume one message now (code 309).
     async fn verify(&self, client: &str, question: &Command) -> Command {
+        if !self.may_see(client, question, Permission::Subscribe).await {
+            let text = "that client may not receive the message";
+            return Command::response(0, response_code::NO_PERMISSION).with_remark(text);
+        }
         let Some(message) = self.message_of(client, question) else {
             let text = "cannot decode the message";
             return Command::response(0, response_code::SYSTEM_ERROR).with_remark(text);
@@ -317,7 +342,12 @@ impl Peer for Asked {
                     Some(gateway.verify(&client, &question).await)
                 }
                 request_code::CHECK_TRANSACTION_STATE => {
-                    gateway.check_transaction(&client, &question);
+                    if gateway
+                        .may_see(&client, &question, Permission::Publish)
+                        .await
+                    {
+                        gateway.check_transaction(&client, &question);
+                    }
                     None
                 }
                 // Members share by popping: nobody needs to know who else is there.

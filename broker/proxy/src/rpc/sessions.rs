@@ -66,13 +66,17 @@ struct Session {
     /// Last heartbeat to brokers.
     beaten: Moment,
     channels: Vec<Channel>,
+    /// The user who holds the client id until the session ends, also between two streams.
+    owner: Option<String>,
 }
 
 impl Session {
     /// Clients choose their ids. Under another user's id, a stream would receive that user's transaction checks.
     fn check_owner(&self, user: Option<&str>) -> Result<(), Refusal> {
-        let mut owners = self.channels.iter().filter_map(|it| it.user.as_deref());
-        if user.is_some_and(|user| owners.any(|owner| owner != user)) {
+        if user
+            .zip(self.owner.as_deref())
+            .is_some_and(|(user, owner)| user != owner)
+        {
             return Err(Refusal::new(
                 Code::Unauthorized,
                 "another user is connected with this client id",
@@ -139,8 +143,10 @@ impl Sessions {
             seen: now,
             beaten: now,
             channels: Vec::new(),
+            owner: None,
         });
         session.check_owner(channel.user.as_deref())?;
+        session.owner.clone_from(&channel.user);
         if session.client.settings != settings {
             session.client.changed = wall;
         }
@@ -155,8 +161,11 @@ impl Sessions {
         Ok(())
     }
 
-    /// Refuses a client id under which another user has a stream.
+    /// Refuses a client id that another user holds.
     pub(crate) fn check_owner(&self, client: &str, user: Option<&str>) -> Result<(), Refusal> {
+        if user.is_none() {
+            return Ok(());
+        }
         self.lock()
             .get(client)
             .map_or(Ok(()), |session| session.check_owner(user))
@@ -326,6 +335,23 @@ mod tests {
         tell(&sessions, "a", 2).unwrap();
         sessions.stream_ended("a", 1, T0);
         assert!(sessions.gone(T0.plus_millis(SILENCE + 1)).is_empty());
+    }
+
+    #[test]
+    fn a_client_id_stays_with_its_user_between_two_streams() {
+        let sessions = Sessions::new(8);
+        let tell_as = |user: &str, id| {
+            let channel = Channel {
+                user: Some(user.to_owned()),
+                ..channel(id).0
+            };
+            sessions.told("a", (Settings::default(), Language::Java), &channel, BEGIN)
+        };
+        tell_as("alice", 1).unwrap();
+        sessions.stream_ended("a", 1, T0);
+        assert_eq!(tell_as("bob", 2).unwrap_err().code, Code::Unauthorized);
+        sessions.gone(T0.plus_millis(SILENCE + 1));
+        tell_as("bob", 3).unwrap();
     }
 
     #[test]

@@ -259,9 +259,6 @@ pub(super) async fn terminate(
     if request.group.is_some() {
         validate::group(request.group.as_ref())?;
     }
-    gateway
-        .sessions
-        .check_owner(&context.client, context.caller.name())?;
     if !gateway.sessions.leave(&context.client) {
         return Err(unrecognized("the client has not sent its settings"));
     }

@@ -39,6 +39,12 @@ pub(crate) trait Protected: Sync {
     fn permissions(&self) -> Vec<Permission>;
 }
 
+impl Protected for Permission {
+    fn permissions(&self) -> Vec<Permission> {
+        vec![self.clone()]
+    }
+}
+
 type Named<'a> = Option<&'a v2::Resource>;
 
 fn publishing<'a>(topics: impl IntoIterator<Item = Named<'a>>) -> Vec<Permission> {

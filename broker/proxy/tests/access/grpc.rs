@@ -3,11 +3,14 @@
 use prost::Message as _;
 use rmq_auth::Credentials;
 use rmq_protocol::pop::ReceiptHandle;
+use rmq_protocol::remoting::request_code as code;
 use rmq_proxy::proto::v2::{self, Code};
 
 use crate::calls::Caller;
 use crate::common::{consumer, message, named};
-use crate::rig::{AUDITED, ENFORCED, Rig, SECURED, Setup, Trust, eventually};
+use crate::rig::{
+    AUDITED, ENFORCED, PASSWORD, Rig, SECURED, Setup, Trust, WITHIN, eventually, send,
+};
 
 const LOCATING: &[&str] = &["QueryRoute"];
 const PUBLISHING: &[&str] = &["SendMessage", "EndTransaction", "RecallMessage"];
@@ -138,7 +141,8 @@ async fn the_signature_form_of_every_official_client_is_accepted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_batch_namespace_prefix_or_forged_handle_reaches_another_topic() {
-    let rig = Rig::start(SECURED).await;
+    let proxy = "authenticationEnabled=true\nauthorizationEnabled=true\nnamespaceMode=PREFIX\n";
+    let rig = Rig::start(Setup { proxy, ..SECURED }).await;
     let (alice, root) = (rig.user("alice").await, rig.user("root").await);
     let mut elsewhere = message("t", "2");
     elsewhere.topic.as_mut().unwrap().resource_namespace = "other".to_owned();
@@ -221,7 +225,58 @@ async fn a_user_cannot_join_or_end_the_session_of_another() {
     bob.id.clone_from(&alice.id);
     assert!(bob.stream(consumer()).await.is_err());
     assert_eq!(bob.terminate(None).await, Code::Unauthorized);
+    for method in ["Heartbeat", "ReceiveMessage", "AckMessage"] {
+        assert_eq!(
+            Box::pin(bob.invoke(method)).await,
+            Code::Unauthorized,
+            "{method}"
+        );
+    }
     assert_eq!(alice.terminate(None).await, Code::Ok);
+    rig.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_producer_gets_only_the_transaction_checks_of_topics_that_it_may_send_to() {
+    // A broker that only audits leaves the check to the proxy.
+    for mode in [ENFORCED, AUDITED] {
+        Box::pin(gets_only_own_checks(
+            format!("{mode}transactionTimeOut=0\n").leak(),
+        ))
+        .await;
+    }
+}
+
+async fn gets_only_own_checks(broker: &'static str) {
+    let rig = Rig::start(Setup { broker, ..SECURED }).await;
+    // The topic `t` is also the name of the producer group that sends the half messages.
+    let begin = async |topic: &str, id: u8| {
+        let properties = format!("TRAN_MSG\u{1}true\u{2}PGROUP\u{1}t\u{2}UNIQ_KEY\u{1}{id}\u{2}");
+        rig.brokers[0].done(send(topic, &properties)).await;
+    };
+    let mut producer = consumer();
+    producer.client_type = Some(v2::ClientType::Producer.into());
+    producer.pub_sub = Some(v2::settings::PubSub::Publishing(v2::Publishing {
+        topics: named("t").into_iter().collect(),
+        ..v2::Publishing::default()
+    }));
+    let mut stream = rig.user("alice").await.stream(producer).await.unwrap();
+    // The first check shows that the producer is registered, and the last that the secret one has come up.
+    for id in 1..=3 {
+        if id == 2 {
+            begin("secret", 0).await;
+        }
+        begin("t", id).await;
+        let next = tokio::time::timeout(WITHIN, stream.message())
+            .await
+            .unwrap();
+        let Some(v2::telemetry_command::Command::RecoverOrphanedTransactionCommand(check)) =
+            next.unwrap().unwrap().command
+        else {
+            panic!("the command is not a transaction check");
+        };
+        assert_eq!(check.message.unwrap().topic.unwrap().name, "t");
+    }
     rig.stop().await;
 }
 
@@ -259,12 +314,17 @@ async fn the_stricter_of_proxy_and_broker_decides() {
 async fn a_group_that_lacks_a_user_or_is_down_affects_only_itself() {
     let mut rig = Rig::start(Setup {
         groups: &["a", "b"],
+        shares_key: false,
         ..SECURED
     })
     .await;
-    rig.brokers[1].delete("alice").await;
-    let alice = rig.user("alice").await;
-    let mut codes = [alice.send("t").await, alice.send("t").await];
+    let account = serde_json::json!({"password": PASSWORD});
+    rig.brokers[0]
+        .change_user(code::AUTH_CREATE_USER, "carol", account)
+        .await;
+    rig.brokers[0].grant("carol", &["Topic:t Pub"]).await;
+    let carol = rig.user("carol").await;
+    let mut codes = [carol.send("t").await, carol.send("t").await];
     codes.sort_unstable();
     assert_eq!(codes, [Code::Ok, Code::Forbidden]);
     rig.brokers.remove(0).stop().await;

@@ -1,4 +1,4 @@
-//! Which users have signed requests on which connection, so that a revocation can end their long polls.
+//! Which users are on which connection, so that a revocation can end their long polls and nothing reaches the wrong one.
 //!
 //! **Invariant:** nothing here admits a request.
 
@@ -11,7 +11,7 @@ use std::{
 };
 
 use parking_lot::RwLock;
-use rmq_auth::{Actions, Credentials, Resource};
+use rmq_auth::Credentials;
 use rmq_net::{Connection, ConnectionId};
 use rustc_hash::FxHashMap;
 
@@ -29,6 +29,19 @@ struct Signers {
     source: IpAddr,
     /// The latest credentials of each user. There is usually one.
     credentials: Vec<Credentials>,
+    /// The user and the client id of the last heartbeat. A proxy names its client's user without credentials.
+    client: Option<(String, String)>,
+}
+
+impl Signers {
+    fn new(connection: &Arc<Connection>, source: IpAddr) -> Self {
+        Self {
+            connection: Arc::downgrade(connection),
+            source,
+            credentials: Vec::new(),
+            client: None,
+        }
+    }
 }
 
 impl Logins {
@@ -53,15 +66,49 @@ impl Logins {
             return;
         }
         let mut all = self.by_connection.write();
-        let signers = all.entry(connection.id()).or_insert_with(|| Signers {
-            connection: Arc::downgrade(connection),
-            source,
-            credentials: Vec::new(),
-        });
+        let signers = all
+            .entry(connection.id())
+            .or_insert_with(|| Signers::new(connection, source));
         signers
             .credentials
             .retain(|one| one.access_key() != credentials.access_key());
         signers.credentials.push(credentials.clone());
+    }
+
+    /// Returns the client id that the connection named before.
+    pub(super) fn note_client(
+        &self,
+        connection: &Arc<Connection>,
+        source: IpAddr,
+        user: &str,
+        client_id: &str,
+    ) -> Option<String> {
+        let mut all = self.by_connection.write();
+        let signers = all
+            .entry(connection.id())
+            .or_insert_with(|| Signers::new(connection, source));
+        signers.source = source;
+        let earlier = signers
+            .client
+            .replace((user.to_owned(), client_id.to_owned()));
+        earlier.map(|(_, id)| id)
+    }
+
+    pub(super) fn client_user(&self, connection: &Connection) -> Option<String> {
+        let all = self.by_connection.read();
+        Some(all.get(&connection.id())?.client.as_ref()?.0.clone())
+    }
+
+    /// The names and the address of a connection's users; `None` if only a server has used it.
+    pub(super) fn users_of(&self, connection: &Connection) -> Option<(Vec<String>, IpAddr)> {
+        let all = self.by_connection.read();
+        let signers = all.get(&connection.id())?;
+        let signed = signers
+            .credentials
+            .iter()
+            .map(|one| one.access_key().to_owned());
+        let named = signers.client.iter().map(|(user, _)| user.clone());
+        Some((signed.chain(named).collect(), signers.source))
     }
 }
 
@@ -88,6 +135,7 @@ impl Access {
             stays
         });
         drop(all);
+        self.client_ids.expire(now);
         for connection in revoked {
             self.logins.revoked.fetch_add(1, Ordering::Relaxed);
             connection.close();
@@ -104,30 +152,5 @@ impl Access {
     /// How many connections revocations have closed.
     pub(crate) fn revoked_connections(&self) -> u64 {
         self.logins.revoked.load(Ordering::Relaxed)
-    }
-
-    /// Whether a producer may be asked about a transaction in `topic`. Any user can join any producer group, and the
-    /// question contains the message.
-    pub(crate) fn may_be_asked(&self, producer: &Connection, topic: &str) -> bool {
-        if !self.authorizes {
-            return true;
-        }
-        let directory = self.directory();
-        self.logins
-            .by_connection
-            .read()
-            .get(&producer.id())
-            .is_none_or(|signers| {
-                let mut users = signers
-                    .credentials
-                    .iter()
-                    .filter_map(|one| directory.get(one.access_key()));
-                users.any(|user| {
-                    user.is_super()
-                        || user
-                            .acl()
-                            .allows(Resource::Topic(topic), Actions::PUB, signers.source)
-                })
-            })
     }
 }

@@ -3,6 +3,7 @@
 //! **Invariant:** a user is identified per request, never per connection.
 
 mod caller;
+mod clients;
 mod directory;
 mod guard;
 mod logins;
@@ -20,6 +21,8 @@ use crate::{
     error::StartError,
     metadata::ConfigTable,
 };
+use caller::Caller;
+use clients::ClientIds;
 use logins::Logins;
 
 pub(crate) use directory::Directory;
@@ -43,6 +46,7 @@ pub(crate) struct Access {
     /// Held while the next directory is built, so that an older one cannot replace it.
     rebuilding: Mutex<()>,
     logins: Logins,
+    client_ids: ClientIds,
     pub(crate) audit: AuditLog,
 }
 
@@ -71,6 +75,7 @@ impl Access {
             directory: RwLock::new(Arc::new(Directory::new(keys, configured))),
             rebuilding: Mutex::default(),
             logins: Logins::default(),
+            client_ids: ClientIds::default(),
             audit: AuditLog::default(),
         };
         access.refresh();

@@ -151,11 +151,17 @@ impl<C: Clone> Producers<C> {
             .map(|members| members.values().cloned().collect())
     }
 
-    /// The producer with a client id, in whatever group, on its newest connection: an older one may be dead.
+    /// The producer with a client id, in whatever group, on its newest allowed connection: an older one may be dead.
     #[must_use]
-    pub(crate) fn by_client_id(&self, client_id: &str) -> Option<Producer<C>> {
-        let (connection, group) = self.named.get(client_id)?.last()?;
-        self.member(group, *connection).cloned()
+    pub(crate) fn by_client_id(
+        &self,
+        client_id: &str,
+        is_allowed: impl Fn(&C) -> bool,
+    ) -> Option<Producer<C>> {
+        let places = self.named.get(client_id)?.iter().rev();
+        let mut producers =
+            places.filter_map(|(connection, group)| self.member(group, *connection));
+        producers.find(|one| is_allowed(&one.channel)).cloned()
     }
 
     /// Every group with its members.
@@ -208,7 +214,11 @@ mod tests {
         for (group, connection) in [("g", 2), ("h", 2), ("z", 1)] {
             assert!(table.heartbeat(group, connection, producer(connection as i64)));
         }
-        let found = |table: &Producers<()>| table.by_client_id("c").map(|one| one.seen.millis());
+        let found = |table: &Producers<()>| {
+            table
+                .by_client_id("c", |()| true)
+                .map(|one| one.seen.millis())
+        };
         assert_eq!(found(&table), Some(2));
         table.leave("h", 2);
         assert_eq!(found(&table), Some(2));
@@ -228,7 +238,10 @@ mod tests {
         };
         assert!(table.heartbeat("g", 1, producer(0)));
         assert!(table.heartbeat("g", 1, renamed));
-        assert!(table.by_client_id("c").is_none() && table.by_client_id("d").is_some());
+        assert!(
+            table.by_client_id("c", |()| true).is_none()
+                && table.by_client_id("d", |()| true).is_some()
+        );
         table.leave_all(1);
         assert!(table.named.is_empty());
     }

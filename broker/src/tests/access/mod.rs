@@ -1,5 +1,6 @@
 //! Authentication and authorization, and what their tests share.
 
+mod clients;
 mod matrix;
 mod modes;
 mod names;

@@ -6,7 +6,7 @@
 use super::super::cases::Run;
 use super::super::group::Group;
 use super::super::load::Shared;
-use super::earlier::{self, COMMIT, Profile};
+use super::earlier::{self, FORMAT_2, Profile};
 use super::rig::{LIMIT, manifest};
 use crate::cluster::{Cluster, program};
 use crate::poll::until_done;
@@ -125,14 +125,14 @@ impl Row {
 
 /// Measures and prints the table. Returns whether every ratio is within its limit.
 pub fn compare_cost(options: &CostOptions) -> anyhow::Result<bool> {
-    let binaries = [earlier::binary(Profile::Release)?, program()?];
+    let binaries = [earlier::binary(FORMAT_2, Profile::Release)?, program()?];
     let mut rows = Vec::new();
     let measured = rates(options, &binaries, &mut rows)
         .and_then(|()| failovers(options, &binaries, &mut rows));
     let mut out = std::io::stdout().lock();
     writeln!(
         out,
-        "Medians for a group of three. Baseline: commit {COMMIT}; for the scrub, this build without \
+        "Medians for a group of three. Baseline: commit {FORMAT_2}; for the scrub, this build without \
          it.\n{:<32}{:>10}{:>10}{:>7}  LIMIT",
         "", "BASELINE", "NOW", "RATIO"
     )?;

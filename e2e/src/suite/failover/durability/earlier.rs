@@ -1,13 +1,16 @@
-//! The binary of the earlier commit that clusters are upgraded from and costs are compared with.
+//! The binaries of the earlier commits that clusters are upgraded from and costs are compared with.
 //!
-//! **Invariant:** it is built from this repository's history, in a folder of its own, once.
+//! **Invariant:** each is built from this repository's history, in a folder of its own, once.
 
 use crate::cluster::project_root;
 use anyhow::Context as _;
 use std::path::PathBuf;
 use std::process::Command;
 
-pub(super) const COMMIT: &str = "47a81da";
+/// The commit of format version 1.
+pub(super) const FORMAT_1: &str = "47a81da";
+/// The commit of format version 2, to which a cluster can also roll back.
+pub(super) const FORMAT_2: &str = "e84371d0";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Profile {
@@ -15,12 +18,16 @@ pub(super) enum Profile {
     Release,
 }
 
-/// `E2E_EARLIER_BIN`, or a build of [`COMMIT`].
-pub(super) fn binary(profile: Profile) -> anyhow::Result<PathBuf> {
-    if let Some(path) = std::env::var_os("E2E_EARLIER_BIN").map(PathBuf::from) {
+/// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1) or `E2E_FORMAT_2_BIN` names a ready one.
+pub(super) fn binary(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
+    let variable = match commit {
+        FORMAT_1 => "E2E_EARLIER_BIN",
+        _ => "E2E_FORMAT_2_BIN",
+    };
+    if let Some(path) = std::env::var_os(variable).map(PathBuf::from) {
         anyhow::ensure!(
             path.is_file(),
-            "E2E_EARLIER_BIN is not a file: {}",
+            "{variable} is not a file: {}",
             path.display()
         );
         return Ok(path);
@@ -31,19 +38,19 @@ pub(super) fn binary(profile: Profile) -> anyhow::Result<PathBuf> {
     };
     let target = std::env::var_os("CARGO_TARGET_DIR")
         .map_or_else(|| project_root().join("target"), PathBuf::from);
-    let folder = std::path::absolute(target.join("earlier").join(COMMIT))?;
+    let folder = std::path::absolute(target.join("earlier").join(commit))?;
     let binary = folder.join("target").join(output).join("rocketmq");
     if binary.is_file() {
         return Ok(binary);
     }
-    eprintln!("building commit {COMMIT} in {}", folder.display());
+    eprintln!("building commit {commit} in {}", folder.display());
     let (archive, source) = (folder.join("source.tar"), folder.join("source"));
     std::fs::create_dir_all(&source)?;
     let mut git = Command::new("git");
     git.current_dir(project_root());
-    run(git.args(["archive", COMMIT, "--output"]).arg(&archive)).context(
-        "the commit is not in this clone: run `git fetch --unshallow`, or set E2E_EARLIER_BIN",
-    )?;
+    run(git.args(["archive", commit, "--output"]).arg(&archive)).with_context(|| {
+        format!("the commit is not in this clone: run `git fetch --unshallow`, or set {variable}")
+    })?;
     run(Command::new("tar")
         .current_dir(&source)
         .arg("-xf")

@@ -107,8 +107,16 @@ pub(in crate::suite) fn run_upgrade(
     against: Against,
     only: Option<&str>,
 ) -> anyhow::Result<Vec<Case>> {
-    // Built here, once, and not by each of the tests that run side by side.
-    earlier::binary(earlier::Profile::Debug)?;
+    // Built first, so that no test runs beside a compiler.
+    for (commit, prefix) in [
+        (earlier::FORMAT_1, "format 1"),
+        (earlier::FORMAT_2, "format 2"),
+    ] {
+        let mut names = upgrade::CASES.iter().map(|(name, _)| *name);
+        if names.any(|name| name.starts_with(prefix) && name.contains(only.unwrap_or_default())) {
+            earlier::binary(commit, earlier::Profile::Debug)?;
+        }
+    }
     run_cases(upgrade::CASES, against, only)
 }
 

@@ -6,27 +6,39 @@ use super::super::progress;
 use super::super::wire::TOPIC;
 use super::Play;
 use super::controllers::{fail_over, wipe_all};
-use super::earlier::{self, Profile};
+use super::earlier::{self, FORMAT_1, FORMAT_2, Profile};
 use super::rig::{LIMIT, Rig, Shape};
 use crate::cluster::program;
 use crate::poll::{until, until_done};
 use rmq_types::QueueOffset;
 use rustix::process::Signal;
+use std::path::Path;
 
 pub(super) const CASES: &[(&str, Play)] = &[
     (
-        "an earlier cluster rolls to this code under load, controllers first",
+        "format 1: an earlier cluster rolls to this code under load, controllers first",
         || roll(Shape::THREE, [Role::Controllers, Role::Brokers]),
     ),
     (
-        "an earlier cluster rolls to this code under load, brokers first",
+        "format 1: an earlier cluster rolls to this code under load, brokers first",
         || roll(Shape::THREE, [Role::Brokers, Role::Controllers]),
     ),
     (
-        "an earlier group of two rolls to this code under load",
+        "format 1: an earlier group of two rolls to this code under load",
         || roll(Shape::TWO, [Role::Controllers, Role::Brokers]),
     ),
-    ("the data of a stopped earlier cluster opens", reopen),
+    (
+        "format 1: the data of a stopped earlier cluster opens",
+        || reopen(FORMAT_1),
+    ),
+    (
+        "format 2: an earlier cluster rolls to this code under load, and back",
+        roll_and_return,
+    ),
+    (
+        "format 2: the data of a stopped earlier cluster opens",
+        || reopen(FORMAT_2),
+    ),
 ];
 
 #[derive(Clone, Copy, Debug)]
@@ -36,25 +48,36 @@ enum Role {
 }
 
 fn roll(shape: Shape, order: [Role; 2]) -> anyhow::Result<String> {
-    Rig::start(shape, &earlier::binary(Profile::Debug)?)?.judge(|rig| {
+    Rig::start(shape, &earlier::binary(FORMAT_1, Profile::Debug)?)?.judge(|rig| {
         let committed = prepare(rig)?;
-        rig.launcher.install(&program()?)?;
-        restart(rig, "namesrv-0")?;
-        for role in order {
-            match role {
-                Role::Controllers => {
-                    let mut names = rig.controllers.iter();
-                    names.try_for_each(|name| restart(rig, name))?;
-                }
-                Role::Brokers => roll_brokers(rig)?,
-            }
-        }
+        roll_to(rig, &program()?, order)?;
         check(rig, committed)
     })
 }
 
-fn reopen() -> anyhow::Result<String> {
-    let rig = Rig::start(Shape::THREE, &earlier::binary(Profile::Debug)?)?;
+fn roll_and_return() -> anyhow::Result<String> {
+    let earlier = earlier::binary(FORMAT_2, Profile::Debug)?;
+    Rig::start(Shape::THREE, &earlier)?.judge(|rig| {
+        let committed = prepare(rig)?;
+        let order = [Role::Controllers, Role::Brokers];
+        roll_to(rig, &program()?, order)?;
+        fail_over(rig)?;
+        roll_to(rig, &earlier, order)?;
+        check(rig, committed)
+    })
+}
+
+fn roll_to(rig: &Rig, binary: &Path, order: [Role; 2]) -> anyhow::Result<()> {
+    rig.launcher.install(binary)?;
+    restart(rig, "namesrv-0")?;
+    order.into_iter().try_for_each(|role| match role {
+        Role::Controllers => (rig.controllers.iter()).try_for_each(|name| restart(rig, name)),
+        Role::Brokers => roll_brokers(rig),
+    })
+}
+
+fn reopen(commit: &str) -> anyhow::Result<String> {
+    let rig = Rig::start(Shape::THREE, &earlier::binary(commit, Profile::Debug)?)?;
     let committed = prepare(&rig)?;
     let rig = rig.reopen(&program()?, |_| Ok(()))?;
     rig.judge(|rig| check(rig, committed))

@@ -22,13 +22,26 @@ use crate::{
     checkpoint::Checkpoint,
     core::{CLOSED, CUTTING, Core, NO_SPACE, OVER_LIMIT, UNBOUND},
     error::{AppendPartError, CutError},
+    health::Source,
     integrity,
     lock::lock,
     log::{self, Found, Segment, walk},
     storage::DiskAction,
+    store::MessageStore,
     tails::Tails,
     upkeep::SYNC_FILES_MAX,
 };
+
+/// Room that a cut needs beyond the bytes that it sets apart, which begin and end at page boundaries.
+const SPARE_BYTES: u64 = 128 * 1024;
+
+impl MessageStore {
+    /// Says that no truncation is needed any more, which ends the [fault](Self::io_fault) of one that could
+    /// not begin.
+    pub fn cancel_cut(&self) {
+        self.core().health.clear(Source::Cut);
+    }
+}
 
 /// The last end of a record at or below an offset.
 #[derive(Clone, Copy, Debug)]
@@ -113,7 +126,9 @@ pub(crate) fn cut(core: &Core, to: u64) -> Result<(), CutError> {
             let begun = segment.region.slice(from, (to - boundary.at) as usize);
             torn = begun.map(|begun| begun.to_vec()).unwrap_or_default();
         }
-        take_away(core, &mut rounds.checkpoint, boundary, torn).inspect_err(|error| {
+        let spare = reserve(core, boundary.at);
+        core.health.note(Source::Cut, &spare);
+        take_away(core, &mut rounds.checkpoint, boundary, (torn, spare?)).inspect_err(|error| {
             core.poison(&format!("truncating the commit log failed: {error}"));
         })?;
         core.received.store(to, Ordering::Release);
@@ -146,11 +161,32 @@ impl Drop for Refusing<'_> {
     }
 }
 
+/// A nameless file with room for what the old mapping shows behind `end`. It is made before anything is
+/// changed, so that a full disk only postpones the cut.
+fn reserve(core: &Core, end: u64) -> io::Result<fs::File> {
+    let old = core.chain.find(end);
+    let old = old.ok_or_else(|| io::Error::other(format!("no log file holds offset {end}")))?;
+    let shown = (old.region.bytes().len() as u64).saturating_sub(end - old.base);
+    let path = old.path.with_extension("cut");
+    let mut options = fs::File::options();
+    options.read(true).write(true).create(true).truncate(true);
+    let file = options.open(&path)?;
+    // Removed at once: the mapping keeps it.
+    fs::remove_file(&path)?;
+    core.disk.before(DiskAction::AllocateLog)?;
+    let len = shown + 2 * SPARE_BYTES;
+    file.set_len(len)?;
+    crate::platform::allocate(&file, 0, len as usize, || Ok(()))?;
+    // What is given back is for the small files that a cut replaces.
+    file.set_len(shown + SPARE_BYTES)?;
+    Ok(file)
+}
+
 fn take_away(
     core: &Core,
     checkpoint: &mut Checkpoint,
     boundary: Boundary,
-    torn: Vec<u8>,
+    (torn, spare): (Vec<u8>, fs::File),
 ) -> io::Result<()> {
     let end = boundary.at;
     // Records that stay may have been in memory only.
@@ -168,9 +204,9 @@ fn take_away(
     integrity::truncate(core, end)?;
     cut_queues(core, end)?;
     core.index.cut(end)?;
-    let segment = Arc::new(cut_files(core, end)?);
+    let segment = Arc::new(cut_files(core, end, &spare)?);
     core.chain.replace_last(Arc::clone(&segment));
-    Tails::of(&core.table, core.chain.min()..end).save(&core.options.root)?;
+    Tails::of(&core.table, core.chain.min()..end).save_if_room(&core.options.root)?;
     checkpoint.cut_to = None;
     save(core, checkpoint)?;
     go_on(core, segment, boundary.stored_at, torn)
@@ -209,7 +245,7 @@ fn save(core: &Core, checkpoint: &mut Checkpoint) -> io::Result<()> {
 }
 
 /// Deletes the files behind `end`, zeroes the rest of the one that holds it, and maps that one anew.
-fn cut_files(core: &Core, end: u64) -> io::Result<Segment> {
+fn cut_files(core: &Core, end: u64, spare: &fs::File) -> io::Result<Segment> {
     let gone = core.chain.split_off(end);
     let next = lock(&core.next).take();
     for segment in next.iter().chain(gone.iter().rev()) {
@@ -224,15 +260,7 @@ fn cut_files(core: &Core, end: u64) -> io::Result<Segment> {
         .ok_or_else(|| io::Error::other("the commit log has no files"))?;
     old.retire();
     let kept = end - old.base;
-    // Removed at once: the mapping keeps it.
-    let copy = old.path.with_extension("cut");
-    let file = fs::File::options()
-        .read(true)
-        .write(true)
-        .create_new(true)
-        .open(&copy)?;
-    fs::remove_file(&copy)?;
-    old.region.set_apart(kept as usize, &file)?;
+    old.region.set_apart(kept as usize, spare)?;
     core.disk.before(DiskAction::CutLog)?;
     log::zero_from(&old.path, kept, old.len())?;
     fs::File::open(&old.path)?.sync_all()?;

@@ -4,7 +4,11 @@
 //! **Invariant:** the file being written is never deleted, nor the last file of a queue. A log file is
 //! deleted only when the queue entries of its records are on the disk, unless the disk has no room for them.
 
-use std::{io, sync::atomic::Ordering, time::Duration};
+use std::{
+    io,
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+    time::Duration,
+};
 
 use crate::{
     core::{Core, NO_SPACE},
@@ -13,6 +17,7 @@ use crate::{
     lock::lock,
     queue::unit::UNIT,
     storage::is_full,
+    store::MessageStore,
     upkeep::{self, Rounds},
 };
 
@@ -30,15 +35,73 @@ pub struct Cleaned {
     pub index_files: usize,
 }
 
+/// What a member of a group needs to know and to decide about its oldest files.
+#[derive(Debug, Default)]
+pub(crate) struct Retention {
+    /// Files that have not expired stay.
+    held: AtomicBool,
+    /// The lack of room for them counts as a fault.
+    reported: AtomicBool,
+    /// The end of the last file that this process deleted for its age.
+    expired_below: AtomicU64,
+}
+
+impl Retention {
+    pub(crate) fn fault(&self) -> Option<String> {
+        self.reported.load(Ordering::Acquire).then(|| {
+            "the volume has no room for all unexpired messages (diskSpaceCleanForciblyRatio), so \
+             this master hands over to a member that has"
+                .to_owned()
+        })
+    }
+
+    pub(crate) fn expired_below(&self) -> u64 {
+        self.expired_below.load(Ordering::Acquire)
+    }
+}
+
+/// The path and the end of the oldest file, unless it is being written.
+fn oldest(core: &Core) -> Option<(std::path::PathBuf, u64)> {
+    let segments = core.chain.segments();
+    let first = segments.first().filter(|_| segments.len() > 1)?;
+    Some((first.path.clone(), first.end()))
+}
+
+fn is_over_forced_limit(core: &Core) -> bool {
+    core.log_disk_used.load(Ordering::Relaxed) > core.tuned.get().disk_force_clean_percent
+}
+
+impl MessageStore {
+    /// Whether the disk is so full that the clean-up would delete a file that has not expired. May wait for
+    /// the disk.
+    pub fn needs_early_deletion(&self) -> bool {
+        let core = self.core();
+        let reserved_for = core.tuned.get().reserved_for;
+        is_over_forced_limit(core)
+            && oldest(core).is_some_and(|(path, _)| !is_expired(core, &path, reserved_for))
+    }
+
+    /// Keeps the clean-up from deleting files that have not expired, however full the disk is.
+    pub fn hold_early_deletion(&self, hold: bool) {
+        let retention = &self.core().chain.retention;
+        retention.held.store(hold, Ordering::Release);
+    }
+
+    /// Makes the lack of room for unexpired files a [fault](Self::io_fault), on which a master hands over.
+    pub fn report_lack_of_room(&self, lacks: bool) {
+        let retention = &self.core().chain.retention;
+        retention.reported.store(lacks, Ordering::Release);
+    }
+}
+
 /// Runs one round; `manual` deletes expired files at any hour.
 pub(crate) fn run(core: &Core, manual: bool) -> Cleaned {
     let mut cleaned = Cleaned::default();
     let used = core.log_disk_used.load(Ordering::Relaxed);
     let options = core.tuned.get();
-    let at_once = used > options.disk_force_clean_percent;
     let hour = hour_of_day(core);
     if !manual
-        && !at_once
+        && !is_over_forced_limit(core)
         && used <= options.disk_max_used_percent
         && !options.delete_when.contains(&hour)
     {
@@ -46,18 +109,18 @@ pub(crate) fn run(core: &Core, manual: bool) -> Cleaned {
     }
     let mut rounds = lock(&core.rounds);
     while cleaned.log_files < FILES_MAX {
-        let oldest = {
-            let segments = core.chain.segments();
-            if segments.len() < 2 {
-                break;
-            }
-            segments
-                .first()
-                .map(|segment| (segment.path.clone(), segment.end()))
+        let Some((path, end)) = oldest(core) else {
+            break;
         };
-        let Some((path, end)) = oldest else { break };
+        if cleaned.log_files > 0 {
+            // No more files go early than it takes to make room.
+            upkeep::check_disk(core);
+        }
+        let (at_once, retention) = (is_over_forced_limit(core), &core.chain.retention);
+        let expired = is_expired(core, &path, options.reserved_for);
         let needed = end > core.keep_from.load(Ordering::Acquire);
-        if !at_once && (needed || !is_expired(core, &path, options.reserved_for)) {
+        let held = !expired && retention.held.load(Ordering::Acquire);
+        if held || (!at_once && (needed || !expired)) {
             break;
         }
         if end > core.pinned_from.load(Ordering::Acquire) {
@@ -84,6 +147,9 @@ pub(crate) fn run(core: &Core, manual: bool) -> Cleaned {
                 "keeping old log files until the consume queues and the checkpoint can be written"
             );
             break;
+        }
+        if expired {
+            retention.expired_below.store(end, Ordering::Release);
         }
         match core.chain.remove_first() {
             Ok(true) => cleaned.log_files += 1,

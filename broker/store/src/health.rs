@@ -17,7 +17,7 @@ use std::{
 use rustix::fs::Access;
 
 use crate::{
-    core::{CLOSED, CUTTING, Core, SHUT_DOWN, UNUSABLE},
+    core::{CLOSED, CUTTING, Core, POISONED, SHUT_DOWN, UNUSABLE},
     lock::lock,
     storage::DiskAction,
 };
@@ -26,6 +26,7 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     Folder,
+    Cut,
     Probe,
     Log,
     Queues,
@@ -38,6 +39,7 @@ pub(crate) enum Source {
 impl Source {
     const fn action(self) -> &'static str {
         match self {
+            Self::Cut => "truncate the log",
             Self::Folder => "use the store folder",
             Self::Probe => "write to the store folder",
             Self::Log => "extend the commit log",
@@ -100,9 +102,12 @@ impl Health {
 
 pub(crate) fn fault(core: &Core) -> Option<String> {
     let refusal = core.refusal_but(SHUT_DOWN | CUTTING | CLOSED | UNUSABLE);
+    // A truncation that cannot begin says more than the full disk that may be its cause.
+    let refusal = refusal.filter(|_| !core.health.has(Source::Cut) || core.refuses(POISONED));
     refusal
         .map(|refusal| refusal.to_string())
         .or_else(|| core.health.first())
+        .or_else(|| core.chain.retention.fault())
 }
 
 /// Checks that the folder is still this store's and writable. With `write`, or while a fault stands, also

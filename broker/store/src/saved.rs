@@ -17,6 +17,7 @@ use rmq_types::{CommitLogOffset, Timestamp};
 use crate::{
     core::Core,
     cut,
+    health::Source,
     integrity::scan::{Scan, Step},
     lock::lock,
     log::{file_name, parse_name},
@@ -89,13 +90,19 @@ impl MessageStore {
     /// confirmed messages are deleted; if that is not enough, records above `confirmed` are left out.
     ///
     /// # Errors
-    /// If the records below `confirmed` do not fit, or the disk fails. The caller must not truncate then.
+    /// If the records below `confirmed` do not fit, or the disk fails. The caller must not truncate
+    /// confirmed records then, and the error stands as a [fault](Self::io_fault).
     pub fn save_tail(
         &self,
         from: CommitLogOffset,
         confirmed: CommitLogOffset,
     ) -> io::Result<Option<SavedTail>> {
-        save(self.core(), from.get(), confirmed.get())
+        let core = self.core();
+        save(core, from.get(), confirmed.get()).inspect_err(|error| {
+            if from < confirmed {
+                core.health.fail(Source::Cut, error);
+            }
+        })
     }
 
     /// The saved tails, oldest first.
@@ -221,10 +228,10 @@ fn save(core: &Core, from: u64, confirmed: u64) -> io::Result<Option<SavedTail>>
         }
         if range.start < confirmed {
             return Err(io::Error::other(format!(
-                "the confirmed messages from offset {start} to {confirmed} do not fit into {}, which \
-                 holds at most {limit} bytes in {TAILS_MAX} tails; resend and delete saved tails with \
-                 `rocketmq admin truncated`, or elect the member that has these messages",
-                dir.display()
+                "{} bytes of confirmed messages must be saved first, but only {room} are allowed. \
+                 Raise savedTailsMaxBytes and restart this broker, or delete saved tails with \
+                 `rocketmq admin truncated`",
+                confirmed.min(end) - start
             )));
         }
         let from = range.start;

@@ -18,6 +18,7 @@ pub(crate) use segment::{Segment, file_name};
 
 use crate::{
     error::{OpenError, ReadAtError},
+    expire::Retention,
     lock::read_lock,
     mmap::RecordSlice,
 };
@@ -28,6 +29,7 @@ pub(crate) struct Chain {
     dir: PathBuf,
     segment_bytes: u64,
     segments: RwLock<Vec<Arc<Segment>>>,
+    pub(crate) retention: Retention,
 }
 
 /// A log file found on the disk.
@@ -105,6 +107,7 @@ impl Chain {
             dir,
             segment_bytes,
             segments: RwLock::new(segments),
+            retention: Retention::default(),
         }
     }
 
@@ -139,6 +142,11 @@ impl Chain {
     /// The file that starts where the last one ends.
     pub(crate) fn push(&self, segment: Arc<Segment>) {
         crate::lock::write_lock(&self.segments).push(segment);
+    }
+
+    /// The file that ends where the first one starts.
+    pub(crate) fn push_front(&self, segment: Arc<Segment>) {
+        crate::lock::write_lock(&self.segments).insert(0, segment);
     }
 
     /// Drops the oldest file from the chain and deletes it; the last file stays.

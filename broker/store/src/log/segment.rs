@@ -100,6 +100,11 @@ impl Segment {
         }
     }
 
+    /// The same handle after its file was renamed.
+    pub(crate) fn moved_to(self, path: PathBuf) -> Self {
+        Self { path, ..self }
+    }
+
     /// The writer of its bytes; `None` if there was one already.
     pub(crate) fn writer(&self) -> Option<Writer> {
         self.region.writer(self.way)

@@ -353,6 +353,27 @@ impl Replica {
         self.link.is_none() && self.phase == Phase::Unlinked && self.following.is_some()
     }
 
+    /// Whether this log has lost its list of epochs, but is known to be of the master's history.
+    fn is_unmarked(&self) -> bool {
+        self.end.get() > 0 && self.epochs.last().is_none() && self.terms.never_forked
+    }
+
+    /// Up to where this log is the master's, as far as their epochs can tell.
+    #[must_use]
+    pub fn common_end(
+        &self,
+        master_epochs: &Epochs,
+        master_end: CommitLogOffset,
+    ) -> Option<CommitLogOffset> {
+        if self.end == CommitLogOffset::default() {
+            Some(self.end)
+        } else if self.is_unmarked() {
+            Some(self.confirmed.min(master_end))
+        } else {
+            self.epochs.common_end(self.end, master_epochs, master_end)
+        }
+    }
+
     /// The master's answer to the handshake.
     pub fn handshake(
         &mut self,
@@ -360,6 +381,18 @@ impl Replica {
         link: LinkId,
         master_epochs: Epochs,
         master_end: CommitLogOffset,
+    ) -> Result<ReplicaAction, FollowError> {
+        self.handshake_after_check(now, link, (master_epochs, master_end), None)
+    }
+
+    /// The same, after the records below [`Replica::common_end`] were compared and differ from `fork` on.
+    /// A broker that ran outside its group wrote those, and acknowledged them by itself.
+    pub fn handshake_after_check(
+        &mut self,
+        now: Moment,
+        link: LinkId,
+        (master_epochs, master_end): (Epochs, CommitLogOffset),
+        fork: Option<CommitLogOffset>,
     ) -> Result<ReplicaAction, FollowError> {
         if self.link != Some(link) || self.phase != Phase::AwaitHandshake {
             return Err(FollowError::OutOfTurn);
@@ -371,26 +404,21 @@ impl Replica {
         if found != Some(wanted) && !unrecorded {
             return Err(FollowError::Epochs { found, wanted });
         }
-        let empty = self.end == CommitLogOffset::default();
-        let unmarked = !empty && self.epochs.last().is_none() && self.terms.never_forked;
-        let common = if empty {
-            self.end
-        } else if unmarked {
-            self.confirmed.min(master_end)
-        } else {
-            self.epochs
-                .common_end(self.end, &master_epochs, master_end)
-                .ok_or(FollowError::NoCommonHistory)?
-        };
+        let unmarked = self.is_unmarked();
+        let common = self.common_end(&master_epochs, master_end);
+        let common = common.ok_or(FollowError::NoCommonHistory)?;
         let to = if self.compared {
             common
         } else {
             common.min(self.surely_common(&master_epochs))
         };
-        if to < self.confirmed && self.terms.keeps_confirmed {
+        let fork = fork.filter(|fork| *fork < to);
+        let to = fork.unwrap_or(to);
+        let loses_confirmed = to < self.confirmed || fork.is_some();
+        if loses_confirmed && self.terms.keeps_confirmed {
             let began = master_epochs.last().map(|last| last.start);
             return Err(FollowError::Ahead {
-                extends: !unmarked && began == Some(to),
+                extends: !unmarked && fork.is_none() && began == Some(to),
             });
         }
         self.compared = true;
@@ -408,7 +436,7 @@ impl Replica {
         Ok(ReplicaAction::Cut {
             to,
             epochs,
-            loses_confirmed: to < self.confirmed,
+            loses_confirmed,
             in_doubt: to < common || unmarked,
         })
     }

@@ -4,13 +4,19 @@
 //! |---|---|
 //! | `scrub` | passes over the log, in the background and on request |
 //! | `repair` | fetching damaged ranges from members that have them |
+//! | `peers` | where the other members' logs begin, and how full their volumes are |
+//! | `refill` | fetching unexpired files that this log lacks at its start |
+//! | `retain` | whether a master hands over before it deletes unexpired files |
 //! | `requests` | what members and administrators ask, also about saved tails |
 //!
 //! **Invariant:** a damaged record is never served. It is skipped only when no repair can come or an
 //! administrator says so, and every skip is logged and counted.
 
+mod peers;
+mod refill;
 mod repair;
 mod requests;
+mod retain;
 mod scrub;
 
 use std::{
@@ -25,9 +31,20 @@ use tokio::sync::Notify;
 
 use crate::shared::Shared;
 
-pub(crate) use repair::run as repair;
 pub(crate) use requests::{delete_tail, fetch_range, list_tails, read_tail, verify};
 pub(crate) use scrub::run as scrub;
+
+/// Keeps the log of a member whole with the help of the others; ends when its task is cancelled.
+pub(crate) async fn repair(integrity: Arc<Integrity>) {
+    let shared = &integrity.shared;
+    if let Some(replication) = &shared.replication {
+        tokio::join!(
+            repair::run(Arc::clone(&integrity)),
+            refill::run(shared, replication),
+            retain::run(shared, replication),
+        );
+    }
+}
 
 /// The state of scrubbing and repair.
 #[derive(Debug)]
@@ -45,6 +62,9 @@ pub(crate) struct Integrity {
 impl Integrity {
     /// With the progress of the scrub in `folder`.
     pub(crate) fn open(shared: Arc<Shared>, folder: &Path) -> Self {
+        // Before any reader is served.
+        let short = refill::missing_file(&shared).is_some();
+        shared.damage.await_refill(short);
         Self {
             shared,
             scrub: scrub::Scrub::open(folder),

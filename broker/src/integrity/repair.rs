@@ -6,6 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use rmq_protocol::{
     header::{FETCH_LOG_RANGE, FetchLogRange},
     remoting::{Command, response_code},
@@ -23,7 +24,7 @@ use crate::{
     sync::lock,
 };
 
-const ASK_MAX: Duration = Duration::from_secs(5);
+pub(super) const ASK_MAX: Duration = Duration::from_secs(5);
 /// Between two rounds while readers may be waiting.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// Between two requests for a range that is lost, and two reminders of one that is waited for.
@@ -31,7 +32,7 @@ const REVISIT_AFTER: Duration = Duration::from_mins(1);
 
 /// What came of asking one member, or all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Attempt {
+pub(super) enum Attempt {
     /// The range, or its beginning, is repaired.
     Repaired,
     NoCopy,
@@ -40,9 +41,6 @@ enum Attempt {
 
 /// Repairs whenever the store knows of damage; ends when its task is cancelled.
 pub(crate) async fn run(integrity: Arc<Integrity>) {
-    if integrity.shared.replication.is_none() {
-        return;
-    }
     let mut revisited = Instant::now();
     let mut reminded: Option<Instant> = None;
     loop {
@@ -154,14 +152,14 @@ async fn repair_range(
     }
 }
 
-/// Repairs as much of `range` as `peer` sends; gives the end of that.
-async fn fetch(
-    shared: &Arc<Shared>,
+/// The records that `peer` has from the start of `range` on.
+pub(super) async fn ask_for(
+    shared: &Shared,
     replication: &Replication,
     peer: &str,
     range: DamagedRange,
     silent: &mut Vec<String>,
-) -> Result<CommitLogOffset, Attempt> {
+) -> Result<Bytes, Attempt> {
     if silent.iter().any(|address| address == peer) {
         return Err(Attempt::Later);
     }
@@ -186,16 +184,26 @@ async fn fetch(
             silent.push(peer.to_owned());
             Attempt::Later
         })?;
-    let length = answer.body.len() as u64;
     match answer.code {
-        response_code::SUCCESS if length > 0 => {}
+        response_code::SUCCESS if !answer.body.is_empty() => Ok(answer.body),
         response_code::QUERY_NOT_FOUND | response_code::REQUEST_CODE_NOT_SUPPORTED => {
-            return Err(Attempt::NoCopy);
+            Err(Attempt::NoCopy)
         }
-        _ => return Err(Attempt::Later),
+        _ => Err(Attempt::Later),
     }
-    let store = shared.store.clone();
-    match spawn_blocking(move || store.repair(range.start, &answer.body)).await {
+}
+
+/// Repairs as much of `range` as `peer` sends; gives the end of that.
+async fn fetch(
+    shared: &Arc<Shared>,
+    replication: &Replication,
+    peer: &str,
+    range: DamagedRange,
+    silent: &mut Vec<String>,
+) -> Result<CommitLogOffset, Attempt> {
+    let bytes = ask_for(shared, replication, peer, range, silent).await?;
+    let (store, length) = (shared.store.clone(), bytes.len() as u64);
+    match spawn_blocking(move || store.repair(range.start, &bytes)).await {
         Ok(Ok(())) => Ok(CommitLogOffset::new(range.start.get() + length)),
         Ok(Err(error)) => {
             tracing::warn!(
@@ -228,7 +236,7 @@ pub(super) fn discard_lost(shared: &Shared) -> Result<u64, RepairError> {
 }
 
 /// Pops and delayed messages that stood in front of damage try again. Pulls are not held there.
-async fn wake_readers(shared: &Arc<Shared>) {
+pub(super) async fn wake_readers(shared: &Arc<Shared>) {
     let shared = Arc::clone(shared);
     let woken = spawn_blocking(move || shared.each_subsystem(|it| it.wake()));
     if let Err(error) = woken.await {

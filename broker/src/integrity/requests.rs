@@ -14,6 +14,7 @@ use rmq_types::CommitLogOffset;
 
 use super::Integrity;
 use crate::{
+    replication::compare,
     shared::{Answer, Call, Failure, Shared, success},
     sync::lock,
 };
@@ -72,6 +73,9 @@ pub(crate) fn fetch_range(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
             "this broker is not a member of the requested group",
         ));
     };
+    if call.header.ext.is_true(compare::DIGEST_FIELD) {
+        return compare::answer(shared, start..end);
+    }
     let no_copy = |why: String| Failure::new(response_code::QUERY_NOT_FOUND, why);
     let log = shared.store.log_bounds();
     if !(log.min..log.end).contains(&start) {

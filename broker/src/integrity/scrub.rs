@@ -22,9 +22,10 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-use super::{Integrity, repair};
+use super::{Integrity, refill, repair};
 use crate::{
     files::{read_json, write_json},
+    replication::compare::{self, Likeness},
     shared::Shared,
     sync::lock,
 };
@@ -236,10 +237,59 @@ async fn requested_pass(integrity: &Arc<Integrity>) -> bool {
             Err(error) => failure = Some(error.to_string()),
         }
     }
+    let missing = refill::held_elsewhere(&integrity.shared).await;
+    let compared = compare_with_master(integrity).await;
     let report = &mut lock(&scrub.requested).report;
+    match compared {
+        Ok(Some((master, differs_at))) => {
+            (report.compared_with, report.differs_at) = (Some(master), differs_at);
+        }
+        Ok(None) => {}
+        Err(reason) => report.not_compared = Some(reason),
+    }
+    report.missing = missing;
     report.discarded = discarded;
     (report.running, report.error) = (false, failure);
     report.error.is_none()
+}
+
+/// On a replica: its master, and an offset at which their confirmed records differ.
+async fn compare_with_master(
+    integrity: &Integrity,
+) -> Result<Option<(String, Option<u64>)>, String> {
+    let shared = &integrity.shared;
+    let Some(replication) = shared.replication.as_ref().filter(|one| !one.is_master()) else {
+        return Ok(None);
+    };
+    let master = replication.elected_address();
+    let master = master.ok_or("the group has no master")?;
+    let theirs = super::peers::ask(shared, &master).await;
+    let theirs = theirs.ok_or_else(|| format!("the master {master} does not respond"))?;
+    let confirmed = replication.state().confirmed();
+    let mut at = theirs.log.start.max(shared.store.min_offset());
+    let end = theirs.log.end.min(confirmed).min(shared.store.max_offset());
+    let failed = |error| format!("cannot ask the master {master}: {error}");
+    while at < end {
+        let rate = integrity.scrub.requested_rate().unwrap_or(1);
+        let bytes = (rate / STEPS_PER_SECOND).clamp(1, compare::RANGE_BYTES_MAX);
+        let (piece, began) = (at..at.advance(bytes).min(end), Instant::now());
+        let likeness = compare::range(shared, &master, piece.clone()).await;
+        match likeness.map_err(failed)? {
+            // Damage is reported by the member that has it.
+            Likeness::Same | Likeness::Unknown => {}
+            Likeness::Unsupported => {
+                return Err(format!("the master {master} is too old to compare logs"));
+            }
+            Likeness::Different => {
+                let first = compare::first_difference(shared, &master, piece).await;
+                let first = first.map_err(failed)?;
+                return Ok(Some((master, Some(first.get()))));
+            }
+        }
+        sleep_until(began + pace(piece.end.get() - at.get(), rate)).await;
+        at = piece.end;
+    }
+    Ok(Some((master, None)))
 }
 
 async fn step(

@@ -12,6 +12,8 @@
 //! | `port`, `transport` | who may connect, and a link's bytes with or without TLS |
 //! | `to_replica`, `to_master` | a link, seen from either end |
 //! | `behind` | a replica whose log ends before its master's begins |
+//! | `compare` | whether two logs hold the same records, whatever their epochs say |
+//! | `setback` | the pause and the log line after a link that failed for a lasting reason |
 //! | `epoch_file` | where each epoch begins, on the disk |
 //! | `requests` | what controllers, replicas and tools ask |
 //! | `status`, `safety` | how it stands, and whether it may be stopped |
@@ -24,6 +26,7 @@
 
 mod behind;
 mod capabilities;
+pub(crate) mod compare;
 mod controllers;
 mod epoch_file;
 mod lock_log;
@@ -34,6 +37,7 @@ mod requests;
 mod role;
 mod run;
 mod safety;
+mod setback;
 mod start;
 mod status;
 mod to_master;
@@ -47,7 +51,8 @@ pub(crate) use lock_log::record_locks;
 pub(crate) use membership::remembered_members;
 pub(crate) use metadata::{FOR_REPLICA_FIELD, mark, store_mark};
 pub(crate) use requests::{
-    QUEUE_ENDS, epoch_cache, exchange_ha, fence, ha_status, queue_ends, report_now, role_changed,
+    LOG_MIN_FIELD, QUEUE_ENDS, epoch_cache, exchange_ha, fence, ha_status, queue_ends, report_now,
+    role_changed,
 };
 pub(crate) use safety::{recovery, restart_safety};
 pub(crate) use start::{Running, listen, open, start};

@@ -22,8 +22,8 @@ pub(super) const CREDENTIALS_FIELD: &str = "rmqCredentials";
 /// In the same answer: the newest epoch in which a Java broker led the master's log.
 pub(super) const JAVA_UNTIL_FIELD: &str = "rmqJavaUntil";
 /// In the same answer: where the master's log begins.
-pub(super) const LOG_MIN_FIELD: &str = "rmqLogMin";
-/// Replica to master, ours: where each queue ended at the offset of the log in [`LOG_MIN_FIELD`].
+pub(crate) const LOG_MIN_FIELD: &str = "rmqLogMin";
+/// Member to member, ours: where each queue ended at the offset of the log in [`LOG_MIN_FIELD`].
 pub(crate) const QUEUE_ENDS: i32 = 10_905;
 
 pub(super) fn member(shared: &Shared) -> Result<&Arc<Replication>, Failure> {
@@ -96,8 +96,11 @@ pub(crate) fn exchange_ha(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
 
 /// Ours: where the queues ended before the log of a replica begins. May wait for the disk.
 pub(crate) fn queue_ends(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    if !member(shared)?.is_master() {
-        return Err(Failure::system("this broker is not master"));
+    let replication = member(shared)?;
+    if !replication.is_master() && !replication.state().followed {
+        return Err(Failure::system(
+            "this broker is not master and has not compared its log with the master's",
+        ));
     }
     let min = call.header.ext.get(LOG_MIN_FIELD);
     let min = min.and_then(|min| min.parse().ok());

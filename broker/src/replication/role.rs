@@ -150,6 +150,7 @@ fn lead(
     me: BrokerId,
 ) -> Result<(), RoleError> {
     let start = shared.store.seal()?;
+    shared.store.cancel_cut();
     let (mut epochs, confirmed, members) = {
         let mut state = replication.state();
         let members: BTreeSet<BrokerId> = state.members.keys().copied().collect();

@@ -14,7 +14,7 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval, sleep, sleep_until},
 };
 
-use super::{membership, port::Port, role, to_master, to_replica};
+use super::{membership, port::Port, role, setback::Setback, to_master, to_replica};
 use crate::shared::{
     Replication, Shared,
     role::{Proposal, Role},
@@ -56,6 +56,7 @@ async fn run(shared: Arc<Shared>, replication: Arc<Replication>, listener: TcpLi
     let mut tick = interval(TICK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut pace = Pace::new(MasterEpoch::default());
+    let setback = Arc::new(Setback::default());
     while !replication.is_over() {
         tokio::select! {
             accepted = port.accept() => match accepted {
@@ -89,9 +90,14 @@ async fn run(shared: Arc<Shared>, replication: Arc<Replication>, listener: TcpLi
         role::follow_view(&shared, &replication);
         lead(&replication);
         replication.lift_fence(&shared);
-        if replication.wants_link() && pace.admits(replication.epoch()) {
+        let epoch = replication.epoch();
+        if replication.wants_link()
+            && setback.is_over(epoch, replication.now())
+            && pace.admits(epoch)
+        {
             let link = replication.new_link();
-            let following = to_master::follow(Arc::clone(&shared), Arc::clone(&replication), link);
+            let member = (Arc::clone(&shared), Arc::clone(&replication));
+            let following = to_master::follow(member, Arc::clone(&setback), link);
             replication.keep_link(link, tasks.spawn(following));
         }
     }

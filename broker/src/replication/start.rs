@@ -60,12 +60,22 @@ pub(crate) fn open(
     folder: &Path,
     (store, report): (&MessageStore, &RecoveryReport),
 ) -> Result<Option<Arc<Replication>>, LoadError> {
+    let options = Options::of(settings);
     if !settings.enable_controller_mode {
+        if options.membership_file.exists() {
+            tracing::warn!(
+                file = %options.membership_file.display(),
+                "this store was a member of a group, but enableControllerMode is false: if it takes \
+                 messages now, it can rejoin the group only as a diverged member. Delete this file \
+                 if it has left the group for good"
+            );
+        }
         return Ok(None);
     }
     store.take_appends(false);
+    // Until it is known that no member with more room should be master instead.
+    store.hold_early_deletion(true);
     store.bound_reads(Some(report.confirmed));
-    let options = Options::of(settings);
     let mut epochs = epoch_file::load(&options.epoch_file)?;
     // A log that lost its end must not be reported under an epoch of which it has nothing.
     let highest = epochs.last().map(|last| last.epoch).unwrap_or_default();

@@ -30,8 +30,9 @@ use tokio::{
 };
 
 use super::{
-    UNACKED_MAX, behind, epoch_file,
+    UNACKED_MAX, behind, compare, epoch_file,
     requests::{CREDENTIALS_FIELD, HELLO_FIELD, JAVA_UNTIL_FIELD, LOG_MIN_FIELD},
+    setback::Setback,
     transport::{Transport, is_tls_failure},
 };
 use crate::{
@@ -54,8 +55,13 @@ enum End {
     Silent,
     #[error("this replica now follows another master")]
     Other,
-    #[error("the local log was discarded")]
+    #[error("the local log, or a damaged part of it, was discarded")]
     GivenUp,
+    #[error(
+        "the master has deleted the part of the log that this replica needs next; `rocketmq admin \
+         status` shows what to do"
+    )]
+    TooFarBehind,
     #[error(transparent)]
     Io(io::Error),
     #[error("TLS failed: {0}")]
@@ -101,11 +107,20 @@ impl Drop for Dialling<'_> {
 }
 
 /// Follows the master until the link ends.
-pub(super) async fn follow(shared: Arc<Shared>, replication: Arc<Replication>, id: LinkId) {
+pub(super) async fn follow(
+    (shared, replication): (Arc<Shared>, Arc<Replication>),
+    setback: Arc<Setback>,
+    id: LinkId,
+) {
     replication.dials.store(true, Ordering::Release);
     let _dialling = Dialling(&replication, id);
     let Err(end) = run(&shared, &replication, id).await;
     note_end(&shared, &replication, &end);
+    let pause_and_log = || {
+        if setback.note(replication.epoch(), replication.now(), end.to_string()) {
+            tracing::error!(reason = %end, "cannot follow the master; retrying every few seconds");
+        }
+    };
     match end {
         End::Closed
         | End::Other
@@ -136,15 +151,13 @@ pub(super) async fn follow(shared: Arc<Shared>, replication: Arc<Replication>, i
                  `rocketmq admin status` shows what to do"
             );
         }
+        End::TooFarBehind => pause_and_log(),
         End::Append(_) | End::Cut(_) | End::Persist(_) => {
-            // What the machine knows of the disk may be wrong now.
-            tracing::error!(
-                reason = %end,
-                "the replication connection to the master failed; reconnecting"
-            );
+            pause_and_log();
             if let End::Persist(error) = &end {
                 shared.write_health.note(error);
             }
+            // What the machine knows of the disk may be wrong now.
             replication.begin_anew();
         }
         End::Protocol(_) | End::Follow(_) | End::Order(_) => {
@@ -221,11 +234,18 @@ async fn run(shared: &Shared, replication: &Replication, id: LinkId) -> Result<N
         shared,
         replication,
         id,
+        master,
         java_until,
         master_min,
         said: None,
     };
-    link.stream(stream).await
+    let Err(end) = link.stream(stream).await;
+    // The master closes the link once it has heard where this log ends.
+    let too_short = (1..master_min.get()).contains(&shared.store.log_bounds().end.get());
+    Err(match end {
+        End::Closed if too_short => End::TooFarBehind,
+        end => end,
+    })
 }
 
 async fn dial(shared: &Shared, address: &str) -> Result<Transport, End> {
@@ -298,6 +318,8 @@ struct Link<'a> {
     shared: &'a Shared,
     replication: &'a Replication,
     id: LinkId,
+    /// The master's address for requests.
+    master: String,
     /// The newest epoch in which a Java broker led the log that comes.
     java_until: MasterEpoch,
     /// Where that log begins.
@@ -317,7 +339,9 @@ impl Link<'_> {
                     if read? == 0 {
                         return Err(End::Closed);
                     }
-                    self.take(&mut inbox)?;
+                    while let Some((epochs, end)) = self.take(&mut inbox)? {
+                        self.meet(epochs, end).await?;
+                    }
                     heard = true;
                 }
                 () = self.replication.flushed.notified() => {
@@ -352,8 +376,8 @@ impl Link<'_> {
         Ok(result?)
     }
 
-    /// Hands in every whole frame.
-    fn take(&mut self, inbox: &mut BytesMut) -> Result<(), End> {
+    /// Hands in every whole frame. Stops after a handshake, and returns the master's epochs and end.
+    fn take(&mut self, inbox: &mut BytesMut) -> Result<Option<(Epochs, CommitLogOffset)>, End> {
         let id = self.id;
         loop {
             let length = match take_from_master(inbox)? {
@@ -376,26 +400,37 @@ impl Link<'_> {
                 ) => {
                     let epochs = epoch_file::from_wire(&epochs)?;
                     let end = CommitLogOffset::new(max_offset.unsigned_abs());
-                    let next = self.compare(epochs, end)?;
-                    let followed = std::mem::replace(&mut self.replication.state().followed, true);
-                    if !followed {
-                        self.shared.each_subsystem(|it| it.follow());
-                    }
-                    self.perform(Some(next), &[])?;
-                    self.note_compared()?;
-                    if behind::give_up_log(self.shared, self.replication, self.master_min)? {
-                        return Err(End::GivenUp);
-                    }
-                    length
+                    inbox.advance(length);
+                    return Ok(Some((epochs, end)));
                 }
             };
             inbox.advance(length);
         }
+        Ok(None)
+    }
+
+    /// Makes this log a beginning of the master's, whose epochs and end are given.
+    async fn meet(&mut self, epochs: Epochs, end: CommitLogOffset) -> Result<(), End> {
+        let store = &self.shared.store;
+        let next = self.compare(epochs, end).await;
+        if !matches!(next, Ok(ReplicaAction::Cut { .. }) | Err(End::Ask(_))) {
+            store.cancel_cut();
+        }
+        let next = next?;
+        let followed = std::mem::replace(&mut self.replication.state().followed, true);
+        if !followed {
+            self.shared.each_subsystem(|it| it.follow());
+        }
+        self.perform(Some(next), &[])?;
+        self.note_compared()?;
+        if behind::give_up_log(self.shared, self.replication, self.master_min)? {
+            return Err(End::GivenUp);
+        }
         Ok(())
     }
 
-    /// Compares this log with the master's, whose epochs and end are given.
-    fn compare(&self, epochs: Epochs, end: CommitLogOffset) -> Result<ReplicaAction, End> {
+    /// Compares this log with the master's: by their epochs, and by the last record that those call common.
+    async fn compare(&self, epochs: Epochs, end: CommitLogOffset) -> Result<ReplicaAction, End> {
         let replication = self.replication;
         let (epoch, mut terms) = {
             let state = replication.state();
@@ -403,10 +438,20 @@ impl Link<'_> {
             (state.known_epoch(), state.membership.terms(last))
         };
         // A Java master's confirm offset is no promise that an election keeps.
-        terms.keeps_confirmed &= !replication.follows_java.load(Ordering::Acquire);
-        let compared = replication.with_replica(|replica, now| {
+        let java = replication.follows_java.load(Ordering::Acquire);
+        terms.keeps_confirmed &= !java;
+        let common = self.machine(|replica, _| {
             replica.set_terms(terms);
-            replica.handshake(now, self.id, epochs, end)
+            Ok(replica.common_end(&epochs, end))
+        })?;
+        let fork = match common.filter(|_| !java) {
+            Some(common) => {
+                compare::fork(self.shared, &self.master, self.master_min..common).await?
+            }
+            None => None,
+        };
+        let compared = replication.with_replica(|replica, now| {
+            replica.handshake_after_check(now, self.id, (epochs, end), fork)
         });
         let compared = compared.ok_or(End::Other)?;
         let mut state = replication.state();
@@ -432,13 +477,14 @@ impl Link<'_> {
 
     /// Copies what a truncation to `to` removes into the side folder. Confirmed bytes are not truncated
     /// unless that succeeds.
-    fn save_tail(&self, to: CommitLogOffset) -> Result<(), End> {
+    fn save_tail(&self, to: CommitLogOffset, loses_confirmed: bool) -> Result<(), End> {
         let store = &self.shared.store;
         let confirmed = {
             let state = self.replication.state();
             // After a crash the stored confirm offset lags, and a forced election may have dropped any of the rest.
             let forced = state.view.as_ref().is_some_and(|view| view.unclean);
-            if forced {
+            // Neither does it cover what a broker acknowledged outside its group.
+            if forced || (loses_confirmed && to >= state.confirmed()) {
                 store.log_bounds().end
             } else {
                 state.confirmed()
@@ -458,6 +504,28 @@ impl Link<'_> {
                 );
             }
         }
+        Ok(())
+    }
+
+    /// Truncates the log where the damage that spans the point of a truncation begins. The master has what
+    /// stood there, and the next link copies it.
+    fn cut_before_damage(&self, mut to: CommitLogOffset, mut epochs: Epochs) -> Result<(), End> {
+        let (store, replication) = (&self.shared.store, self.replication);
+        store.set_lacking().map_err(CutError::Io)?;
+        replication.state().may_lack = true;
+        // Queue entries may name several records inside the damage, each earlier than the last.
+        loop {
+            match store.cut(to) {
+                Err(CutError::Damaged(earlier)) if earlier < to => to = earlier,
+                cut => break cut?,
+            }
+        }
+        tracing::warn!(%to, "truncated a damaged part of the log too; check this broker's volume");
+        epochs.normalise(to);
+        epoch_file::store(&replication.options.epoch_file, &epochs)?;
+        replication.begin_anew();
+        let mut state = replication.state();
+        (state.epochs, state.confirmed) = (epochs, state.confirmed.min(to));
         Ok(())
     }
 
@@ -488,16 +556,23 @@ impl Link<'_> {
                     in_doubt,
                 } => {
                     let end = store.log_bounds().end;
-                    tracing::info!(
-                        %to, %end, loses_confirmed,
-                        "truncating data that the master does not have"
-                    );
-                    self.save_tail(to)?;
+                    self.save_tail(to, loses_confirmed)?;
                     if in_doubt {
                         store.set_lacking().map_err(CutError::Io)?;
                         self.replication.state().may_lack = true;
                     }
-                    store.cut(to)?;
+                    match store.cut(to) {
+                        Err(CutError::Damaged(at)) => {
+                            self.cut_before_damage(at, epochs)?;
+                            return Err(End::GivenUp);
+                        }
+                        cut => cut?,
+                    }
+                    store.cancel_cut();
+                    tracing::info!(
+                        %to, %end, loses_confirmed,
+                        "truncated data that the master does not have"
+                    );
                     epoch_file::store(file, &epochs)?;
                     let next = self.machine(|replica, now| replica.cut_done(now, epochs))?;
                     let confirmed = self.machine(|replica, _| Ok(replica.confirmed()))?;

@@ -8,7 +8,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Mutex,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -24,9 +24,26 @@ use crate::sync::lock;
 pub(crate) struct Damage {
     pub(crate) lost: Mutex<Lost>,
     skipped: AtomicU64,
+    /// The log lacks unexpired files at its start, and another member may supply them.
+    awaits_refill: AtomicBool,
+    /// This master has no room for unexpired files, and gives way to a member that holds them.
+    hands_over: AtomicBool,
 }
 
 impl Damage {
+    /// Says whether readers wait at the start of the log; returns whether they did.
+    pub(crate) fn await_refill(&self, awaits: bool) -> bool {
+        self.awaits_refill.swap(awaits, Ordering::AcqRel)
+    }
+
+    pub(crate) fn hands_over(&self) -> bool {
+        self.hands_over.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_hands_over(&self, hands_over: bool) {
+        self.hands_over.store(hands_over, Ordering::Release);
+    }
+
     /// How often a reader has skipped a damaged record since the start.
     pub(crate) fn skipped(&self) -> u64 {
         self.skipped.load(Ordering::Relaxed)
@@ -152,6 +169,15 @@ impl Shared {
             })
     }
 
+    /// Whether a reader has to wait because message `index` of a queue lies before this master's log, and
+    /// another member may still hold it. A replica sends such a reader to its master.
+    pub(crate) fn waits_for_refill(&self, topic: &str, queue: u32, index: i64) -> bool {
+        (self.damage.awaits_refill.load(Ordering::Acquire) || self.damage.hands_over())
+            && self.holds_at_damage()
+            && self.replication.as_ref().is_some_and(|one| one.is_master())
+            && self.store.min_queue_offset(topic, queue) > Some(index)
+    }
+
     /// The error for a consumer whose read ended in front of damage, if it did. Clients log an error and
     /// pause, whereas "no message" would hide the cause and bring them back at once.
     pub(crate) fn awaited_repair(
@@ -161,6 +187,18 @@ impl Shared {
         outcome: &ReadOutcome,
     ) -> Option<Failure> {
         let index = outcome.next;
+        if outcome.status == ReadStatus::OffsetTooSmall
+            && self.waits_for_refill(topic, queue, index - 1)
+        {
+            return Some(Failure::new(
+                response_code::SERVICE_NOT_AVAILABLE,
+                format!(
+                    "the messages before {index} of queue {queue} of topic {topic} must be copied \
+                     from another member first: start all members of the group, or set \
+                     skipDamagedRecords=true"
+                ),
+            ));
+        }
         let waits =
             outcome.status == ReadStatus::Damaged && self.waits_for_repair(topic, queue, index);
         waits.then(|| {

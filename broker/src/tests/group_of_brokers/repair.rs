@@ -1,5 +1,8 @@
 //! Damaged records in a group: repaired from another member, waited for, or given up.
 
+mod stuck;
+mod whole_log;
+
 use rmq_protocol::{
     header::FETCH_LOG_RANGE,
     remoting::{request_code as code, response_code},

@@ -1,6 +1,7 @@
 //! `admin verify`: brokers check every record of their logs now, or a store folder is checked offline.
 //!
-//! **Invariant:** the exit code is 0 only if every log was read to its end and no damage remains.
+//! **Invariant:** the exit code is 0 only if every log was read to its end, no damage remains, and none is
+//! shorter than another or differs from its master's.
 
 use std::{
     fmt::Write as _,
@@ -85,7 +86,7 @@ struct LogView {
     group: Option<String>,
     /// The broker's address, or the folder.
     location: String,
-    /// `intact`, `repaired`, `discarded`, `damaged` or `failed`.
+    /// `intact`, `repaired`, `discarded`, `short`, `damaged`, `diverged` or `failed`.
     result: &'static str,
     checked_bytes: u64,
     records: u64,
@@ -93,6 +94,16 @@ struct LogView {
     discarded_ranges: u64,
     damaged_ranges: u64,
     damaged: Vec<LogDamage>,
+    /// Unexpired log that another member holds from before this log's start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    missing: Option<LogDamage>,
+    /// The master that a replica's log was compared with, where they differ, or why it was not compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compared_with: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    differs_at: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_compared: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
 }
@@ -112,6 +123,10 @@ impl LogView {
                 discarded_ranges: report.discarded,
                 damaged_ranges: report.damaged_ranges,
                 damaged: report.damaged,
+                missing: report.missing,
+                compared_with: report.compared_with,
+                differs_at: report.differs_at,
+                not_compared: report.not_compared,
                 ..named
             },
             Err(error) => Self {
@@ -125,12 +140,36 @@ impl LogView {
     fn judged(self) -> Self {
         let result = match (&self.error, self.damaged_ranges, self.repaired_ranges) {
             (Some(_), ..) => "failed",
+            _ if self.differs_at.is_some() => "diverged",
+            (None, 0, _) if self.missing.is_some() => "short",
             (None, 0, _) if self.discarded_ranges > 0 => "discarded",
             (None, 0, 0) => "intact",
             (None, 0, _) => "repaired",
             (None, ..) => "damaged",
         };
         Self { result, ..self }
+    }
+
+    /// What the comparison with the other members has found.
+    fn remarks(&self) -> Vec<String> {
+        let missing = self.missing.map(|range| {
+            let remedy = if range.repairable {
+                "the broker is copying them"
+            } else {
+                "free space on its volume, and the broker copies them"
+            };
+            format!(
+                "the log lacks offsets {} to {}, which another member holds; {remedy}",
+                range.start, range.end
+            )
+        });
+        let differs = self.differs_at.map(|offset| {
+            let master = self.compared_with.as_deref().unwrap_or_default();
+            format!("the record at offset {offset} differs from that of the master {master}")
+        });
+        let reason = self.not_compared.as_ref();
+        let skipped = reason.map(|reason| format!("not compared with the master: {reason}"));
+        [missing, differs, skipped].into_iter().flatten().collect()
     }
 }
 
@@ -169,6 +208,9 @@ impl View {
             if let Some(error) = &log.error {
                 let _ = write!(text, "\n{place}: {}", visible(error));
             }
+            for remark in log.remarks() {
+                let _ = write!(text, "\n{place}: {}", visible(&remark));
+            }
             for range in &log.damaged {
                 let _ = write!(
                     text,
@@ -185,7 +227,16 @@ impl View {
 
     fn require_intact(&self) -> anyhow::Result<()> {
         let count = |result| self.logs.iter().filter(|log| log.result == result).count();
+        let (diverged, short) = (count("diverged"), count("short"));
         match (count("damaged"), count("failed"), self.logs.len()) {
+            (.., all) if diverged > 0 => bail!(
+                "{diverged} of {all} logs hold other records than their master's. Decide which log \
+                 counts and make its member master; then back up the others, and replace their \
+                 volumes with empty ones"
+            ),
+            (0, 0, all) if short > 0 => {
+                bail!("{short} of {all} logs lack unexpired messages that another member holds")
+            }
             (0, 0, _) => Ok(()),
             (0, failed, all) => bail!("{failed} of {all} logs could not be verified"),
             (damaged, _, all) => bail!(
@@ -259,4 +310,56 @@ fn offline(folder: &Path, progress: &mut Progress) -> anyhow::Result<LogView> {
         ..LogView::default()
     };
     Ok(view.judged())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn view(log: LogView) -> View {
+        let logs = vec![LogView::default().judged(), log.judged()];
+        View { logs }
+    }
+
+    #[test]
+    fn a_log_that_is_short_or_differs_from_its_masters_is_named_and_fails_the_command() {
+        let missing = LogDamage {
+            start: 0,
+            end: 4096,
+            repairable: false,
+        };
+        let short = LogView {
+            missing: Some(missing),
+            ..LogView::default()
+        };
+        let diverged = LogView {
+            compared_with: Some("m:1".into()),
+            differs_at: Some(77),
+            ..LogView::default()
+        };
+        for (log, result, said) in [
+            (short, "short", "lacks offsets 0 to 4096"),
+            (
+                diverged,
+                "diverged",
+                "77 differs from that of the master m:1",
+            ),
+        ] {
+            let view = view(log);
+            assert_eq!(view.logs[1].result, result);
+            assert!(view.text().contains(said), "{}", view.text());
+            let error = view.require_intact().unwrap_err().to_string();
+            assert!(error.starts_with("1 of 2 logs"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_log_that_could_not_be_compared_says_so() {
+        let view = view(LogView {
+            not_compared: Some("the group has no master".into()),
+            ..LogView::default()
+        });
+        assert!(view.text().contains("not compared with the master"));
+        view.require_intact().unwrap();
+    }
 }

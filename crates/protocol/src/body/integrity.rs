@@ -10,15 +10,27 @@ use super::json_body;
 pub struct Verification {
     /// Bytes that the pass has verified.
     pub checked_bytes: u64,
+    /// The master with whose log the pass compared this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compared_with: Option<String>,
     /// The first of the ranges that are not repaired.
     pub damaged: Vec<LogDamage>,
     /// How many such ranges there are.
     pub damaged_ranges: u64,
+    /// An offset at which that master holds another record than this log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub differs_at: Option<u64>,
     /// Ranges that were given up at the end of the pass.
     pub discarded: u64,
     /// Why the pass ended early.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Unexpired log that another member holds from before this log's start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing: Option<LogDamage>,
+    /// Why the log of a replica was not compared with its master's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_compared: Option<String>,
     /// Identifies the pass; 0 if none was requested since the broker started.
     pub pass: u64,
     /// Records that the pass has verified.

@@ -12,6 +12,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+const SECTOR: usize = 512;
+
 /// A record in a commit log file.
 #[derive(Clone, Debug)]
 pub(super) struct Stored {
@@ -33,6 +35,15 @@ impl Stored {
         self.overwrite(&bytes)
     }
 
+    /// Zeroes a sector's worth of the file from the middle of this record on.
+    pub(super) fn zero_sector(&self) -> anyhow::Result<()> {
+        let half = self.bytes.len() / 2;
+        let left = fs::metadata(&self.file)?.len() - self.at;
+        let mut bytes = self.bytes[..half].to_vec();
+        bytes.resize((half + SECTOR).min(left as usize), 0);
+        self.overwrite(&bytes)
+    }
+
     /// Whether the file holds the bytes that it held when this was read.
     pub(super) fn is_intact(&self) -> bool {
         let mut now = vec![0; self.bytes.len()];
@@ -50,7 +61,7 @@ impl Stored {
 }
 
 /// The files of the commit log, oldest first, each with its first offset.
-fn log_files(data: &Path) -> Vec<(u64, PathBuf)> {
+pub(super) fn log_files(data: &Path) -> Vec<(u64, PathBuf)> {
     let entries = fs::read_dir(data.join("commitlog")).into_iter().flatten();
     let named =
         |entry: fs::DirEntry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path()));
@@ -85,6 +96,19 @@ pub(super) fn records(data: &Path) -> Vec<Stored> {
 pub(super) fn log_end(data: &Path) -> u64 {
     let last = records(data).pop();
     last.map_or(0, |last| last.offset + last.bytes.len() as u64)
+}
+
+/// The offset of the first file of the log.
+pub(super) fn log_start(data: &Path) -> Option<u64> {
+    log_files(data).first().map(|(start, _)| *start)
+}
+
+/// Removes up to so many of the oldest files, but not the one with the newest records.
+pub(super) fn remove_oldest_log_files(data: &Path, count: usize) -> anyhow::Result<()> {
+    let newest = records(data).pop().context("the log is empty")?.file;
+    let files = log_files(data).into_iter().take(count);
+    let mut older = files.filter(|(_, file)| *file < newest);
+    older.try_for_each(|(_, file)| remove(&file))
 }
 
 /// Removes everything in a folder.

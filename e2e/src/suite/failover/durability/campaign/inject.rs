@@ -17,6 +17,9 @@ use std::time::Duration;
 /// Records that a power cut takes at most.
 const UNFLUSHED_MAX: usize = 30;
 
+/// Files of a log that has a full one for certain: the last may have been made ahead.
+const FILES_MIN: usize = 3;
+
 /// A cluster under faults.
 #[derive(Debug)]
 pub(super) struct Injector<'a> {
@@ -58,6 +61,7 @@ impl Injector<'_> {
                     self.wait(500);
                 }
             }
+            Round::LackOfRoom { member } => self.take_room(&names[*member])?,
             Round::Blackout { controllers } => {
                 let down = self.crash(&names, *controllers)?;
                 let longest = names
@@ -85,12 +89,50 @@ impl Injector<'_> {
         if let Some(record) = flipped {
             self.await_repair(&record)?;
         }
+        self.await_refill()?;
         if self.chance.below(4) == 0 {
             let name = &names[self.chance.index(names.len())];
             self.snapshot(name)?;
             rig.settle()?;
         }
         Ok(())
+    }
+
+    /// All members share the host's disk, so the member's limit is lowered instead of its volume filled.
+    fn take_room(&self, name: &str) -> anyhow::Result<()> {
+        let (rig, group) = (self.rig, self.rig.group());
+        let member = group.members().find(|member| member.name == name);
+        let address = &member.context("no such member")?.address;
+        let set_limit = |percent: &str| {
+            let keys = [("diskSpaceCleanForciblyRatio".to_owned(), percent.to_owned())].into();
+            let set = group.admin.set_broker_config(address, &keys);
+            anyhow::Ok(group.runtime.block_on(set)?)
+        };
+        while volume::log_files(&rig.data(name)).len() < FILES_MIN {
+            rig.fill(200)?;
+        }
+        set_limit("1")?;
+        until_done(LIMIT, "an early deletion", || {
+            let start = volume::log_start(&rig.data(name));
+            anyhow::ensure!(start > Some(0), "{name} has all its files");
+            Ok(())
+        })?;
+        anyhow::ensure!(
+            rig.master_first()?[0] != name,
+            "{name} deleted unexpired files as master"
+        );
+        set_limit("85")
+    }
+
+    /// No file expires in a campaign, so every log must begin at 0 again.
+    fn await_refill(&self) -> anyhow::Result<()> {
+        until_done(LIMIT, "the oldest log files", || {
+            for name in &self.rig.brokers {
+                let start = volume::log_start(&self.rig.data(name));
+                anyhow::ensure!(start == Some(0), "the log of {name} begins at {start:?}");
+            }
+            Ok(())
+        })
     }
 
     /// Kills members and controllers together, and returns the names of all that are down.
@@ -110,7 +152,7 @@ impl Injector<'_> {
         Ok(down)
     }
 
-    /// Returns the record that must be repaired, if a bit was flipped.
+    /// Returns the record that must be repaired, if one was damaged.
     fn damage(&mut self, victim: &str, damage: Damage) -> anyhow::Result<Option<Stored>> {
         let rig = self.rig;
         let data = rig.data(victim);
@@ -130,6 +172,17 @@ impl Injector<'_> {
             Damage::Wipe => volume::wipe(&data)?,
             Damage::Delete(part) => volume::remove(&data.join(part))?,
             Damage::DeleteNewestLogFile => volume::remove_newest_log_file(&data)?,
+            Damage::DeleteOldestLogFiles => {
+                volume::remove_oldest_log_files(&data, 1 + self.chance.index(3))?;
+            }
+            Damage::BadSector => {
+                let mut records = volume::records(&data).into_iter();
+                let record = records.rfind(|record| record.offset <= newest);
+                let record = record.with_context(|| format!("{victim} has no records"))?;
+                rig.note(&format!("from the record at {}", record.offset));
+                record.zero_sector()?;
+                return Ok(Some(record));
+            }
             Damage::RollBack => volume::copy(&self.snapshot_of(victim), &data)?,
             Damage::Clone => {
                 let source = self.chance.pick(&others);
@@ -179,7 +232,7 @@ impl Injector<'_> {
     /// The next round may destroy the good copies, so it does not wait for the background scrub.
     fn await_repair(&self, record: &Stored) -> anyhow::Result<()> {
         let group = self.rig.group();
-        until_done(LIMIT, "the repair of a flipped bit", || {
+        until_done(LIMIT, "the repair of a damaged record", || {
             if !record.is_intact() {
                 let output = group.admin_output(&["verify", "--group", group.name.as_str()])?;
                 record.is_intact().then_some(()).with_context(|| {

@@ -24,6 +24,9 @@ pub(super) enum Damage {
     Wipe,
     Delete(&'static str),
     DeleteNewestLogFile,
+    DeleteOldestLogFiles,
+    /// Across the end of what was acknowledged, where a former master must truncate.
+    BadSector,
     RollBack,
     /// Replaced by a copy of another member's folder.
     Clone,
@@ -59,6 +62,10 @@ pub(super) enum Round {
     FreezeLeader {
         millis: u64,
     },
+    /// The member's volume is above its limit until it has deleted unexpired files.
+    LackOfRoom {
+        member: usize,
+    },
     /// The relays close connections so many times.
     CloseLinks {
         times: u64,
@@ -78,6 +85,8 @@ impl Round {
                 let kind = damage.map(|damage| match damage {
                     Damage::Wipe => "volume wiped",
                     Damage::Delete(_) | Damage::DeleteNewestLogFile => "volume partly deleted",
+                    Damage::DeleteOldestLogFiles => "oldest log files lost",
+                    Damage::BadSector => "bad sector",
                     Damage::RollBack => "volume rolled back",
                     Damage::Clone => "volume cloned",
                     Damage::FlipBit => "bit flipped",
@@ -88,6 +97,7 @@ impl Round {
             }
             Self::Blackout { controllers } => (vec![Some("power cut of all")], *controllers),
             Self::FreezeMember { .. } | Self::FreezeLeader { .. } => (vec![Some("pause")], None),
+            Self::LackOfRoom { .. } => (vec![Some("volume short of room")], None),
             Self::CloseLinks { .. } => (vec![Some("clean closes")], None),
         };
         let controllers = controllers.map(|fault| match fault {
@@ -156,6 +166,9 @@ impl Plan {
                 damage: None,
                 controllers: Some(chance.pick(&all)),
             },
+            8 => Round::LackOfRoom {
+                member: chance.index(self.shape.members),
+            },
             _ => {
                 let mut members: Vec<usize> = (0..self.shape.members).collect();
                 chance.shuffle(&mut members);
@@ -167,6 +180,8 @@ impl Plan {
                     Some(part),
                     Some(part),
                     Some(Damage::DeleteNewestLogFile),
+                    Some(Damage::DeleteOldestLogFiles),
+                    Some(Damage::BadSector),
                     Some(Damage::RollBack),
                     Some(Damage::Clone),
                     Some(Damage::FlipBit),
@@ -198,6 +213,6 @@ mod tests {
     fn five_hundred_faults_hold_every_kind() {
         let rounds = (0..20).flat_map(|seed| Plan::new(seed, 25).rounds);
         let kinds: BTreeSet<_> = rounds.flat_map(|round| round.faults()).collect();
-        assert_eq!(kinds.len(), 13, "{kinds:?}");
+        assert_eq!(kinds.len(), 16, "{kinds:?}");
     }
 }

@@ -171,7 +171,8 @@ async fn the_namespace_mode_forces_the_bare_or_the_prefixed_route() {
     for (mode, broker, only_bare) in [("IGNORE", "bare", 0), ("PREFIX", "own", 17)] {
         let rig = Rig::with(&format!("namespaceMode={mode}"));
         rig.done(registration("bare", 0)).await;
-        rig.done(registration_of("own", 0, 1, &["N%T", "N%V"])).await;
+        rig.done(registration_of("own", 0, 1, &["N%T", "N%V"]))
+            .await;
         let route: TopicRouteData = json::from_slice(&rig.done(query("T")).await.body).unwrap();
         assert_eq!(route.broker_datas[0].broker_name, broker, "{mode}");
         assert_eq!(rig.call(query("U")).await.code, only_bare, "{mode}");

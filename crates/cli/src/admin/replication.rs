@@ -9,7 +9,7 @@ use rmq_protocol::body::{LogTrust, PastElection, ReplicaIdentity};
 use serde::Serialize;
 
 use super::{
-    output::{cell, table},
+    output::{cell, table, visible},
     status::BrokerGroupView,
 };
 
@@ -76,6 +76,9 @@ struct ReplicaView {
     /// What it needs next is not in the master's log any more.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     too_far_behind: bool,
+    /// Why it cannot use its volume, in its own words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    storage_fault: Option<String>,
     /// The word of the STATE column.
     state: &'static str,
     log_end: Option<i64>,
@@ -183,6 +186,8 @@ impl ReplicaView {
             in_sync,
             lag_bytes: ends.map(|(master, own)| master.saturating_sub(own).max(0)),
             too_far_behind,
+            storage_fault: runtime(member)
+                .and_then(|own| Some(own.get("storageFault")?.to_owned())),
             state,
             log_end,
             trusted: trust.map(|trust| trust == LogTrust::Trusted),
@@ -255,6 +260,14 @@ fn remarks(broker: &str, replication: &ReplicationView) -> Vec<String> {
              ReplaceReplica operation)",
             replica.id
         ));
+    }
+    for replica in &replication.replicas {
+        if let Some(fault) = &replica.storage_fault {
+            let (id, fault) = (replica.id, visible(fault));
+            lines.push(format!(
+                "{broker}: member {id} has a storage fault: {fault}"
+            ));
+        }
     }
     let routing = &replication.read_routing;
     if !routing.choices.is_empty() {
@@ -392,6 +405,22 @@ mod tests {
             let said = remarks("broker-0", &ReplicationView::of(&group).unwrap()).concat();
             assert_eq!(said.contains("replica 1 cannot catch up"), stuck, "{end}");
         }
+    }
+
+    #[test]
+    fn a_storage_fault_is_shown_in_the_members_own_words() {
+        let mut group = group();
+        let fault = "cannot truncate the log: raise savedTailsMaxBytes";
+        group.members.push(rmq_admin::MemberSight {
+            id: 3,
+            addr: "127.0.0.1:10931".to_owned(),
+            runtime: Ok(rmq_admin::BrokerRuntime(rmq_protocol::body::KvTable {
+                table: [("storageFault".to_owned(), fault.to_owned())].into(),
+            })),
+        });
+        let lines = remarks("broker-0", &ReplicationView::of(&group).unwrap());
+        let wanted = format!("broker-0: member 3 has a storage fault: {fault}");
+        assert!(lines.contains(&wanted), "{lines:?}");
     }
 
     #[test]

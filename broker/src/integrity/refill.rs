@@ -168,7 +168,7 @@ async fn fetch_file(
         };
         while outcome == Attempt::Repaired && at < end {
             let rest = DamagedRange { start: at, end };
-            match repair::ask_for(shared, replication, &peer, rest, &mut Vec::new()).await {
+            match repair::ask_for(shared, replication, (&peer, None), rest, &mut Vec::new()).await {
                 Ok(bytes) => {
                     let next = at.advance(bytes.len() as u64);
                     on_disk(shared, move |store| store.write_refill(base, at, &bytes)).await?;

@@ -1,8 +1,9 @@
 //! Repairing damaged ranges of the log with the bytes of another member.
 //!
-//! **Invariant:** only ranges below both members' confirm offsets and in the same epoch are copied, since
-//! only there the logs are sure to be identical. A range counts as lost only when every other member has said
-//! that it cannot supply it; one that does not answer may still have it. Lost ranges are asked for again.
+//! **Invariant:** only ranges of the same epoch are copied, and only if both members have confirmed them or
+//! are of one history: only there the logs are sure to be identical. A range counts as lost only when every
+//! other member has said that it cannot supply it; one that does not answer may still have it. Lost ranges
+//! are asked for again.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,7 +13,7 @@ use rmq_protocol::{
     remoting::{Command, response_code},
 };
 use rmq_store::{DamagedRange, RepairError};
-use rmq_types::CommitLogOffset;
+use rmq_types::{CommitLogOffset, member::HistoryId};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep},
@@ -24,6 +25,8 @@ use crate::{
     sync::lock,
 };
 
+/// In a request for a range: the history of the requester's log.
+pub(super) const HISTORY_FIELD: &str = "rmqHistory";
 pub(super) const ASK_MAX: Duration = Duration::from_secs(5);
 /// Between two rounds while readers may be waiting.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
@@ -45,6 +48,7 @@ pub(crate) async fn run(integrity: Arc<Integrity>) {
     let mut reminded: Option<Instant> = None;
     loop {
         integrity.damaged.notified().await;
+        before_leading(&integrity).await;
         let revisit = revisited.elapsed() >= REVISIT_AFTER;
         if revisit {
             revisited = Instant::now();
@@ -65,6 +69,38 @@ pub(crate) async fn run(integrity: Arc<Integrity>) {
         }
         sleep(RETRY_AFTER).await;
     }
+}
+
+/// Asks every member once before this broker takes office, also for bytes that are not known to be confirmed.
+/// An unreadable record may be the last of its queue, and a master would give its queue offset out again.
+async fn before_leading(integrity: &Integrity) {
+    let shared = &integrity.shared;
+    let Some(replication) = &shared.replication else {
+        return;
+    };
+    let (elected, history) = {
+        let state = replication.state();
+        let view = state.view.as_ref().filter(|_| !state.members.is_empty());
+        let view = view.filter(|view| view.master.as_ref().map(|(id, _)| *id) == state.id);
+        (view.map(|view| view.epoch), state.membership.history())
+    };
+    let Some(epoch) = elected.filter(|epoch| !shared.damage.was_tried_in(*epoch)) else {
+        return;
+    };
+    let _one_round = integrity.repairing.lock().await;
+    let mut silent = Vec::new();
+    for peer in replication.other_addresses() {
+        for mut range in shared.store.damage().ranges {
+            while range.start < range.end
+                && let Ok(next) =
+                    fetch(shared, replication, (&peer, history), range, &mut silent).await
+            {
+                range.start = next;
+            }
+        }
+    }
+    shared.damage.note_tried_in(epoch);
+    replication.wake.notify_one();
 }
 
 /// Tries every damaged range once, the lost ones only if `revisit`; gives how many still wait.
@@ -129,7 +165,7 @@ async fn repair_range(
                 start: from,
                 ..range
             };
-            match fetch(shared, replication, &peer, rest, silent).await {
+            match fetch(shared, replication, (&peer, None), rest, silent).await {
                 Ok(next) if next >= range.end => {
                     tracing::warn!(start = %range.start, end = %range.end, peer,
                         "repaired a damaged part of the log; check this broker's volume");
@@ -152,11 +188,12 @@ async fn repair_range(
     }
 }
 
-/// The records that `peer` has from the start of `range` on.
+/// The records that `peer` has from the start of `range` on. A peer of the same `history` also gives
+/// unconfirmed ones.
 pub(super) async fn ask_for(
     shared: &Shared,
     replication: &Replication,
-    peer: &str,
+    (peer, history): (&str, Option<HistoryId>),
     range: DamagedRange,
     silent: &mut Vec<String>,
 ) -> Result<Bytes, Attempt> {
@@ -174,7 +211,10 @@ pub(super) async fn ask_for(
         start: range.start.get() as i64,
         end: range.end.min(epoch_end).get() as i64,
     };
-    let request = Command::request(FETCH_LOG_RANGE).with_header(&header);
+    let mut request = Command::request(FETCH_LOG_RANGE).with_header(&header);
+    if let Some(history) = history {
+        request = request.with_ext(HISTORY_FIELD, history.to_string());
+    }
     let answer = shared
         .peers
         .call(peer, request, ASK_MAX)
@@ -197,11 +237,11 @@ pub(super) async fn ask_for(
 async fn fetch(
     shared: &Arc<Shared>,
     replication: &Replication,
-    peer: &str,
+    (peer, history): (&str, Option<HistoryId>),
     range: DamagedRange,
     silent: &mut Vec<String>,
 ) -> Result<CommitLogOffset, Attempt> {
-    let bytes = ask_for(shared, replication, peer, range, silent).await?;
+    let bytes = ask_for(shared, replication, (peer, history), range, silent).await?;
     let (store, length) = (shared.store.clone(), bytes.len() as u64);
     match spawn_blocking(move || store.repair(range.start, &bytes)).await {
         Ok(Ok(())) => Ok(CommitLogOffset::new(range.start.get() + length)),

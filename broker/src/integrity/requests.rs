@@ -1,7 +1,7 @@
 //! What other members and administrators ask about damage and saved tails.
 //!
-//! **Invariant:** a member hands out only verified bytes below its confirm offset, and says "no copy" only
-//! when waiting cannot change that.
+//! **Invariant:** a member hands out only verified bytes, unconfirmed ones only to a log of its own history,
+//! and says "no copy" only when waiting cannot change that.
 
 use std::{io, sync::Arc};
 
@@ -12,7 +12,7 @@ use rmq_protocol::{
 };
 use rmq_types::CommitLogOffset;
 
-use super::Integrity;
+use super::{Integrity, repair::HISTORY_FIELD};
 use crate::{
     replication::compare,
     shared::{Answer, Call, Failure, Shared, success},
@@ -89,7 +89,14 @@ pub(crate) fn fetch_range(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         )));
     };
     let end = end.min(epoch_end);
-    let confirmed = replication.confirmed_offset();
+    let history = replication.state().membership.history();
+    let asked = call.header.ext.get(HISTORY_FIELD);
+    let related = history.is_some_and(|own| asked == Some(own.to_string().as_str()));
+    let confirmed = if related && !replication.is_excluded() {
+        log.end
+    } else {
+        replication.confirmed_offset()
+    };
     let unconfirmed = || {
         let why = format!("this member has confirmed its log only up to {confirmed}");
         Failure::new(response_code::SERVICE_NOT_AVAILABLE, why)

@@ -65,6 +65,8 @@ pub(super) fn follow_view(shared: &Arc<Shared>, replication: &Replication) {
     };
     match step {
         Step::Stay => {}
+        // The repair task asks the other members first, and then wakes this thread.
+        Step::Lead(_) if shared.store.has_damage() && !shared.damage.was_tried_in(view.epoch) => {}
         Step::Lead(me) => {
             leave(shared, replication);
             if let Err(error) = lead(shared, replication, &view, me) {

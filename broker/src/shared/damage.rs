@@ -8,13 +8,13 @@ use std::{
     collections::BTreeMap,
     sync::{
         Mutex,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering},
     },
 };
 
 use rmq_protocol::remoting::response_code;
 use rmq_store::{DamagedRange, Patience, ReadOutcome, ReadRequest, ReadStatus};
-use rmq_types::CommitLogOffset;
+use rmq_types::{CommitLogOffset, MasterEpoch};
 
 use super::{Failure, Shared};
 use crate::sync::lock;
@@ -28,12 +28,22 @@ pub(crate) struct Damage {
     awaits_refill: AtomicBool,
     /// This master has no room for unexpired files, and gives way to a member that holds them.
     hands_over: AtomicBool,
+    /// The last epoch for which this broker was elected and has asked the others for its damaged ranges.
+    tried_in: AtomicI32,
 }
 
 impl Damage {
     /// Says whether readers wait at the start of the log; returns whether they did.
     pub(crate) fn await_refill(&self, awaits: bool) -> bool {
         self.awaits_refill.swap(awaits, Ordering::AcqRel)
+    }
+
+    pub(crate) fn was_tried_in(&self, epoch: MasterEpoch) -> bool {
+        self.tried_in.load(Ordering::Acquire) == epoch.get()
+    }
+
+    pub(crate) fn note_tried_in(&self, epoch: MasterEpoch) {
+        self.tried_in.store(epoch.get(), Ordering::Release);
     }
 
     pub(crate) fn hands_over(&self) -> bool {

@@ -1,13 +1,17 @@
-//! A member that must truncate its log and meets an obstacle.
+//! A member that must truncate its log, or take office, and meets an obstacle.
 
 use std::{fs::File, os::unix::fs::FileExt as _, sync::Arc, sync::atomic::Ordering::SeqCst};
 
-use rmq_protocol::{body::KvTable, remoting::request_code as code};
+use rmq_protocol::{
+    body::KvTable,
+    remoting::{Command, request_code as code},
+};
 
 use super::{
     Group,
     whole_log::{Volume, force, grow, pair},
 };
+use crate::tests::damage::find;
 
 /// Broker 0 is stopped, and its log goes on for so many files beyond the offset that is returned. Broker 1
 /// was forced to be master from that offset on.
@@ -82,4 +86,36 @@ async fn a_member_that_must_truncate_on_a_full_volume_rejoins_when_there_is_room
     volumes[0].full.store(false, SeqCst);
     rejoins(&group).await;
     assert_eq!(group.brokers[0].runtime("storeWritable").await, "true");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_member_repairs_the_last_record_of_a_queue_before_it_leads_and_gives_no_offset_twice() {
+    let (mut group, _) = pair().await;
+    group.send("T", "the-last-one").await;
+    group.brokers[1].stop().await;
+    group.in_sync(0).await;
+    group.send_all("Other", 0..5).await;
+    group.brokers[0].stop().await;
+    // As after a crash before the queues were written: only the record says how long its queue is.
+    let folder = group.brokers[0].folder();
+    let record = find(folder, "the-last-one").unwrap() - 88;
+    let log = folder.join(format!("commitlog/{:020}", 0));
+    let log = File::options().write(true).open(log).unwrap();
+    log.write_all_at(&[0; 88], record).unwrap();
+    std::fs::remove_dir_all(folder.join("consumequeue")).unwrap();
+    std::fs::remove_file(folder.join("queuetails")).unwrap();
+    group.brokers[1].start_again().await;
+    let registered = async || {
+        let ask = Command::request(code::CONTROLLER_GET_SYNC_STATE_DATA).with_body("[]");
+        let body = group.ask_controller(ask).await?.body;
+        let address = format!("\"{}\"", group.brokers[1].address());
+        String::from_utf8_lossy(&body)
+            .contains(&address)
+            .then_some(())
+    };
+    group.until(registered).await;
+    group.brokers[0].start_again().await;
+    group.send("T", "next").await;
+    assert_eq!(group.in_sync(1).await, 0);
+    assert_eq!(group.read(0, "T").await[5..], ["the-last-one", "next"]);
 }

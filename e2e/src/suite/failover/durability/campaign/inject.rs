@@ -124,10 +124,18 @@ impl Injector<'_> {
         set_limit("85")
     }
 
-    /// No file expires in a campaign, so every log must begin at 0 again.
+    /// No file expires in a campaign, so every log must begin at 0 again. Before its first checkpoint a store
+    /// takes lost files for damage.
     fn await_refill(&self) -> anyhow::Result<()> {
         until_done(LIMIT, "the oldest log files", || {
-            for name in &self.rig.brokers {
+            let group = self.rig.group();
+            for member in group.members() {
+                let name = &member.name;
+                let info = group
+                    .runtime
+                    .block_on(group.admin.runtime(&member.address))?;
+                let damaged = info.number("damagedRanges");
+                anyhow::ensure!(damaged == Some(0), "{name} has {damaged:?} damaged ranges");
                 let start = volume::log_start(&self.rig.data(name));
                 anyhow::ensure!(start == Some(0), "the log of {name} begins at {start:?}");
             }

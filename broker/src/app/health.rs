@@ -29,6 +29,12 @@ impl Probe {
         live(&self.features.shared)
     }
 
+    /// Why the store takes no more writes until the process is restarted, if it does not.
+    #[must_use]
+    pub fn store_failure(&self) -> Option<String> {
+        self.features.shared.store.poison()
+    }
+
     /// Whether this broker may be stopped without harm to its group: JSON that says why, `Err` if not.
     pub fn restart_safety(&self) -> Result<String, String> {
         replication::restart_safety(replication::standing(&self.features.shared).as_ref())

@@ -174,6 +174,9 @@ fn ip(key: &str, text: &str) -> anyhow::Result<IpAddr> {
         .with_context(|| format!("{key}={text} is not an IP address"))
 }
 
+/// How often the store is asked whether it has failed for good.
+const FAILURE_POLL: std::time::Duration = std::time::Duration::from_secs(2);
+
 struct Server {
     broker: Broker,
     gateway: Option<Proxy>,
@@ -189,6 +192,18 @@ impl Running for Server {
             broker: self.broker.probe(),
             gateway: self.gateway.as_ref().map(Proxy::probe),
         })
+    }
+
+    async fn failure(&self) -> String {
+        let probe = self.broker.probe();
+        loop {
+            let failure = probe.store_failure();
+            // Also after a failure: heartbeats report it meanwhile, so a master is replaced without a timeout.
+            tokio::time::sleep(FAILURE_POLL).await;
+            if let Some(reason) = failure {
+                return reason;
+            }
+        }
     }
 
     async fn shutdown(self) -> anyhow::Result<()> {

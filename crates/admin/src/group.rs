@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use rmq_protocol::{
     body::{SubscriptionGroupConfig, SubscriptionGroupWrapper},
-    header::DeleteGroup,
-    remoting::{Command, request_code},
+    header::{DeleteGroup, GroupHeader},
+    remoting::{Command, request_code, response_code},
 };
 use rmq_types::{GroupName, TopicName, system};
 
@@ -98,6 +98,42 @@ impl AdminClient {
             async move { admin.groups_at(&addr).await }
         })
         .await)
+    }
+
+    /// Whether each broker of `scope` has a group. A user who may not list all groups needs rights on this one only.
+    pub async fn has_group(
+        &self,
+        group: &GroupName,
+        scope: &Scope,
+    ) -> Result<Answers<bool>, TargetError> {
+        let answers = ask_all(self.targets(scope).await?, |_, addr| {
+            let (admin, group) = (self.clone(), group.clone());
+            async move { admin.has_group_at(&addr, &group).await }
+        });
+        Ok(answers.await)
+    }
+
+    /// The list comes first, because a Java broker creates a group that is asked for by name.
+    async fn has_group_at(&self, addr: &str, group: &GroupName) -> Result<bool, AskError> {
+        match self.groups_at(addr).await {
+            Err(error) if error.code() == Some(response_code::NO_PERMISSION) => {}
+            listed => return Ok(listed?.contains_key(group.as_str())),
+        }
+        let header = GroupHeader {
+            group: group.as_str().into(),
+        };
+        match self
+            .ask(
+                addr,
+                request(request_code::GET_SUBSCRIPTIONGROUP_CONFIG, &header),
+            )
+            .await
+        {
+            Err(error) if error.code() == Some(response_code::SUBSCRIPTION_GROUP_NOT_EXIST) => {
+                Ok(false)
+            }
+            found => found.map(|_| true),
+        }
     }
 
     /// All groups of the broker at `addr` (code 201).

@@ -2,10 +2,13 @@
 //!
 //! **Invariant:** every variant is looked at, so that a new kind of error needs a decision here.
 
+use std::io::ErrorKind;
+
 use rmq_admin::{
     AskError, ControllerError, FollowError, NameServerError, OffsetError, ReadError, SendError,
     TargetError,
 };
+use rmq_net::{CallError, SendError as FrameError};
 use rmq_protocol::remoting::{request_code, response_code};
 
 /// An error that may know what to do next.
@@ -35,10 +38,13 @@ impl Advice for NameServerError {
     fn advised(&self) -> String {
         match self {
             Self::NoneAnswers { addresses, causes } => {
+                let advice = causes
+                    .iter()
+                    .find_map(tls_advice)
+                    .unwrap_or("start one with `rocketmq up`, or pass its address with --namesrv");
                 let causes: Vec<_> = causes.iter().map(ToString::to_string).collect();
                 format!(
-                    "no NameServer is reachable at {}: start one with `rocketmq up`, or pass its \
-                     address with --namesrv ({})",
+                    "no NameServer is reachable at {}: {advice} ({})",
                     addresses.join(", "),
                     causes.join("; ")
                 )
@@ -161,11 +167,37 @@ impl Advice for OffsetError {
     }
 }
 
+/// For a server that is running, because it accepted the connection.
+fn tls_advice(error: &AskError) -> Option<&'static str> {
+    match error {
+        AskError::NoAnswer(
+            CallError::Closed { .. }
+            | CallError::Send {
+                source: FrameError::Closed,
+                ..
+            },
+        ) => Some(
+            "the server closed the connection; if it requires TLS, pass --tls or --tls-ca FILE, and otherwise see its log",
+        ),
+        AskError::NoAnswer(CallError::Connect { source, .. })
+            if matches!(
+                source.kind(),
+                ErrorKind::InvalidData | ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset
+            ) =>
+        {
+            Some("check that the --tls options match the server")
+        }
+        _ => None,
+    }
+}
+
 /// What a broker's refusal asks for.
 fn advice_for(error: &AskError) -> &'static str {
     let AskError::Refused { code, request, .. } = error else {
         return match error {
-            AskError::NoAnswer(_) => "check that it is running and reachable from this host",
+            AskError::NoAnswer(_) => {
+                tls_advice(error).unwrap_or("check that it is running and reachable from this host")
+            }
             _ => "",
         };
     };
@@ -196,6 +228,37 @@ mod tests {
             request: request_code::GET_ROUTEINFO_BY_TOPIC,
             code,
             remark: "why".to_owned(),
+        }
+    }
+
+    #[test]
+    fn a_name_server_that_accepts_the_connection_is_not_said_to_be_down() {
+        let addr = || "127.0.0.1:9876".to_owned();
+        let failed = |kind: ErrorKind| CallError::Connect {
+            addr: addr(),
+            source: kind.into(),
+        };
+        for (cause, is_running) in [
+            (
+                CallError::Closed {
+                    addr: addr(),
+                    code: 106,
+                },
+                true,
+            ),
+            (failed(ErrorKind::InvalidData), true),
+            (failed(ErrorKind::ConnectionRefused), false),
+        ] {
+            let said = NameServerError::NoneAnswers {
+                addresses: vec![addr()],
+                causes: vec![cause.into()],
+            }
+            .advised();
+            assert_eq!(
+                (said.contains("--tls"), said.contains("start one")),
+                (is_running, !is_running),
+                "{said}"
+            );
         }
     }
 

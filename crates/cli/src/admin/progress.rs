@@ -93,9 +93,8 @@ pub(super) async fn is_known(
     group: &GroupName,
     scope: &Scope,
 ) -> anyhow::Result<bool> {
-    let groups = admin.groups(scope).await.map_err(advise)?;
-    let mut found = groups.successes();
-    if found.any(|(_, groups)| groups.contains_key(group.as_str())) {
+    let groups = admin.has_group(group, scope).await.map_err(advise)?;
+    if groups.successes().any(|(_, has_group)| *has_group) {
         return Ok(true);
     }
     require_all(&groups)?;

@@ -247,7 +247,13 @@ fn warnings(survey: &Survey) -> Vec<String> {
     let groups = survey.groups.iter();
     let notes = groups.flat_map(|group| members::notes(&group.broker, &status_of(group)));
     let absent = cluster.groups.iter().flat_map(absent_members);
-    outage.into_iter().chain(notes).chain(absent).collect()
+    let users = super::access::copies::warnings(survey);
+    outage
+        .into_iter()
+        .chain(notes)
+        .chain(absent)
+        .chain(users)
+        .collect()
 }
 
 /// The members that no table shows, because only the NameServers remember them.

@@ -1,6 +1,6 @@
 //! `rocketmq admin user` and `acl` against a cluster of two groups that enforces permissions.
 
-use crate::program::{Running, eventually, rocketmq};
+use crate::program::{Running, eventually, rocketmq, run, write};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -106,8 +106,12 @@ fn a_user_is_created_granted_rotated_and_revoked_on_every_group() {
         "Write",
     );
     cluster
+        .root("acl set billing Topic:ord* --allow Sub")
+        .unwrap();
+    let said = cluster
         .root("acl set billing Topic:ord* --allow Pub")
         .unwrap();
+    assert!(said.contains("replaced Allow Sub on Topic:ord*"), "{said}");
     cluster.send("one").unwrap();
     let listed: Value =
         serde_json::from_str(&cluster.root("acl list billing -ojson").unwrap()).unwrap();
@@ -168,4 +172,77 @@ fn an_import_reports_white_lists_and_replaces_users_only_when_told_to() {
     cluster
         .admin("billing", "one", "consume orders --from first --no-follow")
         .unwrap();
+}
+
+#[test]
+fn a_consumer_sees_the_progress_of_its_own_group_without_rights_on_the_cluster() {
+    let cluster = Secured::start();
+    for line in [
+        "group create billing",
+        "user create billing --password-file one",
+        "acl set billing Topic:orders Group:bill* --allow Sub",
+    ] {
+        cluster.root(line).unwrap();
+    }
+    let own = |line| cluster.admin("billing", "one", line);
+    own("group progress billing").unwrap();
+    assert_refused(own("group progress billing2"), "does not exist");
+    own("consume orders --from first --no-follow -g billing").unwrap();
+    assert!(own("group progress billing").unwrap().contains("orders"));
+}
+
+#[test]
+fn a_deletion_that_misses_a_group_says_so_and_reaches_it_when_it_returns() {
+    let dir = tempfile::tempdir().unwrap();
+    let key = write(dir.path(), "key", &"k".repeat(32));
+    let start = |name: &str, args: &[&str]| {
+        let data = format!("--data={}", dir.path().join(name).display());
+        let ports = [
+            "--ready-line",
+            "--listen=127.0.0.1:0",
+            "--http=127.0.0.1:0",
+            &data,
+        ];
+        let mut running = Running::start(&[args, &ports].concat());
+        let address = running.json()["address"].as_str().unwrap().to_owned();
+        (running, address)
+    };
+    let (_running, name_server) = start("names", &["namesrv"]);
+    let broker = |name: &str| {
+        let config = format!(
+            "brokerName={name}\nauthKeyFile={key}\nmappedFileSizeCommitLog=1048576\nmaxHashSlotNum=1000\nmaxIndexNum=4000\n\
+            diskMaxUsedSpaceRatio=99\ndiskSpaceCleanForciblyRatio=99\ndiskSpaceWarningLevelRatio=99\n"
+        );
+        let config = write(dir.path(), &format!("{name}.conf"), &config);
+        start(name, &["broker", "-c", &config, "-n", &name_server]).0
+    };
+    let admin = |args: &[&str]| {
+        let output = run(&[&["admin", "--timeout=30", "-n", &name_server], args].concat());
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        (output.status.success(), said)
+    };
+    let (_here, away) = (broker("here"), broker("away"));
+    eventually("both groups are writable", || {
+        admin(&["status"]).1.contains("2 of 2")
+    });
+    assert!(admin(&["user", "create", "billing", "--password-file", &key]).0);
+
+    away.kill();
+    let (succeeded, said) = admin(&["user", "delete", "billing"]);
+    assert!(
+        !succeeded && said.contains("has not reached away"),
+        "{said}"
+    );
+    let status = admin(&["status"]).1;
+    assert!(status.contains("away: changes of users"), "{status}");
+
+    let _back = broker("away");
+    eventually("the group is back", || {
+        admin(&["status"]).1.contains("2 of 2")
+    });
+    let (succeeded, users) = admin(&["user", "list"]);
+    assert!(succeeded && !users.contains("billing"), "{users}");
+    eventually("the warning is gone", || {
+        !admin(&["status"]).1.contains("changes of users")
+    });
 }

@@ -1,12 +1,12 @@
 //! `admin acl`: list, set and delete the permissions of users.
 
 use clap::{ArgGroup, Subcommand};
-use rmq_admin::{AccessChange, AdminClient, Scope};
+use rmq_admin::{AccessChange, AdminClient, Scope, Target};
 use rmq_protocol::body::{AclInfo, PolicyEntryInfo, PolicyInfo};
 use serde::Serialize;
 
 use super::{
-    OnBrokers, apply,
+    OnBrokers, apply, apply_with_details,
     import::{self, ImportArgs},
     merged,
     user::Subject,
@@ -113,12 +113,51 @@ async fn set(admin: &AdminClient, args: &SetArgs, out: Output) -> anyhow::Result
         policy_type: Some(policy_type(args.default)),
         entries,
     };
-    let change = AccessChange::MergeAcl {
-        user: args.subject.user.clone(),
-        // Checked here because a Java broker drops a misspelled action silently.
-        policies: rmq_auth::Acl::new(&[policy])?.policies(),
+    // Checked here because a Java broker drops a misspelled action silently.
+    let policies = rmq_auth::Acl::new(&[policy])?.policies();
+    let (user, scope) = (args.subject.user.clone(), args.subject.scope());
+    let new = EntryView::all(&user, &policies);
+    if args.deny.is_empty()
+        && new
+            .iter()
+            .any(|entry| entry.resource.starts_with("Topic:%RETRY%"))
+    {
+        out.remark("an entry for a retry topic has no effect; allow Sub on Group:NAME instead");
+    }
+    let before = admin.acls(&scope).await.map_err(advise)?;
+    let replaced = |target: &Target| {
+        let (_, acls) = before
+            .successes()
+            .find(|(other, _)| other.label() == target.label())?;
+        replaced(&entries_of(acls, Some(&args.subject.user)), &new)
     };
-    apply(admin, &change, &args.subject.scope(), out).await
+    let change = AccessChange::MergeAcl { user, policies };
+    apply_with_details(admin, &change, &scope, out, replaced).await
+}
+
+/// Names the entries that go because `new` has others for their resources.
+fn replaced(old: &[EntryView], new: &[EntryView]) -> Option<String> {
+    let goes = |entry: &&EntryView| {
+        !new.contains(entry)
+            && new
+                .iter()
+                .any(|one| one.policy == entry.policy && one.resource == entry.resource)
+    };
+    let describe = |entry: &EntryView| {
+        let text = format!(
+            "{} {} on {}",
+            entry.decision,
+            entry.actions.join(","),
+            entry.resource
+        );
+        if entry.source_ips.is_empty() {
+            text
+        } else {
+            format!("{text} from {}", entry.source_ips.join(","))
+        }
+    };
+    let gone: Vec<_> = old.iter().filter(goes).map(describe).collect();
+    (!gone.is_empty()).then(|| format!("replaced {}", gone.join("; ")))
 }
 
 async fn delete(admin: &AdminClient, args: &DeleteArgs, out: Output) -> anyhow::Result<()> {

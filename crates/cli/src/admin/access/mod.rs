@@ -3,6 +3,7 @@
 //! **Invariant:** no password is taken from the command line or written to the output.
 
 pub(super) mod acl;
+pub(super) mod copies;
 mod import;
 mod plain_acl;
 pub(super) mod user;
@@ -10,15 +11,16 @@ pub(super) mod user;
 use std::{collections::BTreeMap, fs::File, io::Read, path::Path};
 
 use anyhow::Context as _;
-use rmq_admin::{AccessChange, AdminClient, Answers, Scope};
+use rmq_admin::{AccessChange, AdminClient, Answers, AskError, Scope, Target};
 use rmq_protocol::java_properties::TEXT_BYTES_MAX;
 use serde::Serialize;
 
 use super::{
     advice::advise,
     outcome::{ChangeView, Row, require_all},
-    output::Output,
+    output::{Output, visible},
 };
+use crate::say::say;
 
 /// A row of a list, with the broker groups that have it. Groups that disagree give several rows.
 #[derive(Debug, Serialize)]
@@ -51,6 +53,17 @@ async fn apply(
     scope: &Scope,
     out: Output,
 ) -> anyhow::Result<()> {
+    apply_with_details(admin, change, scope, out, |_| None).await
+}
+
+/// The same, with what `detail` says about each broker that made the change.
+async fn apply_with_details(
+    admin: &AdminClient,
+    change: &AccessChange,
+    scope: &Scope,
+    out: Output,
+    detail: impl Fn(&Target) -> Option<String>,
+) -> anyhow::Result<()> {
     let (what, user, done) = match change {
         AccessChange::CreateUser(user) => ("user", &user.username, "created"),
         AccessChange::UpdateUser(user) => ("user", &user.username, "updated"),
@@ -66,10 +79,21 @@ async fn apply(
         subject: format!("{what} {user}"),
         servers: answers
             .iter()
-            .map(|answer| Row::of(answer, |()| (done, None)))
+            .map(|answer| Row::of(answer, |()| (done, detail(&answer.target))))
             .collect(),
     };
     view.print(out)?;
+    let is_away =
+        |error: &AskError| matches!(error, AskError::NoMaster { .. } | AskError::NoAnswer(_));
+    let away = answers.failures().filter(|(_, error)| is_away(error));
+    let away: Vec<_> = away.map(|(target, _)| target.label()).collect();
+    if !away.is_empty() && answers.successes().next().is_some() {
+        say!(
+            "warning: the change has not reached {}, where the earlier version of the user still applies. A group \
+             copies it from the others when it returns; `rocketmq admin status` warns until then",
+            visible(&away.join(", "))
+        );
+    }
     require_all(&answers)
 }
 

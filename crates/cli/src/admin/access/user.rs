@@ -39,7 +39,7 @@ pub(in crate::admin) enum UserVerb {
     Delete(Subject),
 }
 
-/// A user, and the brokers on which it is changed.
+/// A user, and the brokers to which its change is sent. The other groups copy it from them.
 #[derive(Debug, clap::Args)]
 pub(in crate::admin) struct Subject {
     /// Name of the user (the clients' access key)

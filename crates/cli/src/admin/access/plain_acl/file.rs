@@ -43,13 +43,64 @@ pub(super) struct PlainAccount {
 
 pub(super) fn parse(text: &str) -> anyhow::Result<PlainFile> {
     let options = serde_saphyr::options! { with_snippet: false };
-    let file: Option<PlainFile> =
-        serde_saphyr::from_str_with_options(text, options).map_err(|error| describe(&error))?;
+    let file: Option<PlainFile> = serde_saphyr::from_str_with_options(text, options)
+        .map_err(|error| describe(&error, text))?;
     Ok(file.unwrap_or_default())
 }
 
-fn describe(error: &serde_saphyr::Error) -> anyhow::Error {
+/// What each key takes.
+const VALUES: [(&str, &str); 10] = [
+    ("globalWhiteRemoteAddresses", "a list of addresses"),
+    (
+        "accounts",
+        "a list of accounts, each of which starts with `- accessKey:`",
+    ),
+    ("accessKey", "one value"),
+    ("secretKey", "one value; quote it if it starts with [ or {"),
+    ("whiteRemoteAddress", "one value, not a list"),
+    ("admin", "true or false"),
+    ("defaultTopicPerm", "one of PUB, SUB, PUB|SUB and DENY"),
+    ("defaultGroupPerm", "one of PUB, SUB, PUB|SUB and DENY"),
+    ("topicPerms", "a list of NAME=PERMISSION"),
+    ("groupPerms", "a list of NAME=PERMISSION"),
+];
+
+/// The last known key in front of a position, with what it takes. The parser reports no path.
+fn key_before(text: &str, line: u64, column: u64) -> Option<(&'static str, &'static str)> {
+    let lines = (1..=line).zip(text.lines());
+    let cut = |(number, text): (u64, &str)| {
+        let length = if number == line {
+            column as usize
+        } else {
+            usize::MAX
+        };
+        let text: String = text.chars().take(length).collect();
+        let text = text.replace(['"', '\''], "").replace(" :", ":");
+        text.split(" #")
+            .next()
+            .filter(|it| !it.starts_with('#'))
+            .unwrap_or_default()
+            .to_owned()
+    };
+    let before = lines.map(cut).collect::<Vec<_>>().join("\n");
+    let found = VALUES
+        .into_iter()
+        .filter_map(|known| Some((before.rfind(&format!("{}:", known.0))?, known)));
+    found.max().map(|(_, known)| known)
+}
+
+fn describe(error: &serde_saphyr::Error, text: &str) -> anyhow::Error {
     use serde_saphyr::Error;
+    let (line, column) = error
+        .location()
+        .map_or((1, 1), |at| (at.line(), at.column()));
+    if matches!(
+        error.without_snippet(),
+        Error::Unexpected { .. } | Error::SerdeInvalidType { .. }
+    ) && let Some((key, value)) = key_before(text, line, column)
+    {
+        return anyhow::anyhow!("line {line}, column {column}: {key} must be {value}");
+    }
     let problem = match error.without_snippet() {
         Error::DuplicateMappingKey { .. } => {
             "this key appears twice; keep one, or start the next account with `- `"
@@ -60,12 +111,9 @@ fn describe(error: &serde_saphyr::Error) -> anyhow::Error {
         }
         Error::Budget { .. } => "the file has too many or too deeply nested values; split it",
         _ => {
-            "expected one YAML document with a list of `accounts`, whose topicPerms and groupPerms \
-             are lists of NAME=PERMISSION; indent with spaces, and quote values that start with * or %"
+            "expected one YAML document with a list of `accounts`; indent with spaces, put a space \
+             after each colon, and quote values that start with * or %"
         }
     };
-    let (line, column) = error
-        .location()
-        .map_or((1, 1), |at| (at.line(), at.column()));
     anyhow::anyhow!("line {line}, column {column}: {problem}")
 }

@@ -74,7 +74,7 @@ impl Conversion {
         let general = [
             "batch sends, look-ups by offset, statistics and administrative requests, most of which \
              ACL 1.0 did not check, now need a permission; grant monitoring tools Get and List",
-            "a dead-letter topic follows the permission of its group, not defaultTopicPerm",
+            "a dead-letter topic that topicPerms does not name follows its group, not defaultTopicPerm",
         ];
         let general = general.map(|detail| Difference {
             user: None,
@@ -331,7 +331,6 @@ fn named_permissions(
 fn resource(topic: &str) -> Result<String, &'static str> {
     match topic.strip_prefix("%RETRY%") {
         _ if topic.contains('*') => Err("ACL 1.0 has no wildcards, so it matched nothing"),
-        _ if topic.starts_with("%DLQ%") => Err("the permission of its group applies instead"),
         Some(group) if GroupName::parse(group).is_ok() => Ok(format!("Group:{group}")),
         None if TopicName::parse(topic).is_ok() => Ok(format!("Topic:{topic}")),
         _ => Err("it is not a valid name, so it matched nothing"),

@@ -79,6 +79,16 @@ fn a_star_does_not_become_a_wildcard_and_a_retry_topic_names_its_group() {
 }
 
 #[test]
+fn a_denied_dead_letter_topic_stays_denied() {
+    let converted = convert(&account(
+        "defaultGroupPerm: SUB, topicPerms: ['%DLQ%g=DENY']",
+    ))
+    .unwrap();
+    let reads = |topic| allows(&converted, Resource::topic(topic), Actions::SUB);
+    assert_eq!((reads("%DLQ%g"), reads("%DLQ%h")), (false, true));
+}
+
+#[test]
 fn whatever_does_not_carry_over_is_reported() {
     for (text, kind) in [
         (
@@ -95,10 +105,6 @@ fn whatever_does_not_carry_over_is_reported() {
             Kind::RestrictedAdmin,
         ),
         (account("defaultTopicPerm: ALL"), Kind::UnknownPermission),
-        (
-            account("topicPerms: ['%DLQ%g=DENY']"),
-            Kind::SkippedPermission,
-        ),
         (
             account("groupPerms: [g=SUB, g=DENY]"),
             Kind::SkippedPermission,
@@ -137,6 +143,23 @@ fn errors_name_the_place_and_never_the_secret() {
             "account 1: item 1 of topicPerms",
         ),
         (account("admin: maybe"), "true or false"),
+        (
+            account("topicPerms: [a=PUB], whiteRemoteAddress: [192.0.2.1]"),
+            "whiteRemoteAddress must",
+        ),
+        (
+            format!(
+                "accounts:\n- secretKey: {SECRET}\n  whiteRemoteAddress:\n  # admin: x\n  - 192.0.2.1\n"
+            ),
+            "whiteRemoteAddress must",
+        ),
+        (account("defaultGroupPerm: [SUB]"), "defaultGroupPerm must"),
+        (account("groupPerms: a=SUB"), "groupPerms must"),
+        (account("topicPerms: [{a: SUB}]"), "topicPerms must"),
+        (
+            "globalWhiteRemoteAddresses: 192.0.2.1".to_owned(),
+            "globalWhiteRemoteAddresses must",
+        ),
         (account("").replace("secretKey: ", "secretKey:"), "line 2"),
         (account("").replace("secretKey: ", "secretKey: *"), "line 2"),
         (account("").replace(SECRET, "caf\u{fffd}"), "UTF-8"),

@@ -1,8 +1,8 @@
 //! The master of a broker group in one epoch: who follows it, what it may send, take and
 //! acknowledge.
 //!
-//! One [`Master`] lives for one epoch. It is made after the epoch's entry is stored, so nothing it
-//! does can be of an epoch that a crash forgets; when the same broker is elected again, a new one is
+//! One [`Master`] lives for one epoch. It takes and acknowledges nothing before the epoch's entry is
+//! stored, so neither can be of an epoch that a crash forgets; when the same broker is elected again, a new one is
 //! made and every link is closed, so that each replica makes its handshake in the new epoch.
 //!
 //! **Invariant:** [`Master::acknowledged`] moves only while a lease lasts, never back, and never past
@@ -100,6 +100,11 @@ pub enum NotWritable {
         /// `minInSyncReplicas`.
         need: usize,
     },
+    /// The volume has not taken the beginning of the epoch.
+    #[error(
+        "the master cannot write to its volume and serves only reads; free space on it or repair it"
+    )]
+    EpochNotStored,
     /// There is a newer epoch.
     #[error("another broker is master")]
     Deposed,
@@ -206,6 +211,7 @@ pub struct Master {
     flushed: CommitLogOffset,
     acknowledged: CommitLogOffset,
     deposed: bool,
+    pub(crate) epoch_stored: bool,
 }
 
 impl Master {
@@ -237,6 +243,7 @@ impl Master {
             flushed: epoch.start,
             acknowledged: confirmed.min(epoch.start),
             deposed: false,
+            epoch_stored: true,
             epochs,
         })
     }
@@ -245,6 +252,12 @@ impl Master {
     #[must_use]
     pub fn epoch(&self) -> MasterEpoch {
         self.epoch.epoch
+    }
+
+    /// Says whether the epoch's entry is on the volume. Until it is, this master only serves what was confirmed
+    /// before and lets replicas catch up. It keeps its set, so that any member can take over.
+    pub fn set_epoch_stored(&mut self, stored: bool) {
+        self.epoch_stored = stored;
     }
 
     /// The heartbeat of that number leaves now. Numbers rise while the process lives, over all its
@@ -332,6 +345,9 @@ impl Master {
         if !self.lease.is_armed(now) {
             return Err(NotWritable::Fenced);
         }
+        if !self.epoch_stored {
+            return Err(NotWritable::EpochNotStored);
+        }
         let (have, need) = (self.change.least_members(), self.options.min_in_sync);
         if have < need {
             return Err(NotWritable::InSyncReplicas { have, need });
@@ -353,7 +369,7 @@ impl Master {
 
     /// Up to where messages may be acknowledged and read. Moves only with a lease.
     pub fn acknowledge(&mut self, now: Moment) -> CommitLogOffset {
-        if self.deposed || !self.has_lease(now) {
+        if self.deposed || !self.epoch_stored || !self.has_lease(now) {
             return self.acknowledged;
         }
         let mut held = self.held();

@@ -170,7 +170,8 @@ impl Master {
                 actions.push(MasterAction::Close(link));
             }
         }
-        if self.is_deposed() || !self.lease.holds(now) || now < self.change.quiet_until {
+        let may_change = self.epoch_stored && !self.is_deposed() && self.lease.holds(now);
+        if !may_change || now < self.change.quiet_until {
             return actions;
         }
         if let Some((asked, _)) = self.change.asked {

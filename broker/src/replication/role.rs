@@ -1,7 +1,7 @@
 //! Becoming master or replica, and what starts and stops with the role.
 //!
 //! **Invariant:** runs on the replication thread, one change after the other, with every link closed
-//! and nobody served; an epoch is on the disk before anything is done in it. A process never goes on
+//! and nobody served; an epoch is on the disk before anything is appended or confirmed in it. A process never goes on
 //! in an epoch that it had before it started.
 
 use std::{collections::BTreeSet, sync::Arc};
@@ -16,11 +16,14 @@ use crate::{
     files::{LoadError, PersistError},
     shared::{
         Promotion, Replication, Shared, change_log, commit,
-        role::{Role, State, View},
+        role::{Role, State, Unstored, View},
         session::QueueLocks,
     },
     sync::lock,
 };
+
+/// A master whose volume refused its epoch tries again this often.
+const STORE_EVERY_MILLIS: u64 = 1000;
 
 /// Why a broker cannot take its role.
 #[derive(Debug, thiserror::Error)]
@@ -64,7 +67,7 @@ pub(super) fn follow_view(shared: &Arc<Shared>, replication: &Replication) {
         (next_step(&mut state, &view, replication.incarnation), view)
     };
     match step {
-        Step::Stay => {}
+        Step::Stay => store_epoch_late(shared, replication),
         // The repair task asks the other members first, and then wakes this thread.
         Step::Lead(_) if shared.store.has_damage() && !shared.damage.was_tried_in(view.epoch) => {}
         Step::Lead(me) => {
@@ -166,8 +169,7 @@ fn lead(
         start,
     })?;
     replication.state().membership.adopt_history();
-    replication.save_membership()?;
-    epoch_file::store(&replication.options.epoch_file, &epochs)?;
+    let stored = is_written(shared, view, store_epoch(replication, &epochs))?;
     let promotion = rmq_replica::Promotion {
         me,
         registered: members.union(&view.set).copied().collect(),
@@ -180,11 +182,21 @@ fn lead(
     let options = replication.options.master;
     let now = replication.now();
     let master = Master::promote(options, promotion, epochs, confirmed, now);
-    let master = master.ok_or(RoleError::NotLast)?;
+    let mut master = master.ok_or(RoleError::NotLast)?;
     // What this broker holds is the truth now, also what was not acknowledged yet.
     shared.store.bound_reads(None);
-    shared.store.take_appends(true);
-    metadata::lead(shared, replication, view.epoch)?;
+    shared.store.take_appends(stored);
+    let tables_stored = is_written(
+        shared,
+        view,
+        metadata::lead(shared, replication, view.epoch),
+    )?;
+    let unstored = (!stored || !tables_stored).then_some(Unstored {
+        tables: !tables_stored,
+        tried_at: now,
+    });
+    shared.store.take_appends(unstored.is_none());
+    master.set_epoch_stored(unstored.is_none());
     lock_log::recover(shared, replication);
     shared.promote(&Promotion {
         previous_epoch: last,
@@ -194,6 +206,7 @@ fn lead(
         shared.store.bound_reads(Some(confirmed.min(start)));
     }
     replication.state().declined = None;
+    replication.state().unstored = unstored;
     replication.install(Role::Master(Box::new(master)), rule);
     note_idle_end(shared, replication, view.epoch, start);
     replication.advance(shared);
@@ -207,6 +220,55 @@ fn lead(
         "this broker is now the master of its group"
     );
     Ok(())
+}
+
+fn store_epoch(replication: &Replication, epochs: &Epochs) -> Result<(), PersistError> {
+    replication.save_membership()?;
+    epoch_file::store(&replication.options.epoch_file, epochs)
+}
+
+/// Whether a write of a new master succeeded. After a failure it can still serve reads, provided that the
+/// controllers name the elected process: they then hear of the failure, and elect a healthy member if they can.
+fn is_written(
+    shared: &Shared,
+    view: &View,
+    written: Result<(), PersistError>,
+) -> Result<bool, PersistError> {
+    match written {
+        Err(error) if view.elected.is_some() => {
+            shared.write_health.note(&error);
+            tracing::error!(
+                epoch = %view.epoch, %error,
+                "this master serves only reads until it can write to its volume"
+            );
+            Ok(false)
+        }
+        other => other.map(|()| true),
+    }
+}
+
+/// Tries again to write what this master could not when it took office.
+fn store_epoch_late(shared: &Shared, replication: &Replication) {
+    let now = replication.now();
+    let (tables, epoch, epochs) = {
+        let mut state = replication.state();
+        let due = |one: &&mut Unstored| now.since(one.tried_at) >= STORE_EVERY_MILLIS;
+        let Some(unstored) = state.unstored.as_mut().filter(due) else {
+            return;
+        };
+        unstored.tried_at = now;
+        let tables = unstored.tables;
+        (tables, state.known_epoch(), state.stored_epochs().clone())
+    };
+    let mut written = store_epoch(replication, &epochs);
+    if tables && written.is_ok() {
+        written = metadata::lead(shared, replication, epoch);
+    }
+    if written.is_ok() {
+        replication.note_epoch_stored();
+        shared.registrar.refresh();
+        tracing::info!(%epoch, "this master can write to its volume again");
+    }
 }
 
 /// Writes what every new master writes by itself, so that any later byte is known to come from a client.

@@ -107,7 +107,11 @@ impl Loop {
         let leader = find_leader(&self.client, self.addresses.all()).await;
         let leader = leader.ok_or(JoinError::NoLeader)?;
         // The controllers must not learn of a volume id that a crash would replace with another.
-        self.replication.save_membership()?;
+        if let Err(error) = self.replication.save_membership()
+            && !self.replication.state().membership.is_volume_stored()
+        {
+            return Err(error.into());
+        }
         let file = self.replication.options.identity_file.clone();
         let id = match id_file::load(&file, &self.shared.identity)? {
             Some(id) => id,

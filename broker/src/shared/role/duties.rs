@@ -99,7 +99,12 @@ impl Shared {
     pub(crate) fn check_knows_groups(&self) -> Result<(), Failure> {
         let refusal = self.replication.as_ref().and_then(|it| it.refusal());
         match refusal {
-            None | Some(NotWritable::Fenced | NotWritable::InSyncReplicas { .. }) => Ok(()),
+            None
+            | Some(
+                NotWritable::Fenced
+                | NotWritable::InSyncReplicas { .. }
+                | NotWritable::EpochNotStored,
+            ) => Ok(()),
             Some(NotWritable::NoLease | NotWritable::Deposed) => self.check_leads(),
         }
     }
@@ -166,7 +171,10 @@ fn not_writable(replication: &Replication, code: i32) -> Option<Failure> {
     let code = match reason {
         // As Java has it.
         NotWritable::InSyncReplicas { .. } => response_code::SYSTEM_ERROR,
-        NotWritable::NoLease | NotWritable::Fenced | NotWritable::Deposed => code,
+        NotWritable::NoLease
+        | NotWritable::Fenced
+        | NotWritable::EpochNotStored
+        | NotWritable::Deposed => code,
     };
     Some(Failure::new(code, remark))
 }

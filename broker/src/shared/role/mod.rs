@@ -47,6 +47,14 @@ pub(crate) enum Role {
     Replica(Box<Replica>),
 }
 
+/// What a master could not write when it took office. It serves only reads until it has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Unstored {
+    /// The tables have not begun the epoch either.
+    pub(crate) tables: bool,
+    pub(crate) tried_at: Moment,
+}
+
 /// What is behind the lock.
 #[derive(Debug)]
 pub(crate) struct State {
@@ -79,6 +87,8 @@ pub(crate) struct State {
     pub(crate) membership: Membership,
     /// The last write of that to the volume failed.
     pub(crate) membership_failed: bool,
+    /// Present while it is master of an epoch that its volume has not taken.
+    pub(crate) unstored: Option<Unstored>,
     /// Its id went to another process; the role that it had under it must end.
     pub(crate) disowned: bool,
     /// The highest epoch in the file at the start, even if the log no longer reaches it.
@@ -185,6 +195,7 @@ impl Replication {
             followed: false,
             membership,
             membership_failed: false,
+            unstored: None,
             disowned: false,
             highest_stored: MasterEpoch::default(),
             lease_millis: LEASE_MILLIS,
@@ -307,6 +318,7 @@ impl Replication {
                 state.epochs = master.epochs().clone();
                 state.confirmed = master.acknowledged();
                 state.led_until = Some(Instant::now());
+                state.unstored = None;
                 state
                     .membership
                     .confirmed(master.epoch(), master.confirmed_mark());

@@ -39,7 +39,7 @@ impl Replication {
     fn is_confirmed(&self) -> bool {
         matches!(
             self.refusal(),
-            None | Some(NotWritable::InSyncReplicas { .. })
+            None | Some(NotWritable::InSyncReplicas { .. } | NotWritable::EpochNotStored)
         )
     }
 
@@ -95,10 +95,20 @@ impl Replication {
     pub(crate) fn lift_fence(&self, shared: &Shared) {
         if self.fenced.load(Ordering::Acquire) && self.is_confirmed() {
             self.publish(&mut self.state());
-            shared.store.take_appends(true);
+            let stored = self.state().unstored.is_none();
+            shared.store.take_appends(stored);
             self.fenced.store(false, Ordering::Release);
             tracing::info!("the fence has ended; accepting writes again");
         }
+    }
+
+    /// The volume has taken what this master could not write when it took office. The log opens as it does
+    /// after a fence, so it stays closed during a switchover.
+    pub(crate) fn note_epoch_stored(&self) {
+        self.fenced.store(true, Ordering::Release);
+        self.state().unstored = None;
+        self.with_master(|master, _| master.set_epoch_stored(true));
+        self.beat.notify_one();
     }
 
     /// Up to where messages may be acknowledged and read.

@@ -94,7 +94,7 @@ impl Replication {
         let bounds = shared.store.log_bounds();
         let end = bounds.end;
         let member = MemberReport {
-            storage_failed: storage_failed || state.membership_failed,
+            storage_failed: storage_failed || state.membership_failed || state.unstored.is_some(),
             damaged,
             expected,
             start: (bounds.min < end).then_some(bounds.min.get()),

@@ -1,13 +1,14 @@
 //! What a leader does without being asked: it follows its leadership, looks for lost masters every
 //! 50 ms, proposes elections, and sets the configuration of its file where nobody has.
 //!
-//! **Invariant:** for each election and settling that the detector wanted, the detector is told once
+//! **Invariant:** for each election, settling and rebuild that the detector wanted, the detector is told once
 //! its fate is known; if the leadership ends before, that detector is gone with it.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use rmq_controller_fsm::{
-    Command, Election, Outcome, RESTART_WAIT_KEY, Settle, detector::Action, settings_of,
+    CleanBrokerData, Command, Election, Outcome, RESTART_WAIT_KEY, Settle, detector::Action,
+    settings_of,
 };
 use rmq_raft::{Leadership, ProposeError};
 use tokio::time::{MissedTickBehavior, interval};
@@ -56,6 +57,7 @@ fn look(core: &Arc<Core>) {
             } => notice::ask_reports(core, &group, &brokers, round),
             Action::Elect(election) => begin_election(core, leadership, election),
             Action::Settle(settle) => begin_settling(core, leadership, settle),
+            Action::Rebuild(clean) => begin_rebuild(core, leadership, clean),
             Action::Record(progress) => {
                 let task = Arc::clone(core);
                 core.tasks.run(async move {
@@ -127,6 +129,27 @@ fn begin_settling(core: &Arc<Core>, leadership: Leadership, settle: Settle) {
     });
     if !begun {
         let _ = core.still_leading(leadership, |detector, _| detector.settle_decided(&group));
+    }
+}
+
+fn begin_rebuild(core: &Arc<Core>, leadership: Leadership, clean: CleanBrokerData) {
+    let (task, group) = (Arc::clone(core), clean.group.clone());
+    tracing::warn!(
+        %group,
+        "the members know a later state of their group than the controllers do, as after a restore \
+         from a backup; rebuilding it from the members"
+    );
+    let of_task = group.clone();
+    let begun = core.tasks.run(async move {
+        let result = task.node.propose(Command::CleanBrokerData(clean)).await;
+        if result != Err(ProposeError::Unknown) {
+            let _ = task.still_leading(leadership, |detector, _| {
+                detector.rebuild_decided(&of_task);
+            });
+        }
+    });
+    if !begun {
+        let _ = core.still_leading(leadership, |detector, _| detector.rebuild_decided(&group));
     }
 }
 

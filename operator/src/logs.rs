@@ -49,6 +49,13 @@ pub(crate) fn merged(mut own: LogStatus, reported: Option<MemberLog>) -> LogStat
         LogTrust::Diverged => Trust::Diverged,
         LogTrust::Foreign => Trust::Foreign,
     });
+    own.problem = log.start.filter(|_| log.short_by > 0).map(|start| {
+        format!(
+            "has a short log: it begins at offset {start}, and another member holds {} older bytes. \
+             It copies those that have not expired, and elections prefer a log that begins earlier",
+            log.short_by
+        )
+    });
     // A broker that answers knows better than its last heartbeat.
     if own.end.is_none() {
         own.end = Some(log.end);
@@ -66,7 +73,11 @@ pub(crate) fn problem(
     master: Option<i64>,
     remedies: &dyn Remedies,
 ) -> Option<String> {
-    Some(match log.fault()? {
+    let Some(fault) = log.fault() else {
+        // A short log is worth a note but is no fault, because members expire their files independently.
+        return log.problem.clone();
+    };
+    Some(match fault {
         ConditionReason::MemberDiverged => {
             let keep = master.map(|master| {
                 let (name, command) = (remedies.name(master), remedies.elect(master));
@@ -139,6 +150,38 @@ mod tests {
         assert_eq!((log.end, counts), (Some(900), (1, 3, 2)));
         assert_eq!(log.storage_fault.as_deref(), Some("read-only  "));
         assert_eq!(log.fault(), Some(ConditionReason::StorageFault));
+    }
+
+    #[test]
+    fn a_short_log_is_named_but_is_no_fault() {
+        struct Unused;
+        impl Remedies for Unused {
+            fn name(&self, _: i64) -> String {
+                String::new()
+            }
+            fn elect(&self, _: i64) -> String {
+                String::new()
+            }
+            fn replace(&self, _: i64) -> String {
+                String::new()
+            }
+        }
+        let told = |short_by| {
+            let reported = MemberLog {
+                start: Some(4096),
+                short_by,
+                ..MemberLog::default()
+            };
+            let log = merged(LogStatus::default(), Some(reported));
+            assert_eq!(log.fault(), None);
+            problem(&log, 2, Some(1), &Unused)
+        };
+        assert_eq!(told(0), None);
+        let text = told(1024).unwrap();
+        assert!(
+            text.contains("offset 4096") && text.contains("1024 older"),
+            "{text}"
+        );
     }
 
     #[test]

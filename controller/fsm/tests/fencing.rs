@@ -6,7 +6,7 @@ mod rig;
 
 use std::collections::BTreeMap;
 
-use rig::{cluster, group, id, three};
+use rig::{alter, apply_id, cluster, group, id, three};
 use rmq_controller_fsm::{
     AckPolicy, BrokerGroup, Command, Detector, Enroll, Outcome, RegisterBroker, Snapshot, State,
     StoredSnapshot, apply,
@@ -14,8 +14,10 @@ use rmq_controller_fsm::{
     settings_of,
 };
 use rmq_types::{
-    BrokerId, MasterEpoch, Moment, Timestamp,
-    member::{Claim, Contact, Continuity, Led, LogMark, MemberReport, VolumeId, WaitCause},
+    BrokerId, MasterEpoch, Moment, SyncStateSetEpoch, Timestamp,
+    member::{
+        Claim, Contact, Continuity, GroupVersion, Led, LogMark, MemberReport, VolumeId, WaitCause,
+    },
 };
 
 /// A running member: it fences what it is told to.
@@ -25,6 +27,8 @@ struct Member {
     epoch: i32,
     end: i64,
     may_lack: bool,
+    /// It declines every epoch for which it is elected.
+    declines: bool,
     report: MemberReport,
 }
 
@@ -104,6 +108,7 @@ impl World {
                 epoch: 1,
                 end,
                 may_lack: false,
+                declines: false,
                 report,
             },
         );
@@ -139,7 +144,10 @@ impl World {
         for _ in 0..millis / 50 {
             self.now += 50;
             let now = Moment::from_millis(self.now);
+            let led = self.state.group(&group());
+            let led = led.and_then(|group| Some((group.master()?, group.epoch())));
             for (broker, member) in &mut self.members {
+                let declined = led.filter(|(master, _)| member.declines && *master == id(*broker));
                 let heartbeat = Heartbeat {
                     group: group(),
                     broker: id(*broker),
@@ -152,13 +160,14 @@ impl World {
                         incarnation: self.incarnations[broker],
                         sequence: self.now,
                         may_lack: member.may_lack,
+                        declined: declined.map(|(_, epoch)| epoch),
                         member: Some(member.report),
                         ..OurHeartbeat::default()
                     }),
                 };
                 self.detector.heartbeat(now, &self.state, &heartbeat);
                 let answer = self.detector.confirm(now, &self.state, &heartbeat);
-                let fence = answer.directive.unwrap().fence;
+                let fence = answer.directive.and_then(|directive| directive.fence);
                 member.report.fenced = fence.unwrap_or(member.report.fenced);
             }
             for action in self
@@ -173,10 +182,46 @@ impl World {
                     Action::Record(progress) => {
                         apply(&mut self.state, &Command::Record(progress));
                     }
+                    Action::Rebuild(clean) => {
+                        apply(&mut self.state, &Command::CleanBrokerData(clean));
+                        self.detector.rebuild_decided(&group());
+                    }
                     _ => {}
                 }
             }
         }
+    }
+
+    fn shrink_to(&mut self, set: &[u64]) {
+        let shrink = alter(1, (1, 2), set, &[1, 2, 3]);
+        assert_eq!(apply(&mut self.state, &shrink).code(), 0);
+    }
+
+    /// Starts broker 4 on an empty volume.
+    fn add_newcomer(&mut self) {
+        apply(&mut self.state, &apply_id(4, "10.0.0.4:10911;1"));
+        self.start(4, 0).epoch = 0;
+    }
+
+    /// Makes a member of the group's history report that it knows of this decision.
+    fn knows(&mut self, broker: u64, known: GroupVersion) {
+        let history = self.group().log().history;
+        let report = &mut self.member(broker).report;
+        (report.history, report.known) = (history, known);
+    }
+
+    fn expect_members(&mut self, count: u32) {
+        for member in self.members.values_mut() {
+            member.report.expected = count;
+        }
+    }
+
+    /// Member 2 has lost its oldest files.
+    fn shorten_second_log(&mut self) {
+        for (broker, member) in &mut self.members {
+            member.report.start = Some(if *broker == 2 { 400 } else { 0 });
+        }
+        self.run(100);
     }
 
     fn group(&self) -> &BrokerGroup {
@@ -349,4 +394,183 @@ fn a_state_is_written_in_format_1_until_it_is_upgraded_and_both_formats_read_bac
     assert!(text.contains("\"version\":2"), "{text}");
     let stored: StoredSnapshot = serde_json::from_str(&text).unwrap();
     assert_eq!(stored.into_state(), Ok(new));
+}
+
+#[test]
+fn an_empty_newcomer_does_not_stand_in_for_a_member_that_is_away() {
+    // The member that is away acknowledged alone, or holds what the only member of the set has lost.
+    for away in [1, 3] {
+        let mut world = World::new(QUORUM);
+        world.shrink_to(&[1]);
+        world.kill_all();
+        world.start(2, 600);
+        world.start(4 - away, 600).may_lack = true;
+        world.add_newcomer();
+        world.expect_members(3);
+        world.run(120_000);
+        assert_eq!(world.master(), None, "{away} is away");
+        assert_ne!(world.cause(), Some(WaitCause::RestartedMembers));
+        world.start(away, 1000);
+        world.run(200);
+        assert_eq!(world.master(), Some(away));
+    }
+}
+
+#[test]
+fn members_outside_the_set_do_not_outvote_it_by_their_number() {
+    let mut world = World::new(QUORUM);
+    world.shrink_to(&[1]);
+    world.expect_members(2);
+    world.kill(1);
+    world.run(120_000);
+    assert_eq!(world.cause(), Some(WaitCause::MembersDown));
+}
+
+#[test]
+fn a_former_id_outside_the_set_delays_a_complete_group_only_for_the_restart_wait() {
+    let mut world = World::new(QUORUM);
+    world.shrink_to(&[1, 2]);
+    world.kill_all();
+    world.start(1, 900).may_lack = true;
+    world.start(2, 950).may_lack = true;
+    world.expect_members(2);
+    world.run(29_000);
+    assert_eq!(world.cause(), Some(WaitCause::RestartedMembers));
+    world.run(2000);
+    assert_eq!(world.master(), Some(2));
+}
+
+fn version(epoch: i32, set_epoch: i32) -> GroupVersion {
+    GroupVersion {
+        epoch: MasterEpoch::new(epoch),
+        set_epoch: SyncStateSetEpoch::new(set_epoch),
+    }
+}
+
+#[test]
+fn controllers_drop_a_record_that_is_behind_the_masters_set_or_any_members_epoch() {
+    for (broker, known) in [(1, version(1, 3)), (3, version(2, 1))] {
+        let mut world = World::new(QUORUM);
+        world.knows(broker, version(1, 2));
+        world.run(1000);
+        assert_eq!(world.master(), Some(1));
+        world.knows(broker, known);
+        world.run(50);
+        assert_eq!(world.state.group(&group()), None, "{known:?}");
+        assert_eq!(world.state.next_broker_id(&group()), id(4));
+    }
+}
+
+#[test]
+fn a_replica_that_knows_a_later_set_prevents_an_election_by_the_earlier_one() {
+    let mut world = World::new(AckPolicy::AllInSync);
+    world.knows(3, version(1, 3));
+    world.run(1000);
+    assert_eq!(world.master(), Some(1), "the master knows its own set");
+    world.kill(1);
+    world.run(1000);
+    assert_eq!(world.state.group(&group()), None);
+}
+
+#[test]
+fn a_new_leader_gives_every_member_time_to_show_that_it_is_behind() {
+    let mut world = World::new(AckPolicy::AllInSync);
+    let (now, heard) = (Moment::from_millis(world.now), LastHeard::default());
+    world.detector = Detector::lead(settings_of(&world.state), now, 2, &world.state, &heard);
+    let later = world.members.remove(&3).unwrap();
+    world.members.remove(&1);
+    world.member(2).report.fenced = MasterEpoch::new(1);
+    world.run(600);
+    assert_eq!(world.group().epoch().get(), 1);
+    world.members.insert(3, later);
+    world.knows(3, version(2, 3));
+    world.run(50);
+    assert_eq!(world.state.group(&group()), None);
+}
+
+#[test]
+fn a_log_that_begins_late_is_named_and_loses_to_one_that_ends_at_the_same_offset() {
+    for ack in [QUORUM, AckPolicy::AllInSync, AckPolicy::Async] {
+        let mut world = World::new(ack);
+        world.shorten_second_log();
+        let now = Moment::from_millis(world.now);
+        let short = world.detector.short_logs(now, &world.state, &group());
+        assert_eq!(short, [(id(2), 400)].into());
+        world.kill(1);
+        world.run(4000);
+        assert_eq!(world.master(), Some(3), "{ack:?}");
+    }
+}
+
+#[test]
+fn a_log_that_begins_late_wins_only_if_its_longer_end_may_have_been_acknowledged() {
+    for (ack, winner) in [
+        (AckPolicy::AllInSync, 3),
+        (QUORUM, 2),
+        (AckPolicy::Async, 2),
+    ] {
+        let mut world = World::new(ack);
+        world.member(2).end = 1010;
+        world.shorten_second_log();
+        world.kill(1);
+        world.run(4000);
+        assert_eq!(world.master(), Some(winner), "{ack:?}");
+    }
+}
+
+#[test]
+fn members_that_cannot_take_office_on_failed_storage_are_tried_at_long_intervals() {
+    let mut world = World::new(QUORUM);
+    world.kill_all();
+    for broker in 1..=3 {
+        let member = world.start(broker, 1000);
+        (member.declines, member.report.storage_failed) = (true, true);
+    }
+    world.run(12_000);
+    let elections = world.group().epoch().get() - 2;
+    assert!((1..=2).contains(&elections), "{elections} elections");
+    let member = world.member(3);
+    (member.declines, member.report.storage_failed) = (false, false);
+    world.run(200);
+    assert_eq!(world.master(), Some(3));
+}
+
+#[test]
+fn a_member_that_repeats_a_round_of_controllers_before_a_restore_must_register_again() {
+    let mut world = World::new(QUORUM);
+    let heartbeat = |round| Heartbeat {
+        group: group(),
+        broker: id(1),
+        connection: ConnectionId(1),
+        epoch: 1,
+        max_offset: 1000,
+        priority: 0,
+        timeout_millis: None,
+        ours: Some(OurHeartbeat {
+            incarnation: 1,
+            round,
+            member: Some(MemberReport::default()),
+            ..OurHeartbeat::default()
+        }),
+    };
+    let now = Moment::from_millis(world.now);
+    let round = world
+        .detector
+        .confirm(now, &world.state, &heartbeat(0))
+        .round;
+    let must = |round| {
+        world
+            .detector
+            .must_register(&world.state, &heartbeat(round))
+    };
+    assert_eq!((must(round), must(round + 1)), (false, true));
+}
+
+#[test]
+fn the_epochs_of_another_history_do_not_put_the_controllers_behind() {
+    let mut world = World::new(QUORUM);
+    world.knows(3, version(9, 9));
+    world.member(3).report.history = Some(VolumeId(99).into());
+    world.run(1000);
+    assert_eq!(world.master(), Some(1));
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rmq_controller_fsm::{
     BrokerGroup,
-    detector::{ConnectionId, Heartbeat, OurHeartbeat, is_disowned},
+    detector::{ConnectionId, Heartbeat, OurHeartbeat},
     settings_of,
 };
 use rmq_protocol::header::{
@@ -49,7 +49,7 @@ pub(super) async fn heartbeat(core: &Arc<Core>, call: &Call) -> Handled {
         let answer = detector.confirm(received, state, &heartbeat);
         let view = state
             .view(&group)
-            .filter(|_| !is_disowned(state, &heartbeat));
+            .filter(|_| !detector.must_register(state, &heartbeat));
         (answer, view, settings.lease_millis)
     })?;
     let Some(view) = view else {

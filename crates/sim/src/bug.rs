@@ -37,4 +37,12 @@ pub enum Bug {
     ElectOutsideSet,
     /// The set shrinks to the new master with each election, and nothing is remembered.
     ResetSetOnElection,
+    /// A member with an empty log counts as one that holds the log.
+    EmptyLogIsWitness,
+    /// Heartbeats do not show which decisions of the controllers a member knows.
+    HideKnownDecisions,
+    /// An election does not look at where a log begins.
+    IgnoreLogStart,
+    /// A master whose volume refused its epoch takes writes later without storing it.
+    EpochStaysUnstored,
 }

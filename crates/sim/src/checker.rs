@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, ops::AddAssign};
 
-use rmq_controller_fsm::{AckPolicy, BrokerGroup, Election, GroupView};
+use rmq_controller_fsm::{AckPolicy, BrokerGroup, Election, GroupView, ReplicaFacts, Trigger};
 use rmq_types::{BrokerId, MasterEpoch, member::Continuity};
 
 use crate::{
@@ -37,6 +37,8 @@ pub enum Violation {
         /// The index of the first of them.
         index: usize,
     },
+    /// An election chose a log that begins later than an otherwise equal one.
+    ShortLogElected,
     /// A log holds records that no master wrote one after the other.
     Forked {
         /// The member.
@@ -112,6 +114,8 @@ pub struct Counts {
     pub forced_losses: u64,
     /// Times that a restored volume hid acknowledged records while their holder was away.
     pub restore_losses: u64,
+    /// Times that the controllers were restored from a backup.
+    pub restores: u64,
     /// Times that the group needed a person after everything was mended.
     pub interventions: u64,
 }
@@ -129,6 +133,7 @@ impl AddAssign for Counts {
         self.last_copies_destroyed += other.last_copies_destroyed;
         self.forced_losses += other.forced_losses;
         self.restore_losses += other.restore_losses;
+        self.restores += other.restores;
         self.interventions += other.interventions;
     }
 }
@@ -167,6 +172,8 @@ pub(crate) struct Verdict {
     forced: bool,
     /// The winner reported no history id.
     nameless: bool,
+    /// The winner lacks old records that an equally fit member of the set holds.
+    short: bool,
     /// Restarted members had waited the whole time for the others.
     waited: bool,
     /// The hosts that reported, and those of the set that ended.
@@ -200,6 +207,7 @@ impl Verdict {
             winner,
             nameless: report.is_some_and(|report| report.history.is_none()),
             forced,
+            short: winner.is_some_and(|winner| passes_over_earlier_log(before, election, winner)),
             waited: guard.waited,
             heard: election.alive.keys().filter_map(host).collect(),
             electorate: before
@@ -211,6 +219,26 @@ impl Verdict {
             believed: believed.filter_map(|facts| facts.incarnation).collect(),
         }
     }
+}
+
+fn passes_over_earlier_log(before: &BrokerGroup, election: &Election, winner: BrokerId) -> bool {
+    let won = election.alive.get(&winner);
+    let Some((won, own)) = won.and_then(|facts| Some((facts, facts.member?))) else {
+        return false;
+    };
+    let is_better = |facts: &ReplicaFacts| {
+        let fit = facts.member.filter(|report| {
+            report.continuity == Continuity::Unbroken
+                && !(report.storage_failed || report.damaged || report.unrelated)
+        });
+        facts.fresh
+            && !facts.may_lack
+            && (facts.epoch, facts.max_offset) == (won.epoch, won.max_offset)
+            && fit.is_some_and(|other| other.history == own.history && other.start < own.start)
+    };
+    let mut set = before.set().iter().filter_map(|id| election.alive.get(id));
+    let free = election.trigger == Trigger::Leader && own.ahead.is_none() && !own.unrelated;
+    free && set.any(is_better)
 }
 
 /// Why a master may lack an acknowledged record that another member holds.
@@ -292,6 +320,9 @@ impl Checker {
             Seen::Elected(verdict) => {
                 if self.steady {
                     self.fail(Violation::NeedlessElection);
+                }
+                if verdict.short && !verdict.forced {
+                    self.fail(Violation::ShortLogElected);
                 }
                 if verdict.forced {
                     self.hidden.clear();

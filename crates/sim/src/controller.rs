@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, rc::Rc};
 use rmq_controller_fsm::{
     AckPolicy, ApplyBrokerId, Asked, Asking, BrokerGroup, Command, Detector, ElectionPolicy,
     Enroll, Outcome, RESTART_WAIT_KEY, Refusal, RegisterBroker, State, Trigger, Unclean, apply,
-    detector::{Action, ConnectionId, Heartbeat, LastHeard, is_disowned},
+    detector::{Action, ConnectionId, Heartbeat, LastHeard},
     settings_of,
 };
 use rmq_types::{BrokerId, Moment, member::Claim};
@@ -101,6 +101,11 @@ impl Controller {
             log.push(0, Some(Command::Upgrade));
             log.push(0, Some(restart_wait()));
         }
+        Self::with_log(node, log)
+    }
+
+    /// On a volume that holds these committed entries.
+    pub(crate) fn with_log(node: Node, log: Log) -> Self {
         Self {
             node,
             up: false,
@@ -298,14 +303,15 @@ impl Controller {
                 .detector
                 .confirm(one.received, &self.state, heartbeat);
             let view = self.state.view(&env.group);
-            let response = match view.filter(|_| !is_disowned(&self.state, heartbeat)) {
-                Some(view) => Response::Heartbeat(Box::new(Heard {
-                    sequence: heartbeat.ours.map_or(0, |ours| ours.sequence),
-                    answer,
-                    view,
-                })),
-                None => Response::Unknown,
-            };
+            let response =
+                match view.filter(|_| !leader.detector.must_register(&self.state, heartbeat)) {
+                    Some(view) => Response::Heartbeat(Box::new(Heard {
+                        sequence: heartbeat.ours.map_or(0, |ours| ours.sequence),
+                        answer,
+                        view,
+                    })),
+                    None => Response::Unknown,
+                };
             let Caller { node, call } = one.caller;
             env.send(self.node, node, Event::Response(call, response));
         }
@@ -363,6 +369,7 @@ impl Controller {
         match command {
             Command::ElectMaster(_) => leader.detector.decided(&env.group),
             Command::Settle(_) => leader.detector.settle_decided(&env.group),
+            Command::CleanBrokerData(_) => leader.detector.rebuild_decided(&env.group),
             Command::SetConfig(_) => leader.detector.set_settings(settings_of(&self.state)),
             _ => {}
         }
@@ -416,10 +423,15 @@ impl Controller {
                         election.policy.unclean = Unclean::Acknowledged;
                     } else if env.has(Bug::ResetSetOnElection) {
                         election.policy.ack = AckPolicy::Async;
+                    } else if env.has(Bug::IgnoreLogStart) {
+                        for facts in election.alive.values_mut() {
+                            facts.priority = 0;
+                        }
                     }
                     Command::ElectMaster(election)
                 }
                 Action::Settle(settle) => Command::Settle(settle),
+                Action::Rebuild(clean) => Command::CleanBrokerData(clean),
                 Action::Record(progress) => Command::Record(progress),
             };
             self.quorum.propose(Some(command));
@@ -503,6 +515,7 @@ fn narrate(env: &mut Env, command: &Command, outcome: &Outcome) {
             outcome.code()
         )),
         (_, Outcome::SetAltered { view, .. }) => env.narrate(format_args!("set {:?}", view.set)),
+        (_, Outcome::Cleaned) => env.narrate(format_args!("the controllers drop their record")),
         (_, Outcome::Settled) => env.narrate(format_args!("settled")),
         _ => {}
     }

@@ -27,6 +27,8 @@ pub enum Part {
     Log,
     /// The newest files of the log.
     LogTail,
+    /// The oldest files of the log.
+    LogHead,
     /// The list of epochs.
     Epochs,
     /// The ids of the volume and of its history.
@@ -76,9 +78,16 @@ pub enum Fault {
     KillControllers,
     /// Every controller is killed and loses its volume.
     WipeControllers,
+    /// A backup of the controllers' volumes is taken.
+    BackUpControllers,
+    /// The controllers restart from that backup, on a whole network. Only while a master runs, because nothing
+    /// else is certain to know what they have lost.
+    RestoreControllers,
     /// The last controller of format 1 has been replaced.
     Upgrade,
 
+    /// A group of two gets a third broker, with an empty volume and the configuration of the other two.
+    AddMember,
     /// A broker gets an empty volume.
     Wipe(Target),
     /// A part of a broker's volume is deleted.
@@ -185,7 +194,9 @@ fn harmless(rng: &mut Rng, mut at: u64, faults: &mut Vec<(u64, Fault)>) -> u64 {
     at + millis(rng, 8000)
 }
 
-const KINDS: u64 = 27;
+const KINDS: u64 = 30;
+/// No fault follows a restore of the controllers before they have had the time to hear the master.
+const RESTORE_MILLIS: u64 = 5000;
 
 /// Adds a fault of this kind; returns the time of its last step.
 fn draw(rng: &mut Rng, kind: u64, mut at: u64, faults: &mut Vec<(u64, Fault)>) -> u64 {
@@ -231,6 +242,13 @@ fn draw(rng: &mut Rng, kind: u64, mut at: u64, faults: &mut Vec<(u64, Fault)>) -
         23 => Fault::ReadOnly(one),
         24 => Fault::FlipBit(one),
         25 if rng.one_in(2) => Fault::Force(one),
+        27 => Fault::Delete(one, Part::LogHead),
+        28 => Fault::AddMember,
+        29 => {
+            faults.push((rng.between(0, at), Fault::BackUpControllers));
+            faults.push((at + RESTORE_MILLIS, Fault::RestoreControllers));
+            return at + 2 * RESTORE_MILLIS;
+        }
         _ => Fault::Switchover(one),
     };
     faults.push((at, fault));

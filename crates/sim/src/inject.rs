@@ -6,9 +6,12 @@
 use rmq_controller_fsm::{Trigger, Unclean};
 
 use crate::{
+    broker::Broker,
     controller::Controller,
+    env::Env,
     faults::{Fault, Target},
-    net::{CONTROLLERS, Node},
+    message::Event,
+    net::{CONTROLLERS, NODES, Node},
     volume::Volume,
     world::World,
 };
@@ -177,6 +180,48 @@ impl World {
         }
     }
 
+    /// Every controller is killed and gets a volume on which `decided` entries are known to the checker.
+    fn replace_controllers(&mut self, decided: usize, make: impl Fn(Node, &Env) -> Controller) {
+        // Controllers without a record know the size of the group only from the brokers' configuration.
+        self.env.setup.members = self.brokers.len();
+        self.env.decided = decided;
+        self.env.drop_consensus_messages();
+        for node in 0..CONTROLLERS {
+            self.kill(node);
+            self.controllers[node] = make(node, &self.env);
+        }
+    }
+
+    fn restore_controllers(&mut self) -> Option<()> {
+        let ((log, history), group) = (self.backup.clone()?, self.group()?);
+        let mut masters = self.brokers.iter().filter(|one| one.up && one.is_master());
+        let master = masters.next()?;
+        let serves = master.id == group.master()
+            && master.known_epoch() == group.epoch()
+            && !master.is_stopping()
+            && self.hosts[master.node].paused_until <= self.env.now;
+        let related = history.is_none() || history == group.log().history;
+        (serves && related && masters.next().is_none()).then_some(())?;
+        self.replace_controllers(log.len(), |node, _| Controller::with_log(node, log.clone()));
+        self.env.net.heal();
+        (0..CONTROLLERS).for_each(|node| self.start(node));
+        self.checker.counts.restores += 1;
+        Some(())
+    }
+
+    fn add_member(&mut self) {
+        let node = CONTROLLERS + self.brokers.len();
+        // Before the first election, the group would begin with any two members.
+        if node < NODES && self.group().is_some_and(|group| group.epoch().get() > 0) {
+            let broker = Broker::new(node, &mut self.env, Volume::default());
+            self.brokers.push(broker);
+            self.snapshots.push(None);
+            self.detached.push(None);
+            self.env.after(1, node, Event::Tick);
+            self.start(node);
+        }
+    }
+
     fn hit_volumes(&mut self, fault: Fault) {
         match fault {
             Fault::PowerCut(target) => self.cut_power(self.member(target)),
@@ -185,13 +230,19 @@ impl World {
                 (0..self.brokers.len()).for_each(|member| self.cut_power(member));
             }
             Fault::WipeControllers => {
-                self.env.decided = 0;
-                self.env.drop_consensus_messages();
-                for node in 0..CONTROLLERS {
-                    self.kill(node);
-                    self.controllers[node] = Controller::new(node, &self.env);
-                }
+                self.backup = None;
+                self.replace_controllers(0, Controller::new);
             }
+            Fault::BackUpControllers => {
+                let history = self.group().and_then(|group| group.log().history);
+                let quorums = self.controllers.iter().map(|one| &one.quorum);
+                let newest = quorums.max_by_key(|quorum| quorum.committed);
+                self.backup = newest.map(|one| (one.log.prefix(one.committed), history));
+            }
+            Fault::RestoreControllers => {
+                self.restore_controllers();
+            }
+            Fault::AddMember => self.add_member(),
             Fault::Wipe(target) => {
                 self.replace_volume(self.member(target), Volume::default());
             }

@@ -38,8 +38,18 @@ impl Log {
         }));
     }
 
-    fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |last| last.number)
+    }
+
+    /// The first `count` entries.
+    pub(crate) fn prefix(&self, count: usize) -> Self {
+        Self(
+            count
+                .checked_sub(1)
+                .and_then(|last| self.get(last))
+                .cloned(),
+        )
     }
 
     pub(crate) fn get(&self, index: usize) -> Option<&Rc<Entry>> {
@@ -99,7 +109,7 @@ impl Quorum {
     pub(crate) fn new(me: usize, log: Log) -> Self {
         Self {
             me,
-            term: 0,
+            term: log.0.as_ref().map_or(0, |last| last.term),
             voted: false,
             committed: log.len(),
             log,

@@ -19,6 +19,8 @@ use crate::{
 
 /// Bytes of every record.
 pub(crate) const RECORD_BYTES: u64 = 10;
+/// The most records that are deleted from the beginning of a log at one time.
+const DELETED_MAX: u64 = 20;
 /// Records that another cluster wrote have ids from here on.
 const FOREIGN_IDS: u64 = 1 << 40;
 
@@ -51,6 +53,8 @@ impl Entry {
 pub(crate) struct Volume {
     pub(crate) log: Vec<Entry>,
     pub(crate) flushed: usize,
+    /// So many of the oldest records were deleted. They stay in `log` as damaged ones until they are fetched again.
+    pub(crate) deleted: usize,
     /// The checkpoint: how many records the log had, and its confirm offset.
     pub(crate) checkpointed: usize,
     pub(crate) confirmed: CommitLogOffset,
@@ -109,6 +113,13 @@ impl Volume {
 
     pub(crate) fn is_foreign(&self) -> bool {
         self.log.first().is_some_and(Entry::is_foreign)
+    }
+
+    /// How many records lie before the beginning of the log.
+    pub(crate) fn start(&self) -> usize {
+        let oldest = &self.log[..self.deleted.min(self.log.len())];
+        let last_gone = oldest.iter().rposition(|entry| entry.damaged);
+        last_gone.map_or(0, |index| index + 1)
     }
 
     pub(crate) fn end(&self) -> CommitLogOffset {
@@ -180,6 +191,13 @@ impl Volume {
                 // The checkpoint may be older than the records that are gone.
                 self.restored |= kept >= self.checkpointed;
                 self.log.truncate(kept);
+            }
+            Part::LogHead => {
+                let gone = rng.between(0, DELETED_MAX.min(self.flushed as u64 / 2)) as usize;
+                self.deleted = self.deleted.max(gone);
+                for entry in &mut self.log[..gone] {
+                    entry.damaged = true;
+                }
             }
             Part::Epochs => {
                 self.epochs = Epochs::default();

@@ -4,6 +4,7 @@
 //! nothing. Every run ends with everything mended, and the group must then recover.
 
 use rmq_controller_fsm::BrokerGroup;
+use rmq_types::member::HistoryId;
 
 use crate::{
     Fault, Plan, Report, Violation,
@@ -13,6 +14,7 @@ use crate::{
     env::{Delivery, Env},
     message::{Event, Frame, Peer, Port},
     net::{CONTROLLERS, NODES},
+    quorum::Log,
     volume::Volume,
 };
 
@@ -42,6 +44,8 @@ pub(crate) struct World {
     /// By broker: its snapshot, and its own volume while it has a foreign one.
     pub(crate) snapshots: Vec<Option<Volume>>,
     pub(crate) detached: Vec<Option<Volume>>,
+    /// The controllers' log when it was backed up, with the history that it gave the group.
+    pub(crate) backup: Option<(Log, Option<HistoryId>)>,
     pub(crate) checker: Checker,
     /// Since everything was last mended there were only faults that must not disturb the group.
     pub(crate) mended: bool,
@@ -72,6 +76,7 @@ impl World {
             hosts: [Host::default(); NODES],
             snapshots: vec![None; members],
             detached: vec![None; members],
+            backup: None,
             checker: Checker::default(),
             mended: true,
             disturbed_at: 0,
@@ -198,6 +203,14 @@ impl World {
                 .is_some_and(|one| one.history.is_some())
         };
         self.has_ids |= self.brokers.iter().all(named);
+        // The configuration follows once an added member has begun to copy the log.
+        if self
+            .brokers
+            .last()
+            .is_some_and(|one| !one.volume.log.is_empty())
+        {
+            self.env.setup.members = self.brokers.len();
+        }
         let serves = now <= self.checker.last_acknowledged_at + STALL_MILLIS;
         if self.checker.steady && !serves && self.has_ids {
             self.checker.fail(Violation::Stalled);

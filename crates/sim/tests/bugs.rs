@@ -189,3 +189,55 @@ fn an_election_outside_the_set_is_found() {
 fn a_set_that_is_reset_by_elections_is_found() {
     is_found(Bug::ResetSetOnElection, QUORUM, loses);
 }
+
+#[test]
+fn an_empty_newcomer_that_counts_as_a_witness_is_found() {
+    let faults = [
+        (8000, Fault::Kill(Replica(0))),
+        (12_000, Fault::Kill(Master)),
+        (12_000, Fault::WipeControllers),
+        (13_000, Fault::StartControllers),
+        (13_000, Fault::Start(Replica(0))),
+        (18_000, Fault::AddMember),
+        (35_000, Fault::MendAll),
+    ];
+    is_found_after(Bug::EmptyLogIsWitness, 2, &faults, loses);
+}
+
+#[test]
+fn restored_controllers_that_do_not_notice_it_are_found() {
+    let faults = [
+        (7000, Fault::BackUpControllers),
+        (8000, Fault::Kill(Replica(0))),
+        (12_000, Fault::RestoreControllers),
+        (17_000, Fault::Kill(Master)),
+        (17_000, Fault::Start(Replica(0))),
+        (35_000, Fault::MendAll),
+    ];
+    is_found_after(Bug::HideKnownDecisions, 2, &faults, loses);
+}
+
+#[test]
+fn an_election_that_ignores_where_a_log_begins_is_found() {
+    let faults = [
+        (8000, Fault::Delete(Replica(0), Part::LogHead)),
+        (8000, Fault::Start(Replica(0))),
+        (10_000, Fault::Kill(Master)),
+    ];
+    is_found_after(Bug::IgnoreLogStart, 3, &faults, |violation| {
+        *violation == Violation::ShortLogElected
+    });
+}
+
+#[test]
+fn a_master_that_writes_in_an_epoch_which_it_never_stored_is_found() {
+    let faults = [
+        (8000, Fault::ReadOnly(Replica(0))),
+        (8000, Fault::Kill(Master)),
+        (12_000, Fault::MendAll),
+        (18_000, Fault::KillBrokers),
+    ];
+    is_found_after(Bug::EpochStaysUnstored, 2, &faults, |violation| {
+        loses(violation) || matches!(violation, Violation::NotRecovered { .. })
+    });
+}

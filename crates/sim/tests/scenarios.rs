@@ -152,3 +152,28 @@ fn a_member_that_returns_after_the_wait_keeps_its_log_until_a_person_decides() {
     let [quorum, ..] = outcomes(2, &restored_until(35_000));
     assert_eq!((quorum.restore_losses, quorum.interventions), (1, 1));
 }
+
+#[test]
+fn an_empty_newcomer_does_not_end_the_wait_for_a_master_that_acknowledged_alone() {
+    let faults = [
+        (8000, Fault::Kill(Replica(0))),
+        (12_000, Fault::Kill(Master)),
+        (13_000, Fault::Start(Replica(0))),
+        (14_000, Fault::AddMember),
+        (40_000, Fault::MendAll),
+    ];
+    recovers(2, &faults);
+}
+
+#[test]
+fn controllers_that_are_restored_with_an_older_epoch_fail_over_again() {
+    let faults = [
+        (7000, Fault::BackUpControllers),
+        (8000, Fault::Switchover(Replica(0))),
+        (14_000, Fault::RestoreControllers),
+        (24_000, Fault::Kill(Master)),
+    ];
+    for counts in recovers(3, &faults) {
+        assert!(counts.restores == 1 && counts.promotions >= 3, "{counts:?}");
+    }
+}

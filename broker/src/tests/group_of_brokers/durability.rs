@@ -20,10 +20,10 @@ use super::{
 };
 
 /// The members of a group of two know their number.
-const PAIR: &str = "expectedMembers=2\nsyncBrokerMetadataPeriod=200\n";
+pub(super) const PAIR: &str = "expectedMembers=2\nsyncBrokerMetadataPeriod=200\n";
 
 /// Broker 0 is master, broker 1 is in sync, and both hold messages 0 to 4.
-async fn pair(seeds: &[(&str, &str)]) -> Group {
+pub(super) async fn pair(seeds: &[(&str, &str)]) -> Group {
     let mut group = Group::start(1, "syncBrokerMetadataPeriod=200\n", seeds).await;
     group.in_sync(0).await;
     group.join(PAIR).await;
@@ -39,7 +39,7 @@ async fn pair(seeds: &[(&str, &str)]) -> Group {
 }
 
 /// What the controller says of the group, once `accept` agrees with it.
-async fn told(group: &Group, accept: impl Fn(&ReplicasInfo) -> bool) -> ReplicasInfo {
+pub(super) async fn told(group: &Group, accept: impl Fn(&ReplicasInfo) -> bool) -> ReplicasInfo {
     let ask = async || {
         let ask = Command::request(code::CONTROLLER_GET_SYNC_STATE_DATA).with_body("[]");
         let body = group.ask_controller(ask).await?.body;
@@ -60,7 +60,7 @@ fn member_that_is(info: &ReplicasInfo, trust: LogTrust) -> Option<i64> {
     found.map(|member| member.broker_id)
 }
 
-fn waits_for(info: &ReplicasInfo, cause: WaitCause) -> bool {
+pub(super) fn waits_for(info: &ReplicasInfo, cause: WaitCause) -> bool {
     info.waiting.as_ref().is_some_and(|one| one.cause == cause)
 }
 
@@ -84,7 +84,7 @@ fn empty(folder: &Path) {
 }
 
 /// Makes `to` a copy of `from`, without the key index, which is large and is rebuilt from the log.
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     empty(to);
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
         let target = to.join(entry.file_name());
@@ -156,10 +156,24 @@ async fn an_empty_broker_does_not_start_a_group_that_empty_controllers_have_forg
         info.waiting.map(|one| (one.present, one.expected)),
         Some((1, 2))
     );
-    // The emptied member comes back at another address, so its former id is waited for until the limit.
-    let limit = Command::request(code::UPDATE_CONTROLLER_CONFIG).with_body("restartWaitMillis=0");
-    group.control(limit).await;
+    // The emptied member came back at another address, so its former id looks like a member that is away.
     group.brokers[1].start_again().await;
+    let info = told(&group, |info| {
+        waits_for(info, WaitCause::Rebuilding)
+            && member_that_is(info, LogTrust::Restarted).is_some()
+    })
+    .await;
+    assert!(info.waiting.unwrap().missing.contains(&1));
+    let forget = Command::request(code::CLEAN_BROKER_DATA)
+        .with_ext("clusterName", "c")
+        .with_ext("brokerName", "b")
+        .with_ext("brokerControllerIdsToClean", "1")
+        .with_ext("isCleanLivingBroker", "false");
+    let forgotten = async || {
+        let answer = group.ask_controller(forget.clone()).await?;
+        (answer.code == response_code::SUCCESS).then_some(())
+    };
+    group.until(forgotten).await;
     assert_eq!(group.in_sync(1).await, 1);
     group.has_all(1, "T", 0..5).await;
 }

@@ -1,6 +1,7 @@
 //! Whole brokers with replicas and a real controller, in one process on free ports.
 
 mod durability;
+mod evidence;
 mod failover;
 mod forwarding;
 mod late_replica;

@@ -1,10 +1,19 @@
-//! What the leader makes of the members' reports before an election weighs them.
+//! What the leader makes of the members' reports before an election weighs them, and when those reports
+//! show that the controllers' own record is out of date.
+//!
+//! **Invariant:** these rules decide only what the leader proposes. A command has the same effect on every
+//! controller, including one of a release without them.
 
 use std::collections::BTreeMap;
 
-use rmq_types::BrokerId;
+use rmq_types::{BrokerId, MasterEpoch, member::GroupVersion};
 
-use crate::{command::ReplicaFacts, state::BrokerGroup};
+use super::watch::{Member, Watch};
+use crate::{
+    choose::{Ballot, Grounds},
+    command::{AckPolicy, Election, ReplicaFacts},
+    state::BrokerGroup,
+};
 
 type Members = BTreeMap<BrokerId, ReplicaFacts>;
 
@@ -20,4 +29,114 @@ pub(super) fn short_logs(group: &BrokerGroup, members: &Members) -> BTreeMap<Bro
         .filter(|(_, start)| *start > earliest)
         .map(|(id, start)| (id, start - earliest))
         .collect()
+}
+
+/// Prepares the reports of the running members for an election.
+pub(super) fn weigh(group: &BrokerGroup, members: &mut Members) {
+    let misleads = count_misleads(group, members);
+    for report in members.values_mut().filter_map(|one| one.member.as_mut()) {
+        if misleads {
+            // Without an expected number, the election waits for every registered id.
+            report.expected = 0;
+        }
+        // The winner's epoch begins above this, also if its log is of another history.
+        report.fenced = report.fenced.max(report.known.epoch);
+    }
+    rank_by_start(group, members);
+}
+
+/// An election takes an absent id for a former one once the expected number of members runs. Returns whether
+/// that would be wrong: the number includes a member that holds no log, or the absent one may have acknowledged
+/// messages that no running member has.
+fn count_misleads(group: &BrokerGroup, members: &Members) -> bool {
+    let mut heard = members.clone();
+    heard.retain(|_, facts| facts.fresh && !facts.is_foreign(group));
+    let reports = heard.values().filter_map(|facts| facts.member);
+    let expected = reports.map(|report| report.expected).max().unwrap_or(0) as usize;
+    if group.epoch() == MasterEpoch::default() || heard.len() < expected {
+        return false;
+    }
+    let witnesses = heard.values().filter(|facts| facts.max_offset > 0).count();
+    let earlier = group.unsettled().map(|earlier| &earlier.members);
+    let elects = |id| group.set().contains(id) || earlier.is_some_and(|ids| ids.contains(id));
+    group.replicas().iter().any(|(id, replica)| {
+        let absent = !replica.replaced && !heard.contains_key(id);
+        absent && (witnesses < expected || elects(id))
+    })
+}
+
+/// Among logs that end at the same offset, the one that begins first is preferred to the configured priority.
+fn rank_by_start(group: &BrokerGroup, members: &mut Members) {
+    let short = short_logs(group, members);
+    if short.is_empty() {
+        return;
+    }
+    let mut ranked: Vec<_> = members.iter_mut().collect();
+    ranked.sort_by_key(|(id, facts)| (short.get(*id).copied(), facts.priority));
+    for (rank, (_, facts)) in (0..).zip(ranked) {
+        facts.priority = rank;
+    }
+}
+
+/// Leaves out a winner whose log begins late, if members that begin earlier are enough for an election. They
+/// then hold every acknowledged message, so whatever it has beyond their ends was never acknowledged.
+pub(super) fn pass_over_short_log(group: &BrokerGroup, election: &mut Election) {
+    let short = short_logs(group, &election.alive);
+    let Some(guard) = election.guard else {
+        return;
+    };
+    // A master that acknowledges alone has acknowledged every byte of the longer log.
+    if short.is_empty() || group.ack() == AckPolicy::Async {
+        return;
+    }
+    let winner = |election: &Election| match Ballot::new(group, election, guard).choose() {
+        Ok((winner, Grounds::Unbroken)) => Some(winner),
+        _ => None,
+    };
+    let Some(lacks) = winner(election).and_then(|winner| short.get(&winner)) else {
+        return;
+    };
+    let mut without = election.clone();
+    without.alive.retain(|id, _| short.get(id) < Some(lacks));
+    let report = winner(&without).and_then(|winner| without.alive.get(&winner)?.member);
+    if report.is_some_and(|report| !report.storage_failed && !report.damaged) {
+        *election = without;
+    }
+}
+
+impl Watch {
+    /// Whether a member knows of a decision that `group` lacks: the controllers were restored from a backup.
+    pub(super) fn is_behind(&self, group: &BrokerGroup) -> bool {
+        let log = group.log();
+        let leaderless = group.master().is_none() || !self.counts_as_alive(group);
+        let knows_more = |(id, member): (&BrokerId, &Member)| {
+            let related = |history| log.history.is_none() || log.history == history;
+            if !member.report().is_some_and(|one| related(one.history)) {
+                return false;
+            }
+            let known = member.known();
+            // As long as the master is heard, nobody knows its set better than it does.
+            let knows_set = !log.rebuilding && (leaderless || group.master() == Some(*id));
+            known.epoch > group.epoch()
+                || (knows_set
+                    && known.epoch == group.epoch()
+                    && known.set_epoch > group.set_epoch())
+        };
+        self.fencing && self.members.iter().any(knows_more)
+    }
+}
+
+impl Member {
+    /// The newest decision that its heartbeat shows. Older releases show it only indirectly.
+    fn known(&self) -> GroupVersion {
+        let report = self.report().unwrap_or_default();
+        let written = if self.max_offset > 0 { self.epoch } else { 0 };
+        let seen = GroupVersion {
+            epoch: report.fenced.max(MasterEpoch::new(written)),
+            ..GroupVersion::default()
+        };
+        let settled = self.ours.and_then(|ours| ours.settled);
+        let settled = settled.map(|(epoch, set_epoch)| GroupVersion { epoch, set_epoch });
+        report.known.max(seen).max(settled.unwrap_or_default())
+    }
 }

@@ -11,7 +11,7 @@ use rmq_types::{
 };
 
 use super::{
-    Asking, LostReason, Waiting,
+    Asking, LostReason, Waiting, evidence,
     watch::{Phase, Step, Watch, election},
 };
 use crate::{
@@ -116,6 +116,7 @@ impl Watch {
                 || (self.is_lease_over(now) && remembers);
             facts.fresh = report.fenced >= group.epoch() && quiet;
         }
+        evidence::weigh(group, &mut alive);
         alive
     }
 
@@ -125,6 +126,7 @@ impl Watch {
         for facts in alive.values_mut() {
             facts.fresh = true;
         }
+        evidence::weigh(group, &mut alive);
         let asking = Asking {
             now,
             wall: Timestamp::from_millis(0),

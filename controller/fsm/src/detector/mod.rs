@@ -41,8 +41,8 @@ use rmq_types::{
 
 use crate::{
     command::{
-        Election, ElectionPolicy, MasterStanding, Progress, RegisterBroker, ReplicaFacts, Settle,
-        Trigger,
+        CleanBrokerData, Election, ElectionPolicy, MasterStanding, Progress, RegisterBroker,
+        ReplicaFacts, Settle, Trigger,
     },
     config::Settings,
     outcome::Refusal,
@@ -148,6 +148,9 @@ pub enum Action {
     Settle(Settle),
     /// Propose [`crate::Command::Record`]. A proposal that is lost is made good by the next one.
     Record(Vec<Progress>),
+    /// Members know a later state of the group than the controllers. Propose this to drop the record, which
+    /// is then rebuilt from their claims; whatever became of it goes to [`Detector::rebuild_decided`].
+    Rebuild(CleanBrokerData),
     /// For the log of events: the master of this epoch is lost.
     MasterLost {
         /// The group.
@@ -271,7 +274,8 @@ impl Detector {
         let Some(group) = state.group(&heartbeat.group) else {
             return;
         };
-        if !group.replicas().contains_key(&heartbeat.broker) || is_disowned(state, heartbeat) {
+        if !group.replicas().contains_key(&heartbeat.broker) || self.must_register(state, heartbeat)
+        {
             return;
         }
         let watch = watch(&mut self.groups, state, &heartbeat.group);
@@ -291,14 +295,33 @@ impl Detector {
                 directive: None,
             };
         };
+        let registered = !self.must_register(state, heartbeat);
         let watch = watch(&mut self.groups, state, &heartbeat.group);
         Answer {
             epoch: group.epoch(),
-            lease: !is_disowned(state, heartbeat)
-                && watch.confirm(received, group, &self.settings, heartbeat),
+            lease: registered && watch.confirm(received, group, &self.settings, heartbeat),
             round,
             directive: watch.directive(group, heartbeat.broker),
         }
+    }
+
+    /// Whether the sender of a heartbeat must register again: it is not the holder of its id, or it repeats a
+    /// round that this leader has not reached. Such a round is from before the controllers went back in time
+    /// and would make old reports look new; a registration resets it.
+    #[must_use]
+    pub fn must_register(&self, state: &State, heartbeat: &Heartbeat) -> bool {
+        let Some(ours) = heartbeat.ours.filter(|ours| ours.member.is_some()) else {
+            return false;
+        };
+        let group = state.group(&heartbeat.group);
+        let holder = group.and_then(|group| group.replicas().get(&heartbeat.broker)?.holder);
+        let holds = holder.is_some_and(|holder| holder.incarnation == ours.incarnation);
+        state.is_fencing() && (!holds || ours.round > self.round)
+    }
+
+    /// A proposed [`Action::Rebuild`] was applied, or will never be.
+    pub fn rebuild_decided(&mut self, group: &BrokerName) {
+        self.groups.remove(group);
     }
 
     /// A connection was closed by its peer.
@@ -458,17 +481,6 @@ impl Detector {
             watch.keep();
         }
     }
-}
-
-/// Whether the sender of a heartbeat must register again because it is not the holder of its id.
-#[must_use]
-pub fn is_disowned(state: &State, heartbeat: &Heartbeat) -> bool {
-    let Some(ours) = heartbeat.ours.filter(|ours| ours.member.is_some()) else {
-        return false;
-    };
-    let group = state.group(&heartbeat.group);
-    let holder = group.and_then(|group| group.replicas().get(&heartbeat.broker)?.holder);
-    state.is_fencing() && holder.is_none_or(|holder| holder.incarnation != ours.incarnation)
 }
 
 fn watch<'a>(

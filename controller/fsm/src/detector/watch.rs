@@ -4,17 +4,18 @@
 //! the epoch is confirmed; `Lost` ends only with the epoch. `granted_until` is never before the end
 //! of a lease that the present master may hold.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_types::{
     BrokerId, BrokerName, MasterEpoch, Moment, Timestamp,
     member::{Continuity, LogMark, MemberReport},
 };
 
-use super::{Action, Asked, Asking, ConnectionId, Heartbeat, LostReason, OurHeartbeat};
+use super::{Action, Asked, Asking, ConnectionId, Heartbeat, LostReason, OurHeartbeat, evidence};
 use crate::{
     command::{
-        AckPolicy, Election, ElectionPolicy, MasterStanding, ReplicaFacts, Settle, Trigger, Unclean,
+        AckPolicy, Clean, CleanBrokerData, Election, ElectionPolicy, MasterStanding, ReplicaFacts,
+        Settle, Trigger, Unclean,
     },
     config::Settings,
     elect::{Decision, decide},
@@ -28,6 +29,11 @@ const REPORTS_WAIT_MILLIS: u64 = 400;
 const JAVA_REPORT_AGE_MAX_MILLIS: u64 = 2000;
 /// A master whose replacement does not come about gets its right back after this time.
 const RELEASE_MAX_MILLIS: u64 = 10_000;
+/// A new leader elects nobody for this long unless it has heard every member, because any of them may show
+/// that its record is out of date.
+const LISTEN_MILLIS: u64 = 1000;
+/// After a winner could not take office, no member whose storage has failed is elected for this long.
+const DECLINED_REST_MILLIS: u64 = 10_000;
 
 #[derive(Clone, Debug)]
 pub(super) struct Member {
@@ -38,8 +44,8 @@ pub(super) struct Member {
     /// Over which the same heartbeat came once more.
     twin: Option<ConnectionId>,
     timeout_millis: u64,
-    epoch: i32,
-    max_offset: i64,
+    pub(super) epoch: i32,
+    pub(super) max_offset: i64,
     priority: i32,
     pub(super) ours: Option<OurHeartbeat>,
     pub(super) connected: bool,
@@ -94,6 +100,12 @@ pub(super) struct Watch {
     early: bool,
     asked: bool,
     newly_lost: Option<LostReason>,
+    /// When this leader first looked at the group.
+    began: Moment,
+    /// When an elected process last declined its epoch.
+    declined_at: Option<Moment>,
+    /// The leader has proposed to drop the record of the group.
+    dropping: bool,
 }
 
 /// The arguments of a tick.
@@ -125,6 +137,9 @@ impl Watch {
             round: None,
             asked: false,
             newly_lost: None,
+            began: Moment::default(),
+            declined_at: None,
+            dropping: false,
         }
     }
 
@@ -141,6 +156,9 @@ impl Watch {
         // An epoch that was there before this leader may have a lease of an earlier leader's.
         let earlier = self.epoch.is_none();
         let lease = if earlier { settings.lease_millis } else { 0 };
+        if earlier {
+            self.began = now;
+        }
         self.epoch = epoch;
         self.phase = Phase::Holding;
         self.heard_at = now;
@@ -236,6 +254,10 @@ impl Watch {
             return;
         }
         if let Some(reason) = ended {
+            let elected = |ours: &OurHeartbeat| Some(ours.incarnation) == self.incarnation;
+            if reason == LostReason::Restarted && heartbeat.ours.as_ref().is_some_and(elected) {
+                self.declined_at = Some(now);
+            }
             self.lose(now, reason);
             return;
         }
@@ -342,7 +364,7 @@ impl Watch {
         trigger: Trigger,
     ) -> Asked {
         let now = asking.now;
-        if self.proposed {
+        if self.proposed || self.dropping || self.is_behind(group) {
             return Asked::Wait(now.plus_millis(20));
         }
         let replaces = match trigger {
@@ -492,6 +514,18 @@ impl Watch {
 
     pub(super) fn tick(&mut self, step: &Step<'_>, round: &mut u64, actions: &mut Vec<Action>) {
         self.pass_time(step);
+        if self.dropping {
+            return;
+        }
+        if self.is_behind(step.group) {
+            self.dropping = true;
+            actions.push(Action::Rebuild(CleanBrokerData {
+                group: step.name.clone(),
+                what: Clean::GroupEvenAlive,
+                alive: BTreeSet::new(),
+            }));
+            return;
+        }
         self.review(step);
         self.lapse(step.now, round);
         if let Some(reason) = self.newly_lost.take() {
@@ -573,6 +607,20 @@ impl Watch {
         });
     }
 
+    /// Whether this leader is too new to have heard every running member.
+    fn is_listening(&self, step: &Step<'_>) -> bool {
+        let mut registered = step.group.replicas().iter();
+        self.fencing
+            && step.now.since(self.began) < LISTEN_MILLIS
+            && registered.any(|(id, one)| !one.replaced && !self.members.contains_key(id))
+    }
+
+    fn would_decline(&self, now: Moment, winner: BrokerId) -> bool {
+        let report = self.members.get(&winner).and_then(Member::report);
+        let lately = |at| now.since(at) < DECLINED_REST_MILLIS;
+        report.is_some_and(|report| report.storage_failed) && self.declined_at.is_some_and(lately)
+    }
+
     fn propose(
         &mut self,
         step: &Step<'_>,
@@ -582,6 +630,9 @@ impl Watch {
     ) {
         // Without fences, nobody may be elected while the master can hold a lease.
         if self.proposed || !(self.fencing || self.is_lease_over(step.now)) {
+            return;
+        }
+        if self.is_listening(step) {
             return;
         }
         // Whoever is alive may have the longer log, so all of them are heard, but not for ever.
@@ -601,10 +652,12 @@ impl Watch {
         let mut election = election(asking, alive, MasterStanding::Lost, Trigger::Leader)
             .expecting(step.group.epoch());
         election.guard = self.guard(step.now, step.settings);
+        evidence::pass_over_short_log(step.group, &mut election);
         // A member fences only once the lease that it vouched for is over.
         let fence_max = step.settings.lease_millis + 2 * REPORTS_WAIT_MILLIS;
         let fenced = !self.fencing || all_heard || step.now.since(since) >= fence_max;
         let due = match decide(step.group, &election) {
+            Ok(Decision::Elect { winner, .. }) if self.would_decline(step.now, winner) => false,
             Ok(Decision::Elect { .. }) => all_heard || waited || !(by_quorum || self.fencing),
             Ok(Decision::Clear) => waited && fenced && self.is_lease_over(step.now),
             Ok(Decision::Stay) | Err(_) => false,

@@ -19,6 +19,7 @@ use crate::{
     env::Env,
     message::{Event, Heard, Request, Response},
     net::Node,
+    volume::offset_of,
 };
 
 /// Heartbeats leave with the first tick after this, so about every 500 ms.
@@ -54,13 +55,17 @@ impl Broker {
             Role::Master(master) => {
                 let mark = master.confirmed_mark();
                 self.membership.confirmed(master.epoch(), mark);
+                self.membership.learned(master.epoch(), master.set_epoch());
                 Some(master.heartbeat(now, self.sequence))
             }
             Role::Nobody | Role::Replica(_) => None,
         };
+        let (start, mut end) = (self.volume.start(), self.volume.end().get() as i64);
+        let mut settled = stamp.and_then(|stamp| stamp.settled);
         let mut report = MemberReport {
             storage_failed: self.membership_failed || self.volume.read_only,
-            damaged: !self.damage.is_empty(),
+            damaged: self.damage.range(start..).next().is_some(),
+            start: (end > 0).then_some(offset_of(start).get()),
             expected: env.setup.members as u32,
             ..self.membership.report(now, self.volume.end())
         };
@@ -68,6 +73,8 @@ impl Broker {
             Some(Bug::FirstElectionDoesNotWait) => report.expected = 0,
             Some(Bug::TrustShortLog) => report.continuity = Continuity::Unbroken,
             Some(Bug::ReportFenceOnly) => report.fenced = self.pretended_fence,
+            Some(Bug::EmptyLogIsWitness) => end = end.max(1),
+            Some(Bug::HideKnownDecisions) => (report.known, settled) = Default::default(),
             _ => {}
         }
         let ours = OurHeartbeat {
@@ -75,7 +82,7 @@ impl Broker {
             sequence: self.sequence,
             round: self.round,
             fenced: stamp.is_some_and(|stamp| stamp.fenced),
-            settled: stamp.and_then(|stamp| stamp.settled),
+            settled,
             declined: self.declined,
             may_lack: self.may_lack && !env.has(Bug::TrustShortLog),
             member: Some(report),
@@ -86,7 +93,7 @@ impl Broker {
                 broker,
                 connection: ConnectionId(connection),
                 epoch: self.stored_epoch().unwrap_or_default().get(),
-                max_offset: self.volume.end().get() as i64,
+                max_offset: end,
                 priority: 0,
                 timeout_millis: Some(3000),
                 ours: Some(ours),
@@ -198,6 +205,7 @@ impl Broker {
             view,
         } = heard;
         let now = env.moment(self.node);
+        self.membership.learned(view.epoch, view.set_epoch);
         let named = view.master.as_ref().map(|master| master.broker) == self.id;
         if let Role::Master(master) = &mut self.role {
             let lease = if env.has(Bug::NoLeaseCheck) {

@@ -59,7 +59,9 @@ impl Broker {
     /// Nothing if this attempt has failed.
     fn next_request(&mut self, env: &mut Env, response: &Response) -> Option<Request> {
         match *response {
-            Response::Leading => self.save_membership().then_some(())?,
+            Response::Leading => {
+                (self.save_membership() || self.membership.is_volume_stored()).then_some(())?;
+            }
             Response::Contested(silence) => {
                 let since = *self
                     .joining

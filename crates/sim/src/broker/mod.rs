@@ -62,6 +62,8 @@ pub(crate) struct Broker {
     highest_stored: MasterEpoch,
     may_lack: bool,
     membership_failed: bool,
+    /// It is master of an epoch that its volume has not taken.
+    unstored: bool,
     declined: Option<MasterEpoch>,
     disowned: bool,
     /// The log was compared with a master's since this process started or led.
@@ -134,6 +136,7 @@ impl Broker {
             may_lack: volume.lacking || unmarked,
             volume,
             membership_failed: false,
+            unstored: false,
             declined: None,
             disowned: false,
             followed: false,
@@ -291,6 +294,11 @@ impl Broker {
 
     pub(crate) fn is_master(&self) -> bool {
         matches!(self.role, Role::Master(_))
+    }
+
+    /// Whether it is shutting down in order.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stopping.is_some()
     }
 
     /// The epoch that this broker leads or follows.

@@ -1,7 +1,7 @@
 //! Fencing an epoch, and becoming master or replica.
 //!
 //! **Invariant:** a role of a fenced epoch has ended before the fence is written; an epoch is on the
-//! volume before anything is done in it.
+//! volume before anything is appended or confirmed in it.
 
 use rmq_controller_fsm::AckPolicy;
 use rmq_replica::{
@@ -11,6 +11,7 @@ use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, member::Contact};
 
 use super::{Broker, Role, Stopping};
 use crate::{
+    Bug,
     checker::Seen,
     env::Env,
     volume::{RECORD_BYTES, index_of},
@@ -26,6 +27,19 @@ impl Broker {
             self.note_whole();
             self.maintain_membership(env);
             self.follow_view(env);
+            self.store_epoch_late(env);
+        }
+    }
+
+    fn store_epoch_late(&mut self, env: &Env) {
+        if let Role::Master(master) = &mut self.role
+            && !self.volume.read_only
+            && std::mem::take(&mut self.unstored)
+        {
+            if !env.has(Bug::EpochStaysUnstored) {
+                self.volume.epochs = master.epochs().clone();
+            }
+            master.set_epoch_stored(true);
         }
     }
 
@@ -128,11 +142,13 @@ impl Broker {
         }
     }
 
-    /// Nothing if the volume refuses the new epoch.
+    /// Nothing if it cannot take office.
     fn become_master(&mut self, env: &mut Env, me: BrokerId) -> Option<()> {
         self.leave_role(env);
         self.followed = false;
-        let (view, _) = self.view.clone().filter(|_| !self.volume.read_only)?;
+        self.unstored = self.volume.read_only;
+        let (view, elected) = self.view.clone()?;
+        (elected.is_some() || !self.unstored).then_some(())?;
         let (epoch, start) = (view.epoch, self.volume.end());
         let mut epochs = self.epochs.clone();
         if epochs.last().is_none() && !self.volume.log.is_empty() {
@@ -147,7 +163,9 @@ impl Broker {
         self.save_membership();
         self.tables.catch_up(&self.volume.log);
         self.volume.flush(self.confirmed, self.tables);
-        self.volume.epochs = epochs.clone();
+        if !self.unstored {
+            self.volume.epochs = epochs.clone();
+        }
         let promotion = Promotion {
             me,
             registered: self.members.keys().chain(&view.set).copied().collect(),
@@ -172,7 +190,8 @@ impl Broker {
             sync_flush: env.setup.sync_flush,
         };
         let now = env.moment(self.node);
-        let master = Master::promote(options, promotion, epochs, self.confirmed, now)?;
+        let mut master = Master::promote(options, promotion, epochs, self.confirmed, now)?;
+        master.set_epoch_stored(!self.unstored);
         self.answered = index_of(master.acknowledged());
         self.promised = 0;
         self.role = Role::Master(Box::new(master));

@@ -317,14 +317,19 @@ fn typed<Spec: DeserializeOwned + Serialize>(
     Ok((metadata, document.spec))
 }
 
+/// kubectl reads YAML 1.1, in which `off` and `no` are booleans and `010` is 8.
 fn read<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, ManifestError> {
     let options = serde_saphyr::options! {
         no_schema: true,
-        strict_booleans: true,
+        strict_booleans: false,
+        legacy_octal_numbers: true,
         with_snippet: false,
     };
     serde_saphyr::from_str_with_options(text, options).map_err(|error| translate(&error))
 }
+
+/// How the message for unquoted text begins.
+const QUOTE: &str = "expected a string: write ";
 
 fn translate(error: &YamlError) -> ManifestError {
     let error = error.without_snippet();
@@ -360,7 +365,7 @@ fn translate(error: &YamlError) -> ManifestError {
             }
         }
         YamlError::QuotingRequired { value, .. } => {
-            let message = format!("expected a string: write \"{value}\" in quotes");
+            let message = format!("{QUOTE}\"{value}\" in quotes");
             ManifestError::Malformed {
                 line,
                 column,

@@ -5,7 +5,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{ManifestError, read};
+use super::{ManifestError, QUOTE, read};
 
 /// The largest manifest that is read.
 pub const MANIFEST_BYTES_MAX: usize = 16 << 20;
@@ -40,7 +40,11 @@ impl Object {
         };
         read(&self.value.to_string()).map_err(|error| {
             let message = error.unlocated();
-            let same = located.filter(|located| located.unlocated() == message);
+            // Only the text still has the word as it was written: the value has `false` for `Off`.
+            let same = located.filter(|located| {
+                let said = located.unlocated();
+                said == message || said.starts_with(QUOTE) && message.starts_with(QUOTE)
+            });
             same.unwrap_or_else(|| ManifestError::Within {
                 object: format!("{} in the document at line {}", self.title(), self.line),
                 message,
@@ -104,7 +108,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<String, ManifestError> {
 /// The objects of all documents, with the items of lists in their place.
 pub(super) fn objects(text: &str) -> Result<Vec<Object>, ManifestError> {
     let mut found = Vec::new();
-    for (line, text) in documents(text) {
+    for (line, text) in documents(&text.replace("\r\n", "\n").replace('\r', "\n")) {
         let mut value: Value = read(&text).map_err(|error| error.moved(line - 1))?;
         drop_nulls(&mut value);
         let kind = value.get("kind").and_then(Value::as_str);

@@ -296,3 +296,41 @@ fn reads_from_replicas_are_turned_off_by_a_word_that_yaml_keeps_as_text() {
         assert_eq!(cluster.spec.brokers.read_from_replica.mode.is_off(), off);
     }
 }
+
+#[test]
+fn carriage_returns_end_lines() {
+    let text = format!("# A comment.\n---\n{}", with("spec:\n  version: 0.1.0\n"));
+    let read = |text: &str| parse_manifest(&text.replace('\n', "\r"));
+    assert_eq!(read(&text), parse_manifest(&text));
+    let misspelt = read(&format!("{text}  brokres: {{groups: 1}}\n")).unwrap_err();
+    assert!(misspelt.to_string().starts_with("line 9: "), "{misspelt}");
+}
+
+#[test]
+fn a_word_that_kubectl_sends_as_a_boolean_needs_quotes_to_be_text() {
+    let brokers = |fields: &str| format!("spec:\n  version: 0.1.0\n  brokers: {{{fields}}}\n");
+    for (text, word) in [
+        (brokers("readFromReplica: {mode: Off}"), "Off"),
+        (brokers("storage: {class: no}"), "no"),
+        (format!("  labels: {{a: Y}}\n{}", brokers("")), "Y"),
+        ("spec:\n  version: 1.10\n".to_owned(), "1.10"),
+    ] {
+        let said = error(&text);
+        assert!(said.starts_with("line "), "{said}");
+        assert!(
+            said.ends_with(&format!("write \"{word}\" in quotes")),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn booleans_and_numbers_have_the_values_that_kubectl_sends() {
+    let spec = "spec:\n  version: 0.1.0\n  brokers:\n    groups: 010\n    \
+                readFromReplica: {preferSameZone: yes}\n    config: {a: off, b: 'off', c: 010}\n";
+    let brokers = parse_manifest(&with(spec)).unwrap().spec.brokers;
+    assert_eq!(brokers.groups, 8);
+    assert_eq!(brokers.read_from_replica.prefer_same_zone, Some(true));
+    let values: Vec<_> = brokers.config.values().collect();
+    assert_eq!(values, ["false", "off", "8"]);
+}

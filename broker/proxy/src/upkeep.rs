@@ -58,6 +58,7 @@ pub(crate) fn beat(gateway: &Arc<Gateway>) {
         );
         gateway.give_back(owner, parcels);
     }
+    gateway.attempts().expire(now);
     for client in gateway.sessions.gone(now) {
         tracing::info!(client, "a client has disconnected");
     }

@@ -82,6 +82,8 @@ pub(super) struct State {
     pub(super) listed_at: u64,
     /// What replicas know of its mark.
     pub(super) told: Told,
+    /// The pop time of the ordered batch that replicas know of, and for which a new master would wait.
+    pub(super) told_batch: Option<i64>,
     /// Its topic or group was deleted.
     pub(super) gone: bool,
 }
@@ -116,6 +118,7 @@ impl Cell {
                 listed_until: QueueOffset::default(),
                 listed_at: 0,
                 told: Told::Nothing,
+                told_batch: None,
                 gone: false,
             }),
             armed: AtomicU64::new(NEVER),

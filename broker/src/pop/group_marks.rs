@@ -1,5 +1,6 @@
 //! Marks for the next master: what each queue has in flight without a record goes into the log with the
-//! offsets, and every member keeps the newest. A pop or an ack only notes that its queue has moved.
+//! offsets, and every member keeps the newest. A pop or an ack only notes that its queue has moved. The
+//! exception is an ordered batch that replicas already know of: see [`GroupMarks::report_batch`].
 //!
 //! **Invariant:** a mark is taken before the offsets that follow it in the log, so a queue that is said to
 //! have none has its offset there too. Marks count only for the master right after the one that made them,
@@ -21,7 +22,10 @@ use super::{
     marks::{BLOCKS_MAX, Former, Kept},
     orders::{self, Saved},
 };
-use crate::sync::lock;
+use crate::{
+    shared::{ReplicatedTable as _, change_log},
+    sync::lock,
+};
 
 /// Stored topic, group, queue.
 type Key = (String, String, u32);
@@ -54,6 +58,11 @@ impl InFlight {
             order: queue.order_state().as_ref().map(orders::info_of),
             ordered: queue.is_ordered(),
         })
+    }
+
+    /// The pop time of its ordered batch.
+    fn batch(&self) -> Option<i64> {
+        self.order.as_ref().map(|it| it.pop_time)
     }
 
     fn into_former(self, (stored, group, queue): Key) -> Former {
@@ -161,7 +170,16 @@ impl GroupMarks {
         let goes_on = pops.shared.leads() && !pops.shared.is_stopping();
         let blocks_max = if goes_on { BLOCKS_MAX } else { usize::MAX };
         let looked = moved.iter().map(|cell| look(pops, cell, blocks_max));
-        let mut queues: Vec<_> = looked.collect();
+        self.news(pops, epoch, looked.collect(), goes_on)
+    }
+
+    fn news(
+        &self,
+        pops: &Pops,
+        epoch: MasterEpoch,
+        mut queues: Vec<(Key, Option<InFlight>)>,
+        goes_on: bool,
+    ) -> Option<Vec<u8>> {
         let rests_on = pops.shared.store.max_offset();
         let mut table = lock(&self.table);
         table.begin(epoch);
@@ -173,6 +191,33 @@ impl GroupMarks {
         table.rests_on = rests_on;
         let epoch = epoch.get();
         serde_json::to_vec(&News { epoch, queues }).ok()
+    }
+
+    /// Writes the state of an ordered queue to the log at once if replicas know of its batch, and returns the
+    /// offset that must be kept before the client is answered. A client does not repeat an ack that succeeded, so a
+    /// new master that missed it would block the queue for the rest of the invisible time.
+    pub(super) fn report_batch(&self, pops: &Pops, cell: &Cell) -> Option<CommitLogOffset> {
+        let shared = &pops.shared;
+        let replication = shared.replication.as_ref()?;
+        cell.lock().told_batch?;
+        let epoch = replication.with_master(|master, _| master.epoch())?;
+        let noting = lock(&replication.metadata.noting);
+        let mut state = cell.lock();
+        // The next batch is left to the periodic report. Reported here, every ack under load would cost a record.
+        let now = InFlight::of(&state.queue, BLOCKS_MAX)
+            .filter(|it| it.batch().is_some() && it.batch() == state.told_batch);
+        state.told_batch = now.as_ref().and_then(InFlight::batch);
+        drop(state);
+        let is_finished = now.is_none();
+        if let Some(news) = self.news(pops, epoch, vec![(key_of(cell), now)], true) {
+            replication.metadata.changes.push(pops.name(), news);
+        }
+        if is_finished {
+            change_log::note_offsets(shared, &replication.metadata);
+        }
+        drop(noting);
+        change_log::replicate(shared);
+        Some(shared.store.max_offset())
     }
 
     /// Takes over what [`GroupMarks::take_news`] gave at a master, and stands at `at` of the log.
@@ -214,17 +259,22 @@ impl GroupMarks {
     }
 }
 
-/// What is in flight in the place of a cell, which may have been deleted and made again.
-fn look(pops: &Pops, moved: &Cell, blocks_max: usize) -> (Key, Option<InFlight>) {
-    let place = &moved.place;
-    let key = (
+fn key_of(cell: &Cell) -> Key {
+    let place = &cell.place;
+    (
         place.stored.to_string(),
         place.group.to_string(),
         place.queue,
-    );
+    )
+}
+
+/// What is in flight in the place of a cell, which may have been deleted and made again.
+fn look(pops: &Pops, moved: &Cell, blocks_max: usize) -> (Key, Option<InFlight>) {
+    let key = key_of(moved);
     let now = pops.cell(&key.0, &key.1, key.2).and_then(|cell| {
         let mut state = cell.lock();
         let now = InFlight::of(&state.queue, blocks_max);
+        state.told_batch = now.as_ref().and_then(InFlight::batch);
         state.told = now.as_ref().map_or(Told::Nothing, |_| Told::Mark);
         now
     });

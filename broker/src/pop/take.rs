@@ -148,6 +148,22 @@ fn sources(shared: &Shared, wish: &Wish, random: u32) -> impl Iterator<Item = So
     })
 }
 
+/// The queues whose batches this attempt has popped before. They come first, because a client repeats an attempt
+/// only until it gets any message, and a batch that is left out then holds its queue for the whole invisible time.
+fn repeated_sources(pops: &Pops, wish: &Wish, random: u32) -> Vec<Source> {
+    let Some(attempt) = wish.attempt.as_deref().filter(|_| wish.order) else {
+        return Vec::new();
+    };
+    let (topic, group) = (&wish.topic.topic_name, &wish.group.group_name);
+    let is_repeated = |source: &Source| {
+        let cell = pops.cell(topic, group, source.queue);
+        cell.is_some_and(|cell| cell.lock().queue.has_attempt(attempt))
+    };
+    sources(&pops.shared, wish, random)
+        .filter(is_repeated)
+        .collect()
+}
+
 fn cell_of(pops: &Pops, wish: &Wish, source: Source) -> Option<Arc<Cell>> {
     let (topic, group) = (&wish.topic.topic_name, &wish.group.group_name);
     pops.cell_or_made((topic, source.topic), group, source.queue)
@@ -231,7 +247,10 @@ pub(crate) fn take(pops: &Pops, wish: &Wish, on_disk: Option<OnDisk>) -> Result<
         .max_transfer_bytes_in_memory
         .get() as usize;
     let random = on_disk.map_or_else(|| pops.random(), |before| before.random);
-    for source in sources(&pops.shared, wish, random) {
+    let repeated = repeated_sources(pops, wish, random);
+    let others = sources(&pops.shared, wish, random)
+        .filter(|source| !repeated.iter().any(|it| it.queue == source.queue));
+    for source in repeated.iter().copied().chain(others) {
         let Some(cell) = cell_of(pops, wish, source) else {
             continue;
         };

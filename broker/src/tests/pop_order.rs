@@ -246,3 +246,22 @@ async fn messages_in_flight_of_a_queue_that_is_not_read_any_more_are_changed_and
         assert_eq!(answer.ext.get("offset"), Some("1"));
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeated_attempt_gets_its_own_batch_before_the_messages_of_other_queues() {
+    let broker = TestBroker::to_pop(16, "").await;
+    for queue in 0..16 {
+        ok(broker
+            .send_to((TOPIC, queue), &queue.to_string(), &[])
+            .await);
+    }
+    let ask = Ask {
+        max: 1,
+        attempt: Some("lost"),
+        ..ORDER
+    };
+    let lost = broker.pop(&ask).await;
+    for _ in 0..4 {
+        assert_eq!(broker.pop(&ask).await.bodies(), lost.bodies());
+    }
+}

@@ -17,6 +17,7 @@ mod sessions;
 mod telemetry;
 mod transaction;
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,6 +35,7 @@ use crate::incoming::Seats;
 use crate::metrics::{Gauges, Metrics};
 use crate::proto::v2::messaging_service_server::MessagingService;
 use crate::proto::v2::{self, Code, Status};
+use crate::rules::attempts::Attempts;
 use crate::rules::namespace::Named;
 use crate::rules::permission::Protected;
 use crate::rules::refusal::Refusal;
@@ -61,6 +63,7 @@ pub(crate) struct Gateway {
     /// Rings when a broker is not asked any more about handles that are renewed.
     pub(crate) renewed: Notify,
     renewals: Mutex<Renewals>,
+    attempts: Mutex<Attempts>,
     /// Counts messages without a group, to go round the queues.
     turn: AtomicUsize,
     requests: Arc<Semaphore>,
@@ -103,6 +106,10 @@ impl Gateway {
             stopping: watch::Sender::new(false),
             renewed: Notify::new(),
             renewals: Mutex::new(Renewals::new(limits.renewed_max)),
+            attempts: Mutex::new(Attempts::new(
+                limits.receives_max,
+                RandomState::new().hash_one(0),
+            )),
             turn: AtomicUsize::new(0),
             requests: Arc::new(Semaphore::new(limits.requests_max)),
             receives: Arc::new(Semaphore::new(limits.receives_max)),
@@ -126,6 +133,10 @@ impl Gateway {
 
     pub(crate) fn renewals(&self) -> MutexGuard<'_, Renewals> {
         self.renewals.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn attempts(&self) -> MutexGuard<'_, Attempts> {
+        self.attempts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Looks whether brokers can be found.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use rmq_net::CallError;
 use rmq_protocol::header::{POP_INIT_MAX, PopMessage, PopMessageResponse};
 use rmq_protocol::message::Record;
 use rmq_protocol::message::properties::{self, names};
@@ -21,6 +22,7 @@ use crate::access::Caller;
 use crate::backend::{REQUEST_TIMEOUT, fields, request};
 use crate::proto::v2::{Code, FilterExpression, FilterType, ReceiveMessageRequest, Resource};
 use crate::rpc::{Context, Gateway, no_seat};
+use crate::rules::attempts::Receiver;
 use crate::rules::handle::Handles;
 use crate::rules::incoming::{self, Popped};
 use crate::rules::permission::Protected as _;
@@ -38,6 +40,8 @@ struct Plan {
     terms: Arc<GroupTerms>,
     broker: String,
     addr: String,
+    /// The queue of the assignment that the client receives for.
+    queue: i32,
     filter: Filter,
     wait: Duration,
     invisible: Duration,
@@ -181,6 +185,7 @@ async fn plan(
         },
         broker: broker.to_owned(),
         addr: addr.to_owned(),
+        queue: queue.id,
         topic,
         filter: Filter::new(request.filter_expression),
         wait,
@@ -211,14 +216,41 @@ fn command(plan: &Plan) -> Command {
     request(request_code::POP_MESSAGE, &header)
 }
 
-async fn pop(
-    gateway: &Arc<Gateway>,
-    plan: Plan,
-    seat: OwnedSemaphorePermit,
-) -> Result<Delivery, Refusal> {
-    let cmd = plan.caller.restrict(command(&plan));
+/// Asks the broker. An ordered pop repeats the attempt before it if that one failed.
+async fn exchange(gateway: &Gateway, plan: &mut Plan) -> Result<Command, CallError> {
+    let ordered = plan.terms.fifo.then(|| {
+        let receiver = Receiver {
+            owner: plan.owner.clone(),
+            topic: plan.topic.clone(),
+            broker: plan.broker.clone(),
+            queue: plan.queue,
+        };
+        let asked = plan.attempt_id.take();
+        let attempt = gateway.attempts().begin(&receiver, asked, gateway.steady());
+        plan.attempt_id = Some(attempt.id.clone());
+        (receiver, attempt)
+    });
+    let cmd = plan.caller.restrict(command(plan));
     let within = plan.wait + REQUEST_TIMEOUT;
     let answer = gateway.cluster.exchange(&plan.addr, cmd, within).await;
+    if let Some((receiver, attempt)) = ordered {
+        let is_served = answer.as_ref().is_ok_and(|it| {
+            matches!(
+                it.code,
+                response_code::SUCCESS | response_code::POLLING_TIMEOUT
+            )
+        });
+        gateway.attempts().end(&receiver, &attempt, !is_served);
+    }
+    answer
+}
+
+async fn pop(
+    gateway: &Arc<Gateway>,
+    mut plan: Plan,
+    seat: OwnedSemaphorePermit,
+) -> Result<Delivery, Refusal> {
+    let answer = exchange(gateway, &mut plan).await;
     gateway.cluster.heard(&plan.topic, &answer);
     let answer = answer.map_err(|error| Refusal::of_call(&error))?;
     match answer.code {

@@ -3,6 +3,7 @@
 //! **Invariant:** no clock, socket, task or randomness; time and facts are arguments. The shells are
 //! `backend` (asks brokers) and `rpc` (answers clients).
 
+pub(crate) mod attempts;
 pub(crate) mod forwarding;
 pub(crate) mod handle;
 pub(crate) mod incoming;

@@ -93,6 +93,8 @@ pub struct State {
     pub order_counts: Option<String>,
     pub sent: Vec<Sent>,
     pub popped: Vec<(String, String, i64)>,
+    /// The attempt id of each pop.
+    pub attempts: Vec<Option<String>>,
     pub acked: Vec<Given>,
     pub changed: Vec<Given>,
     /// Changes after which the delivery does not count.
@@ -275,6 +277,9 @@ impl Fake {
         self.set(|state| {
             state.pops_now += 1;
             code = state.pop_code.take();
+            state
+                .attempts
+                .push(header.attempt_id.as_deref().map(str::to_owned));
             let expression = header.exp.as_deref().unwrap_or_default().to_owned();
             let group = header.consumer_group.to_string();
             state

@@ -18,14 +18,18 @@ use rmq_protocol::{
     remoting::{ResponseWriter, response_code},
 };
 use rmq_types::{
-    QueueOffset, Timestamp,
+    CommitLogOffset, QueueOffset, Timestamp,
     pop::{ORDER_REVIVE_QUEUE, PopTopic},
     system::RETRY_PREFIX,
 };
 
 use crate::{
     pop::{Cell, Pops, note_acks, step, stored_topic},
-    shared::{Answer, Call, Failure, Shared, namespace, success, write_failure},
+    shared::{
+        Answer, Call, Failure, Shared,
+        commit::{self, Position},
+        namespace, success, write_failure,
+    },
 };
 
 impl From<HandleError> for Failure {
@@ -226,7 +230,24 @@ fn answer_success(out: &mut BytesMut, opaque: i32) {
 
 /// An ack with all its checks.
 fn ack(pops: &Pops, call: &Call<'_>, out: &mut BytesMut) {
-    answer(&pops.shared, call, ack_checked(pops, call), out);
+    let term = pops.shared.term();
+    match ack_checked(pops, call) {
+        Ok(Some(end)) if !call.header.is_oneway() => {
+            commit::park_response(&pops.shared, call, Position { end, term }, success());
+        }
+        outcome => answer(&pops.shared, call, outcome.map(drop), out),
+    }
+}
+
+/// Tells replicas of a change to an ordered batch. Returns the offset that the response must wait for, if any.
+pub(super) fn report_order(pops: &Pops, cell: &Cell) -> Option<CommitLogOffset> {
+    let end = pops.group_marks.report_batch(pops, cell)?;
+    let replication = pops.shared.replication.as_ref()?;
+    // With too few replicas nothing is acknowledged, and consumers must still be able to go on.
+    let is_pending =
+        replication.waits() && replication.admits() && replication.acknowledged() < end;
+    let has_room = || commit::no_room(&pops.shared, &pops.shared.settings.get()).is_none();
+    (is_pending && has_room()).then_some(end)
 }
 
 fn answer(shared: &Shared, call: &Call<'_>, outcome: Result<(), Failure>, out: &mut BytesMut) {
@@ -251,7 +272,7 @@ fn answer(shared: &Shared, call: &Call<'_>, outcome: Result<(), Failure>, out: &
 }
 
 /// An unordered ack that comes here is of nothing in flight, and changes nothing.
-fn ack_checked(pops: &Pops, call: &Call<'_>) -> Result<(), Failure> {
+fn ack_checked(pops: &Pops, call: &Call<'_>) -> Result<Option<CommitLogOffset>, Failure> {
     let mut header: AckMessage<'_> = call.decode()?;
     namespace::pair(
         &pops.shared,
@@ -266,13 +287,15 @@ fn ack_checked(pops: &Pops, call: &Call<'_>) -> Result<(), Failure> {
         (header.queue_id, header.offset, &header.extra_info),
         0,
     )?;
+    let mut late = None;
     if let Some(cell) = &named.cell
         && named.receipt.is_order()
     {
         let done = ack_order(pops, cell, named.handle)?;
         note_acks(&pops.shared, cell, u64::from(done));
+        late = report_order(pops, cell);
     }
-    pops.shared.leads().then_some(()).ok_or_else(fenced)
+    pops.shared.leads().then_some(late).ok_or_else(fenced)
 }
 
 /// The topic that a handle's message lies in: clients name either the popped topic or that one.
@@ -345,9 +368,11 @@ fn ack_many(pops: &Pops, ack: &BatchAck) {
     let pop_time = Timestamp::from_millis(ack.pop_time);
     let acked = if ack.revive_queue_id == ORDER_REVIVE_QUEUE {
         let handles = offsets.map(|offset| Handle { offset, pop_time });
-        handles
+        let acked = handles
             .filter(|&handle| matches!(ack_order(pops, &cell, handle), Ok(true)))
-            .count()
+            .count();
+        pops.group_marks.report_batch(pops, &cell);
+        acked
     } else {
         step(pops, &cell, |queue, _, out| {
             queue.ack_batch(offsets, pop_time, out)

@@ -126,7 +126,10 @@ fn change_order(pops: &Pops, named: &Named<'_>, ask: ChangeAsk) -> Outcome {
         Ok(Some(queue.change_order(now, ask, out)?))
     });
     match changed? {
-        Some(changed) => told(&changed, &carried),
+        Some(changed) => {
+            let (response, late) = told(&changed, &carried)?;
+            Ok((response, late.max(super::ack::report_order(pops, cell))))
+        }
         // Consumed already: there is nothing to change, and nothing wrong.
         None => Ok((answer(0, 0, 0), None)),
     }

@@ -218,10 +218,15 @@ pub(crate) fn note_progress(shared: &Shared) {
         }
     };
     note(true);
+    note_offsets(shared, log);
+    note(false);
+}
+
+/// Queues the changes of the consumer offsets. The caller holds `noting`.
+pub(crate) fn note_offsets(shared: &Shared, log: &ChangeLog) {
     while let Some(news) = shared.offsets.take_news(GROUPS_MAX) {
         log.changes.push(OFFSETS, news.to_json());
     }
-    note(false);
 }
 
 /// Puts everything into the log, progress too. While the log takes nothing, progress stays in its tables,

@@ -232,3 +232,26 @@ async fn a_pop_that_waited_since_before_a_fence_gets_nothing_behind_it() {
     // On a slow computer it may have come before the fence.
     assert!(popped.messages.is_empty() || popped.header().pop_time <= fenced_at.get());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_ordered_batch_that_was_finished_just_before_a_failover_does_not_hold_its_queue() {
+    for is_acked in [true, false] {
+        let mut group = Group::start(2, "allAckInSyncStateSet=true\n", &[]).await;
+        let first = group.in_sync(1).await;
+        group.brokers[first].group(GROUP).await;
+        group.send_all(TOPIC, 0..3).await;
+        let broker = &group.brokers[first];
+        let batch = broker.pop(&Ask { max: 2, ..ORDERED }).await;
+        replicate_progress(broker).await;
+        ok(broker.ack_of(&batch.messages[0]).await);
+        if is_acked {
+            ok(broker.ack_of(&batch.messages[1]).await);
+        } else {
+            ok(broker.change(&batch.messages[1], 0).await.0);
+        }
+        group.brokers[first].kill();
+        let broker = &group.brokers[group.master().await];
+        let next = soon(broker.pop_waiting(&ORDERED)).await;
+        assert_eq!(next.bodies(), [if is_acked { "2" } else { "1" }]);
+    }
+}

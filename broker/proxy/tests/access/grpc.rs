@@ -140,6 +140,19 @@ async fn the_signature_form_of_every_official_client_is_accepted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_namespace_without_its_own_topic_needs_the_permission_for_the_bare_one() {
+    let rig = Rig::start(SECURED).await;
+    rig.brokers[0].grant("bob", &["Topic:dev%* Pub"]).await;
+    let mut sent = message("t", "1");
+    sent.topic.as_mut().unwrap().resource_namespace = "dev".to_owned();
+    for (user, expected) in [("alice", Code::Ok), ("bob", Code::Unauthorized)] {
+        let caller = rig.user(user).await;
+        assert_eq!(caller.send_all(vec![sent.clone()]).await, expected);
+    }
+    rig.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_batch_namespace_prefix_or_forged_handle_reaches_another_topic() {
     let proxy = "authenticationEnabled=true\nauthorizationEnabled=true\nnamespaceMode=PREFIX\n";
     let rig = Rig::start(Setup { proxy, ..SECURED }).await;

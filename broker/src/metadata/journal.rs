@@ -1,7 +1,7 @@
 //! Changes since the last whole write of a table: one JSON text a line, flushed before the answer.
 //!
-//! A line cut short by a crash was never answered, so a broken last line is dropped. Lines whose
-//! version is not above the table file's are already in it.
+//! A line cut short by a crash was never answered, so it is dropped. A whole line that fails its checksum is
+//! skipped, and leaves a gap in the versions. Lines whose version is not above the table file's are already in it.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -12,7 +12,7 @@ use std::{
 use rmq_protocol::body::DataVersion;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::files::{self, LoadError, PersistError};
+use crate::files::{self, Checksum, LoadError, PersistError};
 
 /// One change.
 #[derive(Debug, Serialize, Deserialize)]
@@ -58,9 +58,16 @@ impl Journal {
         let mut entries = Vec::new();
         let mut whole = 0;
         for line in text.split_inclusive(|byte| *byte == b'\n') {
-            match serde_json::from_slice(line) {
-                Ok(entry) if line.ends_with(b"\n") => entries.push(entry),
-                _ => break,
+            let Some(content) = line.strip_suffix(b"\n") else {
+                break;
+            };
+            let verified = Checksum::Json.verify(content).ok();
+            if let Some(entry) = verified.and_then(|it| serde_json::from_slice(&it).ok()) {
+                entries.push(entry);
+            } else {
+                tracing::error!(file = %path.display(), at = whole,
+                    "skipping a damaged line of the journal; a member of a group takes its change \
+                     from the log, and on a single broker it must be made again");
             }
             whole += line.len() as u64;
         }
@@ -93,7 +100,8 @@ impl Journal {
     ) -> Result<(), PersistError> {
         let outcome = serde_json::to_vec(entry)
             .map_err(io::Error::other)
-            .and_then(|mut line| {
+            .and_then(|text| {
+                let mut line = Checksum::Json.attach(&text).into_owned();
                 line.push(b'\n');
                 self.file
                     .write_all(&line)

@@ -565,11 +565,9 @@ impl<K: Kind> ConfigTable<K> {
         self.write_whole(&mut journal, &text)
     }
 
-    /// Written twice, which makes the first text the `.bak`: the journal may go only when neither file
-    /// needs it.
+    /// The journal may go only when neither the file nor its backup needs it.
     fn write_whole(&self, journal: &mut Journal, text: &[u8]) -> Result<(), PersistError> {
         files::write_json(&self.path, text)
-            .and_then(|()| files::write_json(&self.path, text))
             .and_then(|()| journal.clear())
             .inspect_err(|error| self.failed(error))
     }

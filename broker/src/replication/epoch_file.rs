@@ -9,7 +9,7 @@ use rmq_protocol::ha::{self, EpochFileError};
 use rmq_replica::{EpochOrderError, EpochStart, Epochs};
 use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch};
 
-use crate::files::{LoadError, PersistError, backup_of, read_json, write_json};
+use crate::files::{LoadError, PersistError, read_json, write_json};
 
 /// How the name of the file beside it ends.
 const COMPARED: &str = "compared";
@@ -33,14 +33,7 @@ pub(super) fn load(path: &Path) -> Result<Epochs, LoadError> {
 /// Writes the file.
 pub(super) fn store(path: &Path, epochs: &Epochs) -> Result<(), PersistError> {
     let text = ha::write_epoch_file(&to_wire(epochs));
-    write_json(path, text.as_bytes())?;
-    // The backup stands in for a lost file. With the previous list it would give the newest bytes the wrong
-    // epoch, and this log would look as if it had diverged.
-    let backup = backup_of(path);
-    fs::write(&backup, text).map_err(|source| PersistError {
-        path: backup,
-        source,
-    })
+    write_json(path, text.as_bytes())
 }
 
 /// The Java master with whose log this one was compared last, none after a comparison with a master of
@@ -90,6 +83,8 @@ pub(super) fn from_wire(entries: &[ha::EpochStart]) -> Result<Epochs, EpochOrder
 
 #[cfg(test)]
 mod tests {
+    use rmq_files::backup_of;
+
     use super::*;
 
     #[test]

@@ -1,6 +1,6 @@
 //! Offsets by time, and where a group that has none begins.
 
-use rmq_protocol::remoting::request_code as code;
+use rmq_protocol::{body::ConsumerOffsets, remoting::request_code as code};
 
 use super::{TestBroker, ok, refused};
 
@@ -93,4 +93,27 @@ async fn a_group_without_progress_hears_0_of_a_young_or_empty_queue_unless_it_as
     );
     // Each group has a progress of its own; none is made by asking.
     refused(&ask("H", "0", "false").await, 22, "Not found");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_changed_digit_in_the_file_of_offsets_is_noticed_and_a_rewrite_by_java_counts() {
+    let mut broker = TestBroker::start().await;
+    broker.topic("T", 1).await;
+    broker.group("G").await;
+    broker.commit("G", ("T", 0), 100).await;
+    let path = broker.folder().join("config/consumerOffset.json");
+    for (by_java, wanted) in [(false, "100"), (true, "900")] {
+        broker.stop().await;
+        let text = std::fs::read_to_string(&path).unwrap();
+        assert!(text.contains("\"0\": 100"), "{text}");
+        let mut text = text.replace("\"0\": 100", "\"0\": 900").into_bytes();
+        if by_java {
+            text = ConsumerOffsets::from_json(&text).unwrap().to_json_pretty();
+        }
+        std::fs::write(&path, text).unwrap();
+        broker.start_again().await;
+        let fields = [("consumerGroup", "G"), ("topic", "T"), ("queueId", "0")];
+        let response = ok(broker.ask_with(code::QUERY_CONSUMER_OFFSET, &fields).await);
+        assert_eq!(response.ext.get("offset"), Some(wanted));
+    }
 }

@@ -14,7 +14,7 @@ use rmq_types::{CommitLogOffset, pop::REVIVE_GROUP, system::TIMER_TOPIC};
 
 use super::{State, Timers, log};
 use crate::{
-    files::{read_json, write_json},
+    files::{self, Checksum, PersistError},
     metadata::TakeOverError,
     replication::FOR_REPLICA_FIELD,
     shared::{Answer, Call, Failure, ReplicatedTable, Shared, success},
@@ -27,10 +27,18 @@ fn checkpoint_path(shared: &Shared) -> PathBuf {
 /// The checkpoint of the Java broker that used this store or was its master.
 pub(crate) fn read_checkpoint(shared: &Shared) -> Option<TimerCheckpoint> {
     let decode = |bytes: &[u8]| TimerCheckpoint::decode(bytes).ok_or("the file is too short");
-    read_json(&checkpoint_path(shared), decode).unwrap_or_else(|error| {
+    rmq_files::load(&checkpoint_path(shared), Checksum::Trailer, decode).unwrap_or_else(|error| {
         tracing::warn!(%error, "timer messages that a Java broker delivered may be repeated");
         None
     })
+}
+
+fn write_checkpoint(shared: &Shared, checkpoint: &TimerCheckpoint) -> Result<(), PersistError> {
+    files::write(
+        &checkpoint_path(shared),
+        &checkpoint.encode(),
+        Checksum::Trailer,
+    )
 }
 
 /// Our progress in Java's terms, for the timer records below a log offset.
@@ -58,10 +66,10 @@ pub(super) fn leave_checkpoint(shared: &Shared, state: &State) {
     if shared.replication.is_none()
         && log::bounds(shared, 0).next > 0
         && let Some(checkpoint) = checkpoint_below(shared, state, oldest)
-        && let Err(error) = shared.store.flush().and_then(|()| {
-            write_json(&checkpoint_path(shared), &checkpoint.encode())
-                .map_err(std::io::Error::other)
-        })
+        && let Err(error) = shared
+            .store
+            .flush()
+            .and_then(|()| write_checkpoint(shared, &checkpoint).map_err(std::io::Error::other))
     {
         tracing::warn!(%error, "a Java broker that opens this store will repeat timer messages");
     }
@@ -121,7 +129,7 @@ impl ReplicatedTable for Timers {
 
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
         if let Some(checkpoint) = TimerCheckpoint::decode(whole).filter(|it| it.queue_offset > 0) {
-            write_json(&checkpoint_path(&self.shared), &checkpoint.encode())?;
+            write_checkpoint(&self.shared, &checkpoint)?;
             *self.java_checkpoint.lock() = Some(checkpoint);
             self.scheduler.wake();
         }

@@ -191,3 +191,27 @@ fn a_file_cut_short_after_a_whole_write_loses_no_change() {
     }
     assert_eq!(Topics::open(folder.path()).unwrap().len(), 3);
 }
+
+#[test]
+fn a_changed_name_is_noticed_in_the_file_and_in_the_journal_and_later_changes_are_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    let table = Topics::open(folder.path()).unwrap();
+    table.put(vec![TopicConfig::named("t1")], NOW).unwrap();
+    table.compact().unwrap();
+    for name in ["t2", "t3"] {
+        table.put(vec![TopicConfig::named(name)], NOW).unwrap();
+    }
+    drop(table);
+    for (file, name) in [("topics.json", "t1"), ("topics.json.journal", "t2")] {
+        let path = folder.path().join(file);
+        let text = std::fs::read_to_string(&path).unwrap();
+        std::fs::write(path, text.replace(name, "t9")).unwrap();
+    }
+    let table = Topics::open(folder.path()).unwrap();
+    let known = ["t1", "t2", "t3", "t9"].map(|name| table.contains(name));
+    assert_eq!(known, [true, false, true, false]);
+    assert!(
+        table.rewind(),
+        "the lost change is to be taken from the log"
+    );
+}

@@ -16,7 +16,7 @@ use rmq_store::MessageStore;
 use rmq_types::CommitLogOffset;
 
 use crate::{
-    files::{PersistError, read_json, write_json},
+    files::{self, Checksum, PersistError, read_json},
     sync::lock,
 };
 
@@ -103,7 +103,9 @@ impl OldQueues {
         let mut ends = self.all();
         change(&mut ends);
         if ends != *lock(&self.ends) {
-            write_json(&self.file, serde_json::json!(ends).to_string().as_bytes())?;
+            // Older releases would take a checksum for a topic. Every start asks the master again.
+            let text = serde_json::json!(ends).to_string();
+            files::write(&self.file, text.as_bytes(), Checksum::None)?;
             *lock(&self.ends) = ends;
         }
         Ok(())

@@ -85,12 +85,12 @@ fn a_broken_or_missing_file_is_read_from_its_backup() {
         fs::write(&path, broken).unwrap();
         assert_eq!(
             KvConfig::open(&path).unwrap().table().get("n", "k"),
-            Some("1")
+            Some("2")
         );
     }
     fs::remove_file(&path).unwrap();
     let kv = KvConfig::open(&path).unwrap();
-    assert_eq!(kv.table().get("n", "k"), Some("1"));
+    assert_eq!(kv.table().get("n", "k"), Some("2"));
     kv.put("n", "k", "3").unwrap();
     assert_eq!(
         KvConfig::open(&path).unwrap().table().get("n", "k"),
@@ -128,4 +128,15 @@ fn a_java_file_is_read_null_parts_and_all() {
         fs::write(&path, text).unwrap();
         assert_eq!(*KvConfig::open(&path).unwrap().table(), KvTable::default());
     }
+}
+
+#[test]
+fn a_changed_digit_is_noticed() {
+    let (_folder, path) = scratch();
+    let kv = KvConfig::open(&path).unwrap();
+    kv.put("n", "k", "broker-a:4").unwrap();
+    let text = fs::read_to_string(&path).unwrap();
+    fs::write(&path, text.replace("a:4", "a:5")).unwrap();
+    let table = KvConfig::open(&path).unwrap().table();
+    assert_eq!(table.get("n", "k"), Some("broker-a:4"));
 }

@@ -23,6 +23,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("rmq-transaction", 1),
     ("rmq-controller-fsm", 1),
     ("rmq-operator-api", 1),
+    ("rmq-files", 2),
     ("rmq-net", 2),
     ("rmq-http", 2),
     ("rmq-store", 2),
@@ -48,6 +49,8 @@ const SAME_LAYER: &[(&str, &str)] = &[
     ("rmq-http", "rmq-net"),
     ("rmq-namesrv", "rmq-net"),
     ("rmq-raft", "rmq-net"),
+    ("rmq-namesrv", "rmq-files"),
+    ("rmq-store", "rmq-files"),
     // The messages of gRPC alone: the load generator speaks as a client.
     ("rmq-bench", "rmq-proxy"),
 ];

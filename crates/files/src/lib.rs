@@ -1,0 +1,200 @@
+//! Small files that are replaced as a whole: atomically, with a checksum and a backup.
+//!
+//! **Invariant:** a crash leaves the old content or the new one. A file that is missing or damaged is read from
+//! its backup, and is never taken for an empty one while either exists.
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+mod checksum;
+
+use std::{
+    fmt::Display,
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+};
+
+pub use checksum::{Checksum, Mismatch};
+
+/// Why a file could not be read.
+#[derive(Debug, thiserror::Error)]
+pub enum LoadError {
+    /// The file system refused.
+    #[error("cannot read {path}: {source}")]
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: io::Error,
+    },
+    /// Neither the file nor its backup can be used.
+    #[error(
+        "{path} is corrupt ({problem}) and so is its .bak file: restore one of them, or remove \
+         both to start with an empty table"
+    )]
+    Corrupt {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        problem: String,
+    },
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    PathBuf::from(name)
+}
+
+/// The backup of a file, under the name that Java uses.
+pub fn backup_of(path: &Path) -> PathBuf {
+    with_suffix(path, ".bak")
+}
+
+/// Durably replaces a file that needs no backup, because it can be derived again.
+pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    write_and_rename(&with_suffix(path, ".tmp"), path, bytes)?;
+    sync_folder(path)
+}
+
+/// Durably replaces a file and its backup by `content` with its checksum.
+pub fn save(path: &Path, content: &[u8], checksum: Checksum) -> io::Result<()> {
+    let (bytes, temporary) = (checksum.attach(content), with_suffix(path, ".tmp"));
+    write_and_rename(&temporary, path, &bytes)?;
+    // The change has been made, so the caller must not be told that it failed.
+    if let Err(error) = write_and_rename(&temporary, &backup_of(path), &bytes) {
+        tracing::warn!(file = %path.display(), %error, "cannot update the backup of a file");
+    }
+    sync_folder(path)
+}
+
+fn write_and_rename(temporary: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = File::create(temporary)?;
+    let written = file.write_all(bytes).and_then(|()| file.sync_all());
+    written
+        .and_then(|()| fs::rename(temporary, path))
+        .inspect_err(|_| {
+            // It may hold the last free space of the volume.
+            let _ = fs::remove_file(temporary);
+        })
+}
+
+/// Makes the creation or renaming of `path` durable.
+pub fn sync_folder(path: &Path) -> io::Result<()> {
+    let folder = path.parent().filter(|it| !it.as_os_str().is_empty());
+    File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
+}
+
+/// Reads a file, or its backup if it is missing or damaged. `None` if neither exists.
+pub fn load<T, E: Display>(
+    path: &Path,
+    checksum: Checksum,
+    parse: impl Fn(&[u8]) -> Result<T, E>,
+) -> Result<Option<T>, LoadError> {
+    let decode = |bytes: &[u8]| {
+        if bytes.iter().all(|it| it.is_ascii_whitespace() || *it == 0) {
+            return Err("the file is empty".to_owned());
+        }
+        let content = checksum.verify(bytes).map_err(|error| error.to_string())?;
+        parse(&content).map_err(|error| error.to_string())
+    };
+    let corrupt = |problem| LoadError::Corrupt {
+        path: path.to_owned(),
+        problem,
+    };
+    let bytes = read(path)?;
+    let problem = match bytes.as_deref().map(decode) {
+        Some(Ok(value)) => return Ok(Some(value)),
+        Some(Err(problem)) => Some(problem),
+        None => None,
+    };
+    let Some(backup) = read(&backup_of(path))? else {
+        return problem.map_or(Ok(None), |problem| Err(corrupt(problem)));
+    };
+    let value = decode(&backup).map_err(|other| corrupt(problem.clone().unwrap_or(other)))?;
+    if bytes.is_some_and(|bytes| checksum.verify(&bytes).is_err()) {
+        restore(path, &backup);
+    } else if let Some(problem) = problem {
+        tracing::warn!(
+            file = %path.display(), problem,
+            "a metadata file is unusable; loaded its .bak file instead"
+        );
+    }
+    Ok(Some(value))
+}
+
+/// Java would believe the damaged file. It is kept under another name, since it may be a person's edit.
+fn restore(path: &Path, backup: &[u8]) {
+    tracing::error!(
+        file = %path.display(),
+        "a file does not match its checksum; using its .bak file and renaming it to .damaged. To \
+         edit a JSON file by hand, remove its member rmqChecksum"
+    );
+    let renamed = fs::rename(path, with_suffix(path, ".damaged"));
+    if let Err(error) = renamed.and_then(|()| replace(path, backup)) {
+        tracing::warn!(file = %path.display(), %error, "cannot restore a file from its backup");
+    }
+}
+
+fn read(path: &Path) -> Result<Option<Vec<u8>>, LoadError> {
+    match fs::read(path) {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(LoadError::Io {
+            path: path.to_owned(),
+            source,
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn loaded(path: &Path) -> Result<Option<String>, LoadError> {
+        load(path, Checksum::Json, |bytes| {
+            let text = String::from_utf8_lossy(bytes).into_owned();
+            text.ends_with('}').then_some(text).ok_or("cut short")
+        })
+    }
+
+    #[test]
+    fn a_broken_empty_or_missing_file_is_read_from_a_backup_with_the_newest_content() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("t.json");
+        save(&path, b"{0:1}", Checksum::Json).unwrap();
+        save(&path, b"{0:2}", Checksum::Json).unwrap();
+        for broken in [&b"{0"[..], b"", b"\0\0"] {
+            fs::write(&path, broken).unwrap();
+            assert_eq!(loaded(&path).unwrap().unwrap(), "{0:2}");
+        }
+        fs::remove_file(&path).unwrap();
+        assert_eq!(loaded(&path).unwrap().unwrap(), "{0:2}");
+    }
+
+    #[test]
+    fn a_changed_file_is_set_aside_and_restored_but_a_rewritten_one_counts() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("t.json");
+        save(&path, b"{0:100}", Checksum::Json).unwrap();
+        let sound = fs::read_to_string(&path).unwrap();
+        let changed = sound.replace("0:100", "0:900");
+        fs::write(&path, &changed).unwrap();
+        assert_eq!(loaded(&path).unwrap().unwrap(), "{0:100}");
+        assert_eq!(fs::read_to_string(&path).unwrap(), sound);
+        let set_aside = with_suffix(&path, ".damaged");
+        assert_eq!(fs::read_to_string(set_aside).unwrap(), changed);
+        fs::write(&path, "{0:900}").unwrap();
+        assert_eq!(loaded(&path).unwrap().unwrap(), "{0:900}");
+    }
+
+    #[test]
+    fn two_broken_files_are_an_error_and_no_files_an_empty_table() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("t.json");
+        assert!(loaded(&path).unwrap().is_none());
+        fs::write(&path, "x").unwrap();
+        fs::write(backup_of(&path), "").unwrap();
+        assert!(matches!(loaded(&path), Err(LoadError::Corrupt { .. })));
+    }
+}

@@ -97,7 +97,7 @@ impl Scrub {
         (requested.rate, requested.discard_lost) = (rate, discard_lost);
         if !requested.report.running {
             let log = shared.store.log_bounds();
-            requested.repaired_before = shared.store.damage().repaired_total;
+            requested.repaired_before = repairs(shared);
             requested.report = Verification {
                 pass: (requested.report.pass + 1).max(shared.now().millis().unsigned_abs()),
                 running: true,
@@ -112,11 +112,7 @@ impl Scrub {
     pub(super) fn report(&self, shared: &Shared) -> Verification {
         let requested = lock(&self.requested);
         Verification {
-            repaired: shared
-                .store
-                .damage()
-                .repaired_total
-                .saturating_sub(requested.repaired_before),
+            repaired: repairs(shared).saturating_sub(requested.repaired_before),
             ..requested.report.clone()
         }
     }
@@ -125,6 +121,11 @@ impl Scrub {
         let requested = lock(&self.requested);
         requested.report.running.then_some(requested.rate)
     }
+}
+
+/// Ranges of the log that were repaired, and rebuilds of the key index.
+fn repairs(shared: &Shared) -> u64 {
+    shared.store.damage().repaired_total + shared.store.index_rebuilds()
 }
 
 /// The task; ends when it is cancelled.

@@ -9,6 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+pub(crate) use rmq_files::replace;
 use rustc_hash::FxHashMap;
 use rustix::fs::FlockOperation;
 
@@ -78,28 +79,24 @@ impl Folder {
     }
 }
 
-/// Replaces a file so that it is whole before and after a crash.
-pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let temporary = path.with_extension("tmp");
-    let mut file = File::create(&temporary)?;
-    if let Err(error) = file.write_all(bytes).and_then(|()| file.sync_all()) {
-        // It may hold the last room of the disk.
-        let _ = fs::remove_file(&temporary);
-        return Err(error);
-    }
-    fs::rename(&temporary, path)?;
-    if let Some(dir) = path.parent() {
-        File::open(dir)?.sync_all()?;
-    }
-    Ok(())
-}
-
 /// Topics that were deleted, with the end of the log at that time: recovery does not bring their
-/// records back. One line each: offset, space, topic.
+/// records back. One line each: offset, space, topic. Its checksum is the next line, which older releases skip.
 #[derive(Debug, Default)]
 pub(crate) struct Tombstones {
     path: PathBuf,
     below: FxHashMap<String, u64>,
+    /// Deletions since the store was opened.
+    pub(crate) added: u64,
+}
+
+const CHECKSUM_LINE: &str = "crc ";
+
+fn tombstone_lines(topic: &str, offset: u64) -> String {
+    let line = format!("{offset} {topic}");
+    format!(
+        "{line}\n{CHECKSUM_LINE}{}\n",
+        crc32fast::hash(line.as_bytes())
+    )
 }
 
 impl Tombstones {
@@ -107,14 +104,26 @@ impl Tombstones {
     pub(crate) fn load(root: &Path) -> Self {
         let path = root.join("deletedtopics");
         let text = fs::read(&path).unwrap_or_default();
-        let below = String::from_utf8_lossy(&text)
-            .lines()
-            .filter_map(|line| {
-                let (offset, topic) = line.split_once(' ')?;
-                Some((topic.to_string(), offset.parse().ok()?))
-            })
-            .collect();
-        Self { path, below }
+        let text = String::from_utf8_lossy(&text);
+        let following = text.lines().skip(1).chain([""]);
+        let entries = text.lines().zip(following).filter_map(|(line, next)| {
+            let (offset, topic) = line.split_once(' ')?;
+            let offset = offset.parse().ok()?;
+            let crc = next.strip_prefix(CHECKSUM_LINE);
+            if crc.is_some_and(|crc| crc.parse() != Ok(crc32fast::hash(line.as_bytes()))) {
+                tracing::error!(
+                    file = %path.display(), line,
+                    "skipping a damaged line; messages of that deleted topic may be found again"
+                );
+                return None;
+            }
+            Some((topic.to_string(), offset))
+        });
+        Self {
+            below: entries.collect(),
+            path,
+            added: 0,
+        }
     }
 
     /// Records of `topic` below this offset are gone.
@@ -128,11 +137,12 @@ impl Tombstones {
     /// Notes that `topic` was deleted when the log ended at `offset`.
     pub(crate) fn add(&mut self, topic: &str, offset: u64) -> io::Result<()> {
         self.below.insert(topic.to_string(), offset);
+        self.added += 1;
         let mut file = OpenOptions::new()
             .append(true)
             .create(true)
             .open(&self.path)?;
-        file.write_all(format!("{offset} {topic}\n").as_bytes())?;
+        file.write_all(tombstone_lines(topic, offset).as_bytes())?;
         // Without this line a start would rebuild the topic's queues as lost ones.
         file.sync_data()
     }
@@ -161,7 +171,7 @@ impl Tombstones {
     fn save(&self) -> io::Result<()> {
         let mut text = Vec::new();
         for (topic, offset) in &self.below {
-            writeln!(text, "{offset} {topic}")?;
+            text.extend(tombstone_lines(topic, *offset).bytes());
         }
         replace(&self.path, &text)
     }

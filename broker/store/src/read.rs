@@ -2,13 +2,17 @@
 //!
 //! **Invariant:** reads never create a queue, never wait for a writer's disk, and hand out nothing
 //! above the confirm offset. Records are verified, unless the store is busy and this process appended them
-//! recently and they are still in memory. The caller's filters see tags codes and whole records.
+//! recently and they are still in memory. The same holds for the tags code of a message that is skipped. The
+//! caller's filters see tags codes and whole records.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    ops::Range,
+    sync::{Arc, atomic::Ordering},
+};
 
-use rmq_protocol::message::record;
+use rmq_protocol::message::{Record, properties, record};
 
-use rmq_types::{CommitLogOffset, Timestamp};
+use rmq_types::{CommitLogOffset, Timestamp, system::SCHEDULE_TOPIC};
 
 use crate::{
     core::Core,
@@ -37,7 +41,8 @@ pub struct ReadRequest<'a> {
     pub max_messages: usize,
     /// Most bytes; one message comes whatever its size.
     pub max_bytes: usize,
-    /// Takes or leaves a message by its tags code.
+    /// Takes or leaves a message by its tags code. Called in the order of the queue, and for a few entries
+    /// beyond the end of the read.
     pub filter: &'a dyn Fn(i64) -> bool,
 }
 
@@ -136,7 +141,7 @@ impl ReadOutcome {
     }
 }
 
-/// Entries fetched at a time.
+/// Entries fetched at a time; a `Selection` has one bit for each.
 const CHUNK: u64 = 64;
 /// Log so near to the end is taken to be in memory.
 pub(crate) const NEAR: u64 = 64 * 1024 * 1024;
@@ -145,6 +150,9 @@ const LOOKED_AT: u64 = 256 * 1024;
 
 /// A read ends once its record filter has rejected this many bytes, so that it does not hold its thread.
 const REJECTED_BYTES_MAX: usize = 1024 * 1024;
+
+/// What the check of a skipped entry counts as, in bytes read.
+const CHECK_COST: usize = 256;
 
 /// How many entries ahead of a read the CPU cache is filled.
 const PREFETCH_AHEAD: usize = 6;
@@ -251,6 +259,26 @@ struct Scan<'a> {
     removed: bool,
     /// It ended at an entry that must be rebuilt.
     broken: bool,
+    /// The entries that were last compared with their checksum, and whether they matched.
+    verified_entries: (Range<u64>, bool),
+}
+
+/// What the filter says of the entries of one chunk. It is asked once for each, in their order.
+#[derive(Default)]
+struct Selection {
+    asked: usize,
+    bits: u64,
+}
+
+impl Selection {
+    #[inline]
+    fn has(&mut self, units: &[Unit], position: usize, filter: &dyn Fn(i64) -> bool) -> bool {
+        for unit in units.get(self.asked..=position).unwrap_or_default() {
+            self.bits |= u64::from(filter(unit.tags_code)) << self.asked;
+            self.asked += 1;
+        }
+        self.bits & (1 << position) != 0
+    }
 }
 
 /// Why an entry yields no record.
@@ -290,6 +318,7 @@ impl<'a> Scan<'a> {
             verify_all: core.integrity.has_allowance(),
             removed: false,
             broken: false,
+            verified_entries: (0..0, false),
         }
     }
 
@@ -318,11 +347,15 @@ impl<'a> Scan<'a> {
                 }
                 break;
             }
+            let (mut selection, filter) = (Selection::default(), self.request.filter);
             for (position, unit) in units.iter().enumerate() {
-                if let Some(ahead) = units.get(position + PREFETCH_AHEAD) {
+                if let Some(ahead) = units.get(position + PREFETCH_AHEAD)
+                    && self.segment.is_some()
+                    && selection.has(&units, position + PREFETCH_AHEAD, filter)
+                {
                     self.prefetch(ahead);
                 }
-                if !self.take(unit, at) {
+                if !self.take(unit, at, selection.has(&units, position, filter)) {
                     break 'chunks;
                 }
                 at += 1;
@@ -346,7 +379,6 @@ impl<'a> Scan<'a> {
     fn prefetch(&self, unit: &Unit) {
         if let Some(segment) = &self.segment
             && (segment.base..segment.end()).contains(&unit.offset)
-            && (self.request.filter)(unit.tags_code)
         {
             let (start, size) = ((unit.offset - segment.base) as usize, unit.size as usize);
             let tail = size.min(PREFETCH_TAIL_BYTES);
@@ -358,7 +390,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Looks at one entry; `false` if the answer is full before it.
-    fn take(&mut self, unit: &Unit, index: u64) -> bool {
+    fn take(&mut self, unit: &Unit, index: u64, is_selected: bool) -> bool {
         if self.request.max_messages == 0 || self.rejected_bytes >= REJECTED_BYTES_MAX {
             return false;
         }
@@ -374,7 +406,7 @@ impl<'a> Scan<'a> {
         if self.core.integrity.damage.containing(unit.offset).is_some() {
             return self.passes_damage(unit);
         }
-        if !(self.request.filter)(unit.tags_code) {
+        if !is_selected && self.has_right_tag(unit, index) {
             return true;
         }
         if behind > NEAR && !self.is_in_memory(unit) {
@@ -387,6 +419,11 @@ impl<'a> Scan<'a> {
             }
         }
         match self.record(unit, index) {
+            Ok(record) if !is_selected => {
+                self.rejected_bytes += size;
+                self.broken = !has_tag_of(unit, &record, self.queue, index);
+                !self.broken
+            }
             Ok(record) if self.selects.is_some_and(|selects| !selects(&record)) => {
                 self.rejected_bytes += size;
                 true
@@ -409,6 +446,38 @@ impl<'a> Scan<'a> {
                 gone
             }
         }
+    }
+
+    /// Whether the tags code of an entry can be believed without verifying its record or waiting for the disk.
+    #[inline]
+    fn has_right_tag(&mut self, unit: &Unit, index: u64) -> bool {
+        if unit.offset >= self.verify_below && !self.verify_all {
+            return true;
+        }
+        if !self.verified_entries.0.contains(&index) {
+            // Their codes are not hashes of tags.
+            let is_special = self.queue.borrows_records() || *self.queue.topic == *SCHEDULE_TOPIC;
+            self.verified_entries = if is_special {
+                (0..u64::MAX, true)
+            } else {
+                self.rejected_bytes += if self.verify_all { CHECK_COST } else { 0 };
+                self.queue.verify_entries(&self.core.table.files, index)
+            };
+        }
+        self.verified_entries.1 || self.log_confirms_tag(unit, index)
+    }
+
+    fn log_confirms_tag(&mut self, unit: &Unit, index: u64) -> bool {
+        let (queue, is_near) = (self.queue, self.log_end.saturating_sub(unit.offset) <= NEAR);
+        self.rejected_bytes += CHECK_COST;
+        self.segment(unit.offset).is_some_and(|segment| {
+            (is_near
+                || segment
+                    .region
+                    .is_cached((unit.offset - segment.base) as usize))
+                && log::record_in(segment, unit.offset)
+                    .is_ok_and(|record| has_tag_of(unit, &record, queue, index))
+        })
     }
 
     /// Whether the reader goes on after a damaged message.
@@ -500,6 +569,14 @@ impl<'a> Scan<'a> {
     }
 }
 
+/// Whether `bytes` are message `index` of `queue`, and have the tag that `unit` states.
+fn has_tag_of(unit: &Unit, bytes: &[u8], queue: &Queue, index: u64) -> bool {
+    Record::decode(bytes).is_ok_and(|(record, _)| {
+        entries::belongs(&record, queue, index)
+            && properties::tags_code(record.properties) == unit.tags_code
+    })
+}
+
 /// Which of the messages around a time is meant (`BoundaryType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Boundary {
@@ -522,9 +599,7 @@ pub(crate) fn time_of(core: &Core, queue: &Queue, index: u64) -> Option<Timestam
 pub(crate) fn stored_at(core: &Core, offset: u64) -> Result<Timestamp, ReadAtError> {
     let none = ReadAtError::NoRecord(CommitLogOffset::new(offset));
     let slice = core.chain.record_at(offset)?;
-    let record = rmq_protocol::message::Record::decode(&slice)
-        .map_err(|_| none)?
-        .0;
+    let record = Record::decode(&slice).map_err(|_| none)?.0;
     Ok(Timestamp::from_millis(record.stored_at))
 }
 

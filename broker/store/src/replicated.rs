@@ -138,21 +138,21 @@ impl MessageStore {
         let table = &core.table;
         let mut tombstones = lock(&core.tombstones);
         // No message may come between the look at a queue and its end.
-        let appender = core.appender.lock();
+        let _appender = core.appender.lock();
         let ids = table.ids(topic).into_iter();
         let (old, new): (Vec<_>, Vec<_>) = ids
             .filter_map(|id| table.get(topic, id))
             .partition(|queue| queue.last_offset() < Some(at.get()));
+        // Also without old queues, because messages for the topic may be waiting elsewhere in the log.
+        if tombstones.below(topic).max(core.chain.min()) < at.get() {
+            tombstones.add(topic, at.get())?;
+        }
         if old.is_empty() {
             return Ok(false);
         }
         if new.is_empty() {
-            tombstones.add(topic, appender.at())?;
             table.detach(topic);
             return table.delete_files(topic).map(|_| true);
-        }
-        if tombstones.below(topic) < at.get() {
-            tombstones.add(topic, at.get())?;
         }
         for queue in old {
             table.with_io(|| queue.restart(&table.files, 0))?;

@@ -4,10 +4,12 @@
 //! leaves the folder as a crash would, and the next open recovers it.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Mutex, atomic::Ordering},
     time::Duration,
 };
 
+use rmq_protocol::message::Record;
 use rmq_types::{Clock, CommitLogOffset, Timestamp};
 
 use crate::{
@@ -24,6 +26,7 @@ use crate::{
     options::{StoreListener, StoreOptions},
     read::{self, Boundary, Patience, ReadOutcome, ReadRequest, RecordFilter},
     recover::{self, RecoveryReport},
+    storage::is_full,
     tuning::Tuning,
     upkeep::{self, Threads},
 };
@@ -39,6 +42,8 @@ struct Owner {
     core: Arc<Core>,
     threads: Mutex<Option<Threads>>,
     folder: Folder,
+    /// From where each holder has pinned the log.
+    pins: Mutex<BTreeMap<&'static str, u64>>,
 }
 
 /// Why a store takes no messages.
@@ -116,6 +121,7 @@ impl MessageStore {
             core,
             threads: Mutex::new(Some(threads)),
             folder,
+            pins: Mutex::default(),
         };
         Ok((
             Self {
@@ -344,16 +350,33 @@ impl MessageStore {
     /// Deletes a topic's queues; its records stay in the log, out of reach, until the log is cut.
     pub fn delete_topic(&self, topic: &str) -> std::io::Result<bool> {
         let core = self.core();
-        if !core.table.detach(topic) {
-            return core.table.delete_files(topic);
+        let had_queues = core.table.detach(topic);
+        if rmq_types::TopicName::check(topic).is_err() {
+            return Ok(had_queues);
         }
-        // Noted before the files go: a crash in between must not bring the topic back.
+        // Noted before the files go: a crash in between must not bring the topic back. Also without
+        // queues, because messages for the topic may be waiting elsewhere in the log.
         let mut tombstones = lock(&core.tombstones);
         let end = core.appender.lock().at();
-        tombstones.add(topic, end)?;
+        match tombstones.add(topic, end) {
+            // A full volume must not prevent the deletion of what takes no space.
+            Err(error) if !had_queues && is_full(&error) => {
+                tracing::warn!(topic, %error, "cannot record the deletion of a topic");
+            }
+            added => added?,
+        }
         drop(tombstones);
-        core.table.delete_files(topic)?;
-        Ok(true)
+        Ok(core.table.delete_files(topic)? || had_queues)
+    }
+
+    /// Records for `topic` that start below this offset belong to a deleted topic of that name.
+    pub fn deleted_below(&self, topic: &str) -> CommitLogOffset {
+        CommitLogOffset::new(lock(&self.core().tombstones).below(topic))
+    }
+
+    /// A number that grows whenever [`Self::deleted_below`] does for some topic.
+    pub fn deletions(&self) -> u64 {
+        lock(&self.core().tombstones).added
     }
 
     /// Deletes every topic that `keep` does not want; gives their names.
@@ -378,9 +401,22 @@ impl MessageStore {
         begin: Timestamp,
         end: Timestamp,
     ) -> Found {
-        self.core()
-            .index
-            .query(self.core(), topic, key, max, begin..=end)
+        let core = self.core();
+        if let Err(error) = core.index.probe() {
+            core.health.fail(Source::Repair, &error);
+        }
+        let mut found = core.index.query(core, topic, key, max, begin..=end);
+        // Those of a deleted topic are the oldest, so they have taken the place of no other.
+        let deleted_below = self.deleted_below(topic).get() as i64;
+        found.messages.retain(|bytes| {
+            Record::decode(bytes).is_ok_and(|(record, _)| record.physical_offset >= deleted_below)
+        });
+        found
+    }
+
+    /// How often the key index was found damaged and rebuilt since the store was opened.
+    pub fn index_rebuilds(&self) -> u64 {
+        self.core().index.rebuilds()
     }
 
     /// Deletes what is expired or for which there is no room; `manual` at any hour.
@@ -399,8 +435,15 @@ impl MessageStore {
     /// read yet; `None` lifts that. Unlike [`Self::keep_log_from`], it yields only to a disk that has no
     /// room at all, so the caller must move its records as [`Self::expiry_waits_for`] asks.
     pub fn pin_log_from(&self, offset: Option<CommitLogOffset>) {
-        let offset = offset.map_or(u64::MAX, CommitLogOffset::get);
-        self.core().pinned_from.store(offset, Ordering::Release);
+        self.pin_log_for("", offset);
+    }
+
+    /// The same for one of several holders. The lowest of their offsets counts.
+    pub fn pin_log_for(&self, holder: &'static str, offset: Option<CommitLogOffset>) {
+        let mut pins = lock(&self.owner.pins);
+        pins.insert(holder, offset.map_or(u64::MAX, CommitLogOffset::get));
+        let lowest = pins.values().copied().fold(u64::MAX, u64::min);
+        self.core().pinned_from.store(lowest, Ordering::Release);
     }
 
     /// The log below this offset would be deleted if it were not [pinned](Self::pin_log_from).

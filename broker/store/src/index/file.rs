@@ -347,6 +347,69 @@ impl IndexFile {
         true
     }
 
+    fn offset_of(&self, number: i32) -> u64 {
+        self.i64(self.shape.entry_at(number) + 4).max(0) as u64
+    }
+
+    /// The slot of an entry's hash holds this number.
+    fn head_of(&self, number: i32) -> i32 {
+        self.i32(self.shape.slot_at(self.i32(self.shape.entry_at(number))))
+    }
+
+    pub(super) fn covers(&self, offset: u64) -> bool {
+        !self.is_empty() && (self.begin_offset()..=self.end_offset()).contains(&offset)
+    }
+
+    /// Whether the first and the last entry agree with the header and with their slots.
+    pub(super) fn has_sound_ends(&self) -> bool {
+        let last = self.count() - 1;
+        if self.is_empty() {
+            return self.i32(self.shape.entry_at(1)) == 0;
+        }
+        (self.offset_of(1), self.offset_of(last)) == (self.begin_offset(), self.end_offset())
+            && (1..=last).contains(&self.head_of(1))
+            && self.head_of(last) == last
+    }
+
+    /// Whether every entry can be reached from its slot. Reads the whole file.
+    pub(super) fn has_sound_chains(&self) -> bool {
+        let mut heads = vec![0; self.shape.slots as usize];
+        let are_linked = (1..self.count()).all(|number| {
+            let at = self.shape.entry_at(number);
+            let slot = (self.i32(at) as u32 % self.shape.slots) as usize;
+            std::mem::replace(&mut heads[slot], number) == self.i32(at + 16)
+        });
+        let mut slots = heads.iter().enumerate();
+        are_linked && slots.all(|(slot, head)| self.i32(HEADER + slot * SLOT) == *head)
+    }
+
+    /// The hashes under which a lookup with a window around `stored_at` finds the record at `offset`, if the
+    /// chains are sound.
+    pub(super) fn hashes_of(&self, offset: u64, stored_at: i64) -> impl Iterator<Item = i32> + '_ {
+        let (mut low, mut high) = (1, self.count());
+        while low < high {
+            let middle = low + (high - low) / 2;
+            if self.offset_of(middle) < offset {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        let begin = self.begin_time();
+        let has_right_header = (low > 1 || begin == stored_at)
+            && (offset < self.end_offset() || self.end_time() >= stored_at);
+        let seconds = (stored_at.saturating_sub(begin) / 1000).clamp(0, i32::MAX.into());
+        (low..self.count())
+            .take_while(move |number| has_right_header && self.offset_of(*number) == offset)
+            .filter_map(move |number| {
+                let at = self.shape.entry_at(number);
+                // Java counts the time of the first entry from the end of the previous file.
+                let is_timely =
+                    number == 1 || begin <= 0 || i64::from(self.i32(at + 12)) == seconds;
+                is_timely.then(|| self.i32(at))
+            })
+    }
+
     pub(super) fn sync(&self) -> io::Result<()> {
         self.pages.sync()
     }

@@ -5,6 +5,7 @@
 
 mod file;
 mod query;
+mod verify;
 
 use std::{
     fs, io,
@@ -49,6 +50,9 @@ pub(crate) struct Index {
     /// The log is indexed below this.
     seen: AtomicU64,
     synced: Mutex<Synced>,
+    /// The name of the newest file whose chains this pass of the scrub has checked.
+    chains_checked: AtomicU64,
+    rebuilds: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -112,6 +116,8 @@ impl Index {
             disk: Disk(options.faults.clone()),
             files: RwLock::new(files),
             seen: AtomicU64::new(if options.index_enabled { seen } else { log.end }),
+            chains_checked: AtomicU64::new(0),
+            rebuilds: AtomicU64::new(0),
             synced: Mutex::new(Synced {
                 below: seen,
                 time,

@@ -131,7 +131,16 @@ pub(crate) fn rebuild_around(core: &Core, queue: &Queue, index: u64) -> io::Resu
         let unit = queue.unit(files, index)?;
         Ok(unit.filter(|unit| resolves(core, queue, index, *unit)))
     };
-    if !(min..queue.next()).contains(&index) || good(index)?.is_some() {
+    if !(min..queue.next()).contains(&index) {
+        return Ok(());
+    }
+    if let Some(unit) = good(index)? {
+        let mut scan = Scan::new(core);
+        if let Some(segment) = core.chain.find(unit.offset)
+            && let Checked::Sound(framed) = scan.checker.check(View::of(&segment), unit.offset)
+        {
+            check(core, &scan, &framed)?;
+        }
         return Ok(());
     }
     let mut first = (min, 0);

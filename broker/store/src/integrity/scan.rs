@@ -194,7 +194,7 @@ pub(crate) fn sound_until(
     Ok(end)
 }
 
-/// Verifies about `max_bytes` from `from` on, with the queue entries of those records, and stores
+/// Verifies about `max_bytes` from `from` on, with the queue entries and keys of those records, and stores
 /// checksums for sound records that have none.
 pub(crate) fn scrub(core: &Core, from: u64, max_bytes: u64) -> io::Result<ScrubStep> {
     super::persist(core, false);
@@ -202,6 +202,9 @@ pub(crate) fn scrub(core: &Core, from: u64, max_bytes: u64) -> io::Result<ScrubS
     let start = from.max(core.chain.min()).min(scan.end);
     let upto = start.saturating_add(max_bytes.max(1)).min(scan.end);
     let (mut at, mut records) = (start, 0);
+    if start == core.chain.min() {
+        core.index.begin_pass();
+    }
     if let Some(segment) = core.chain.find(at).filter(|_| at < upto) {
         fetch(core, &segment, at..at + 1)?;
         // The caller's position may be from before a truncation.
@@ -229,6 +232,9 @@ pub(crate) fn scrub(core: &Core, from: u64, max_bytes: u64) -> io::Result<ScrubS
             if let Step::Record(framed) = step {
                 records += 1;
                 let owned = entries::check(core, &scan, &framed)?;
+                if owned && scan.is_current() {
+                    core.index.verify(&framed.record)?;
+                }
                 if owned && !framed.summed && next <= core.durable.load(Ordering::Acquire) {
                     missing.push((at, framed.sum));
                 }

@@ -2,10 +2,15 @@
 //!
 //! **Invariant:** no file is mapped, and at most [`OPEN_FILES_MAX`] are kept open for all queues
 //! together. Entries are 20 bytes and never straddle two files. Knows nothing of tails.
+//!
+//! A block of entries that is written in one piece gets a checksum in a file of the same name under
+//! `queuesums`. A matching checksum only spares a reader the comparison with the log, so those files are never
+//! flushed, and may be missing or outdated.
 
 use std::{
     fs::{self, File, OpenOptions},
     io,
+    ops::Range,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
@@ -18,6 +23,18 @@ use crate::lock::lock;
 
 /// Most queue files kept open for readers.
 const OPEN_FILES_MAX: usize = 256;
+
+/// Entries under one checksum.
+const BLOCK_UNITS: u64 = 64;
+const BLOCK_BYTES: usize = BLOCK_UNITS as usize * UNIT;
+const SUM_BYTES: u64 = 4;
+
+/// The two files that hold a range of entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Kind {
+    Entries,
+    Sums,
+}
 
 /// Names one queue's folder.
 #[derive(Clone, Copy, Debug)]
@@ -38,7 +55,7 @@ pub(crate) struct Files {
 
 #[derive(Debug, Default)]
 struct Open {
-    files: FxHashMap<(u64, u64), (Arc<File>, u64)>,
+    files: FxHashMap<(u64, u64, Kind), (Arc<File>, u64)>,
     clock: u64,
 }
 
@@ -95,9 +112,29 @@ impl Files {
             .join(crate::log::file_name(base))
     }
 
+    /// The folder of the checksums of a topic's queues.
+    pub(crate) fn sums_dir(&self, topic: &str) -> PathBuf {
+        self.dir.with_file_name("queuesums").join(topic)
+    }
+
+    fn sums_path(&self, name: QueueName<'_>, base: u64) -> PathBuf {
+        self.sums_dir(name.topic)
+            .join(name.queue_id.to_string())
+            .join(crate::log::file_name(base))
+    }
+
     /// The open file that starts at byte `base` of a queue, if there is such a file.
     fn reader(&self, name: QueueName<'_>, base: u64) -> io::Result<Option<Arc<File>>> {
-        let key = (name.serial, base);
+        self.open_file(name, base, Kind::Entries)
+    }
+
+    fn open_file(
+        &self,
+        name: QueueName<'_>,
+        base: u64,
+        kind: Kind,
+    ) -> io::Result<Option<Arc<File>>> {
+        let key = (name.serial, base, kind);
         {
             let mut open = lock(&self.open);
             open.clock += 1;
@@ -107,11 +144,11 @@ impl Files {
                 return Ok(Some(Arc::clone(file)));
             }
         }
-        let file = match OpenOptions::new()
-            .read(true)
-            .write(true)
-            .open(self.path(name, base))
-        {
+        let path = match kind {
+            Kind::Entries => self.path(name, base),
+            Kind::Sums => self.sums_path(name, base),
+        };
+        let file = match OpenOptions::new().read(true).write(true).open(path) {
             Ok(file) => Arc::new(file),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
@@ -187,6 +224,48 @@ impl Files {
         Ok((got == UNIT).then_some(bytes))
     }
 
+    /// The block of entries that holds `index`, and whether it matches its checksum.
+    pub(crate) fn verify_block(&self, name: QueueName<'_>, index: u64) -> (Range<u64>, bool) {
+        let in_file = index % self.file_units;
+        let (file_start, block) = (index - in_file, in_file / BLOCK_UNITS);
+        let base = file_start * UNIT as u64;
+        let matches = || {
+            let (mut sum, mut entries) = ([0; SUM_BYTES as usize], [0; BLOCK_BYTES]);
+            let sums = self.open_file(name, base, Kind::Sums).ok()??;
+            sums.read_exact_at(&mut sum, block * SUM_BYTES).ok()?;
+            let file = self.reader(name, base).ok()??;
+            file.read_exact_at(&mut entries, block * BLOCK_BYTES as u64)
+                .ok()?;
+            Some(crc32fast::hash(&entries).to_be_bytes() == sum)
+        };
+        let start = file_start + block * BLOCK_UNITS;
+        let end = (start + BLOCK_UNITS).min(file_start + self.file_units);
+        (start..end, matches() == Some(true))
+    }
+
+    /// Stores the checksums of the whole blocks among `bytes`, which begin at entry `in_file` of a file.
+    fn write_sums(
+        &self,
+        name: QueueName<'_>,
+        base: u64,
+        in_file: u64,
+        bytes: &[u8],
+    ) -> io::Result<()> {
+        let block = in_file.div_ceil(BLOCK_UNITS);
+        let skipped = (block * BLOCK_UNITS - in_file) as usize * UNIT;
+        let blocks = bytes
+            .get(skipped..)
+            .unwrap_or_default()
+            .chunks_exact(BLOCK_BYTES);
+        let sums: Vec<u8> = blocks
+            .flat_map(|it| crc32fast::hash(it).to_be_bytes())
+            .collect();
+        if sums.is_empty() {
+            return Ok(());
+        }
+        create(&self.sums_path(name, base))?.write_all_at(&sums, block * SUM_BYTES)
+    }
+
     /// Writes encoded entries from index `first` on, over as many files as they take; gives the
     /// written files back so that the caller may force them to the disk.
     pub(crate) fn write(
@@ -204,6 +283,9 @@ impl Files {
             let (now, later) = bytes.split_at(bytes.len().min(room));
             let file = self.open_for_write(&self.path(name, base))?;
             file.write_all_at(now, in_file * UNIT as u64)?;
+            if let Err(error) = self.write_sums(name, base, in_file, now) {
+                tracing::debug!(%error, "cannot write the checksums of consume queue entries");
+            }
             written.push(file);
             at += (now.len() / UNIT) as u64;
             bytes = later;
@@ -212,23 +294,7 @@ impl Files {
     }
 
     fn open_for_write(&self, path: &Path) -> io::Result<File> {
-        let open = || {
-            OpenOptions::new()
-                .read(true)
-                .write(true)
-                .create(true)
-                .truncate(false)
-                .open(path)
-        };
-        let file = match open() {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                if let Some(dir) = path.parent() {
-                    fs::create_dir_all(dir)?;
-                }
-                open()?
-            }
-            other => other?,
-        };
+        let file = create(path)?;
         if file.metadata()?.len() != self.file_bytes() {
             file.set_len(self.file_bytes())?;
         }
@@ -277,7 +343,10 @@ impl Files {
 
     /// Deletes one file.
     pub(crate) fn delete(&self, name: QueueName<'_>, base: u64) -> io::Result<()> {
-        lock(&self.open).files.remove(&(name.serial, base));
+        for kind in [Kind::Entries, Kind::Sums] {
+            lock(&self.open).files.remove(&(name.serial, base, kind));
+        }
+        let _ = fs::remove_file(self.sums_path(name, base));
         match fs::remove_file(self.path(name, base)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
@@ -288,7 +357,28 @@ impl Files {
     pub(crate) fn close(&self, serial: u64) {
         lock(&self.open)
             .files
-            .retain(|(owner, _), _| *owner != serial);
+            .retain(|(owner, ..), _| *owner != serial);
+    }
+}
+
+/// Opens a file for writing, and creates it and its folder if necessary.
+fn create(path: &Path) -> io::Result<File> {
+    let open = || {
+        OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(path)
+    };
+    match open() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            if let Some(dir) = path.parent() {
+                fs::create_dir_all(dir)?;
+            }
+            open()
+        }
+        other => other,
     }
 }
 

@@ -248,6 +248,16 @@ impl Queue {
         Ok(())
     }
 
+    /// Entries around `index`, and whether they are known to be as they were written: in memory, or under a
+    /// checksum that matches.
+    pub(crate) fn verify_entries(&self, files: &Files, index: u64) -> (Range<u64>, bool) {
+        let tail_base = lock(&self.state).tail_base;
+        if index >= tail_base {
+            return (tail_base..u64::MAX, true);
+        }
+        files.verify_block(self.name(), index)
+    }
+
     /// One entry.
     pub(crate) fn unit(&self, files: &Files, index: u64) -> io::Result<Option<Unit>> {
         {
@@ -286,13 +296,20 @@ impl Queue {
         if there(low)? {
             high = low;
         }
-        while low < high {
-            let middle = low + (high - low) / 2;
-            if there(middle)? {
-                high = middle;
-            } else {
-                low = middle + 1;
+        loop {
+            while low < high {
+                let middle = low + (high - low) / 2;
+                if there(middle)? {
+                    high = middle;
+                } else {
+                    low = middle + 1;
+                }
             }
+            // An entry with a damaged offset looks expired, and must not hide those before it.
+            if low < first + 2 || !there(low - 2)? {
+                break;
+            }
+            (low, high) = (first, low - 2);
         }
         let mut state = lock(&self.state);
         state.min = state.min.max(low.min(state.next));

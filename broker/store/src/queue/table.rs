@@ -162,6 +162,7 @@ impl Table {
         if rmq_types::TopicName::check(topic).is_err() {
             return Ok(false);
         }
+        let _ = self.with_io(|| std::fs::remove_dir_all(self.files.sums_dir(topic)));
         let dir = self.files.dir().join(topic);
         self.with_io(|| match std::fs::remove_dir_all(&dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

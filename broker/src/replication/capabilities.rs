@@ -1,43 +1,74 @@
 //! Asking the other members what their releases can do.
 //!
-//! **Invariant:** replicas ask too, so a new master knows from its first request on.
+//! **Invariant:** replicas ask too, so a new master knows from its first request on. A master asks again whenever
+//! a replica connects, which every member does after a change of its release.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use rmq_protocol::{
     body::KvTable,
     remoting::{Command, request_code},
 };
+use tokio::{task::JoinSet, time::sleep};
 
 use crate::shared::{Capability, Replication, Shared};
 
 const PAUSE: Duration = Duration::from_secs(1);
 const RESPONSE_MAX: Duration = Duration::from_secs(5);
-/// A member that lacks nothing is asked only every so many rounds, in case it was downgraded.
+/// A member that lacks nothing is asked again after so many rounds at the latest.
 const ROUNDS_TRUSTED: u64 = 60;
 
 /// Ends when its task is cancelled.
 pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
     let mut missing: BTreeMap<String, Vec<Capability>> = BTreeMap::new();
+    // Those that lack nothing and have said so since they were last doubted.
+    let mut trusted: BTreeSet<String> = BTreeSet::new();
     for round in (0..ROUNDS_TRUSTED).cycle() {
         let members = replication.other_addresses();
         missing.retain(|address, _| members.contains(address));
-        for address in members {
-            if round > 0 && missing.get(&address).is_some_and(Vec::is_empty) {
-                continue;
-            }
-            let request = Command::request(request_code::GET_BROKER_RUNTIME_INFO);
-            if let Ok(response) = shared.peers.call(&address, request, RESPONSE_MAX).await
-                && let Ok(runtime) = KvTable::from_json(&response.body)
-            {
-                missing.insert(address, missing_in(&runtime));
-            }
+        trusted.retain(|address| round > 0 && members.contains(address));
+        publish(&shared, &missing);
+        // All at once, so that a member that does not respond delays no other.
+        let mut asked = JoinSet::new();
+        for address in members.into_iter().filter(|it| !trusted.contains(it)) {
+            asked.spawn(ask(Arc::clone(&shared), address));
         }
-        shared
-            .capabilities
-            .set_missing(missing.values().flatten().copied());
-        tokio::time::sleep(PAUSE).await;
+        let collect = async {
+            while let Some(response) = asked.join_next().await {
+                if let Ok(Some((address, lacks))) = response {
+                    if lacks.is_empty() {
+                        trusted.insert(address.clone());
+                    }
+                    missing.insert(address, lacks);
+                    publish(&shared, &missing);
+                }
+            }
+            sleep(PAUSE).await;
+        };
+        let is_outdated = tokio::select! {
+            () = collect => false,
+            () = shared.capabilities.outdated.notified() => true,
+        };
+        if is_outdated {
+            trusted.clear();
+        }
     }
+}
+
+fn publish(shared: &Shared, missing: &BTreeMap<String, Vec<Capability>>) {
+    let all = missing.values().flatten().copied();
+    shared.capabilities.set_missing(all);
+}
+
+async fn ask(shared: Arc<Shared>, address: String) -> Option<(String, Vec<Capability>)> {
+    let request = Command::request(request_code::GET_BROKER_RUNTIME_INFO);
+    let response = shared.peers.call(&address, request, RESPONSE_MAX).await;
+    let runtime = KvTable::from_json(&response.ok()?.body).ok()?;
+    Some((address, missing_in(&runtime)))
 }
 
 fn missing_in(runtime: &KvTable) -> Vec<Capability> {

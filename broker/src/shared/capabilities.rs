@@ -6,6 +6,7 @@
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use rmq_protocol::remoting::response_code;
+use tokio::sync::Notify;
 
 use super::Failure;
 
@@ -37,11 +38,15 @@ impl Capability {
 
 /// What other members lack.
 #[derive(Debug, Default)]
-pub(crate) struct Capabilities(AtomicU8);
+pub(crate) struct Capabilities {
+    missing: AtomicU8,
+    /// A replica has connected. It may have restarted with another release, so all members are asked again.
+    pub(crate) outdated: Notify,
+}
 
 impl Capabilities {
     pub(crate) fn set_missing(&self, missing: impl Iterator<Item = Capability>) {
-        self.0.store(
+        self.missing.store(
             missing.fold(0, |bits, one| bits | one.bit()),
             Ordering::Relaxed,
         );
@@ -49,7 +54,7 @@ impl Capabilities {
 
     /// Fails with a code on which producers try another broker.
     pub(crate) fn require(&self, capability: Capability) -> Result<(), Failure> {
-        if self.0.load(Ordering::Relaxed) & capability.bit() == 0 {
+        if self.missing.load(Ordering::Relaxed) & capability.bit() == 0 {
             return Ok(());
         }
         let name = capability.name();

@@ -49,8 +49,26 @@ pub(super) async fn end(
     let cmd = backend::request(request_code::END_TRANSACTION, &header);
     let cmd = context.caller.restrict(cmd);
     let addr = gateway.cluster.master(&topic, half.broker).await?;
-    gateway.cluster.ask_of(&topic, &addr, cmd).await?;
+    let response = gateway.cluster.ask_of(&topic, &addr, cmd).await;
+    response.map_err(recognise_unknown)?;
     Ok(ended)
+}
+
+/// Brokers have no code for a transaction that they do not know, only these words: ours, then Java's.
+const UNKNOWN: [&str; 6] = [
+    "no half message has this id",
+    "belongs to another producer group",
+    "Find prepared transaction message failed",
+    "The producer group wrong",
+    "The transaction state table offset wrong",
+    "The commit log offset wrong",
+];
+
+fn recognise_unknown(refusal: Refusal) -> Refusal {
+    if UNKNOWN.iter().any(|words| refusal.message.contains(words)) {
+        return Refusal::new(Code::InvalidTransactionId, refusal.message);
+    }
+    refusal
 }
 
 pub(super) async fn lite(
@@ -61,4 +79,22 @@ pub(super) async fn lite(
     validate::topic(request.topic.as_ref())?;
     let text = "lite topics are not supported";
     Err(Refusal::new(Code::Unsupported, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_that_the_broker_does_not_know_has_an_invalid_id() {
+        let code = |remark| recognise_unknown(Refusal::of_answer(1, Some(remark))).code;
+        for remark in [
+            "no half message has this id and these offsets; use those of the send result",
+            "the transaction belongs to another producer group",
+            "Find prepared transaction message failed",
+        ] {
+            assert_eq!(code(remark), Code::InvalidTransactionId, "{remark}");
+        }
+        assert_eq!(code("the disk has failed"), Code::InternalServerError);
+    }
 }

@@ -74,6 +74,14 @@ fn deliver_level(delays: &Delays, level: i32) -> Next {
     let progress = delays.table.progress(level).unwrap_or(0);
     let start = progress.clamp(seen.min, seen.max);
     let now = delays.shared.now();
+    if progress < seen.min && delays.table.progress(level).is_some() {
+        tracing::error!(
+            level,
+            messages = seen.min - progress,
+            "delayed messages were deleted with their log file before they were delivered"
+        );
+        delays.table.advance(level, seen.min, now);
+    }
     let next_due = Cell::new(None);
     let is_due = |due: i64| {
         // A due time beyond the level's delay means that the clock went back: deliver now. That takes a
@@ -86,6 +94,10 @@ fn deliver_level(delays: &Delays, level: i32) -> Next {
     let mut refused = false;
     let mut cursor = QueueCursor::new(system::SCHEDULE_TOPIC, queue, start);
     let stop = cursor.read_while(&delays.shared, is_due, |offset, record| {
+        if let Some(due) = due_despite_entry(delays, level, offset, record) {
+            next_due.set(Some(due));
+            return ControlFlow::Break(());
+        }
         refused = !deliver(&delays.shared, record);
         if refused {
             return ControlFlow::Break(());
@@ -104,6 +116,19 @@ fn deliver_level(delays: &Delays, level: i32) -> Next {
     }
 }
 
+/// When a message is due that only damage to its queue entry makes look due now. A level that was changed
+/// since, or a clock that stepped back, leaves whole seconds between the store time and the time in the entry.
+fn due_despite_entry(delays: &Delays, level: i32, offset: i64, record: &Record<'_>) -> Option<i64> {
+    let due = record.stored_at + delays.table.delay(level);
+    if !(record.stored_at..due).contains(&delays.shared.now().millis()) {
+        return None;
+    }
+    let store = &delays.shared.store;
+    let (.., stated) = store.entry_of(system::SCHEDULE_TOPIC, queue_of(level)?, offset)?;
+    let delay = stated.saturating_sub(record.stored_at);
+    (delay <= 0 || delay % 1000 != 0).then_some(due)
+}
+
 /// Moves one message to its real topic; `false`: try again later.
 fn deliver(shared: &Shared, record: &Record<'_>) -> bool {
     let Some(topic) = properties::get_str(record.properties, names::REAL_TOPIC) else {
@@ -115,11 +140,11 @@ fn deliver(shared: &Shared, record: &Record<'_>) -> bool {
     };
     let queue = properties::get_str(record.properties, names::REAL_QID);
     let queue_id = queue.and_then(|text| text.parse().ok()).unwrap_or(0u32);
-    let target = copy::target_queue(shared, topic, queue_id);
+    let target = copy::target_queue(shared, record, topic, queue_id);
     let Some(queue_id) = target.filter(|_| topic != system::TRANS_HALF_TOPIC) else {
         tracing::warn!(
             topic,
-            "dropping a delayed message because its target topic no longer exists"
+            "dropping a delayed message because its topic was deleted"
         );
         return true;
     };

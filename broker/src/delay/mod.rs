@@ -15,9 +15,9 @@ use rmq_protocol::{body::DelayOffsets, remoting::request_code};
 use rmq_types::{CommitLogOffset, system::SCHEDULE_TOPIC};
 
 use crate::{
-    files::PersistError,
+    files::{LoadError, PersistError},
     metadata::TakeOverError,
-    shared::{ReplicatedTable, Scheduler, Shared, Subsystem},
+    shared::{Promotion, ReplicatedTable, Scheduler, Shared, Subsystem},
 };
 
 pub(crate) use rest::rest;
@@ -50,6 +50,11 @@ impl Subsystem for Delays {
 
     fn run(&self) {
         deliver::run(self);
+    }
+
+    fn promote(&self, _promotion: &Promotion) -> Result<(), LoadError> {
+        self.truncate();
+        Ok(())
     }
 
     fn wake(&self) {
@@ -98,9 +103,7 @@ impl ReplicatedTable for Delays {
     }
 
     fn truncate(&self) {
-        let store = &self.shared.store;
-        self.table
-            .clip(|queue| store.next_queue_offset(SCHEDULE_TOPIC, queue).unwrap_or(0));
+        self.table.clip(&self.shared.store);
     }
 
     fn positions(&self) -> Vec<(&'static str, u32, i64)> {

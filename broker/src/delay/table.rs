@@ -11,7 +11,7 @@ use rmq_protocol::{
     message::properties::names,
 };
 use rmq_store::MessageStore;
-use rmq_types::{CommitLogOffset, Timestamp};
+use rmq_types::{CommitLogOffset, Timestamp, system::SCHEDULE_TOPIC};
 
 use crate::{
     files::{LoadError, PersistError, read_json, write_json},
@@ -114,18 +114,37 @@ impl DelayTable {
         lock(&self.offsets).written_at
     }
 
-    /// Takes progress back that lies behind the end of its queue, which `end` says: what will stand there
-    /// are other messages.
-    pub(crate) fn clip(&self, end: impl Fn(u32) -> i64) {
+    /// Takes progress back that lies beyond the end of its queue, where new messages would be skipped. It goes
+    /// on with the first message that was not due yet when the progress last moved.
+    pub(crate) fn clip(&self, store: &MessageStore) {
         // What waits for the disk may lie behind it too.
         let mut clipped = lock(&self.waiting).take().is_some();
         let mut offsets = lock(&self.offsets);
+        let moved_at = offsets.version.timestamp;
         for (level, offset) in &mut offsets.by_level {
-            let end = queue_of(*level).map(&end);
-            if let Some(end) = end.filter(|end| *offset > *end) {
-                *offset = end;
-                clipped = true;
+            let Some(queue) = queue_of(*level) else {
+                continue;
+            };
+            let bounds = store
+                .queue_bounds(SCHEDULE_TOPIC, queue)
+                .unwrap_or_default();
+            if *offset <= bounds.next {
+                continue;
             }
+            let is_waiting = |index: &i64| {
+                let entry = store.entry_of(SCHEDULE_TOPIC, queue, *index);
+                entry.is_some_and(|(.., due)| due > moved_at)
+            };
+            let waiting = (bounds.min..bounds.next).rev().take_while(is_waiting);
+            let corrected = waiting.last().unwrap_or(bounds.next);
+            tracing::warn!(
+                level,
+                offset = *offset,
+                end = bounds.next,
+                corrected,
+                "the progress of a delay level lies beyond the end of its queue; correcting it"
+            );
+            (*offset, clipped) = (corrected, true);
         }
         offsets.changed |= clipped;
         offsets.news |= clipped;

@@ -81,7 +81,7 @@ requests! {
     code::SEND_REPLY_MESSAGE | code::SEND_REPLY_MESSAGE_V2 => Reply, Master, rule::REPLY;
 
     // Timer messages.
-    code::RECALL_MESSAGE => Parking(shared, timer::request::recall), Master, rule::RECALL;
+    code::RECALL_MESSAGE => Parking(timers, timer::request::recall), Master, rule::RECALL;
     code::GET_TIMER_CHECK_POINT => Slow(timers, timer::java::checkpoint), Any, rule::CLUSTER_GET;
     code::GET_TIMER_METRICS => Slow(timers, timer::java::counts), Any, rule::CLUSTER_GET;
     header::LIST_TIMERS => Slow(timers, timer::report::list), Log, rule::WAITING_LIST;

@@ -34,11 +34,24 @@ pub(crate) fn of<'a>(
 }
 
 /// The queue for a message that was sent to `queue_id` and held back, since the topic may have fewer queues
-/// now. `None` if the topic is gone.
-pub(crate) fn target_queue(shared: &Shared, topic: &str, queue_id: u32) -> Option<u32> {
+/// now. `None` if the topic is gone, even if another has its name now.
+pub(crate) fn target_queue(
+    shared: &Shared,
+    held: &Record<'_>,
+    topic: &str,
+    queue_id: u32,
+) -> Option<u32> {
     let config = shared.topics.get(topic)?;
+    if is_for_deleted_topic(shared, held, topic) {
+        return None;
+    }
     let queues = config.read_queue_nums.max(config.write_queue_nums).max(1);
     Some(queue_id % queues.unsigned_abs())
+}
+
+/// Whether `topic` was deleted after this record was stored for it.
+pub(crate) fn is_for_deleted_topic(shared: &Shared, record: &Record<'_>, topic: &str) -> bool {
+    record.physical_offset.unsigned_abs() < shared.store.deleted_below(topic).get()
 }
 
 /// A record that the broker itself produces.

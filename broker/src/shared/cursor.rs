@@ -85,8 +85,12 @@ impl<'a> QueueCursor<'a> {
                 }
                 self.next = offset + 1;
             }
-            if paused.get() {
-                return Stop::Paused;
+            if paused.take() {
+                // The store asks about a few entries beyond a full batch.
+                if outcome.messages.is_empty() || outcome.next > self.next {
+                    return Stop::Paused;
+                }
+                continue;
             }
             match outcome.status {
                 ReadStatus::OffsetOverflowOne

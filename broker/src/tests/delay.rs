@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rmq_protocol::{
-    body::{BrokerStatsData, QueryConsumeQueueResponse},
+    body::{BrokerStatsData, DelayOffsets, QueryConsumeQueueResponse},
     remoting::request_code as code,
 };
 use rmq_types::limits::PROPERTIES_BYTES_MAX;
@@ -316,4 +316,50 @@ async fn a_delayed_message_whose_queue_was_removed_goes_to_a_remaining_queue() {
     broker.let_pass(Duration::from_hours(2));
     while broker.runtime("scheduleMessageOffset_1").await != "1,1" {}
     assert_eq!(broker.pull("G", ("T", 1), 0).await.bodies, ["later"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn progress_beyond_the_end_of_a_level_skips_neither_waiting_nor_new_messages() {
+    let mut broker = TestBroker::start_with("messageDelayLevel=1h").await;
+    broker.topic("T", 1).await;
+    ok(broker.send_to(("T", 0), "first", &[("DELAY", "1")]).await);
+    broker.let_pass(Duration::from_hours(2));
+    while broker.runtime("scheduleMessageOffset_1").await != "1,1" {}
+    ok(broker.send_to(("T", 0), "waiting", &[("DELAY", "1")]).await);
+    broker.stop().await;
+    let path = broker.folder().join("config/delayOffset.json");
+    let mut file = DelayOffsets::from_json(&std::fs::read(&path).unwrap()).unwrap();
+    file.offset_table.insert(1, 900);
+    std::fs::write(&path, file.to_json()).unwrap();
+    broker.start_again().await;
+    ok(broker.send_to(("T", 0), "new", &[("DELAY", "1")]).await);
+    assert_eq!(broker.runtime("scheduleMessageOffset_1").await, "1,3");
+    broker.let_pass(Duration::from_hours(2));
+    while broker.runtime("scheduleMessageOffset_1").await != "3,3" {}
+    let pulled = broker.pull("G", ("T", 0), 0).await;
+    assert_eq!(pulled.bodies, ["first", "waiting", "new"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn neither_later_messages_nor_a_changed_queue_entry_move_the_time_of_a_delivery() {
+    let mut broker = TestBroker::start_with("messageDelayLevel=3h 1h").await;
+    broker.topic("T", 1).await;
+    for _ in 0..2 {
+        for _ in 0..7 {
+            ok(broker.send_to(("T", 0), "x", &[("DELAY", "1")]).await);
+        }
+        broker.let_pass(Duration::from_hours(1));
+    }
+    // Levels are served in order, so this one follows all that is due in the first.
+    ok(broker.send_to(("T", 0), "last", &[("DELAY", "2")]).await);
+    broker.stop().await;
+    let queue = "consumequeue/SCHEDULE_TOPIC_XXXX/0/00000000000000000000";
+    let mut entries = std::fs::read(broker.folder().join(queue)).unwrap();
+    entries[7 * 20 + 13] ^= 1;
+    std::fs::write(broker.folder().join(queue), entries).unwrap();
+    broker.let_pass(Duration::from_mins(90));
+    broker.start_again().await;
+    while broker.runtime("scheduleMessageOffset_2").await != "1,1" {}
+    assert_eq!(broker.runtime("scheduleMessageOffset_1").await, "7,14");
+    assert_eq!(broker.pull("G", ("T", 0), 7).await.bodies, ["last"]);
 }

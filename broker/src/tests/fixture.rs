@@ -225,6 +225,13 @@ impl TestBroker {
             .fetch_add(time.as_millis() as i64, Ordering::Relaxed);
     }
 
+    /// Sets its clock back.
+    pub(super) fn set_back(&self, time: Duration) {
+        self.clock
+            .0
+            .fetch_sub(time.as_millis() as i64, Ordering::Relaxed);
+    }
+
     /// The folder of the store.
     pub(super) fn folder(&self) -> &std::path::Path {
         self.folder.path()

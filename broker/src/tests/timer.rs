@@ -12,7 +12,9 @@ use rmq_protocol::{
     timer::{RecallHandle, Slot, TimerCheckpoint},
 };
 
-use super::{TestBroker, busy::FullDisk, fixture::Pulled, ok, refused, storage::Volume};
+use super::{
+    TestBroker, busy::FullDisk, disks::StalledDisk, fixture::Pulled, ok, refused, storage::Volume,
+};
 
 const HOUR: Duration = Duration::from_hours(1);
 
@@ -377,4 +379,93 @@ async fn timers_that_fall_due_on_a_disk_without_room_are_delivered_once_when_the
     let last = broker.pull("G", ("T", 0), 1).await;
     assert_eq!(last.bodies, [large]);
     assert_eq!(last.answer.ext.get("maxOffset"), Some("2"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recall_during_which_its_message_falls_due_succeeds_and_holds() {
+    let disk = Arc::new(StalledDisk::default());
+    let faults = Arc::<StalledDisk>::clone(&disk);
+    let mut broker = TestBroker::start_on(Some(faults), "flushDiskType=SYNC_FLUSH").await;
+    broker.topic("T", 1).await;
+    let handle = broker.schedule("x", HOUR).await;
+    let release = disk.stall();
+    let (response, ()) = tokio::join!(broker.recall("T", &handle), async {
+        disk.reached.notified().await;
+        broker.let_pass(2 * HOUR);
+        drop(release);
+    });
+    assert!(broker.delivered_after(HOUR).await.bodies.is_empty());
+    ok(response);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_the_clock_steps_back_only_a_pending_message_can_be_recalled() {
+    let mut broker = TestBroker::for_timers("").await;
+    let delivered = broker.schedule("delivered", HOUR).await;
+    assert_eq!(broker.delivered_after(2 * HOUR).await.bodies, ["delivered"]);
+    broker.set_back(2 * HOUR);
+    let pending = broker.schedule("pending", HOUR).await;
+    broker.timers().await;
+    refused(&broker.recall("T", &delivered).await, 604, "already due");
+    for _ in 0..2 {
+        ok(broker.recall("T", &pending).await);
+        broker.timers().await;
+    }
+    assert_eq!(broker.delivered_after(2 * HOUR).await.bodies, ["delivered"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn identical_timers_all_outlive_their_log_file_and_a_rebuild_of_the_index() {
+    let mut broker = TestBroker::for_timers("fileReservedTime=1").await;
+    let time = (broker.now() + 9 * 3_600_000).to_string();
+    let same = [("TIMER_DELIVER_MS", &*time), ("UNIQ_KEY", "same")];
+    for queue in [0, 0, 0, 1] {
+        ok(broker.send_to(("T", queue), "x", &same).await);
+    }
+    broker.topic("U", 1).await;
+    for _ in 0..5 {
+        broker.send("U", &"x".repeat(1 << 20)).await;
+    }
+    broker.delivered_after(2 * HOUR).await;
+    while broker.runtime("commitLogMinOffset").await == "0" {
+        ok(broker.ask(code::DELETE_EXPIRED_COMMITLOG).await);
+    }
+    broker.stop().await;
+    std::fs::remove_dir_all(broker.folder().join("timerindex")).unwrap();
+    broker.start_again().await;
+    let pulled = broker.delivered_after(8 * HOUR).await;
+    assert_eq!(pulled.bodies.len(), 3);
+    assert_eq!(pulled.property(0, "TIMER_ROLLED_FROM"), None);
+    assert_eq!(broker.pull("G", ("T", 1), 0).await.bodies.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_topic_gets_no_timer_or_delayed_message_of_a_deleted_one_of_that_name() {
+    let mut broker = TestBroker::for_timers("messageDelayLevel=1h").await;
+    for body in ["old", "new"] {
+        ok(broker
+            .ask_with(code::DELETE_TOPIC_IN_BROKER, &[("topic", "T")])
+            .await);
+        broker.topic("T", 1).await;
+        broker.schedule(body, HOUR).await;
+        ok(broker.send_to(("T", 0), body, &[("DELAY", "1")]).await);
+        assert_eq!(broker.timers().await.total(), 1, "{body}");
+    }
+    broker.delivered_after(2 * HOUR).await;
+    while broker.runtime("scheduleMessageOffset_1").await != "2,2" {}
+    assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["new", "new"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_changed_bit_in_the_checkpoint_for_java_finishes_no_timer() {
+    let mut broker = TestBroker::for_timers("").await;
+    broker.schedule("kept", HOUR).await;
+    broker.stop().await;
+    let path = broker.folder().join("config/timercheck");
+    let mut bytes = std::fs::read(&path).unwrap();
+    // The time up to which timers are finished, and the end of the records that it applies to.
+    (bytes[1], bytes[31]) = (1, 1);
+    std::fs::write(path, bytes).unwrap();
+    broker.start_again().await;
+    assert_eq!(broker.delivered_after(2 * HOUR).await.bodies, ["kept"]);
 }

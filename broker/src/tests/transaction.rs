@@ -1,6 +1,9 @@
 //! Transactions on one broker: ends, checks, restarts and bad requests.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use rmq_net::{Client, ClientOptions, Connection, Outbox, Request, Service};
@@ -18,6 +21,7 @@ use super::{
     TestBroker,
     fixture::{PATIENCE, heartbeat},
     ok, refused, send_header, soon,
+    storage::Volume,
 };
 
 pub(super) const COMMIT: &str = "8";
@@ -281,7 +285,7 @@ async fn the_retry_of_a_message_that_java_committed_is_not_a_transaction() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_open_transactions_past_their_immunity_time_are_checked() {
-    let broker = start(QUICK).await;
+    let mut broker = start(QUICK).await;
     let immune = begin(
         &broker,
         "immune",
@@ -304,7 +308,11 @@ async fn only_open_transactions_past_their_immunity_time_are_checked() {
         open.remove(open.iter().position(|half| *half == asked).unwrap());
         ok(broker.call(asked.end(ROLLBACK)).await);
     }
+    // A running broker does not go by the wall clock.
+    broker.stop().await;
     broker.let_pass(INTERVAL);
+    broker.start_again().await;
+    let mut producer = Producer::join(&broker).await;
     assert_eq!(producer.asked().await, (immune.clone(), 1));
     ok(broker.call(immune.end(COMMIT)).await);
 }
@@ -317,17 +325,22 @@ async fn an_undecided_transaction_is_abandoned_and_can_be_resumed() {
         Producer::join(&broker).await.asked().await,
         (half.clone(), 1)
     );
-    broker.restart().await;
+    broker.restart_with("transactionCheckInterval=1").await;
+    let open = list(&broker, false).await.transactions.remove(0);
     let mut producer = Producer::join(&broker).await;
     assert_eq!(producer.asked().await, (half.clone(), 2));
-    let open = list(&broker, false).await.transactions.remove(0);
-    broker.let_pass(INTERVAL);
     let abandoned = loop {
         if let Some(found) = list(&broker, true).await.transactions.pop() {
             break found;
         }
     };
     refused(&broker.call(half.end(COMMIT)).await, 604, "abandoned");
+    ok(broker
+        .ask_body(
+            code::UPDATE_BROKER_CONFIG,
+            "transactionCheckInterval=600000",
+        )
+        .await);
 
     let resume = async |id: &str| {
         broker
@@ -388,5 +401,55 @@ async fn deleting_a_topic_rolls_its_transactions_back() {
         .await);
     broker.topic("T", 1).await;
     refused(&broker.call(half.end(COMMIT)).await, 604, "rolled back");
+    assert!(list(&broker, false).await.open.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_clock_that_jumps_a_week_ahead_and_back_abandons_nothing_and_stops_no_check() {
+    let broker =
+        start("transactionTimeOut=0\ntransactionCheckInterval=1\ntransactionCheckMax=9999").await;
+    let half = begin(&broker, "x", &[]).await;
+    let week = Duration::from_hours(7 * 24);
+    broker.let_pass(week);
+    let mut producer = Producer::join(&broker).await;
+    assert_eq!(producer.asked().await, (half.clone(), 1));
+    broker.set_back(week);
+    assert_eq!(producer.asked().await, (half.clone(), 2));
+    ok(broker.call(half.end(COMMIT)).await);
+    assert_eq!(delivered(&broker).await, ["x"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_open_transaction_outlives_the_log_file_that_held_it() {
+    let volume = Arc::new(Volume::default());
+    let lines = "diskSpaceCleanForciblyRatio=85";
+    let mut broker = TestBroker::start_on(Some(Arc::<Volume>::clone(&volume)), lines).await;
+    broker.topic("T", 1).await;
+    broker.topic("U", 1).await;
+    // Java's client keeps the id when an application reuses a message object.
+    let same = [("UNIQ_KEY", "same")];
+    let ended = begin(&broker, "ended", &same).await;
+    ok(broker.call(ended.end(ROLLBACK)).await);
+    let dropped = begin(&broker, "dropped", &same).await;
+    let kept = begin(&broker, "kept", &same).await;
+    volume.used_percent.store(87, Ordering::SeqCst);
+    for _ in 0..2 {
+        let first = broker.runtime("commitLogMinOffset").await;
+        for _ in 0..4 {
+            broker.send("U", &"x".repeat(1 << 20)).await;
+        }
+        while broker.runtime("commitLogMinOffset").await == first {
+            ok(broker.ask(code::DELETE_EXPIRED_COMMITLOG).await);
+        }
+        broker.kill();
+        broker.start_again().await;
+        assert_eq!(list(&broker, false).await.transactions.len(), 2);
+    }
+    refused(&broker.call(ended.end(COMMIT)).await, 1, "no half message");
+    ok(broker.call(dropped.end(ROLLBACK)).await);
+    ok(broker.call(kept.end(COMMIT)).await);
+    ok(broker.call(kept.end(COMMIT)).await);
+    refused(&broker.call(dropped.end(COMMIT)).await, 604, "rolled back");
+    assert_eq!(delivered(&broker).await, ["kept"]);
     assert!(list(&broker, false).await.open.is_empty());
 }

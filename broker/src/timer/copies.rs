@@ -14,7 +14,7 @@ use rmq_types::{CommitLogOffset, limits::PROPERTIES_BYTES_MAX, system::TIMER_TOP
 
 use super::{
     log::{Reader, unavailable},
-    record::{TimerRecord, push_number},
+    record::{ROLLED_FROM, TimerRecord, push_number},
 };
 use crate::{
     metrics::MessageType,
@@ -123,7 +123,8 @@ fn plan<'a>(
         let Some(mut timer) = TimerRecord::parse(record.properties) else {
             continue;
         };
-        let Some(queue_id) = copy::target_queue(shared, timer.topic, timer.queue_id) else {
+        let Some(queue_id) = copy::target_queue(shared, &record, timer.topic, timer.queue_id)
+        else {
             shared
                 .check_tables_complete()
                 .map_err(|failure| Unavailable(failure.remark))?;
@@ -162,6 +163,7 @@ fn delivered_properties(record: &Record<'_>, now: i64, text: &mut Vec<u8>) {
         names::TIMER_ENQUEUE_MS,
         names::TIMER_DEQUEUE_MS,
         names::CRC32,
+        ROLLED_FROM,
     ];
     properties::copy_without(record.properties, &dropped, text);
     let own = text.len();
@@ -173,14 +175,16 @@ fn delivered_properties(record: &Record<'_>, now: i64, text: &mut Vec<u8>) {
 fn rolled_properties(record: &Record<'_>, rolls: u32, text: &mut Vec<u8>) {
     properties::copy_without(
         record.properties,
-        &[names::TIMER_ROLL_TIMES, names::CRC32],
+        &[names::TIMER_ROLL_TIMES, names::CRC32, ROLLED_FROM],
         text,
     );
-    push_number(
-        text,
-        names::TIMER_ROLL_TIMES,
-        rolls.saturating_add(1).into(),
-    );
+    let rolls = rolls.saturating_add(1);
+    push_number(text, names::TIMER_ROLL_TIMES, rolls.into());
+    let (own, original) = (text.len(), format!("{rolls}:{}", record.physical_offset));
+    properties::push(text, ROLLED_FROM, original.as_bytes());
+    if text.len() > PROPERTIES_BYTES_MAX {
+        text.truncate(own);
+    }
     // Java leaves no room for the count. The progress record retires the original all the same.
     if text.len() > PROPERTIES_BYTES_MAX {
         record.properties.clone_into(text);

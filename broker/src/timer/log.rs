@@ -13,7 +13,7 @@ use rmq_timer::{Anchor, Chunk, Destination, Log, Progress, Timer, TimerKind, Una
 use rmq_types::{CommitLogOffset, system::TIMER_TOPIC};
 
 use super::{copies, record::TimerRecord};
-use crate::shared::{QueueCursor, Shared, Stop, change_log};
+use crate::shared::{QueueCursor, Shared, Stop, change_log, copy};
 
 /// Bounds on one read, between which deliveries get their turn.
 const CHUNK_RECORDS: usize = 4096;
@@ -67,8 +67,11 @@ impl Reader {
         low
     }
 
-    fn timer_of(&mut self, record: &Record<'_>) -> Option<Timer> {
+    fn timer_of(&mut self, shared: &Shared, record: &Record<'_>) -> Option<Timer> {
         let parsed = TimerRecord::parse(record.properties)?;
+        if copy::is_for_deleted_topic(shared, record, parsed.topic) {
+            return None;
+        }
         let known = self.totals.get_key_value(parsed.topic);
         let topic = known.map_or_else(|| parsed.topic.into(), |(topic, _)| Arc::clone(topic));
         let totals = self.totals.entry(Arc::clone(&topic)).or_default();
@@ -81,7 +84,7 @@ impl Reader {
             due: parsed.slot.due(),
             topic,
             id: Timer::hash(parsed.key),
-            body_crc: record.body_crc.cast_unsigned(),
+            body_crc: fingerprint(record, parsed.queue_id),
             kind: parsed.kind,
         })
     }
@@ -103,6 +106,14 @@ pub(super) fn first_record_from(shared: &Shared, index: i64) -> Option<CommitLog
     let bounds = bounds(shared, 0);
     let index = index.max(bounds.min);
     (index < bounds.next).then(|| CommitLogOffset::new(offset_of(shared, 0, index).unwrap_or(0)))
+}
+
+/// What every rolled copy keeps of a message, for copies that do not state which record they replace.
+fn fingerprint(record: &Record<'_>, queue_id: u32) -> u32 {
+    let mut crc = crc32fast::Hasher::new_with_initial(record.body_crc.cast_unsigned());
+    crc.update(&queue_id.to_be_bytes());
+    crc.update(&record.born_at.to_be_bytes());
+    crc.finalize()
 }
 
 fn anchor_of(record: &Record<'_>) -> Anchor {
@@ -170,7 +181,7 @@ impl Log for TimerLog<'_> {
                 bytes += record.body.len();
                 records.push(rmq_timer::Record {
                     anchor,
-                    timer: self.reader.timer_of(record),
+                    timer: self.reader.timer_of(self.shared, record),
                 });
             }
             ControlFlow::Continue(())

@@ -17,12 +17,12 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicI64, Ordering},
     },
     time::{Duration, Instant},
 };
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use rmq_protocol::timer::{PROGRESS_QUEUE, TimerCheckpoint};
 use rmq_timer::{IndexError, Lead, Limits, Next, TimerClock, TimerError};
 use rmq_types::CommitLogOffset;
@@ -50,6 +50,11 @@ pub(crate) struct Timers {
     state: Mutex<State>,
     /// Whether deliveries are allowed; held while a batch is appended.
     delivering: Mutex<bool>,
+    /// The time as of which deliveries are made. A recall holds it from its check to the end of its append, so
+    /// every later delivery sees that recall.
+    delivery_time: RwLock<i64>,
+    /// The latest due time that the log says a delivery has passed.
+    delivered_through: AtomicI64,
     java_checkpoint: Mutex<Option<TimerCheckpoint>>,
     /// Pop has taken the records that a Java broker left for it in the timer queue.
     pop_records_imported: AtomicBool,
@@ -60,6 +65,8 @@ struct State {
     timers: rmq_timer::Timers<IndexFiles>,
     reader: Reader,
     clock: TimerClock,
+    /// The store's count of deleted topics when their messages were last dropped from the index.
+    deletions: Option<u64>,
 }
 
 impl Timers {
@@ -73,6 +80,7 @@ impl Timers {
             timers: rmq_timer::Timers::open(IndexFiles::new(folder), Limits::default()),
             reader: Reader::new(&shared),
             clock: TimerClock::default(),
+            deletions: None,
         };
         state.clock.now(shared.now().millis(), 0);
         Self {
@@ -80,6 +88,8 @@ impl Timers {
             scheduler: Scheduler::default(),
             state: Mutex::new(state),
             delivering: Mutex::new(true),
+            delivery_time: RwLock::new(i64::MIN),
+            delivered_through: AtomicI64::new(i64::MIN),
             java_checkpoint: Mutex::new(java::read_checkpoint(&shared)),
             pop_records_imported: AtomicBool::new(false),
             shared,
@@ -105,12 +115,24 @@ impl Timers {
                 timers,
                 reader,
                 clock,
+                deletions,
             },
         ) = (&*self.shared, state);
         let now = clock.now(
             shared.now().millis(),
             self.started.elapsed().as_millis() as i64,
         );
+        let deleted = Some(shared.store.deletions());
+        if *deletions != deleted {
+            for dropped in timers.drop_deleted(|topic| shared.store.deleted_below(topic).get())? {
+                tracing::warn!(
+                    topic = dropped.topic,
+                    messages = dropped.pending,
+                    "dropping timer messages because their topic was deleted"
+                );
+            }
+            *deletions = deleted;
+        }
         let mut log = TimerLog {
             shared,
             reader,
@@ -122,6 +144,8 @@ impl Timers {
         shared
             .store
             .pin_log_from(needed.or_else(|| log::first_record_from(shared, position)));
+        self.delivered_through
+            .store(timers.delivered_through(), Ordering::Release);
         followed?;
 
         let delivering = self.delivering.lock();
@@ -129,6 +153,7 @@ impl Timers {
             if self.pop_records_imported.load(Ordering::Acquire) {
                 java::skip_pop_import_to(shared, position);
             }
+            *self.delivery_time.write() = now;
             let lead = Lead {
                 generation: shared.term(),
                 now: now - now.rem_euclid(TICK_MILLIS),

@@ -11,6 +11,10 @@ use rmq_protocol::{
 use rmq_timer::TimerKind;
 use rmq_types::system;
 
+/// Ours, on a rolled copy: `ROLLS:OFFSET`, with the offset of the record that it replaces. Java and older releases
+/// leave it as it is when they roll the copy again, so it counts only if `ROLLS` is the record's count.
+pub(super) const ROLLED_FROM: &str = "TIMER_ROLLED_FROM";
+
 /// What a timer record says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TimerRecord<'a> {
@@ -26,7 +30,7 @@ pub(super) struct TimerRecord<'a> {
 impl<'a> TimerRecord<'a> {
     /// `None` without a time or a topic, and for the records of Java's pop, which our pop imports.
     pub(super) fn parse(text: &'a [u8]) -> Option<Self> {
-        let [topic, queue_id, slot, key, recalled, rolls] = find(
+        let [topic, queue_id, slot, key, recalled, rolls, rolled_from] = find(
             text,
             [
                 names::REAL_TOPIC,
@@ -35,6 +39,7 @@ impl<'a> TimerRecord<'a> {
                 names::UNIQ_KEY,
                 names::TIMER_DEL_UNIQKEY,
                 names::TIMER_ROLL_TIMES,
+                ROLLED_FROM,
             ],
         );
         let topic = str::from_utf8(topic?).ok()?;
@@ -42,13 +47,17 @@ impl<'a> TimerRecord<'a> {
             return None;
         }
         let rolls = rolls.and_then(number).unwrap_or(0);
+        let original = rolled_from
+            .and_then(|value| str::from_utf8(value).ok()?.split_once(':'))
+            .filter(|(count, _)| count.parse() == Ok(rolls))
+            .and_then(|(_, offset)| offset.parse().ok());
         let record = Self {
             topic,
             queue_id: queue_id.and_then(number).unwrap_or(0),
             slot: Slot(number(slot?)?),
             key: key.unwrap_or_default(),
             kind: if rolls > 0 {
-                TimerKind::Rolled
+                original.map_or(TimerKind::Rolled, TimerKind::RolledFrom)
             } else {
                 TimerKind::Message
             },

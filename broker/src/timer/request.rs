@@ -1,9 +1,12 @@
 //! What producers ask for: the time of a timer message, and its recall (code 370).
 //!
-//! **Invariant:** a recall succeeds only if its record was appended before the message was due, and then
-//! the message is not delivered.
+//! **Invariant:** a recall that is refused as late appends nothing. One that is appended stands in the log before
+//! any delivery of its message is decided, so the message is not delivered.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use rmq_protocol::{
     body::PERM_WRITE,
@@ -13,9 +16,13 @@ use rmq_protocol::{
     timer::{RECALL_TAG, RecallHandle, Slot},
 };
 use rmq_store::Append;
+use rmq_timer::Timer;
 use rmq_types::{Timestamp, system::TIMER_TOPIC};
 
-use super::record::{find, number, push_number};
+use super::{
+    Timers,
+    record::{find, number, push_number},
+};
 use crate::{
     config::Settings,
     shared::{
@@ -33,6 +40,8 @@ pub(crate) const TIMES: [&str; 3] = [
     names::TIMER_DELAY_MS,
     names::TIMER_DELIVER_MS,
 ];
+
+const ALREADY_DUE: &str = "the message is already due";
 
 /// The slot that a message's properties ask for; `None` if its time has come already.
 pub(crate) fn slot_of(
@@ -94,10 +103,13 @@ pub(crate) fn recall_handle(shared: &Shared, topic: &str, slot: Slot, unique_key
 }
 
 /// Code 370. As in Java, a recall of a message that does not exist, or was recalled before, succeeds.
-pub(crate) fn recall(shared: &Arc<Shared>, call: &Call<'_>) -> Result<Option<Command>, Failure> {
+pub(crate) fn recall(timers: &Arc<Timers>, call: &Call<'_>) -> Result<Option<Command>, Failure> {
+    let shared = &timers.shared;
     let (settings, term) = (shared.settings.get(), shared.term());
     let handle = checked_handle(shared, &settings, call)?;
-    check_in_time(shared, &handle)?;
+    let patience = settings.wait_time_mills_in_send_queue.get().unsigned_abs();
+    let patience = Duration::from_millis(patience);
+    check_not_delivered(timers, &handle, patience)?;
     commit::no_room(shared, &settings).map_or(Ok(()), Err)?;
     let mut text = Vec::new();
     properties::push(&mut text, names::TAGS, RECALL_TAG.as_bytes());
@@ -126,15 +138,20 @@ pub(crate) fn recall(shared: &Arc<Shared>, call: &Call<'_>) -> Result<Option<Com
         body: b"0",
         properties: &text,
     };
-    let patience = settings.wait_time_mills_in_send_queue.get().unsigned_abs();
+    let delivery_time = timers
+        .delivery_time
+        .try_read_for(patience)
+        .ok_or_else(busy)?;
+    if handle.slot.due() <= shared.now().millis().max(*delivery_time) {
+        return Err(refusal(ALREADY_DUE));
+    }
     let mut results = Vec::new();
     shared
         .store
-        .append_within(Duration::from_millis(patience), &[marker], &mut results);
+        .append_within(patience, &[marker], &mut results);
+    drop(delivery_time);
     let appended = results.pop().ok_or_else(Failure::stopping)?;
     let end = appended.map_err(|error| Failure::from(&error))?.end;
-    // A delivery that began during the append has not seen the recall.
-    check_in_time(shared, &handle)?;
     let response = success().with_header(&MessageRecalled {
         msg_id: handle.unique_key.into(),
     });
@@ -185,11 +202,38 @@ fn checked_handle(
     Ok(handle)
 }
 
-fn check_in_time(shared: &Shared, handle: &RecallHandle) -> Result<(), Failure> {
-    if handle.slot.due() <= shared.now().millis() {
-        return Err(refusal("the message is already due"));
+/// After the clock has stepped back, or under a new master whose clock is behind, a message that looks early may
+/// have been delivered. Only then is the index asked.
+fn check_not_delivered(
+    timers: &Timers,
+    handle: &RecallHandle,
+    patience: Duration,
+) -> Result<(), Failure> {
+    let due = handle.slot.due();
+    if due <= timers.shared.now().millis() {
+        return Err(refusal(ALREADY_DUE));
     }
-    Ok(())
+    if due > timers.delivered_through.load(Ordering::Acquire) {
+        return Ok(());
+    }
+    let mut state = timers.state.try_lock_for(patience).ok_or_else(busy)?;
+    match state
+        .timers
+        .is_pending(due, Timer::hash(handle.unique_key.as_bytes()))
+    {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(refusal(ALREADY_DUE)),
+        Err(error) => Err(Failure::system(format!(
+            "recall failed: {error}; try again"
+        ))),
+    }
+}
+
+fn busy() -> Failure {
+    Failure::new(
+        response_code::SYSTEM_BUSY,
+        "recall failed: timers are waiting for the disk; try again",
+    )
 }
 
 fn refusal(cause: impl std::fmt::Display) -> Failure {

@@ -88,7 +88,10 @@ fn describe(
             .or(half.summary().copied_after_checks)
             .unwrap_or(0),
         keys: properties::get_str(half.record.properties, names::KEYS).map(short),
-        next_check_at: open.map(|open| open.due_at),
+        next_check_at: open.map(|open| {
+            let left = open.due_at - transactions.clock.now();
+            transactions.shared.now().plus_millis(left).millis()
+        }),
         offset_id: half.offset_id(&transactions.shared),
         producer_group: short(half.group),
         producers: check::producers(&transactions.shared, half.topic, half.group).len() as u64,

@@ -14,7 +14,7 @@ use rmq_protocol::{
 use rmq_transaction::{Ledger, Open, Outcome, Step};
 use rmq_types::system::{self, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
 
-use super::{Transactions, half::HalfRecord, unavailable};
+use super::{Transactions, half::HalfRecord, keep, unavailable};
 use crate::{
     shared::{Channel, Failure, Shared, copy, namespace},
     sync::lock,
@@ -37,23 +37,31 @@ pub(super) fn run(transactions: &Transactions) {
         let open = transactions
             .refresh(&mut state)
             .map_or(0, |ledger| ledger.open().len());
-        // Checks would be used up while their responses cannot be stored.
-        let may_write = shared.leads() && shared.store.is_writable() && !shared.is_stopping();
-        if may_write && Instant::now() >= save_at {
+        // Also on a volume that refuses sends: old files go only after copies and progress are written.
+        let leads = shared.leads() && !shared.is_stopping();
+        let moves_more = state.ledger.as_mut().filter(|_| leads).is_some_and(|ledger| {
+            keep::move_oldest(transactions.queues(), ledger).unwrap_or_else(|error| {
+                tracing::warn!(%error, "cannot move an open transaction out of an old log file; will retry");
+                false
+            })
+        });
+        if leads && Instant::now() >= save_at {
             transactions.publish(&mut state);
             transactions.save(&mut state);
             save_at = Instant::now() + PAUSE + PAUSE_PER_OPEN * open as u32;
         }
+        keep::pin_log(transactions);
         let is_idle =
             state.unpublished.is_none() && state.ledger.as_ref().is_some_and(Ledger::is_idle);
         if is_idle || state.inherited.is_none() {
             continue;
         }
         drop(state);
-        let has_more = may_write && take_steps(transactions);
+        // Checks would be used up while their responses cannot be stored.
+        let has_more = leads && shared.store.is_writable() && take_steps(transactions);
         transactions
             .scheduler
-            .wake_in(if has_more { SOON } else { PAUSE });
+            .wake_in(if has_more || moves_more { SOON } else { PAUSE });
     }
 }
 
@@ -68,7 +76,11 @@ struct Due {
 /// Returns whether more steps may be due.
 fn take_steps(transactions: &Transactions) -> bool {
     let shared = &transactions.shared;
-    let (rules, now, term) = (transactions.rules(), shared.now().millis(), shared.term());
+    let (rules, now, term) = (
+        transactions.rules(),
+        transactions.clock.now(),
+        shared.term(),
+    );
     let next = || {
         let mut state = transactions.state.lock();
         let ledger = state.ledger.as_mut()?;
@@ -161,7 +173,7 @@ fn take_step(
             producer
                 .send(&request(shared, &half, due.open.checks + 1, &producer)?)
                 .map_err(unavailable)?;
-            ledger.checked(due.offset, &transactions.rules(), shared.now().millis());
+            ledger.checked(due.offset, &transactions.rules(), transactions.clock.now());
             transactions.counters.checked(half.topic);
         }
         (Some(half), None) => {

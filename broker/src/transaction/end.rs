@@ -10,10 +10,14 @@ use rmq_protocol::{
     message::sys_flag,
     remoting::{Command, response_code},
 };
-use rmq_transaction::{Ledger, Log as _, Outcome, Status};
+use rmq_transaction::{Log as _, Outcome, Status};
 use rmq_types::system::TRANS_HALF_TOPIC;
 
-use super::{Transactions, half::HalfRecord, unavailable};
+use super::{
+    State, Transactions,
+    half::{HalfRecord, Origin},
+    unavailable,
+};
 use crate::{
     metrics::MessageType,
     shared::{
@@ -25,6 +29,9 @@ use crate::{
 
 /// An io thread that waits longer for the ledger leaves the request to a worker.
 const LOCK_WAIT_MAX: Duration = Duration::from_millis(5);
+
+/// Transactions that ended under a copy, and are remembered for repeated requests.
+const ENDED_COPIES_MAX: usize = 1 << 16;
 
 struct Decision<'a> {
     header: EndTransaction<'a>,
@@ -57,6 +64,13 @@ impl<'a> Decision<'a> {
         }))
     }
 
+    fn origin(&self) -> Origin {
+        Origin {
+            queue_offset: self.offset,
+            log_offset: self.header.commit_log_offset,
+        }
+    }
+
     /// Checks that the request means this record. After a log has lost its tail, another may have its offsets.
     fn half_in<'r>(&self, bytes: &'r [u8]) -> Result<HalfRecord<'r>, Failure> {
         let (header, half) = (
@@ -66,7 +80,9 @@ impl<'a> Decision<'a> {
         let is_named = half.id.is_empty()
             || header.msg_id == half.id
             || header.transaction_id.as_deref() == Some(half.id);
-        if half.record.physical_offset != header.commit_log_offset || !is_named {
+        let is_there = half.record.physical_offset == header.commit_log_offset
+            || half.moved_from == Some(self.origin());
+        if !is_there || !is_named {
             return Err(not_found());
         }
         if half.group != header.producer_group {
@@ -78,6 +94,7 @@ impl<'a> Decision<'a> {
     }
 }
 
+/// The proxy recognises these words, and those about another producer group.
 fn not_found() -> Failure {
     Failure::system(
         "no half message has this id and these offsets; use those of the send result or of the check",
@@ -122,10 +139,10 @@ pub(crate) fn end(
     } else {
         transactions.state.try_lock_for(LOCK_WAIT_MAX)
     };
-    let Some(ledger) = state.as_mut().and_then(|state| state.ledger.as_mut()) else {
+    let Some(recovered) = state.as_mut().filter(|state| state.ledger.is_some()) else {
         return defer(transactions, call);
     };
-    apply(transactions, ledger, &decision, &half)?;
+    apply(transactions, recovered, &decision, &half)?;
     drop(state);
     if waits {
         let end = shared.store.max_offset();
@@ -155,32 +172,47 @@ fn end_on_worker(transactions: &Transactions, call: &Call<'_>) -> Answer {
     }
     // A new master cannot read the last records of its predecessor until a replica has confirmed them again.
     shared.wait_until_kept(shared.term())?;
-    let bytes = queues
-        .read(TRANS_HALF_TOPIC, decision.offset)
-        .map_err(unavailable)?
-        .ok_or_else(not_found)?;
+    let read = |offset| queues.read(TRANS_HALF_TOPIC, offset).map_err(unavailable);
+    let bytes = match read(decision.offset)? {
+        Some(bytes) => bytes,
+        None => read(copy_for(transactions, &decision)?)?.ok_or_else(not_found)?,
+    };
     let half = decision.half_in(&bytes)?;
     shared.authorize(call, |on| on.publish(half.topic))?;
     let mut state = transactions.state.lock();
-    apply(
-        transactions,
-        transactions.refresh(&mut state)?,
-        &decision,
-        &half,
-    )?;
+    transactions.refresh(&mut state)?;
+    apply(transactions, &mut state, &decision, &half)?;
     drop(state);
     commit::flush_if_sync(shared)?;
     Ok(success())
 }
 
+/// The copy that has taken the place of a record whose log file is gone.
+fn copy_for(transactions: &Transactions, decision: &Decision<'_>) -> Result<u64, Failure> {
+    let mut state = transactions.state.lock();
+    let open = transactions
+        .refresh(&mut state)?
+        .copy_of(decision.origin().identity());
+    open.or_else(|| state.ended_copies.get(&decision.offset).copied())
+        .ok_or_else(not_found)
+}
+
 fn apply(
     transactions: &Transactions,
-    ledger: &mut Ledger,
+    state: &mut State,
     decision: &Decision<'_>,
     half: &HalfRecord<'_>,
 ) -> Result<(), Failure> {
     let shared = &transactions.shared;
-    match ledger.status(decision.offset, || half.identity()) {
+    let ledger = state.ledger.as_mut();
+    let ledger = ledger.ok_or_else(|| unavailable("this broker is not master"))?;
+    let identity = || {
+        let moved = decision.origin().identity();
+        ledger
+            .copy_of(moved)
+            .map_or_else(|| half.identity(), |_| moved)
+    };
+    match ledger.status(decision.offset, identity) {
         Status::Ended(outcome) if outcome == Some(decision.outcome) => {}
         Status::Ended(outcome) => return Err(already_ended(outcome)),
         Status::Open(offset) => {
@@ -208,6 +240,16 @@ fn apply(
                 );
             }
             ledger.end(offset, decision.outcome);
+            let sent = half
+                .moved_from
+                .map_or(decision.offset, |it| it.queue_offset);
+            if sent != offset {
+                ledger.remember(sent, decision.outcome);
+                if state.ended_copies.len() >= ENDED_COPIES_MAX {
+                    state.ended_copies.pop_first();
+                }
+                state.ended_copies.insert(sent, offset);
+            }
             transactions
                 .counters
                 .ended(half, decision.outcome, shared.now());

@@ -25,6 +25,31 @@ const OF_COPIES: [&str; 2] = [
     names::TRAN_PREPARED_QUEUE_OFFSET,
 ];
 
+/// Ours, on a copy that was made to let a log file go: `QUEUE_OFFSET:LOG_OFFSET` of the record that was sent.
+const MOVED_FROM: &str = "TRAN_MOVED_FROM";
+
+/// The offsets by which a producer names the half record that it sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Origin {
+    pub(super) queue_offset: u64,
+    pub(super) log_offset: i64,
+}
+
+impl Origin {
+    fn parse(text: &str) -> Option<Self> {
+        let (queue_offset, log_offset) = text.split_once(':')?;
+        Some(Self {
+            queue_offset: queue_offset.parse().ok()?,
+            log_offset: log_offset.parse().ok()?,
+        })
+    }
+
+    /// The identity of all copies that were moved from here.
+    pub(super) fn identity(self) -> u64 {
+        BuildHasherDefault::<DefaultHasher>::default().hash_one(self)
+    }
+}
+
 /// Completes the properties of a half message, which are those in `texts` from `start` on.
 pub(crate) fn write_properties(
     texts: &mut Vec<u8>,
@@ -43,7 +68,12 @@ pub(crate) fn write_properties(
     })?;
     properties::copy_without(
         &own,
-        &[OF_COPIES[0], OF_COPIES[1], names::TRANSACTION_ID],
+        &[
+            OF_COPIES[0],
+            OF_COPIES[1],
+            MOVED_FROM,
+            names::TRANSACTION_ID,
+        ],
         texts,
     );
     if found.group.is_none() {
@@ -66,6 +96,7 @@ struct Properties<'a> {
     queue_id: Option<&'a str>,
     group: Option<&'a str>,
     id: Option<&'a str>,
+    moved_from: Option<&'a str>,
 }
 
 impl<'a> Properties<'a> {
@@ -77,6 +108,7 @@ impl<'a> Properties<'a> {
                 _ if name == names::REAL_QID.as_bytes() => &mut found.queue_id,
                 _ if name == names::PGROUP.as_bytes() => &mut found.group,
                 _ if name == names::UNIQ_KEY.as_bytes() => &mut found.id,
+                _ if name == MOVED_FROM.as_bytes() => &mut found.moved_from,
                 _ => continue,
             };
             *field = str::from_utf8(value).ok();
@@ -95,6 +127,7 @@ pub(super) struct HalfRecord<'a> {
     pub(super) group: &'a str,
     /// The producer's id of the message, which is also that of the transaction.
     pub(super) id: &'a str,
+    pub(super) moved_from: Option<Origin>,
 }
 
 impl<'a> HalfRecord<'a> {
@@ -108,11 +141,15 @@ impl<'a> HalfRecord<'a> {
             queue_id: found.queue_id.and_then(|id| id.parse().ok()).unwrap_or(0),
             group: found.group.unwrap_or_default(),
             id: found.id.unwrap_or_default(),
+            moved_from: found.moved_from.and_then(Origin::parse),
         })
     }
 
     /// The id alone is not enough: Java's client keeps it when an application reuses a message object.
     pub(super) fn identity(&self) -> u64 {
+        if let Some(origin) = self.moved_from {
+            return origin.identity();
+        }
         let parts = (
             self.id,
             self.topic,
@@ -177,16 +214,40 @@ impl<'a> HalfRecord<'a> {
         text
     }
 
+    /// The properties and the identity of a copy that takes the place of this record. That of a first record
+    /// states its origin, which tells identical messages apart and lets the producer end the transaction.
+    pub(super) fn moved(&self, checks: u32) -> (Vec<u8>, u64) {
+        let mut text = self.properties_after(checks);
+        let own = text.len();
+        let origin = Origin {
+            queue_offset: self.record.queue_offset.unsigned_abs(),
+            log_offset: self.record.physical_offset,
+        };
+        let value = format!("{}:{}", origin.queue_offset, origin.log_offset);
+        properties::push(&mut text, MOVED_FROM, value.as_bytes());
+        let is_copy = self.moved_from.is_some() || self.summary().copied_after_checks.is_some();
+        if is_copy || text.len() > PROPERTIES_BYTES_MAX {
+            text.truncate(own);
+            return (text, self.identity());
+        }
+        (text, origin.identity())
+    }
+
     /// The queue that a commit delivers to, since the topic may have fewer now. `None` if the topic is gone.
     pub(super) fn real_queue(&self, shared: &Shared) -> Option<u32> {
-        copy::target_queue(shared, self.topic, self.queue_id)
+        copy::target_queue(shared, &self.record, self.topic, self.queue_id)
     }
 
     /// The committed message. A consumer that sends it on does not begin another transaction.
     pub(super) fn committed(&self, queue_id: u32, text: &'a mut Vec<u8>) -> Append<'a> {
         properties::copy_without(
             self.record.properties,
-            &[names::REAL_TOPIC, names::REAL_QID, names::TRAN_MSG],
+            &[
+                names::REAL_TOPIC,
+                names::REAL_QID,
+                names::TRAN_MSG,
+                MOVED_FROM,
+            ],
             text,
         );
         Append {

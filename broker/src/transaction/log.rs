@@ -20,7 +20,7 @@ use rmq_types::{
     system::{TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC},
 };
 
-use super::half::HalfRecord;
+use super::{clock::LedgerClock, half::HalfRecord};
 use crate::shared::{QueueCursor, Shared, Stop, copy};
 
 const CHECKPOINT_QUEUE: u32 = 1;
@@ -32,7 +32,7 @@ const OP_PROPERTIES: &[u8] = b"TAGS\x01d\x02WAIT\x01false\x02";
 const UNRECORDED_MAX: i64 = 1024;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Queues<'a>(pub(super) &'a Shared);
+pub(super) struct Queues<'a>(pub(super) &'a Shared, pub(super) &'a LedgerClock);
 
 fn one_record(topic: &str, queue_id: u32, offset: u64) -> ReadRequest<'_> {
     ReadRequest {
@@ -158,7 +158,10 @@ impl Log for Queues<'_> {
         let half = bytes
             .as_deref()
             .and_then(HalfRecord::decode)
-            .map(|half| half.summary());
+            .map(|half| Half {
+                stored_at: self.1.stored_at(self.0, &half.record),
+                ..half.summary()
+            });
         if half.is_none() {
             tracing::error!(
                 offset,

@@ -6,6 +6,8 @@
 //! | `log` | the half and op queues, as the ledger reads and writes them |
 //! | `end` | commits and rollbacks |
 //! | `check` | the thread that asks producers, abandons transactions and writes checkpoints |
+//! | `clock` | the monotonic time by which it does so |
+//! | `keep` | pinning the log, and moving open transactions out of old files |
 //! | `admin` | listing transactions, and resuming an abandoned one |
 //! | `metrics` | counters by topic |
 //!
@@ -14,8 +16,10 @@
 
 mod admin;
 mod check;
+mod clock;
 mod end;
 mod half;
+mod keep;
 mod log;
 mod metrics;
 
@@ -33,6 +37,7 @@ use rmq_transaction::{Ledger, Log as _, Offsets, Outcome, Rules};
 use rmq_types::CommitLogOffset;
 
 pub(crate) use admin::{list, resume};
+use clock::LedgerClock;
 pub(crate) use end::end;
 pub(crate) use half::{ADDED_BYTES, write_properties};
 use log::Queues;
@@ -40,7 +45,7 @@ use metrics::Counters;
 
 use crate::{
     config::Settings,
-    files::LoadError,
+    files::{LoadError, PersistError},
     metrics::Page,
     shared::{Capability, Failure, Promotion, Scheduler, Shared, Subsystem},
 };
@@ -51,6 +56,7 @@ pub(crate) struct Transactions {
     shared: Arc<Shared>,
     state: Mutex<State>,
     scheduler: Scheduler,
+    clock: LedgerClock,
     /// The number of open transactions at the last refresh, which sends read without the lock.
     open: AtomicUsize,
     counters: Counters,
@@ -64,17 +70,22 @@ struct State {
     ledger: Option<Ledger>,
     /// Progress that is published once the log is safe up to that offset.
     unpublished: Option<(CommitLogOffset, Offsets)>,
+    /// For recent transactions that ended under a copy: its offset, by that of the record that was sent.
+    ended_copies: BTreeMap<u64, u64>,
 }
 
 impl Transactions {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self {
+        let transactions = Self {
             shared,
             state: Mutex::default(),
+            clock: LedgerClock::new(),
             scheduler: Scheduler::default(),
             open: AtomicUsize::new(0),
             counters: Counters::default(),
-        }
+        };
+        keep::pin_log(&transactions);
+        transactions
     }
 
     /// Whether a transaction may begin.
@@ -110,7 +121,7 @@ impl Transactions {
     }
 
     fn queues(&self) -> Queues<'_> {
-        Queues(&self.shared)
+        Queues(&self.shared, &self.clock)
     }
 
     fn rules(&self) -> Rules {
@@ -119,13 +130,13 @@ impl Transactions {
             timeout_millis: settings.transaction_timeout.get(),
             interval_millis: settings.transaction_check_interval.get(),
             checks_max: settings.transaction_check_max.get() as u32,
-            age_millis_max: settings.file_reserved_time.get() * 3_600_000 / 4 * 3,
+            age_millis_max: clock::age_millis_max(&settings),
         }
     }
 
     /// The ledger with every half record in the log, recovered if necessary. May wait for the disk.
     fn refresh<'a>(&self, state: &'a mut State) -> Result<&'a mut Ledger, Failure> {
-        let (queues, rules, now) = (self.queues(), self.rules(), self.shared.now().millis());
+        let (queues, rules, now) = (self.queues(), self.rules(), self.clock.now());
         let inherited = state
             .inherited
             .ok_or_else(|| unavailable("this broker is not master"))?;
@@ -135,10 +146,10 @@ impl Transactions {
                 if queues.ends().half > 0 && !queues.make_readable(inherited) {
                     return Err(unavailable("the replicas have not confirmed the log yet"));
                 }
-                none.insert(
-                    Ledger::recover(&queues, queues.progress(), &rules, now)
-                        .map_err(unavailable)?,
-                )
+                let recovered = Ledger::recover(&queues, queues.progress(), &rules, now);
+                let ledger = none.insert(recovered.map_err(unavailable)?);
+                keep::discard_originals(queues, ledger);
+                ledger
             }
         };
         ledger.refresh(&queues, &rules, now);
@@ -193,6 +204,7 @@ impl Subsystem for Transactions {
 
     fn promote(&self, promotion: &Promotion) -> Result<(), LoadError> {
         let mut state = self.state.lock();
+        self.clock.promote(promotion.log_end);
         *state = State {
             inherited: Some(promotion.log_end),
             ..State::default()
@@ -222,6 +234,12 @@ impl Subsystem for Transactions {
 
     fn wake(&self) {
         self.scheduler.wake();
+    }
+
+    fn checkpoint(&self) -> Result<(), PersistError> {
+        // On a replica the pin follows the master's progress, which wakes nobody.
+        self.scheduler.wake();
+        Ok(())
     }
 
     fn close(&self) {

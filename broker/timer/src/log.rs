@@ -41,7 +41,7 @@ pub struct Timer {
     pub topic: Arc<str>,
     /// The [hash](Self::hash) of the message's unique key.
     pub id: u64,
-    /// Tells apart messages that a producer sent under one key.
+    /// A checksum of the body and of whatever else tells apart messages that were sent under one key.
     pub body_crc: u32,
     /// What the record means.
     pub kind: TimerKind,
@@ -63,6 +63,9 @@ pub enum TimerKind {
     Message,
     /// A copy that replaces an earlier record, so that the earlier one can expire.
     Rolled,
+    /// Such a copy that states the offset of the record that it replaces. Only that tells identical messages
+    /// from repeated copies of one.
+    RolledFrom(u64),
     /// Cancels the messages with the same due time, topic and id.
     Recall,
 }

@@ -65,6 +65,12 @@ impl Progress {
         floor.map_or(0, |step| step.below)
     }
 
+    /// The latest due time that a delivery has passed.
+    pub(crate) fn delivered_through(&self) -> i64 {
+        let timed = self.steps.iter().filter(|step| step.through != Key::MAX);
+        timed.map(|step| step.through.due).fold(i64::MIN, i64::max)
+    }
+
     fn has(&self, step: &Step) -> bool {
         step.below == 0 || self.steps.iter().any(|old| old.contains(step))
     }

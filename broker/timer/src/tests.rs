@@ -104,8 +104,8 @@ impl Log for TestLog {
                 assert!(timer.due <= self.now, "{timer:?} is early");
                 self.push(Item::Delivered(timer));
             } else {
-                if timer.kind == TimerKind::Message {
-                    timer.kind = TimerKind::Rolled;
+                if timer.kind != TimerKind::Recall {
+                    timer.kind = TimerKind::RolledFrom(*offset);
                 }
                 self.push(Item::Timer(timer));
             }
@@ -240,6 +240,24 @@ fn different_messages_with_one_id_all_survive_a_roll_and_a_rebuild() {
     assert_eq!(rig.timers.needs_log_from(), Some(3));
     rig.restart(|files| files.manifest.clear());
     assert_eq!(rig.settle(10), [1, 1, 1]);
+}
+
+#[test]
+fn only_the_messages_from_before_the_deletion_of_their_topic_are_dropped() {
+    let mut rig = Rig::new();
+    for id in 0..30 {
+        rig.add(id, 100 - id as i64, TimerKind::Message);
+    }
+    rig.settle(0);
+    let deleted_below = |topic: &str| if topic == "odd" { 27 } else { 0 };
+    let dropped = rig.timers.drop_deleted(deleted_below).unwrap();
+    assert_eq!((dropped.len(), dropped[0].pending), (1, 13));
+    assert_eq!(rig.timers.drop_deleted(deleted_below).unwrap(), []);
+    let delivered = rig.settle(100);
+    assert_eq!(
+        (delivered.len(), &delivered[..4]),
+        (17, &[29, 28, 27, 26][..])
+    );
 }
 
 #[test]

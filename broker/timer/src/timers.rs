@@ -3,6 +3,8 @@
 //! **Invariant:** a master acts as of a time only once it has indexed every record that was appended
 //! before that time. So it overlooks no recall, and none of its own or its predecessor's deliveries.
 
+use std::collections::BTreeMap;
+
 use crate::{
     Destination, Files, IndexError, Log, Progress, Timer, TopicTimers, Unavailable,
     index::{Index, Key},
@@ -306,6 +308,55 @@ impl<F: Files> Timers<F> {
         self.followed = 0;
         self.is_current = false;
         self.master.barrier = None;
+    }
+
+    /// Drops the messages that start below the offset at which their topic was deleted. Returns how many there
+    /// were in each topic. Call [`follow`](Self::follow) afterwards.
+    pub fn drop_deleted(
+        &mut self,
+        deleted_below: impl Fn(&str) -> u64,
+    ) -> Result<Vec<TopicTimers>, TimerError> {
+        let oldest = self.index.oldest().unwrap_or(u64::MAX);
+        let (mut below, mut before) = (BTreeMap::new(), Vec::new());
+        for (hash, timers) in &self.index.manifest.topics {
+            let offset = deleted_below(&timers.topic);
+            if offset > oldest {
+                below.insert(*hash, offset);
+                before.push((*hash, timers.clone()));
+            }
+        }
+        if !below.is_empty() {
+            let memory_entries = self.limits.memory_entries;
+            self.rebuilding_on_damage(|timers| {
+                Ok(timers.index.remove_below(&below, memory_entries)?)
+            })?;
+        }
+        let dropped = before.into_iter().map(|(hash, mut timers)| {
+            let left = self.index.manifest.topics.get(&hash);
+            timers.pending -= left.map_or(0, |left| left.pending);
+            timers
+        });
+        Ok(dropped.filter(|timers| timers.pending > 0).collect())
+    }
+
+    /// No message that is due after this time has been delivered. It is ahead of a clock that stepped back.
+    pub fn delivered_through(&self) -> i64 {
+        self.index.manifest.progress.delivered_through()
+    }
+
+    /// Whether a message with this due time and id, or a recall of it, is pending.
+    pub fn is_pending(&mut self, due: i64, id: u64) -> Result<bool, TimerError> {
+        let first = Key { due, id, offset: 0 };
+        self.rebuilding_on_damage(|timers| {
+            let progress = timers.index.manifest.progress.clone();
+            let mut scan = timers.index.scan(first..=first.at_offset(u64::MAX))?;
+            while let Some(entry) = scan.next_entry()? {
+                if !progress.is_finished(entry.key) {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
     }
 
     /// Saves the index, so that the next start need not read the records since the last checkpoint.

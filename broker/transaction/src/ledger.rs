@@ -122,11 +122,30 @@ impl Ledger {
 
     /// Ends an open transaction, after the caller has appended the message that the outcome calls for.
     pub fn end(&mut self, offset: u64, outcome: Outcome) {
+        self.remember(offset, outcome);
+        self.discard(offset);
+    }
+
+    /// Notes an outcome for repeated requests that name this record, which a copy may have replaced.
+    pub fn remember(&mut self, offset: u64, outcome: Outcome) {
         if self.outcomes.len() == OUTCOMES_MAX {
             self.outcomes.pop_front();
         }
         self.outcomes.push_back((offset, outcome));
+    }
+
+    /// An open transaction goes on under a copy of its record, which the caller has just appended and which need
+    /// not be readable yet. Its checks and their times stay.
+    pub fn moved(&mut self, offset: u64, copy: u64, identity: u64) {
+        let Some(mut open) = self.open.get(&offset).cloned() else {
+            return;
+        };
+        self.scan(copy + 1);
+        self.unread.remove(&copy);
         self.discard(offset);
+        open.half.identity = identity;
+        open.half.copied_after_checks = Some(open.checks);
+        self.insert(copy, open);
     }
 
     /// Ends an open transaction without an outcome, because its record is gone or has been replaced.
@@ -250,6 +269,19 @@ impl Ledger {
         self.record(log)?;
         let ends = log.ends();
         self.scan(ends.half);
+        // Also without a change: the former master may have stopped before it published its last progress.
+        let oldest = [self.unread.keys().next(), self.open.keys().next()];
+        self.progress.half = oldest
+            .into_iter()
+            .flatten()
+            .copied()
+            .fold(ends.half, u64::min);
+        for known in [self.earlier_ends, ends] {
+            if known.half <= self.progress.half {
+                self.progress.op = self.progress.op.max(known.op);
+                self.earlier_ends = ends;
+            }
+        }
         if !self.changed {
             return Ok(());
         }
@@ -259,13 +291,6 @@ impl Ledger {
                 .iter()
                 .map(|(offset, open)| (*offset, open.checks)),
         );
-        self.progress.half = open.keys().next().copied().unwrap_or(ends.half);
-        for known in [self.earlier_ends, ends] {
-            if known.half <= self.progress.half {
-                self.progress.op = self.progress.op.max(known.op);
-                self.earlier_ends = ends;
-            }
-        }
         log.append_checkpoint(&Checkpoint { ends, open })?;
         self.changed = false;
         Ok(())

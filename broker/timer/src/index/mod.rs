@@ -19,7 +19,7 @@ use scan::Scan;
 use crate::{Anchor, Files, Progress, Timer, TimerKind};
 
 /// An index of another format is rebuilt.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 /// Small runs are merged when there are this many.
 const MERGE_RUNS: usize = 8;
 /// A run is small up to this many times the entries of memory. Larger runs are never merged, which
@@ -145,12 +145,16 @@ impl<F: Files> Index<F> {
                     self.remove(earlier);
                 }
             }
-            TimerKind::Rolled => {
+            TimerKind::Rolled | TimerKind::RolledFrom(_) => {
                 let earlier = self.same_id(key, value.topic)?;
                 if earlier.iter().any(|entry| entry.value.is_recall) {
                     return Ok(());
                 }
-                if let Some(original) = earlier.iter().find(|entry| entry.value == value) {
+                let is_replaced = |entry: &&Entry| match timer.kind {
+                    TimerKind::RolledFrom(original) => entry.key.offset == original,
+                    _ => entry.value == value,
+                };
+                if let Some(original) = earlier.iter().find(is_replaced) {
                     self.remove(*original);
                 }
             }
@@ -193,6 +197,36 @@ impl<F: Files> Index<F> {
             );
         }
         uncount(&mut self.manifest.topics, value);
+    }
+
+    /// Removes the messages that start below the offset which `below` has for the hash of their topic.
+    pub(crate) fn remove_below(
+        &mut self,
+        below: &BTreeMap<u64, u64>,
+        memory_entries: usize,
+    ) -> Result<(), IndexError> {
+        let mut from = Key::MIN;
+        loop {
+            let (mut scan, mut found) = (self.scan(from..=Key::MAX)?, Vec::new());
+            while found.len() < memory_entries
+                && let Some(entry) = scan.next_entry()?
+            {
+                from = entry.key;
+                let limit = below.get(&entry.value.topic);
+                if !entry.value.is_recall && limit.is_some_and(|limit| from.offset < *limit) {
+                    found.push(entry);
+                }
+            }
+            drop(scan);
+            self.changes += found.len();
+            for entry in &found {
+                self.remove(*entry);
+            }
+            if found.len() < memory_entries {
+                return Ok(());
+            }
+            self.checkpoint(memory_entries)?;
+        }
     }
 
     /// Discards up to `limit` finished entries from the front, and returns the first key that is left.

@@ -4,22 +4,20 @@
 //! **Invariant:** reading never fails because of a body: one that cannot be inflated stays as it was
 //! stored and says why. Inflating stops at a limit.
 
-use std::{io::Read, net::SocketAddr};
+use std::net::SocketAddr;
 
 use bytes::Bytes;
-use flate2::read::{GzDecoder, ZlibDecoder};
 use rmq_protocol::message::{
     OffsetId, Record, RecordError,
+    compression::decompress,
     properties::{self, names},
     sys_flag,
 };
 use rmq_types::{QueueOffset, Timestamp};
-use ruzstd::decoding::StreamingDecoder;
 
 use crate::offset::offset;
 
-/// The window of Zstandard's levels up to 19. The decoder holds a whole window in memory.
-const ZSTD_WINDOW_MAX: u64 = 8 * 1024 * 1024;
+pub use rmq_protocol::message::compression::Unreadable;
 
 /// What the body's bytes are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,27 +28,6 @@ pub enum BodyForm {
     Inflated,
     /// The producer compressed it, and it still is.
     Compressed(Unreadable),
-}
-
-/// Why a compressed body was left as it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unreadable {
-    /// The compressed bytes are broken.
-    Broken,
-    /// It would inflate to more than this many bytes.
-    TooLarge(usize),
-}
-
-impl std::fmt::Display for Unreadable {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Broken => f.write_str("marked as compressed, but cannot be decompressed"),
-            Self::TooLarge(max) => write!(
-                f,
-                "compressed, and larger than {max} bytes when decompressed"
-            ),
-        }
-    }
 }
 
 /// One message.
@@ -187,36 +164,9 @@ fn readable(record: &Record<'_>, bytes: &Bytes, max: usize) -> (Bytes, BodyForm)
     if record.sys_flag & sys_flag::COMPRESSED == 0 || stored.is_empty() {
         return (stored, BodyForm::Plain);
     }
-    match decompress(
-        record.body,
-        record.sys_flag & sys_flag::COMPRESSION_MASK,
-        max,
-    ) {
+    match decompress(record.body, record.sys_flag, max) {
         Ok(inflated) => (inflated.into(), BodyForm::Inflated),
         Err(why) => (stored, BodyForm::Compressed(why)),
-    }
-}
-
-fn decompress(body: &[u8], method: i32, max: usize) -> Result<Vec<u8>, Unreadable> {
-    match method {
-        sys_flag::COMPRESSION_LZ4 => inflate(lz4_flex::frame::FrameDecoder::new(body), max),
-        sys_flag::COMPRESSION_ZSTD => {
-            StreamingDecoder::new_with_max_window_size(body, ZSTD_WINDOW_MAX.max(max as u64))
-                .map_err(|_| Unreadable::Broken)
-                .and_then(|decoder| inflate(decoder, max))
-        }
-        // gRPC clients write gzip without saying so in the flag.
-        _ if body.starts_with(&[0x1f, 0x8b]) => inflate(GzDecoder::new(body), max),
-        _ => inflate(ZlibDecoder::new(body), max),
-    }
-}
-
-fn inflate(decoder: impl Read, max: usize) -> Result<Vec<u8>, Unreadable> {
-    let mut inflated = Vec::new();
-    match decoder.take(max as u64 + 1).read_to_end(&mut inflated) {
-        Err(_) => Err(Unreadable::Broken),
-        Ok(length) if length > max => Err(Unreadable::TooLarge(max)),
-        Ok(_) => Ok(inflated),
     }
 }
 

@@ -9,7 +9,9 @@ mod messages;
 mod wire;
 
 pub use bodies::{fuzz_bodies, fuzz_json, fuzz_properties, fuzz_registration};
-pub use messages::{fuzz_batch, fuzz_ids, fuzz_message_properties, fuzz_records, fuzz_trace};
+pub use messages::{
+    fuzz_batch, fuzz_compressed, fuzz_ids, fuzz_message_properties, fuzz_records, fuzz_trace,
+};
 pub use wire::{fuzz_binary_header, fuzz_frames, fuzz_json_header};
 
 /// Every target, one after the other.
@@ -20,6 +22,7 @@ pub fn fuzz_all(data: &[u8]) {
         fuzz_binary_header,
         fuzz_records,
         fuzz_batch,
+        fuzz_compressed,
         fuzz_message_properties,
         fuzz_ids,
         fuzz_trace,

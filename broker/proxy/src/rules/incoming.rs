@@ -5,12 +5,11 @@
 //! user's.
 
 use std::collections::HashMap;
-use std::io::Read as _;
 
 use bytes::Bytes;
 use md5::{Digest as _, Md5};
 use rmq_protocol::message::properties::{self, names};
-use rmq_protocol::message::{OffsetId, Record, sys_flag};
+use rmq_protocol::message::{OffsetId, Record, compression, sys_flag};
 use rmq_types::limits;
 
 use crate::proto::v2::{
@@ -113,7 +112,7 @@ fn users(entries: &[(&[u8], &[u8])]) -> HashMap<String, String> {
         .collect()
 }
 
-/// The body as 5.x clients can read it: they know gzip only, 4.x producers compress with zlib.
+/// The body as 5.x clients can read it: they know only gzip, and remoting producers use zlib, LZ4 or Zstandard.
 fn body(record: &Record<'_>, answer: &Bytes) -> (Bytes, Encoding) {
     let stored = answer.slice_ref(record.body);
     if record.sys_flag & sys_flag::COMPRESSED == 0 {
@@ -121,22 +120,12 @@ fn body(record: &Record<'_>, answer: &Bytes) -> (Bytes, Encoding) {
     }
     match record.body {
         [0x1f, 0x8b, ..] => (stored, Encoding::Gzip),
-        _ => match inflated(&stored) {
-            Some(plain) => (plain, Encoding::Identity),
-            // Of another kind: as it is stored, as the Java proxy does.
-            None => (stored, Encoding::Gzip),
+        _ => match compression::decompress(&stored, record.sys_flag, limits::BODY_BYTES_MAX) {
+            Ok(plain) => (plain.into(), Encoding::Identity),
+            // The client then reports it as corrupted, and does not take it for the content.
+            Err(_) => (stored, Encoding::Gzip),
         },
     }
-}
-
-fn inflated(stored: &[u8]) -> Option<Bytes> {
-    let mut plain = Vec::new();
-    let max = limits::BODY_BYTES_MAX as u64;
-    let read = flate2::read::ZlibDecoder::new(stored)
-        .take(max + 1)
-        .read_to_end(&mut plain)
-        .ok()?;
-    (read as u64 <= max).then(|| plain.into())
 }
 
 fn md5_upper(body: &[u8]) -> String {
@@ -237,6 +226,22 @@ mod tests {
         let gzip = taken(&record(b"\x1f\x8bxx", sys_flag::COMPRESSED, b""));
         assert_eq!(encoding(&gzip), Encoding::Gzip);
         assert_eq!(&gzip.body[..], b"\x1f\x8bxx");
+    }
+
+    #[test]
+    fn lz4_and_zstd_bodies_are_decompressed() {
+        let lz4 = b"\x04\x22\x4d\x18\x64\x40\xa7\x05\0\0\x80hello\0\0\0\0\xf9\x77\0\xfb";
+        let zstd = b"\x28\xb5\x2f\xfd\x04\x58\x29\0\0hello\xa3\x6d\x9f\x88";
+        for (packed, method) in [
+            (&lz4[..], sys_flag::COMPRESSION_LZ4),
+            (zstd, sys_flag::COMPRESSION_ZSTD),
+        ] {
+            let message = taken(&record(packed, sys_flag::COMPRESSED | method, b""));
+            assert_eq!(&message.body[..], b"hello");
+            let system = message.system_properties.unwrap();
+            assert_eq!(system.body_encoding(), Encoding::Identity);
+            assert_eq!(system.body_digest.unwrap().checksum, md5_upper(b"hello"));
+        }
     }
 
     #[test]

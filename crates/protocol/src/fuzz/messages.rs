@@ -8,9 +8,10 @@ use std::net::{IpAddr, SocketAddr};
 use rmq_types::Timestamp;
 
 use crate::message::{
-    OffsetId, Record, UniqueId, UniqueIds, batch,
+    OffsetId, Record, UniqueId, UniqueIds, batch, compression,
     properties::{self, names},
     record::{self, RECORD_BYTES_MIN},
+    sys_flag,
 };
 
 /// Any bytes are refused or taken as records, one behind the other, that survive being written.
@@ -34,6 +35,21 @@ pub fn fuzz_records(data: &[u8]) {
         assert_eq!(again, (record, out.len()), "a record survives");
         fuzz_message_properties(record.properties);
         rest = &rest[consumed..];
+    }
+}
+
+/// Any bytes behind the first bytes of each format are refused, or decompressed within the limit.
+pub fn fuzz_compressed(data: &[u8]) {
+    const MAX: usize = 4096;
+    for (magic, flag) in [
+        (&b"\x78\x9c"[..], sys_flag::COMPRESSION_ZLIB),
+        (b"\x1f\x8b", 0),
+        (b"\x04\x22\x4d\x18\x64\x40\xa7", sys_flag::COMPRESSION_LZ4),
+        (b"\x28\xb5\x2f\xfd", sys_flag::COMPRESSION_ZSTD),
+    ] {
+        if let Ok(plain) = compression::decompress(&[magic, data].concat(), flag, MAX) {
+            assert!(plain.len() <= MAX);
+        }
     }
 }
 

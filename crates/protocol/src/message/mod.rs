@@ -4,6 +4,7 @@
 //! panics on any input. Does not know remoting headers, and reads no clock.
 
 pub mod batch;
+pub mod compression;
 mod hex;
 pub mod offset_id;
 pub mod properties;

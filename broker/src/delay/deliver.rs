@@ -72,6 +72,10 @@ fn deliver_level(delays: &Delays, level: i32) -> Next {
         return Next::Nothing;
     };
     let progress = delays.table.progress(level).unwrap_or(0);
+    let shared = &delays.shared;
+    if shared.waits_for_refill(system::SCHEDULE_TOPIC, queue, progress) {
+        return Next::Later;
+    }
     let start = progress.clamp(seen.min, seen.max);
     let now = delays.shared.now();
     if progress < seen.min && delays.table.progress(level).is_some() {

@@ -280,6 +280,18 @@ pub(crate) fn take(pops: &Pops, wish: &Wish, on_disk: Option<OnDisk>) -> Result<
     Ok(taken)
 }
 
+/// Whether the group would pass over messages that this master has yet to copy from another member.
+fn waits_for_refill(shared: &Shared, cell: &Cell, init: Init) -> bool {
+    if !shared.damage.is_short() {
+        return false;
+    }
+    let place = &cell.place;
+    let (topic, group) = (place.stored.as_str(), place.group.as_str());
+    let committed = shared.offsets.committed(topic, group, place.queue as i32);
+    let from = committed.or(matches!(init, Init::Min).then_some(0));
+    from.is_some_and(|from| shared.waits_for_refill(topic, place.queue, from))
+}
+
 /// `false`: what comes next is on the disk only, and this pop does not wait.
 fn take_from(
     pops: &Pops,
@@ -306,6 +318,9 @@ fn take_from(
         revive_queue: taken.revive_queue,
         order: wish.order_ask(),
     };
+    if waits_for_refill(&pops.shared, cell, ask.init) {
+        return true;
+    }
     for _ in 0..ROUNDS {
         let order = match begin(pops, cell, &ask) {
             (Begin::Read(order), _) => order,
@@ -489,6 +504,13 @@ pub(crate) fn is_ready(pops: &Pops, wish: &Wish) -> bool {
             .shared
             .offsets
             .reset_pending(topic, group, place.queue as i32);
+        let init = match wish.kind {
+            WishKind::Pop { init, .. } if !source.topic.is_retry() => init,
+            _ => Init::Min,
+        };
+        if waits_for_refill(&pops.shared, &cell, init) {
+            return false;
+        }
         if pending {
             return true;
         }

@@ -46,8 +46,9 @@ impl Damage {
         self.tried_in.store(epoch.get(), Ordering::Release);
     }
 
-    pub(crate) fn hands_over(&self) -> bool {
-        self.hands_over.load(Ordering::Acquire)
+    /// Whether messages before the start of the log may yet be served, here or by the next master.
+    pub(crate) fn is_short(&self) -> bool {
+        self.awaits_refill.load(Ordering::Acquire) || self.hands_over.load(Ordering::Acquire)
     }
 
     pub(crate) fn set_hands_over(&self, hands_over: bool) {
@@ -182,7 +183,7 @@ impl Shared {
     /// Whether a reader has to wait because message `index` of a queue lies before this master's log, and
     /// another member may still hold it. A replica sends such a reader to its master.
     pub(crate) fn waits_for_refill(&self, topic: &str, queue: u32, index: i64) -> bool {
-        (self.damage.awaits_refill.load(Ordering::Acquire) || self.damage.hands_over())
+        self.damage.is_short()
             && self.holds_at_damage()
             && self.replication.as_ref().is_some_and(|one| one.is_master())
             && self.store.min_queue_offset(topic, queue) > Some(index)

@@ -21,7 +21,9 @@ use super::Group;
 use crate::tests::{
     TestBroker,
     damage::{find, verify},
-    ok, refused, soon,
+    ok,
+    pop_client::ASK,
+    refused, soon,
 };
 
 const FILE: u64 = 256 * 1024;
@@ -192,9 +194,11 @@ async fn readers_of_a_master_with_a_short_log_wait_for_the_member_that_holds_the
     let pulled = master.pull("G", ("T", 0), 0).await;
     let unavailable = response_code::SERVICE_NOT_AVAILABLE;
     refused(&pulled.answer, unavailable, "another member");
+    assert!(master.pop(&ASK).await.messages.is_empty());
     volumes[1].refuses_copies.store(false, SeqCst);
     group.brokers[0].start_again().await;
     group.has_all(1, "T", 0..11).await;
+    assert_eq!(group.brokers[1].pop(&ASK).await.bodies()[0], "0");
 }
 
 /// Lets a broker without controllers write to a member's folder.

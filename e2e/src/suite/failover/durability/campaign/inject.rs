@@ -36,6 +36,18 @@ impl Injector<'_> {
         self.rig.snapshot(name, &self.snapshot_of(name))
     }
 
+    /// Copies the folders of these controllers as they are at one moment.
+    pub(super) fn back_up(&self, controllers: &[String]) -> anyhow::Result<()> {
+        let rig = self.rig;
+        if let Some((first, rest)) = controllers.split_first() {
+            return rig.while_frozen(first, || self.back_up(rest));
+        }
+        rig.controllers.iter().try_for_each(|name| {
+            let copy = || volume::copy(&rig.data(name), &self.snapshot_of(name));
+            until_done(LIMIT, "a copy", copy)
+        })
+    }
+
     fn snapshot_of(&self, name: &str) -> PathBuf {
         let root = self.rig.group().cluster.root();
         root.join(format!("snapshot-{name}"))
@@ -60,6 +72,13 @@ impl Injector<'_> {
                     rig.close_links(|| self.chance.below(4) > 0);
                     self.wait(500);
                 }
+            }
+            Round::RestoreControllers => {
+                let down = self.crash(&[], Some(Controllers::KillAll))?;
+                for name in &down {
+                    volume::copy(&self.snapshot_of(name), &rig.data(name))?;
+                }
+                self.bring_back(down)?;
             }
             Round::LackOfRoom { member } => self.take_room(&names[*member])?,
             Round::Blackout { controllers } => {

@@ -117,6 +117,7 @@ fn play(plan: &Plan, done: impl Fn(&Round)) -> anyhow::Result<String> {
         rig.brokers
             .iter()
             .try_for_each(|name| injector.snapshot(name))?;
+        injector.back_up(&rig.controllers)?;
         rig.fill(200)?;
         for (round, number) in plan.rounds.iter().zip(1..) {
             let played = injector.play(round);

@@ -66,6 +66,8 @@ pub(super) enum Round {
     LackOfRoom {
         member: usize,
     },
+    /// All controllers go back to a backup from the start of the run, while the members run on.
+    RestoreControllers,
     /// The relays close connections so many times.
     CloseLinks {
         times: u64,
@@ -97,6 +99,7 @@ impl Round {
             }
             Self::Blackout { controllers } => (vec![Some("power cut of all")], *controllers),
             Self::FreezeMember { .. } | Self::FreezeLeader { .. } => (vec![Some("pause")], None),
+            Self::RestoreControllers => (vec![Some("controllers restored")], None),
             Self::LackOfRoom { .. } => (vec![Some("volume short of room")], None),
             Self::CloseLinks { .. } => (vec![Some("clean closes")], None),
         };
@@ -166,6 +169,7 @@ impl Plan {
                 damage: None,
                 controllers: Some(chance.pick(&all)),
             },
+            9 => Round::RestoreControllers,
             8 => Round::LackOfRoom {
                 member: chance.index(self.shape.members),
             },
@@ -213,6 +217,6 @@ mod tests {
     fn five_hundred_faults_hold_every_kind() {
         let rounds = (0..20).flat_map(|seed| Plan::new(seed, 25).rounds);
         let kinds: BTreeSet<_> = rounds.flat_map(|round| round.faults()).collect();
-        assert_eq!(kinds.len(), 16, "{kinds:?}");
+        assert_eq!(kinds.len(), 17, "{kinds:?}");
     }
 }

@@ -3,7 +3,10 @@
 //! **Invariant:** the figures are those of codes 202, 208 and 303 added up, so a list and a detail
 //! page agree. No lock is held for longer than one topic or group takes.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
 
 use rmq_auth::{Actions, Resource};
 use rmq_protocol::body::{
@@ -74,9 +77,10 @@ fn group(
     GroupActivity {
         name: name.to_owned(),
         enabled: config.consume_enable,
-        broadcasting: online
-            .as_ref()
-            .is_some_and(|view| view.model == MessageModel::Broadcasting),
+        broadcasting: online.as_ref().map_or_else(
+            || shared.history.last_subscriptions(name).broadcasting,
+            |view| view.model == MessageModel::Broadcasting,
+        ),
         pops: topics
             .iter()
             .any(|backlog| !features.pops.of_group(&backlog.topic, name).is_empty()),
@@ -147,6 +151,56 @@ pub(crate) fn visible_names(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
                 names.groups.insert(group.group_name.clone());
             }
         }
+        names.changes = Some(changes(shared, call));
     }
     Ok(success().with_body(names.to_json()))
+}
+
+/// The resources on which the caller has each action that changes something.
+fn changes(shared: &Shared, call: &Call<'_>) -> BTreeMap<String, BTreeSet<String>> {
+    let (topics, groups) = (shared.topics.snapshot().1, shared.groups.snapshot().1);
+    let (caller, directory) = (shared.access.caller(call), shared.access.directory());
+    let user = shared
+        .access
+        .event(call)
+        .user
+        .and_then(|name| directory.get(name));
+    let policies = user.map(|user| user.acl().policies()).unwrap_or_default();
+    // A pattern stands for the topics and groups that do not exist yet.
+    let patterns = policies
+        .iter()
+        .flat_map(|policy| &policy.entries)
+        .map(|entry| {
+            let pattern = entry.resource.as_str();
+            pattern.split_once(':').map_or(pattern, |(_, name)| name)
+        });
+    let topics = topics
+        .iter()
+        .map(|it| it.topic_name.as_str())
+        .chain(patterns.clone());
+    let groups = groups
+        .iter()
+        .map(|it| it.group_name.as_str())
+        .chain(patterns);
+    let cluster = shared.identity.cluster.as_str();
+    let resources = topics
+        .map(|name| ("Topic", name, Resource::topic(name)))
+        .chain(groups.map(|name| ("Group", name, Resource::Group(name))))
+        .chain([("Cluster", cluster, Resource::Cluster(cluster))]);
+    let mut changes: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (kind, name, resource) in resources {
+        for (action, actions) in [
+            ("Create", Actions::CREATE),
+            ("Update", Actions::UPDATE),
+            ("Delete", Actions::DELETE),
+            ("Pub", Actions::PUB),
+            ("Sub", Actions::SUB),
+        ] {
+            if caller.may(resource, actions) {
+                let allowed = changes.entry(action.to_owned()).or_default();
+                allowed.insert(format!("{kind}:{name}"));
+            }
+        }
+    }
+    changes
 }

@@ -9,6 +9,7 @@ use rmq_protocol::{
     body::{DeliveryStage, OrderedHead, QueueDelivery},
     header::GetDelivery,
 };
+use rmq_store::{Patience, ReadRequest};
 use rmq_types::QueueOffset;
 
 use crate::{
@@ -16,6 +17,9 @@ use crate::{
     shared::{Answer, Call, Shared, success},
     sync::lock,
 };
+
+/// How many popped messages after the oldest unfinished one a reset examines.
+const POPPED_EXAMINED_MAX: u64 = 10_000;
 
 /// `GET_DELIVERY`.
 pub(crate) fn of_message(features: &Arc<Features>, call: &Call<'_>) -> Answer {
@@ -29,16 +33,24 @@ pub(crate) fn of_message(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let offsets = shared.offsets.of_group(topic, group);
     let committed = offsets.get(&header.queue_id).copied().unwrap_or(0);
     let from_pops = features.pops.inspect(topic, group, id, |queue| {
-        // The group may have changed to pulling and gone further since.
-        let is_current = queue.committed().is_some() && queue.next().get() as i64 >= committed;
-        is_current.then(|| popped(queue, header.offset))
+        is_popping(queue, committed).then(|| popped(queue, header.offset))
     });
     let mut delivery = from_pops
         .flatten()
         .unwrap_or_else(|| pulled(shared, &header, committed));
     let first = shared.store.min_queue_offset(topic, id).unwrap_or(0);
     let end = shared.store.max_queue_offset(topic, id).unwrap_or(0);
-    let oldest = delivery.oldest.max(first);
+    let mut oldest = delivery.oldest.max(first);
+    if delivery
+        .ordered
+        .as_ref()
+        .is_some_and(|head| head.client_id.is_some())
+    {
+        oldest = first_selected(shared, (topic, group, id), oldest).unwrap_or(oldest);
+    }
+    delivery.skipped = shared
+        .history
+        .was_skipped((topic, group, id), header.offset);
     delivery.oldest = oldest;
     delivery.ordered = delivery
         .ordered
@@ -49,6 +61,60 @@ pub(crate) fn of_message(features: &Arc<Features>, call: &Call<'_>) -> Answer {
             ..head
         });
     Ok(success().with_body(delivery.to_json()))
+}
+
+/// A group may have changed to pulling and gone further since it last popped.
+fn is_popping(queue: &Queue, committed: i64) -> bool {
+    queue.committed().is_some() && queue.next().get() as i64 >= committed
+}
+
+/// A client commits the offset after its last message, where a message may stand that its filter rejects.
+fn first_selected(
+    shared: &Shared,
+    (topic, group, id): (&str, &str, u32),
+    from: i64,
+) -> Option<i64> {
+    let subscription = lock(&shared.consumers)
+        .subscription(group, topic)
+        .into_option()?;
+    let filter = shared
+        .filter(&subscription.expression_type, &subscription.sub_string)
+        .ok()?;
+    let request = ReadRequest {
+        topic,
+        queue_id: id,
+        offset: from,
+        max_messages: 1,
+        max_bytes: 1,
+        filter: &|code| filter.may_match(code),
+    };
+    let outcome = filter.read(&shared.store, &request, Patience::Waits);
+    outcome.queue_offsets.first().copied()
+}
+
+/// Records what moving a group to `to` skips. Call it before the group moves.
+pub(super) fn note_move(features: &Features, (topic, group, queue_id): (&str, &str, i32), to: i64) {
+    let (shared, id) = (&features.shared, queue_id as u32);
+    let committed = shared
+        .offsets
+        .committed(topic, group, queue_id)
+        .unwrap_or(0);
+    let popped = features.pops.inspect(topic, group, id, |queue| {
+        let oldest = queue.oldest_unfinished().get();
+        let finished = (oldest..queue.next().get().min(oldest + POPPED_EXAMINED_MAX))
+            .filter(|at| {
+                matches!(
+                    queue.state_of(QueueOffset::new(*at)),
+                    MessageState::Finished
+                )
+            })
+            .map(|at| at as i64);
+        is_popping(queue, committed).then(|| (oldest as i64, finished.collect::<Vec<_>>()))
+    });
+    let (from, finished) = popped.flatten().unwrap_or((committed, Vec::new()));
+    shared
+        .history
+        .moved((topic, group, id), (from, to), &finished);
 }
 
 fn popped(queue: &Queue, offset: i64) -> QueueDelivery {
@@ -65,6 +131,7 @@ fn popped(queue: &Queue, offset: i64) -> QueueDelivery {
             deliveries: Some(head.count.saturating_add(1)),
             ..OrderedHead::default()
         }),
+        skipped: false,
         stage,
         visible_at,
     }
@@ -84,6 +151,7 @@ fn pulled(shared: &Shared, header: &GetDelivery<'_>, committed: i64) -> QueueDel
             client_id: Some(client_id),
             ..OrderedHead::default()
         }),
+        skipped: false,
         stage: DeliveryStage::from_offsets(header.offset, committed, pulled),
         visible_at: None,
     }

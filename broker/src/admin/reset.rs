@@ -13,7 +13,7 @@ use rmq_protocol::{
 use rmq_store::Boundary;
 use rmq_types::{GroupName, Timestamp};
 
-use super::is_left_behind;
+use super::{delivery, is_left_behind, reset_notice};
 use crate::{
     features::Features,
     pop,
@@ -71,11 +71,14 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         queues = body.offset_table.len(),
         "offsets reset"
     );
-    Ok(success().with_body(body.to_json()))
+    let response = success().with_body(body.to_json());
+    reset_notice::schedule(&features.shared, topic, group, body);
+    Ok(response)
 }
 
 /// Sets the pending reset of a queue, voids what is in flight, and tells who waits.
 fn move_to(features: &Features, (topic, group, queue_id): (&str, &str, i32), offset: i64) {
+    delivery::note_move(features, (topic, group, queue_id), offset);
     features
         .shared
         .offsets
@@ -143,6 +146,9 @@ fn clone_topic(features: &Features, topic: &str, from: &str, to: &str) {
         if from != to && features.pops.cell(topic, to, queue_id as u32).is_some() {
             move_to(features, (topic, to, queue_id), offset);
         } else {
+            if from != to {
+                delivery::note_move(features, (topic, to, queue_id), offset);
+            }
             features.shared.offsets.commit(topic, to, queue_id, offset);
         }
     }

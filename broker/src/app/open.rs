@@ -34,8 +34,8 @@ use crate::{
     replication,
     send::Sends,
     shared::{
-        Capabilities, Damage, OwnFields, Promotion, Pulse, Registrar, Registry, Shared,
-        Subsystem as _, Workers, access::Access, commit::Parked, registrar::Ask,
+        Capabilities, Damage, History, HistoryUpkeep, OwnFields, Promotion, Pulse, Registrar,
+        Registry, Shared, Subsystem as _, Workers, access::Access, commit::Parked, registrar::Ask,
     },
     static_topics,
     timer::Timers,
@@ -132,6 +132,7 @@ pub(super) fn open(opening: Opening) -> Result<(Arc<Features>, mpsc::Receiver<As
         topics,
         groups: ConfigTable::open(&folder)?,
         offsets: OffsetTable::open(&folder)?,
+        history: History::open(&folder, replication.is_some()),
         modes: RequestModes::open(&folder)?,
         write_health: Arc::new(WriteHealth::new(&folder)),
         consumers: Mutex::default(),
@@ -197,6 +198,7 @@ fn open_features(
         source,
     })?;
     let users = Arc::new(Users::new(shared.clone()));
+    let history = Arc::new(HistoryUpkeep(shared.clone()));
     let registry = Arc::new(Registry {
         subsystems: vec![
             pulls.clone(),
@@ -206,8 +208,15 @@ fn open_features(
             delays.clone(),
             transactions.clone(),
             users.clone(),
+            history.clone(),
         ],
-        tables: vec![pops.clone(), delays.clone(), timers.clone(), users.clone()],
+        tables: vec![
+            pops.clone(),
+            delays.clone(),
+            timers.clone(),
+            users.clone(),
+            history,
+        ],
     });
     let _ = shared.registry.set(Arc::downgrade(&registry));
     Ok(Arc::new(Features {

@@ -190,6 +190,10 @@ fn consumer_beat(
             subscriptions: (!without).then_some(subscriptions),
         },
     );
+    if !without {
+        let member = (group, data.client_id.as_str());
+        shared.note_subscriptions(member, beat.message_model, subscriptions);
+    }
     if change.any() {
         shared.notify_members(group);
     }

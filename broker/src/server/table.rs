@@ -175,6 +175,8 @@ requests! {
     code::QUERY_CONSUME_QUEUE => Slow(shared, admin::query::queue_entries), Any, rule::TOPIC_READ;
     code::GET_CONSUME_STATS => Slow(admin::progress::of_group), Any, rule::CONSUMERS_INSPECT;
     header::GET_DELIVERY => Slow(admin::delivery::of_message), Any, rule::DELIVERY_GET;
+    header::GET_GROUP_HISTORY => Slow(shared, admin::history::of_group), Any, rule::CONSUMERS_INSPECT;
+    header::MARK_RESENT => Slow(shared, admin::history::mark_resent), Tables, rule::CONSUME_DIRECTLY;
     code::GET_BROKER_CONSUME_STATS => Slow(admin::progress::of_all_groups), Any, rule::CLUSTER_GET;
     header::GET_ACTIVITY => Slow(admin::activity::summary), Any, rule::CLUSTER_GET;
     header::GET_VISIBLE_NAMES => Slow(shared, admin::activity::visible_names), Any, rule::ANY_USER;

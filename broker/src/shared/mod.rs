@@ -13,6 +13,7 @@ mod cursor;
 mod damage;
 mod filter;
 mod gate;
+mod history;
 pub(crate) mod namespace;
 mod new_messages;
 mod own_fields;
@@ -59,6 +60,7 @@ pub(crate) use cursor::{QueueCursor, Stop};
 pub(crate) use damage::Damage;
 pub(crate) use filter::Filter;
 pub(crate) use gate::Gate;
+pub(crate) use history::{History, HistoryUpkeep};
 pub(crate) use new_messages::{NewMessage, NewMessages};
 pub(crate) use own_fields::OwnFields;
 pub(crate) use pulse::Pulse;
@@ -100,6 +102,8 @@ pub(crate) struct Shared {
     pub groups: ConfigTable<SubscriptionGroupConfig>,
     /// Progress of groups.
     pub offsets: OffsetTable,
+    /// What resets skipped, what was resent, and how members subscribe.
+    pub history: History,
     /// Pull or pop.
     pub modes: RequestModes,
     /// Whether the files of these tables can be written.

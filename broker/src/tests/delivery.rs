@@ -67,6 +67,28 @@ async fn the_first_unacknowledged_message_blocks_an_ordered_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reset_marks_the_unacknowledged_messages_as_skipped_and_a_restart_keeps_the_marks() {
+    let mut broker = with_four_messages().await;
+    let popped = broker.pop(&Ask { max: 3, ..ASK }).await;
+    for index in [0, 2] {
+        ok(broker.ack_of(&popped.messages[index]).await);
+    }
+    let to_the_end = [
+        ("group", GROUP),
+        ("topic", TOPIC),
+        ("timestamp", "-1"),
+        ("isForce", "true"),
+    ];
+    ok(broker
+        .ask_with(request_code::INVOKE_BROKER_TO_RESET_OFFSET, &to_the_end)
+        .await);
+    broker.restart().await;
+    for (offset, skipped) in [("0", false), ("1", true), ("2", false), ("3", true)] {
+        assert_eq!(delivery(&broker, offset).await.skipped, skipped, "{offset}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_locked_queue_names_the_client_that_holds_it() {
     let broker = with_four_messages().await;
     assert_eq!(delivery(&broker, "2").await, QueueDelivery::default());

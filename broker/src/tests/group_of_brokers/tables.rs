@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use rmq_protocol::{
-    body::{ConsumerOffsets, TopicConfigWrapper},
-    header::{ElectMaster, FENCE_WRITES, FenceWrites},
+    body::{ConsumerOffsets, QueueDelivery, TopicConfigWrapper},
+    header::{ElectMaster, FENCE_WRITES, FenceWrites, GET_DELIVERY},
     remoting::{Command, request_code as code},
 };
 
@@ -256,6 +256,33 @@ async fn a_reset_that_was_answered_is_known_to_the_next_master() {
     group.brokers[0].kill();
     assert_eq!(group.master().await, 1);
     assert_eq!(committed(&group, 1).await, Some(0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_next_master_knows_which_messages_a_reset_skipped() {
+    let mut group = pair("").await;
+    group.send_all("T", 0..2).await;
+    let fields = [
+        ("group", "G"),
+        ("consumerGroup", "G"),
+        ("topic", "T"),
+        ("queueId", "0"),
+        ("offset", "1"),
+        ("timestamp", "0"),
+        ("isForce", "true"),
+    ];
+    let reset = group.brokers[0].ask_with(code::INVOKE_BROKER_TO_RESET_OFFSET, &fields);
+    ok(reset.await);
+    group.brokers[0].kill();
+    assert_eq!(group.master().await, 1);
+    for (offset, skipped) in [("0", true), ("1", false)] {
+        let fields = [&fields[..4], &[("offset", offset)]].concat();
+        let state = ok(group.brokers[1].ask_with(GET_DELIVERY, &fields).await);
+        assert_eq!(
+            QueueDelivery::from_json(&state.body).unwrap().skipped,
+            skipped
+        );
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -2,7 +2,7 @@
 //!
 //! An absent number is unknown, which is not the same as zero.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -109,6 +109,9 @@ pub struct VisibleNames {
     pub topics: BTreeSet<String>,
     /// The groups that the user may read about.
     pub groups: BTreeSet<String>,
+    /// For each action that changes something, such as `Delete`, the resources on which the user has
+    /// it, such as `Topic:orders`. `None` if the broker does not say.
+    pub changes: Option<BTreeMap<String, BTreeSet<String>>>,
 }
 
 json_body!(Activity, VisibleNames);

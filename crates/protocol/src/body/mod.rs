@@ -71,7 +71,10 @@ pub use auth::{AclInfo, Grants, PolicyEntryInfo, PolicyInfo, UserInfo};
 pub use connection::{
     Connection, ConsumerConnection, ProducerConnection, ProducerInfo, ProducerTable,
 };
-pub use delivery::{DeliveryStage, OrderedHead, QueueDelivery};
+pub use delivery::{
+    DeliveryStage, Expression, GroupHistory, OrderedHead, QueueDelivery, ResentRange, Subscribers,
+    Subscriptions,
+};
 pub use group::{
     CustomizedRetryPolicy, ExponentialRetryPolicy, GroupConfigList, GroupForbidden,
     GroupRetryPolicy, GroupRetryPolicyType, SimpleSubscription, SubscriptionGroupConfig,

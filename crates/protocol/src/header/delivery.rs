@@ -1,4 +1,4 @@
-//! The request for one group's state of one message.
+//! The requests for one group's state of one message, and for what else a broker remembers of a group.
 
 use std::borrow::Cow;
 
@@ -6,8 +6,19 @@ use super::field::headers;
 
 /// Administrator to master: how far a group is with a message. Java brokers respond with "not supported".
 pub const GET_DELIVERY: i32 = 10_962;
+/// Administrator to master, with a `ConsumerGroupHeader`; the response's body is `GroupHistory`.
+pub const GET_GROUP_HISTORY: i32 = 10_963;
+/// Administrator to master: a dead letter was resent.
+pub const MARK_RESENT: i32 = 10_964;
 
 headers! {
+    /// [`MARK_RESENT`]: a place in the group's dead-letter topic.
+    pub struct MarkResent<'a> {
+        consumer_group: Cow<'a, str> = "consumerGroup",
+        queue_id: i32 = "queueId",
+        offset: i64 = "offset",
+    }
+
     /// [`GET_DELIVERY`]; the response's body is `QueueDelivery`.
     pub struct GetDelivery<'a> {
         consumer_group: Cow<'a, str> = "consumerGroup",

@@ -1,0 +1,112 @@
+//! Saves and replicates the history of the groups, and removes what describes messages that are gone.
+
+use std::{ops::Range, sync::Arc};
+
+use rmq_protocol::body::Subscriptions;
+use rmq_types::{CommitLogOffset, system};
+
+use super::{FILE, Groups, State};
+use crate::{
+    files::{PersistError, write_json},
+    metadata::TakeOverError,
+    shared::{ReplicatedTable, Shared, Subsystem},
+    sync::lock,
+};
+
+pub(crate) struct HistoryUpkeep(pub(crate) Arc<Shared>);
+
+impl HistoryUpkeep {
+    /// Every member does this for its own log, so it is not replicated.
+    fn remove(&self, gone: impl Fn(&str, u32) -> Range<i64>) {
+        let mut state = lock(&self.0.history.state);
+        let State {
+            groups, is_unsaved, ..
+        } = &mut *state;
+        groups.retain(|_, entry| {
+            entry.marks.retain(|topic, queues| {
+                queues.retain(|queue, marks| {
+                    *is_unsaved |= marks.remove(&gone(topic, *queue));
+                    !marks.is_empty()
+                });
+                !queues.is_empty()
+            });
+            !entry.marks.is_empty() || entry.last != Subscriptions::default()
+        });
+    }
+}
+
+impl Subsystem for HistoryUpkeep {
+    fn checkpoint(&self) -> Result<(), PersistError> {
+        let (history, store) = (&self.0.history, &self.0.store);
+        self.0.forget_departed_members();
+        self.remove(|topic, queue| 0..store.min_queue_offset(topic, queue).unwrap_or(0));
+        let mut state = lock(&history.state);
+        if !std::mem::take(&mut state.is_unsaved) {
+            return Ok(());
+        }
+        let text = serde_json::to_vec(&state.groups).unwrap_or_default();
+        drop(state);
+        write_json(&history.path, &text).inspect_err(|_| lock(&history.state).is_unsaved = true)
+    }
+
+    fn topic_deleted(&self, topic: &str) {
+        let mut state = lock(&self.0.history.state);
+        let affected = state
+            .groups
+            .iter()
+            .filter(|(_, entry)| entry.marks.contains_key(topic));
+        let groups: Vec<_> = affected.map(|(group, _)| group.clone()).collect();
+        for group in groups {
+            state.change(&group, |entry| entry.marks.retain(|name, _| name != topic));
+        }
+    }
+
+    fn group_deleted(&self, group: &str) {
+        let mut state = lock(&self.0.history.state);
+        if state.groups.contains_key(group) {
+            // Dead letters can outlive their group.
+            state.change(group, |entry| {
+                entry.last = Subscriptions::default();
+                entry
+                    .marks
+                    .retain(|topic, _| topic.starts_with(system::DLQ_PREFIX));
+            });
+        }
+    }
+}
+
+impl ReplicatedTable for HistoryUpkeep {
+    fn name(&self) -> &'static str {
+        FILE
+    }
+
+    fn take_changes(&self) -> Option<Vec<u8>> {
+        let mut state = lock(&self.0.history.state);
+        let unsent = std::mem::take(state.unsent.as_mut().filter(|it| !it.is_empty())?);
+        let entry = |group: String| {
+            let entry = state.groups.get(&group).cloned().unwrap_or_default();
+            (group, entry)
+        };
+        serde_json::to_vec(&unsent.into_iter().map(entry).collect::<Groups>()).ok()
+    }
+
+    fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
+        let groups: Groups = serde_json::from_slice(change)?;
+        let mut state = lock(&self.0.history.state);
+        for (group, entry) in groups {
+            state.put(group, entry);
+        }
+        Ok(())
+    }
+
+    fn snapshot(&self) -> Option<Vec<u8>> {
+        let state = lock(&self.0.history.state);
+        let groups = Some(&state.groups).filter(|groups| !groups.is_empty())?;
+        serde_json::to_vec(groups).ok()
+    }
+
+    fn truncate(&self) {
+        let store = &self.0.store;
+        self.remove(|topic, queue| store.next_queue_offset(topic, queue).unwrap_or(0)..i64::MAX);
+    }
+}

@@ -6,8 +6,8 @@ use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
 use rmq_protocol::{
     body::{
-        ConsumeMessageDirectlyResult, ConsumeResult, DeliveryStage, MessageModel, OrderedHead,
-        QueueDelivery, SubscriptionData,
+        ConsumeMessageDirectlyResult, ConsumeResult, DeliveryStage, OrderedHead, QueueDelivery,
+        Subscriptions,
     },
     header::{ConsumeDirectly, GET_DELIVERY, GetDelivery},
     remoting::{request_code, response_code},
@@ -15,7 +15,7 @@ use rmq_protocol::{
 use rmq_types::{GroupName, QueueOffset, Timestamp, TopicName, pop::PopTopic, system};
 
 use crate::{
-    AdminClient, AskError, Found, Members, Message, MessageFilter, Queue, ReadError, TagFilter,
+    AdminClient, AskError, Found, Message, MessageFilter, Queue, ReadError,
     answers::in_parallel,
     client::{body, refused, request},
     offset::wire,
@@ -49,7 +49,9 @@ pub enum DeliveryState {
     InFlight,
     /// The group has acknowledged it, or its offset is past it.
     Consumed,
-    /// The group's current subscription does not select it.
+    /// A reset moved the group past it.
+    Skipped,
+    /// The group's latest subscription does not select it.
     FilteredOut,
     /// A copy waits for its delay or in a retry topic.
     Retrying,
@@ -65,6 +67,7 @@ impl fmt::Display for DeliveryState {
             Self::Waiting => "waiting",
             Self::InFlight => "in flight",
             Self::Consumed => "consumed",
+            Self::Skipped => "skipped",
             Self::FilteredOut => "filtered out",
             Self::Retrying => "retrying",
             Self::Dead => "dead letter",
@@ -297,15 +300,18 @@ impl AdminClient {
             DeliveryState::Retrying
         } else if !copies.is_empty() && newest.topic.starts_with(system::DLQ_PREFIX) {
             DeliveryState::Dead
-        } else if let Some(state) = state_by_subscription(newest, &self.members(addr, group).await?)
+        } else if let Some(state) =
+            state_by_subscription(newest, &self.subscriptions_at(addr, group).await?)
         {
             state
         } else {
             queue = self.queue_delivery(addr, group, &header).await?;
+            let was_skipped = queue.as_ref().is_some_and(|queue| queue.skipped);
             match queue.as_ref().map(|queue| queue.stage) {
                 Some(DeliveryStage::Waiting) if copies.is_empty() => DeliveryState::Waiting,
                 Some(DeliveryStage::Waiting) => DeliveryState::Retrying,
                 Some(DeliveryStage::InFlight) => DeliveryState::InFlight,
+                Some(DeliveryStage::Finished) if was_skipped => DeliveryState::Skipped,
                 Some(DeliveryStage::Finished) => DeliveryState::Consumed,
                 None => DeliveryState::Unknown(NO_OFFSET.to_owned()),
             }
@@ -386,22 +392,12 @@ impl AdminClient {
 }
 
 /// The state, if the way in which the group subscribes decides it.
-fn state_by_subscription(message: &Message, members: &Members) -> Option<DeliveryState> {
-    let online = members.how.as_ref()?;
-    let subscription = online.subscription_table.get(&message.topic);
-    if subscription.is_some_and(|subscription| !filter_of(subscription).matches(message)) {
+fn state_by_subscription(message: &Message, group: &Subscriptions) -> Option<DeliveryState> {
+    let expression = group.topics.get(&message.topic);
+    if expression.is_some_and(|expression| !MessageFilter::of(expression).matches(message)) {
         return Some(DeliveryState::FilteredOut);
     }
-    (online.message_model == MessageModel::Broadcasting)
+    group
+        .broadcasting
         .then(|| DeliveryState::Unknown("broadcast consumers keep their own offsets".to_owned()))
-}
-
-fn filter_of(subscription: &SubscriptionData) -> MessageFilter {
-    let mut filter = MessageFilter::default();
-    if subscription.expression_type == "SQL92" {
-        filter.sql = subscription.sub_string.parse().ok();
-    } else {
-        filter.tags = TagFilter::tags(&subscription.sub_string);
-    }
-    filter
 }

@@ -20,9 +20,11 @@ mod controller;
 mod dead_letter;
 mod decided;
 mod delivery;
+mod denial;
 mod error;
 mod follow;
 mod group;
+mod history;
 mod lag;
 mod message;
 mod metadata;
@@ -32,13 +34,16 @@ mod progress;
 mod read;
 mod redrive;
 mod replication;
+mod reset_count;
 mod roster;
 mod route;
 mod search;
 mod send;
+mod skip;
 mod survey;
 pub mod switchover;
 mod target;
+pub mod text;
 mod timer;
 mod topic;
 mod topic_delete;
@@ -61,11 +66,13 @@ pub use controller::{
 };
 pub use dead_letter::DeadLetterQueue;
 pub use delivery::{ConsumeError, Consumed, Delivery, DeliveryState};
+pub use denial::is_denial;
 pub use error::{
     AskError, FollowError, NameServerError, OffsetError, ReadError, SendError, TargetError,
 };
 pub use follow::{Batch, Event, FollowOptions, Follower, StartAt, TagFilter, Trouble};
 pub use group::{GroupChange, GroupDeletion, GroupOutcome, Groups};
+pub use history::ResentLetters;
 pub use lag::{GroupLag, GroupLags, TopicLags};
 pub use message::{BodyForm, Message, Unreadable};
 pub use metadata::{Metadata, is_own_topic};
@@ -74,6 +81,7 @@ pub use progress::{BrokerProgress, GroupProgress, Members, QueueProgress};
 pub use read::{KeyKind, MessagePlace, TOOLS_GROUP};
 pub use redrive::{RedriveOptions, RedriveOutcome, RedriveTo, Redriver};
 pub use replication::Fence;
+pub use reset_count::ResetCounts;
 pub use rmq_net::{ClientSecurity, Credentials};
 pub use rmq_selector::{Selector, SelectorError};
 pub use route::{Queue, TopicRoute};
@@ -81,6 +89,7 @@ pub use search::{
     Budget, Coverage, Cursor, Found, Gap, MessageFilter, Search, SearchError, SearchPage, Stop,
 };
 pub use send::{Outgoing, SendStatus, SendTo, Sender, Sent};
+pub use skip::SkipError;
 pub use survey::{GroupSight, MemberSight, NameServerSight, Survey};
 pub use target::{BrokerRef, Scope, Target};
 pub use timer::{RecallError, Recalled, TimerQuery};

@@ -157,6 +157,8 @@ pub struct Redriver {
     next_at: Instant,
     /// A broker turned a retry into another dead letter, as it does for an orderly group.
     bounced: bool,
+    /// Why the last letter was resent but not marked.
+    unmarked: Option<String>,
 }
 
 impl AdminClient {
@@ -169,12 +171,22 @@ impl AdminClient {
             options,
             next_at: Instant::now(),
             bounced: false,
+            unmarked: None,
         }
     }
 }
 
 impl Redriver {
-    /// Resends one dead letter, after waiting as long as the rate requires.
+    /// The details of the outcome that [`Self::resend`] has just returned.
+    #[must_use]
+    pub fn detail(&self, outcome: &RedriveOutcome) -> String {
+        match self.unmarked.as_ref().filter(|_| outcome.succeeded()) {
+            Some(reason) => format!("{outcome}; not marked as resent: {reason}"),
+            None => outcome.to_string(),
+        }
+    }
+
+    /// Resends one dead letter and marks it as resent, after waiting as long as the rate requires.
     pub async fn resend(&mut self, letter: &Found) -> RedriveOutcome {
         if letter.message.topic != system::dlq_topic(self.group.as_str()) {
             return RedriveOutcome::Failed(format!(
@@ -191,7 +203,12 @@ impl Redriver {
             RedriveTo::Consumer => self.hand_over(letter).await,
             RedriveTo::Group | RedriveTo::Topic => self.store(letter).await,
         };
-        outcome.unwrap_or_else(|NotSent(reason)| RedriveOutcome::Failed(reason))
+        let outcome = outcome.unwrap_or_else(|NotSent(reason)| RedriveOutcome::Failed(reason));
+        if outcome.succeeded() && !self.options.dry_run {
+            let marked = self.admin.mark_resent(&self.group, letter).await;
+            self.unmarked = marked.err().map(|error| error.to_string());
+        }
+        outcome
     }
 
     async fn hand_over(&self, letter: &Found) -> Result<RedriveOutcome, NotSent> {

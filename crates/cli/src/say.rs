@@ -30,7 +30,7 @@ pub(crate) fn answer(bytes: &[u8]) -> anyhow::Result<bool> {
     }
 }
 
-/// The text with its control characters written as escapes.
+/// The text with its control characters, including bidirectional ones, written as escapes.
 pub(crate) fn visible(text: &str) -> String {
     escape_except(text, &[])
 }
@@ -43,7 +43,7 @@ pub(crate) fn visible_lines(text: &str) -> String {
 fn escape_except(text: &str, kept: &[char]) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
-        if c.is_control() && !kept.contains(&c) {
+        if (c.is_control() || rmq_admin::text::reorders(c)) && !kept.contains(&c) {
             out.extend(c.escape_default());
         } else {
             out.push(c);

@@ -13,6 +13,7 @@ mod messages;
 mod monitor;
 mod options;
 mod pages;
+pub mod time;
 
 use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 

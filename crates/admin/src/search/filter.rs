@@ -2,7 +2,7 @@
 
 use rmq_selector::Selector;
 
-use crate::{Message, TagFilter};
+use crate::{Message, TagFilter, text::from_gbk};
 
 /// Selects the messages that meet all of its conditions. The default selects every message.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +25,10 @@ impl MessageFilter {
     pub fn matches(&self, message: &Message) -> bool {
         let properties = message.properties.iter();
         let properties = properties.map(|(name, value)| (name.as_str(), value.as_str()));
-        let in_body = |text: &str| String::from_utf8_lossy(&message.body).contains(text);
+        let in_body = |text: &str| {
+            String::from_utf8_lossy(&message.body).contains(text)
+                || from_gbk(&message.body).is_some_and(|body| body.contains(text))
+        };
         self.tags.wants(message.tags())
             && message.reconsume_times.max(0) >= self.min_attempts
             && self

@@ -85,13 +85,19 @@ impl AdminClient {
             let admin = self.clone();
             async move {
                 if member.alive {
-                    let epochs = admin.epochs(&member.addr).await;
-                    member.log_end = epochs.ok().map(|epochs| epochs.max_offset);
+                    match admin.epochs(&member.addr).await {
+                        // Without its log end, the member would be reported as not responding.
+                        Err(error) if error.code() == Some(response_code::NO_PERMISSION) => {
+                            return Err(error.to_string());
+                        }
+                        epochs => member.log_end = epochs.ok().map(|epochs| epochs.max_offset),
+                    }
                 }
-                member
+                Ok(member)
             }
         })
         .await;
+        let members = members.into_iter().collect::<Result<_, String>>()?;
         let lacking_on = match &info.master_address {
             Some(addr) => self.lacking(group, addr).await,
             None => Vec::new(),

@@ -5,7 +5,7 @@
 
 use std::num::NonZeroU32;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use rmq_admin::{AdminClient, Found, RedriveOptions, RedriveOutcome, RedriveTo, Scope, Search};
 use rmq_types::GroupName;
 use serde::Serialize;
@@ -23,7 +23,7 @@ use super::{
 pub(super) enum DlqVerb {
     /// List the groups that have dead letters, or the dead letters of one group
     List(ListArgs),
-    /// Resend dead letters and print an outcome for each; they stay listed until they expire
+    /// Resend dead letters and print an outcome for each; they stay listed, marked as resent
     Resend(ResendArgs),
 }
 
@@ -41,12 +41,15 @@ pub(super) struct ResendArgs {
     /// Name of the consumer group
     #[arg(value_name = "GROUP")]
     group: GroupName,
-    /// Offset ID of a dead letter, as shown by `dlq list`; may be repeated
-    #[arg(long, value_name = "OFFSET_ID", conflicts_with_all = ["all", "search", "topic", "min_attempts"])]
+    /// Offset ID of a dead letter, as shown by `dlq list`, or its producer's ID; may be repeated
+    #[arg(long, value_name = "ID", conflicts_with_all = ["all", "search", "topic", "min_attempts"])]
     id: Vec<String>,
     /// Resend every dead letter that the other options select
     #[arg(long, required_unless_present = "id")]
     all: bool,
+    /// Leave out the dead letters that were resent before
+    #[arg(long, conflicts_with = "id")]
+    skip_resent: bool,
     /// Where to resend the messages
     #[arg(long, value_enum, default_value_t = Destination::Group)]
     destination: Destination,
@@ -155,6 +158,7 @@ async fn list_groups(admin: &AdminClient, out: Output) -> anyhow::Result<()> {
 #[serde(rename_all = "camelCase")]
 struct LetterView<'a> {
     origin_topic: &'a str,
+    resent: bool,
     #[serde(flatten)]
     message: MessageView,
 }
@@ -166,10 +170,14 @@ async fn list_letters(
     out: Output,
 ) -> anyhow::Result<()> {
     let mut rows = Vec::new();
-    let visit = async |Found { queue, message }: &Found| {
+    let mut marks = admin.resent_letters(group);
+    let visit = async |letter: &Found| {
+        let Found { queue, message } = letter;
+        let resent = marks.contains(letter).await.map_err(advise)?;
         if out == Output::Json {
             let view = LetterView {
                 origin_topic: message.origin_topic(),
+                resent,
                 message: MessageView::new(message, Some(queue)),
             };
             return write_line(&json_line(&view)?);
@@ -181,6 +189,7 @@ async fn list_letters(
             message.reconsume_times.to_string(),
             cell(message.tags()),
             cell(message.keys()),
+            if resent { "yes" } else { "no" }.to_owned(),
         ]);
         Ok(true)
     };
@@ -195,7 +204,15 @@ async fn list_letters(
         .await;
     if !rows.is_empty() {
         write_line(&table(
-            ["OFFSET-ID", "STORED", "TOPIC", "ATTEMPTS", "TAG", "KEYS"],
+            [
+                "OFFSET-ID",
+                "STORED",
+                "TOPIC",
+                "ATTEMPTS",
+                "TAG",
+                "KEYS",
+                "RESENT",
+            ],
             rows,
         ))?;
     }
@@ -233,7 +250,7 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
     };
     let mut redriver = admin.redriver(&args.group, options);
     let (mut total, mut unconfirmed) = (0_u64, 0_u64);
-    let mut report = |offset_id: &str, outcome: RedriveOutcome| {
+    let mut report = |offset_id: &str, outcome: &RedriveOutcome, detail: &str| {
         if total == 0 && out == Output::Table {
             write_line(
                 &OutcomeView {
@@ -249,21 +266,31 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
         let view = OutcomeView {
             offset_id,
             outcome: outcome.name(),
-            detail: &outcome.to_string(),
+            detail,
         };
         out.answer(&view, OutcomeView::line)
     };
+    let topic = Search::dead_letters(&args.group)?.topic;
     for id in &args.id {
-        let outcome = match search::by_id(admin, id).await {
+        // A message that died again after a resend has several dead letters.
+        let newest = search::by_id(admin, id, Some(&topic))
+            .await
+            .map(|mut all| all.pop());
+        let outcome = match newest.and_then(|it| it.context("no dead letter has this ID")) {
             Ok(letter) => redriver.resend(&letter).await,
             Err(error) => RedriveOutcome::Failed(error.to_string()),
         };
-        report(id, outcome)?;
+        report(id, &outcome, &redriver.detail(&outcome))?;
     }
     if args.all {
+        let mut marks = admin.resent_letters(&args.group);
         let visit = async |letter: &Found| {
+            if args.skip_resent && marks.contains(letter).await.map_err(advise)? {
+                return Ok(true);
+            }
             let outcome = redriver.resend(letter).await;
-            report(&letter.message.offset_id(), outcome).map(|()| true)
+            let detail = redriver.detail(&outcome);
+            report(&letter.message.offset_id(), &outcome, &detail).map(|()| true)
         };
         let search = args.selection.search(admin, &args.group).await?;
         args.selection

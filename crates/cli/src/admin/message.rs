@@ -51,10 +51,11 @@ pub(super) struct MessageArgs {
     /// Name of the broker; needed if several brokers have the queue
     #[arg(short = 'b', long, value_name = "NAME", requires = "by_queue")]
     broker: Option<String>,
-    /// Message ID that the broker assigned (the offset message ID)
-    #[arg(long, value_name = "OFFSET_ID")]
+    /// Message ID that the broker or the producer assigned; without --topic, a producer's ID is
+    /// looked up in every topic
+    #[arg(long, value_name = "ID")]
     id: Option<String>,
-    /// Message key; shows the newest 64 matches from each broker, or more with --max
+    /// Message key, also of timers and open transactions; shows the newest 64 matches from each broker, or more with --max
     #[arg(short = 'k', long, value_name = "KEY")]
     key: Option<String>,
     /// Message ID that the producer assigned (UNIQ_KEY)
@@ -83,17 +84,7 @@ pub(super) async fn run(
     out: Output,
 ) -> anyhow::Result<()> {
     if let Some(id) = &args.id {
-        if args.groups || args.consume_directly.is_some() {
-            let found = search::by_id(admin, id).await?;
-            check_topic(&found.message, args)?;
-            return act_on(admin, &found, args, out).await;
-        }
-        let message = admin
-            .message_by_id(id, args.topic.as_ref())
-            .await
-            .map_err(advise)?;
-        check_topic(&message, args)?;
-        return print(&message, None, out);
+        return by_id(admin, id, args, out).await;
     }
     let topic = args.topic.as_ref().context("--topic is required")?;
     match (args.queue, args.offset) {
@@ -112,10 +103,40 @@ pub(super) async fn run(
     }
 }
 
+async fn by_id(
+    admin: &AdminClient,
+    id: &str,
+    args: &MessageArgs,
+    out: Output,
+) -> anyhow::Result<()> {
+    let acts = args.groups || args.consume_directly.is_some();
+    let found = match search::by_id(admin, id, args.topic.as_ref()).await {
+        Ok(found) => found,
+        Err(error) if acts => return Err(error),
+        // An offset ID names its broker, which may respond although no NameServer lists it.
+        Err(error) => {
+            let message = admin.message_by_id(id, args.topic.as_ref()).await;
+            let message = message.map_err(|_| error)?;
+            check_topic(&message, args)?;
+            return print(&message, None, out);
+        }
+    };
+    // A producer that retried has stored one message several times, and a consumer needs it once.
+    let count = if acts { 1 } else { found.len() };
+    for (index, found) in found.iter().take(count).enumerate() {
+        check_topic(&found.message, args)?;
+        if index > 0 && out == Output::Table {
+            write_line("")?;
+        }
+        act_on(admin, found, args, out).await?;
+    }
+    Ok(())
+}
+
 fn check_topic(message: &Message, args: &MessageArgs) -> anyhow::Result<()> {
     if let Some(topic) = &args.topic {
         ensure!(
-            message.topic == topic.as_str(),
+            message.topic == topic.as_str() || message.held_for() == Some(topic.as_str()),
             "the message with this ID belongs to topic {}, not {topic}",
             message.topic
         );
@@ -178,27 +199,30 @@ async fn by_key(
         (None, Some(id)) => (id, KeyKind::UniqueId),
         (None, None) => bail!("pass --queue with --offset, or one of --id, --key and --unique-id"),
     };
+    // The lookup below reports a topic or a broker that cannot be reached.
+    let mut found = admin.find_held(topic, key).await.unwrap_or_default();
+    found.retain(|held| kind == KeyKind::Key || held.message.unique_id() == Some(key.as_str()));
     let ask = async || admin.messages_by_key(topic, key, kind).await;
-    let answers = until_found(ask, is_settled).await.map_err(advise)?;
-    let mut count = 0;
+    let answers = until_found(ask, |answers| !found.is_empty() || is_settled(answers));
+    let answers = answers.await.map_err(advise)?;
     for (target, messages) in answers.successes() {
-        for message in messages {
-            if count > 0 && out == Output::Table {
-                write_line("")?;
-            }
-            let queue = Queue {
-                broker: target.label().to_owned(),
-                id: message.queue,
-            };
-            print(message, Some(&queue), out)?;
-            count += 1;
+        found.extend(
+            messages
+                .iter()
+                .map(|it| Found::new(target.label(), it.clone())),
+        );
+    }
+    for (index, Found { queue, message }) in found.iter().enumerate() {
+        if index > 0 && out == Output::Table {
+            write_line("")?;
         }
+        print(message, Some(queue), out)?;
     }
     require_all(&answers)?;
     ensure!(
-        count > 0,
-        "topic {topic} has no message with the key {key:?}; a message that was just sent may not \
-         be indexed yet, so try again in a second"
+        !found.is_empty(),
+        "topic {topic} has no message with the key {key:?}; a key must match exactly, and its \
+         message may have expired"
     );
     Ok(())
 }

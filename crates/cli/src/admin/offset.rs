@@ -1,20 +1,50 @@
-//! `admin offset reset`: make a group go on somewhere else.
+//! `admin offset`: makes a group go on somewhere else, or skip one message.
 
+use anyhow::{bail, ensure};
 use clap::{Subcommand, ValueEnum};
-use rmq_admin::{AdminClient, Answer, Queue, ResetOutcome, ResetTo};
+use rmq_admin::{
+    AdminClient, Answer, MessagePlace, OffsetMove, Queue, ResetOutcome, ResetTo, Scope, SkipError,
+};
 use rmq_types::{Clock, GroupName, QueueOffset, SystemClock, TopicName};
+use serde::Serialize;
 
 use super::{
     advice::advise,
     outcome::{ChangeView, Row, require_all},
-    output::Output,
+    output::{Output, cell, table},
+    progress::is_known,
     time,
+    view::{self, MessageView},
 };
 
 #[derive(Debug, Subcommand)]
 pub(super) enum OffsetVerb {
     /// Reset a group's offsets in a topic; online members use them from their next pull
     Reset(ResetArgs),
+    /// Skip only the message that blocks a group's ordered queue
+    Skip(SkipArgs),
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct SkipArgs {
+    /// Name of the consumer group
+    #[arg(short = 'g', long, value_name = "GROUP")]
+    group: GroupName,
+    /// Name of the topic
+    #[arg(short = 't', long, value_name = "TOPIC")]
+    topic: TopicName,
+    /// Name of the broker; needed if several brokers have the queue
+    #[arg(short = 'b', long, value_name = "NAME")]
+    broker: Option<String>,
+    /// Queue ID
+    #[arg(short = 'q', long, value_name = "N")]
+    queue: u32,
+    /// Offset of the message, which must be the group's oldest unconsumed one in the queue
+    #[arg(long, value_name = "N")]
+    offset: u64,
+    /// Show the message without skipping it
+    #[arg(long)]
+    dry_run: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -46,6 +76,9 @@ pub(super) struct ResetArgs {
     /// Reset only this queue of the broker
     #[arg(short = 'q', long, value_name = "N", requires = "broker")]
     queue: Option<u32>,
+    /// Show the new offsets and count the messages that are skipped or repeated, without resetting
+    #[arg(long)]
+    dry_run: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -56,8 +89,80 @@ enum To {
     Last,
 }
 
+#[derive(Debug, Serialize)]
+struct MoveView<'a> {
+    broker: &'a str,
+    queue: u32,
+    /// Unknown if the old offset could not be read.
+    from: Option<i64>,
+    to: i64,
+}
+
+#[derive(Debug, Serialize)]
+struct ResetView<'a> {
+    #[serde(flatten)]
+    change: ChangeView,
+    queues: Vec<MoveView<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct DryRunView<'a> {
+    #[serde(flatten)]
+    reset: ResetView<'a>,
+    skipped: i64,
+    repeated: i64,
+    filter: Option<String>,
+    estimated: bool,
+    broadcasting: bool,
+}
+
+impl ResetView<'_> {
+    fn text(&self) -> String {
+        let row = |one: &MoveView<'_>| {
+            [
+                one.broker.to_owned(),
+                one.queue.to_string(),
+                cell(one.from),
+                one.to.to_string(),
+            ]
+        };
+        let head = ["BROKER", "QUEUE", "OLD OFFSET", "NEW OFFSET"];
+        format!(
+            "{}\n\n{}",
+            self.change.text(),
+            table(head, self.queues.iter().map(row))
+        )
+    }
+}
+
+impl DryRunView<'_> {
+    fn text(&self) -> String {
+        let about = if self.estimated { "about " } else { "" };
+        let filter = self.filter.as_ref().map(|it| format!(" that match {it}"));
+        let caveat = if self.broadcasting {
+            "\nwarning: the group broadcasts, so its members keep their own offsets and these counts \
+             do not apply to them"
+        } else {
+            ""
+        };
+        format!(
+            "{}\n\nwould skip {about}{} and repeat {about}{} messages{}; nothing was changed{caveat}",
+            self.reset.text(),
+            self.skipped,
+            self.repeated,
+            cell(filter)
+        )
+    }
+}
+
 pub(super) async fn run(admin: &AdminClient, verb: &OffsetVerb, out: Output) -> anyhow::Result<()> {
-    let OffsetVerb::Reset(args) = verb;
+    match verb {
+        OffsetVerb::Reset(args) => reset(admin, args, out).await,
+        OffsetVerb::Skip(args) => skip(admin, args, out).await,
+    }
+}
+
+async fn reset(admin: &AdminClient, args: &ResetArgs, out: Output) -> anyhow::Result<()> {
     let to = match (args.to, &args.since, args.offset) {
         (_, Some(text), _) => ResetTo::Timestamp(time::parse(text, SystemClock.now())?),
         (_, _, Some(offset)) => ResetTo::Offset(QueueOffset::new(offset)),
@@ -71,18 +176,146 @@ pub(super) async fn run(admin: &AdminClient, verb: &OffsetVerb, out: Output) -> 
         }),
         _ => None,
     };
+    if args.dry_run {
+        return dry_run(admin, args, (queue.as_ref(), to), out).await;
+    }
     let (group, topic) = (&args.group, &args.topic);
+    // A user may be allowed to reset offsets without being allowed to read them.
+    let before = admin.preview_reset(group, topic, to).await.ok();
+    let before: Vec<_> = before
+        .iter()
+        .flat_map(rmq_admin::Answers::successes)
+        .flat_map(|(_, moves)| moves)
+        .collect();
     let answers = admin
         .reset_offsets(group, topic, queue.as_ref(), to)
         .await
         .map_err(advise)?;
     let subject = format!("group {group} on topic {topic}");
-    ChangeView {
-        subject,
-        servers: answers.iter().map(row).collect(),
-    }
-    .print(out)?;
+    let moved = answers.successes().flat_map(|(_, outcome)| &outcome.0);
+    let queues = moved.map(|(queue, to)| MoveView {
+        broker: &queue.broker,
+        queue: queue.id,
+        from: before
+            .iter()
+            .find(|it| it.queue == *queue)
+            .map(|it| it.from),
+        to: *to,
+    });
+    let view = ResetView {
+        change: ChangeView {
+            subject,
+            servers: answers.iter().map(row).collect(),
+        },
+        queues: queues.collect(),
+    };
+    out.answer(&view, ResetView::text)?;
     require_all(&answers)
+}
+
+/// Fails where the reset itself would.
+async fn dry_run(
+    admin: &AdminClient,
+    args: &ResetArgs,
+    (only, to): (Option<&Queue>, ResetTo),
+    out: Output,
+) -> anyhow::Result<()> {
+    let (group, topic) = (&args.group, &args.topic);
+    let answers = admin
+        .preview_reset(group, topic, to)
+        .await
+        .map_err(advise)?;
+    // Brokers report offsets for any name. A user who may not list the groups gets no check.
+    if let Ok(false) = is_known(admin, group, &Scope::AllClusters).await {
+        bail!("group {group} does not exist; see `rocketmq admin group list`");
+    }
+    let selects = |it: &OffsetMove| only.is_none_or(|queue| *queue == it.queue);
+    let all = answers.successes().flat_map(|(_, moves)| moves);
+    let moves: Vec<_> = all.filter(|it| selects(it)).collect();
+    if let Some(queue) = only {
+        let Some(one) = moves.first() else {
+            require_all(&answers)?;
+            bail!("topic {topic} has no queue {queue}; see `rocketmq admin topic route {topic}`");
+        };
+        if let Some(offset) = args.offset {
+            ensure!(
+                u64::try_from(one.to) == Ok(offset),
+                "offset {offset} is outside queue {queue}; the nearest valid offset is {}",
+                one.to
+            );
+        }
+    }
+    let counts = admin.count_reset((group, topic), &answers, selects).await;
+    let counts = counts.map_err(advise)?;
+    let asked = answers
+        .iter()
+        .filter(|it| only.is_none_or(|queue| queue.broker == it.target.label()));
+    let queues = moves.iter().map(|one| MoveView {
+        broker: &one.queue.broker,
+        queue: one.queue.id,
+        from: Some(one.from),
+        to: one.to,
+    });
+    let view = DryRunView {
+        reset: ResetView {
+            change: ChangeView {
+                subject: format!("group {group} on topic {topic}"),
+                servers: asked.map(|it| Row::of(it, |_| ("planned", None))).collect(),
+            },
+            queues: queues.collect(),
+        },
+        skipped: counts.skipped,
+        repeated: counts.repeated,
+        filter: counts.filter,
+        estimated: counts.estimated,
+        broadcasting: counts.broadcasting,
+    };
+    if only.is_some() {
+        return out.answer(&view, DryRunView::text);
+    }
+    out.answer_with_gaps(&view, &answers.gaps(), DryRunView::text)?;
+    require_all(&answers)
+}
+
+#[derive(Debug, Serialize)]
+struct SkipView {
+    outcome: &'static str,
+    message: MessageView,
+}
+
+async fn skip(admin: &AdminClient, args: &SkipArgs, out: Output) -> anyhow::Result<()> {
+    let explain = |error: SkipError| match error {
+        SkipError::Read(error) => advise(error),
+        SkipError::Reset(error) => advise(error),
+        SkipError::NotOldest { .. } => error.into(),
+    };
+    let place = MessagePlace {
+        topic: args.topic.clone(),
+        broker: args.broker.clone(),
+        queue: args.queue,
+        offset: QueueOffset::new(args.offset),
+    };
+    let found = admin
+        .skippable(&args.group, &place)
+        .await
+        .map_err(explain)?;
+    if !args.dry_run {
+        admin
+            .skip(&args.group, &args.topic, &found)
+            .await
+            .map_err(explain)?;
+    }
+    let shown = SkipView {
+        outcome: if args.dry_run { "planned" } else { "skipped" },
+        message: MessageView::new(&found.message, Some(&found.queue)),
+    };
+    out.answer(&shown, |shown| {
+        format!(
+            "{}\t{}",
+            shown.outcome,
+            view::line(&found.message, &found.queue)
+        )
+    })
 }
 
 fn row(answer: &Answer<ResetOutcome>) -> Row {

@@ -65,7 +65,7 @@ impl ChangeView {
         out.answer(self, Self::text)
     }
 
-    fn text(&self) -> String {
+    pub(super) fn text(&self) -> String {
         let row = |row: &Row| {
             let result = match &row.detail {
                 Some(detail) => format!("{}: {detail}", row.outcome),

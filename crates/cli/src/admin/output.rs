@@ -46,7 +46,8 @@ impl Output {
 
 /// One line of JSON.
 pub(super) fn json_line<V: Serialize>(view: &V) -> anyhow::Result<String> {
-    serde_json::to_string(view).context("cannot write JSON")
+    let json = serde_json::to_string(view).context("cannot write JSON")?;
+    Ok(rmq_admin::text::escape_reordering(&json).into_owned())
 }
 
 /// Writes a line at once; false if nobody reads any more.

@@ -2,6 +2,7 @@
 
 use anyhow::bail;
 use rmq_admin::{AdminClient, GroupProgress, Scope};
+use rmq_protocol::body::{GroupHistory, MessageModel};
 use rmq_types::{GroupName, TopicName};
 use serde::Serialize;
 
@@ -29,8 +30,13 @@ pub(super) struct ProgressArgs {
 #[serde(rename_all = "camelCase")]
 struct ProgressView {
     group: String,
-    /// Messages not yet consumed.
-    lag: i64,
+    /// Messages not yet consumed; unknown for a group that broadcasts.
+    lag: Option<i64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    broadcasting: bool,
+    /// The different ways in which the members subscribe, if they disagree.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    conflicts: Vec<ConflictView>,
     /// Messages consumed a second.
     tps: f64,
     members: Vec<MemberView>,
@@ -46,6 +52,13 @@ struct MemberView {
     address: String,
     language: String,
     version: i32,
+    version_name: String,
+}
+
+#[derive(Debug, Serialize)]
+struct ConflictView {
+    clients: Vec<String>,
+    subscriptions: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -56,8 +69,8 @@ struct QueueView {
     queue: u32,
     end: i64,
     committed: i64,
-    lag: i64,
-    in_flight: i64,
+    lag: Option<i64>,
+    in_flight: Option<i64>,
     consumed_at: Option<String>,
 }
 
@@ -71,7 +84,8 @@ pub(super) async fn run(
         .progress(group, args.topic.as_ref(), &scope)
         .await
         .map_err(advise)?;
-    let view = view(group, &progress);
+    let history = admin.group_history(group, &progress.brokers).await;
+    let view = view(group, &progress, history);
     // A group that was never used shows zeros; one that no broker has is an error.
     if view.queues.is_empty()
         && view.members.is_empty()
@@ -101,15 +115,27 @@ pub(super) async fn is_known(
     Ok(false)
 }
 
-fn view(group: &GroupName, progress: &GroupProgress) -> ProgressView {
+fn view(group: &GroupName, progress: &GroupProgress, history: GroupHistory) -> ProgressView {
+    let online = progress
+        .brokers
+        .successes()
+        .find_map(|(_, it)| it.members.how.as_ref());
+    let broadcasting = online.map_or(history.last.broadcasting, |how| {
+        how.message_model == MessageModel::Broadcasting
+    });
+    let known = |count: i64| Some(count).filter(|_| !broadcasting);
+    let conflicts = history.conflicts.into_iter().map(|one| ConflictView {
+        subscriptions: one.subscriptions.to_string(),
+        clients: one.clients,
+    });
     let queues = progress.queues().into_iter().map(|queue| QueueView {
         topic: queue.topic.clone(),
         broker: queue.queue.broker.clone(),
         queue: queue.queue.id,
         end: queue.end,
         committed: queue.committed,
-        lag: queue.lag(),
-        in_flight: queue.in_flight(),
+        lag: known(queue.lag()),
+        in_flight: known(queue.in_flight()),
         consumed_at: queue.consumed_at.map(time::show),
     });
     let members = progress.members().into_iter().map(|member| MemberView {
@@ -117,10 +143,13 @@ fn view(group: &GroupName, progress: &GroupProgress) -> ProgressView {
         address: member.client_addr.clone(),
         language: member.language.clone(),
         version: member.version,
+        version_name: rmq_admin::text::version(member.version),
     });
     ProgressView {
         group: group.to_string(),
-        lag: progress.lag(),
+        lag: known(progress.lag()),
+        broadcasting,
+        conflicts: conflicts.collect(),
         tps: progress.tps(),
         members: members.collect(),
         queues: queues.collect(),
@@ -140,8 +169,8 @@ fn text(view: &ProgressView) -> String {
             queue.queue.to_string(),
             queue.committed.to_string(),
             queue.end.to_string(),
-            queue.lag.to_string(),
-            queue.in_flight.to_string(),
+            cell(queue.lag),
+            cell(queue.in_flight),
             cell(queue.consumed_at.clone()),
         ]
     });
@@ -162,21 +191,33 @@ fn text(view: &ProgressView) -> String {
                 member.client_id.clone(),
                 member.address.clone(),
                 member.language.clone(),
-                member.version.to_string(),
+                member.version_name.clone(),
             ]
         });
         text.push_str("\n\n");
         text.push_str(&table(["MEMBER", "ADDRESS", "LANGUAGE", "VERSION"], rows));
     }
+    if !view.conflicts.is_empty() {
+        let row = |one: &ConflictView| [one.clients.join(", "), one.subscriptions.clone()];
+        text.push_str(
+            "\n\nwarning: the members subscribe differently, so the group may miss messages; give \
+             them the same subscriptions, or use one group for each\n",
+        );
+        text.push_str(&table(
+            ["MEMBERS", "SUBSCRIPTIONS"],
+            view.conflicts.iter().map(row),
+        ));
+    }
+    let lag = view.lag.map_or_else(
+        || "unknown (broadcasting members keep their own offsets)".to_owned(),
+        |lag| lag.to_string(),
+    );
     let online = match view.members.len() {
         0 => "no members online".to_owned(),
         1 => "1 member online".to_owned(),
         count => format!("{count} members online"),
     };
-    format!(
-        "{text}\n\nlag {}, {:.2} messages/s, {online}",
-        view.lag, view.tps
-    )
+    format!("{text}\n\nlag {lag}, {:.2} messages/s, {online}", view.tps)
 }
 
 #[cfg(test)]
@@ -188,13 +229,16 @@ mod tests {
     fn progress_is_shown_as_documented() {
         let view = ProgressView {
             group: "billing".into(),
-            lag: 3,
+            lag: Some(3),
+            broadcasting: false,
+            conflicts: Vec::new(),
             tps: 1.5,
             members: vec![MemberView {
                 client_id: "10.0.0.1@7".into(),
                 address: "10.0.0.1:50000".into(),
                 language: "JAVA".into(),
                 version: 479,
+                version_name: rmq_admin::text::version(479),
             }],
             queues: vec![QueueView {
                 topic: "orders".into(),
@@ -202,8 +246,8 @@ mod tests {
                 queue: 2,
                 end: 10,
                 committed: 7,
-                lag: 3,
-                in_flight: 1,
+                lag: Some(3),
+                in_flight: Some(1),
                 consumed_at: Some("2023-11-14T22:13:20.123Z".into()),
             }],
             failures: Vec::new(),
@@ -219,7 +263,9 @@ mod tests {
     fn a_group_without_progress_and_members_is_zeros() {
         let view = ProgressView {
             group: "g".into(),
-            lag: 0,
+            lag: Some(0),
+            broadcasting: false,
+            conflicts: Vec::new(),
             tps: 0.0,
             members: Vec::new(),
             queues: Vec::new(),

@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use rmq_admin::{AdminClient, Cursor, Found, Gap, Search, SearchError, Selector, TagFilter};
-use rmq_types::{Clock as _, SystemClock};
+use rmq_types::{Clock as _, SystemClock, TopicName};
 
 use super::{advice::advise, time};
 use crate::say::say;
@@ -77,6 +77,24 @@ impl SearchArgs {
         let (mut scanned, mut matched) = (0, 0);
         let mut gaps: Vec<Gap> = Vec::new();
         let mut reported = Instant::now();
+        if let Some(key) = search.key.as_deref().filter(|_| cursor.is_none()) {
+            // The search itself reports a topic or a broker that cannot be reached.
+            let mut held = admin
+                .find_held(&search.topic, key)
+                .await
+                .unwrap_or_default();
+            held.retain(|found| {
+                let broker = search.broker.as_ref();
+                broker.is_none_or(|it| *it == found.queue.broker) && search.selects(&found.message)
+            });
+            // One place is left, so that the search still says where to continue.
+            for found in held.iter().take((max - 1) as usize) {
+                if !visit(found).await? {
+                    return Ok(());
+                }
+                (scanned, matched) = (scanned + 1, matched + 1);
+            }
+        }
         while matched < max {
             search.limit = PAGE_MESSAGES.min((max - matched) as usize);
             let page = admin
@@ -122,17 +140,28 @@ pub(super) fn require_no_gaps<'a>(gaps: impl IntoIterator<Item = &'a Gap>) -> an
     Err(super::partial::Incomplete { message, gaps }.into())
 }
 
-/// The message with this offset ID.
-pub(super) async fn by_id(admin: &AdminClient, id: &str) -> anyhow::Result<Found> {
+/// The message with this offset ID, or else those to which the producer gave this ID, oldest first.
+pub(super) async fn by_id(
+    admin: &AdminClient,
+    id: &str,
+    topic: Option<&TopicName>,
+) -> anyhow::Result<Vec<Found>> {
+    let id = id.trim();
     let mut page = admin
         .find_by_id(id)
         .await
         .map_err(explain)?
         .unwrap_or_default();
-    require_no_gaps(&page.coverage.gaps)?;
-    page.found
-        .pop()
-        .ok_or_else(|| anyhow::anyhow!("no broker has a message with the offset ID {id:?}"))
+    if page.found.is_empty() {
+        let by_producer = admin.find_by_unique_id(topic, id).await.map_err(explain)?;
+        page.found = by_producer.found;
+        page.coverage.gaps.extend(by_producer.coverage.gaps);
+    }
+    if page.found.is_empty() {
+        require_no_gaps(&page.coverage.gaps)?;
+        anyhow::bail!("no broker has a message with the offset ID or the producer's ID {id:?}");
+    }
+    Ok(page.found)
 }
 
 fn explain(error: SearchError) -> anyhow::Error {

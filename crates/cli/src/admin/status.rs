@@ -116,6 +116,7 @@ pub(super) async fn run(admin: &AdminClient, args: &StatusArgs, out: Output) -> 
     let controllers = split_addresses(args.controllers.as_deref().unwrap_or_default());
     let survey = admin.survey_with(args.cluster.as_ref(), &controllers, &[]);
     let survey = survey.await.map_err(advise)?;
+    require_permission(&survey)?;
     let scope = match &args.cluster {
         Some(cluster) => Scope::Cluster(cluster.clone()),
         None => Scope::AllClusters,
@@ -132,6 +133,25 @@ pub(super) async fn run(admin: &AdminClient, args: &StatusArgs, out: Output) -> 
         [] => Ok(()),
         [only] => bail!("{}", visible(only)),
         [first, rest @ ..] => bail!("{} (and {} more)", visible(first), rest.len()),
+    }
+}
+
+/// Brokers that all deny the request say nothing about their health.
+fn require_permission(survey: &Survey) -> anyhow::Result<()> {
+    let mut runtimes = survey
+        .groups
+        .iter()
+        .flat_map(|group| &group.members)
+        .map(|it| &it.runtime);
+    let mut errors = runtimes
+        .clone()
+        .filter_map(|it| it.as_ref().err())
+        .map(ToString::to_string);
+    match errors.find(|error| rmq_admin::is_denial(error)) {
+        Some(error) if runtimes.all(Result::is_err) => bail!(
+            "the status needs the credentials of a user with the permission Get on the cluster: {error}"
+        ),
+        _ => Ok(()),
     }
 }
 
@@ -187,9 +207,12 @@ fn failures(survey: &Survey) -> Vec<String> {
         for member in &group.members {
             if let Presence::Silent(error) = &member.presence {
                 let id = member.id;
-                failures.push(format!(
-                    "broker {name} (id {id}) is not responding: {error}"
-                ));
+                let what = if rmq_admin::is_denial(error) {
+                    "denied the request"
+                } else {
+                    "is not responding"
+                };
+                failures.push(format!("broker {name} (id {id}) {what}: {error}"));
             }
         }
         if !group.missing_on.is_empty() {

@@ -1,28 +1,16 @@
-//! Times as people write and read them, in UTC.
+//! Times as people write them, and as the CLI prints them, in UTC.
 
 use anyhow::anyhow;
+use jiff::tz::{Offset, TimeZone};
 use rmq_types::Timestamp;
 
-/// Reads milliseconds since 1970, an RFC 3339 time, or how long ago: `90s`, `10m`, `2h`, `7d`.
+/// Reads a point in time or an age. A time without an offset is in this host's zone.
 pub(super) fn parse(text: &str, now: Timestamp) -> anyhow::Result<Timestamp> {
-    let text = text.trim();
-    if let Ok(millis) = text.parse::<i64>() {
-        return Ok(Timestamp::from_millis(millis));
-    }
-    if let Some(ago) = ago_millis(text) {
-        return Ok(now.plus_millis(ago.saturating_neg()));
-    }
-    // What the parser says of it speaks of a form that nobody may have meant.
-    let time: jiff::Timestamp = text.parse().map_err(|_| {
-        anyhow!(
-            "{text:?} is not a valid time: expected milliseconds since the Unix epoch, \
-             2026-01-31T12:00:00Z, or an age such as 90s, 10m, 2h or 7d"
-        )
-    })?;
-    Ok(Timestamp::from_millis(time.as_millisecond()))
+    rmq_console::time::parse(text, now, &TimeZone::system())
+        .map_err(|error| anyhow!("{:?} is not a valid time: {error}", text.trim()))
 }
 
-/// Reads milliseconds since 1970 or an RFC 3339 time, where an age would make no sense.
+/// Reads a point in time, where an age would make no sense.
 pub(super) fn instant(text: &str) -> Result<Timestamp, &'static str> {
     // As milliseconds these lie before 1974, so the message would be delivered at once.
     if text
@@ -31,11 +19,8 @@ pub(super) fn instant(text: &str) -> Result<Timestamp, &'static str> {
     {
         return Err("this looks like seconds; give milliseconds since the Unix epoch");
     }
-    let rfc3339 = |_| text.parse().map(jiff::Timestamp::as_millisecond);
-    let millis = text.parse::<i64>().or_else(rfc3339);
-    millis
-        .map(Timestamp::from_millis)
-        .map_err(|_| "expected 2026-01-31T12:00:00Z, or milliseconds since the Unix epoch")
+    rmq_console::time::instant(text, &TimeZone::system())
+        .ok_or("expected 2026-01-31T12:00:00Z, or milliseconds since the Unix epoch")
 }
 
 /// Reads a delay with its unit, in milliseconds.
@@ -44,29 +29,13 @@ pub(super) fn delay_millis(text: &str) -> Result<i64, &'static str> {
     let millis = duration.and_then(|duration| i64::try_from(duration.as_millis()).ok());
     let millis = millis
         .filter(|millis| *millis >= 0)
-        .or_else(|| ago_millis(text));
+        .or_else(|| rmq_console::time::age(text));
     millis.ok_or("expected a number with a unit, such as 500ms, 90s, 1m30s, 1.5h or 1d")
-}
-
-fn ago_millis(text: &str) -> Option<i64> {
-    let unit = text.chars().next_back()?;
-    let seconds = match unit {
-        's' => 1,
-        'm' => 60,
-        'h' => 3_600,
-        'd' => 86_400,
-        _ => return None,
-    };
-    let count: u32 = text.strip_suffix(unit)?.parse().ok()?;
-    Some(i64::from(count) * seconds * 1_000)
 }
 
 /// `2026-01-31T12:00:00.000Z`; the number itself if it is beyond all calendars.
 pub(super) fn show(time: Timestamp) -> String {
-    match jiff::Timestamp::from_millisecond(time.millis()) {
-        Ok(time) => format!("{time:.3}"),
-        Err(_) => time.millis().to_string(),
-    }
+    rmq_console::time::show(time, Offset::UTC)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use rmq_admin::{BodyForm, Message, Queue};
+use rmq_admin::{BodyForm, Message, Queue, text::from_gbk};
 use serde::Serialize;
 
 use super::{
@@ -25,6 +25,12 @@ pub(super) struct MessageView {
     body: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     body_hex: Option<String>,
+    /// The text of a body in GBK, beside its `bodyHex`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    body_text: Option<String>,
+    /// Why the broker holds the message back from its topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    held: Option<&'static str>,
     /// Why the body is not what the producer sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     body_note: Option<String>,
@@ -56,6 +62,8 @@ impl MessageView {
             keys: message.keys().map(str::to_owned),
             body_hex: text.is_none().then(|| hex(&message.body)),
             body: text,
+            body_text: from_gbk(&message.body).filter(|_| note.is_none()),
+            held: message.held_as(),
             body_note: note,
             stored_at: time::show(message.stored_at),
             store_host: message.store_host.to_string(),
@@ -81,9 +89,12 @@ fn hex(bytes: &[u8]) -> String {
 /// Place, tag, keys and body, separated by tabs, in one line.
 pub(super) fn line(message: &Message, queue: &Queue) -> String {
     let or_dash = |text: Option<&str>| text.map_or_else(|| "-".to_owned(), visible);
+    let place = match message.held_as() {
+        Some(kind) => format!("{} ({kind})", queue.broker),
+        None => format!("{queue}@{}", message.queue_offset),
+    };
     format!(
-        "{queue}@{}\t{}\t{}\t{}",
-        message.queue_offset,
+        "{place}\t{}\t{}\t{}",
         or_dash(message.tags()),
         or_dash(message.keys()),
         body(message)
@@ -92,7 +103,8 @@ pub(super) fn line(message: &Message, queue: &Queue) -> String {
 
 fn body(message: &Message) -> String {
     match message.form {
-        BodyForm::Plain | BodyForm::Inflated => visible_bytes(&message.body),
+        BodyForm::Plain | BodyForm::Inflated => from_gbk(&message.body)
+            .map_or_else(|| visible_bytes(&message.body), |text| visible(&text)),
         BodyForm::Compressed(why) => format!("({} bytes, {why})", message.body.len()),
     }
 }
@@ -125,6 +137,12 @@ pub(super) fn page(message: &Message, queue: Option<&Queue>) -> String {
         ("unique id", message.unique_id().unwrap_or("-").to_owned()),
         ("offset id", message.offset_id()),
     ];
+    if let Some((kind, topic)) = message.held_as().zip(message.held_for()) {
+        let held = format!(
+            "{kind}; it reaches topic {topic} once it is due or committed, unless it is recalled or rolled back"
+        );
+        lines.insert(1, ("held back", held));
+    }
     for (name, value) in &message.properties {
         lines.push(("property", format!("{name} = {value}")));
     }

@@ -343,6 +343,15 @@ fn merge(sum: Option<VisibleNames>, mut names: VisibleNames) -> VisibleNames {
     if let Some(mut sum) = sum {
         names.authentication |= sum.authentication;
         names.cluster = (names.cluster || names.everything) && (sum.cluster || sum.everything);
+        names.changes = match (names.changes.take(), sum.changes.take()) {
+            (Some(mut changes), Some(others)) => {
+                for (action, mut resources) in others {
+                    changes.entry(action).or_default().append(&mut resources);
+                }
+                Some(changes)
+            }
+            _ => None,
+        };
         names.everything &= sum.everything;
         names.topics.append(&mut sum.topics);
         names.groups.append(&mut sum.groups);

@@ -1,7 +1,8 @@
 //! Changes: a handler describes one as a [`Plan`], which is previewed or applied here.
 //!
 //! **Invariant:** a change runs only on a confirmed POST by a user who may make changes. It then
-//! runs to its end, even if the browser disconnects, and leaves one audit line.
+//! runs to its end, even if the browser disconnects, and leaves one audit line. A form that is
+//! submitted again shows the same result and changes nothing.
 
 use std::fmt::Display;
 
@@ -9,9 +10,9 @@ use axum::http::StatusCode;
 use futures::future::BoxFuture;
 use minijinja::{Value, value::Serde};
 use serde::Serialize;
-use tokio::sync::oneshot;
+use tokio::sync::watch;
 
-use super::{Context, Error, Result, View, error::Kind};
+use super::{Context, Error, Result, View, error::Kind, submissions::Submission};
 
 const RUNNING_MAX: usize = 16;
 
@@ -92,9 +93,12 @@ pub(crate) struct Plan {
     change: Result<BoxFuture<'static, Result<Outcome>>>,
 }
 
+/// The template and the report of a change, once it has ended.
+pub(super) type Pending = watch::Receiver<Option<Result<(&'static str, Report)>>>;
+
 #[derive(Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Report {
+pub(super) struct Report {
     action: &'static str,
     subject: String,
     command: Option<CommandLine>,
@@ -104,6 +108,9 @@ struct Report {
     ask_for_name: bool,
     result: Option<Value>,
     failed: usize,
+    /// Whether this is the result of an earlier submission of the same form.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    reloaded: bool,
 }
 
 impl Plan {
@@ -164,7 +171,7 @@ impl Plan {
     }
 
     pub(super) async fn preview_or_apply(self, cx: &Context) -> Result<View> {
-        let mut report = Report {
+        let report = Report {
             ready: self.change.is_ok(),
             ..self.report
         };
@@ -177,6 +184,7 @@ impl Plan {
             )));
         }
         let Some(confirmation) = confirmation(cx) else {
+            cx.require_permission(report.action, &report.subject)?;
             return Ok(View::new(self.template, &report));
         };
         let change = self.change?;
@@ -192,21 +200,31 @@ impl Plan {
         }
         let mut audited = report.clone();
         audited.command.take_if(|_| self.is_command_private);
-        let outcome = start(cx, audited, change)?.await.map_err(|_| {
-            Error::internal("the change was interrupted; check whether it took effect")
-        })??;
-        // The next list that the user opens should show the change.
-        cx.monitor().invalidate();
-        cx.app.access.invalidate();
-        report.result = Some(outcome.result);
-        report.failed = outcome.failed;
-        let status = if outcome.failed == 0 {
-            StatusCode::OK
-        } else {
-            StatusCode::MULTI_STATUS
-        };
-        Ok(View::new(self.template, &report).status(status))
+        let (pending, reloaded) = start(cx, (self.template, report), audited, change)?;
+        result(pending, reloaded).await
     }
+}
+
+/// The change that this very form has confirmed before.
+pub(super) fn earlier_submission(cx: &Context) -> Result<Option<Pending>> {
+    match Submission::of(cx).filter(|_| confirmation(cx).is_some()) {
+        Some(form) => cx.app.submissions.lock().find(&form),
+        None => Ok(None),
+    }
+}
+
+/// Waits for the end of a change, and shows its result.
+pub(super) async fn result(mut pending: Pending, reloaded: bool) -> Result<View> {
+    let ended = pending.wait_for(Option::is_some).await;
+    let (template, report) = ended.ok().and_then(|ended| ended.clone()).ok_or_else(|| {
+        Error::internal("the change was interrupted; check whether it took effect")
+    })??;
+    let status = if report.failed == 0 {
+        StatusCode::OK
+    } else {
+        StatusCode::MULTI_STATUS
+    };
+    Ok(View::new(template, &Report { reloaded, ..report }).status(status))
 }
 
 fn confirmation(cx: &Context) -> Option<&str> {
@@ -224,11 +242,19 @@ pub(super) fn authorize(cx: &Context) -> Result<()> {
     ))
 }
 
+/// Also returns whether a second submission of the form has started the change meanwhile.
 fn start(
     cx: &Context,
-    report: Report,
+    (template, report): (&'static str, Report),
+    audited: Report,
     change: BoxFuture<'static, Result<Outcome>>,
-) -> Result<oneshot::Receiver<Result<Outcome>>> {
+) -> Result<(Pending, bool)> {
+    let (form, mut submissions) = (Submission::of(cx), cx.app.submissions.lock());
+    if let Some(form) = &form
+        && let Some(first) = submissions.find(form)?
+    {
+        return Ok((first, true));
+    }
     let mut running = cx.app.changes.lock();
     while running.try_join_next().is_some() {}
     if running.len() >= RUNNING_MAX {
@@ -237,10 +263,13 @@ fn start(
             "too many changes are running; try again later",
         ));
     }
-    let (sender, receiver) = oneshot::channel();
+    let (sender, receiver) = watch::channel(None);
+    if let Some(form) = form {
+        submissions.insert(form, receiver.clone());
+    }
     let mut line = AuditLine {
         cx: cx.clone(),
-        report,
+        report: audited,
         outcome: "interrupted".to_owned(),
     };
     running.spawn(async move {
@@ -250,11 +279,18 @@ fn start(
             Ok(Outcome { failed, .. }) => format!("{failed} failed"),
             Err(error) => error.to_string(),
         };
+        // The next list that the user opens should show the change.
+        line.cx.monitor().invalidate();
+        line.cx.app.access.invalidate();
         drop(line);
-        // The browser may have gone.
-        let _ = sender.send(outcome);
+        let report = outcome.map(|Outcome { result, failed }| Report {
+            result: Some(result),
+            failed,
+            ..report
+        });
+        sender.send_replace(Some(report.map(|report| (template, report))));
     });
-    Ok(receiver)
+    Ok((receiver, false))
 }
 
 /// Written when dropped, so that a change that a shutdown interrupts is audited too.

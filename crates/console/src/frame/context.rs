@@ -129,22 +129,13 @@ impl Context {
         self.require("group")
     }
 
-    /// Milliseconds since 1970, RFC 3339, or a local time in the browser's zone.
+    /// A point in time or an age, as the CLI takes them. A time without an offset is in the browser's zone.
     pub(crate) fn time(&self, name: &str) -> Result<Option<Timestamp>> {
-        let Some(text) = self.param(name).map(str::trim) else {
-            return Ok(None);
-        };
-        let instant = text
-            .parse::<jiff::Timestamp>()
-            .or_else(|_| self.input.zone().to_timestamp(text.parse()?));
-        match text
-            .parse::<i64>()
-            .or_else(|_| instant.map(jiff::Timestamp::as_millisecond))
-        {
-            Ok(millis) => Ok(Some(Timestamp::from_millis(millis))),
-            Err(_) => Err(Error::invalid(format!(
-                "invalid {name}: expected 2026-01-31T12:00:00Z, or milliseconds since the Unix epoch"
-            ))),
-        }
+        let zone = self.input.zone().to_time_zone();
+        let time = self
+            .param(name)
+            .map(|text| crate::time::parse(text, self.now, &zone));
+        time.transpose()
+            .map_err(|error| Error::invalid(format!("invalid {name}: {error}")))
     }
 }

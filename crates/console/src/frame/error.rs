@@ -59,9 +59,28 @@ impl Error {
 
     /// Fails if no broker responded, since an empty page would then mislead.
     pub(crate) fn unless_any<T>(answers: &Answers<T>) -> Result<()> {
-        match answers.failures().next() {
+        // A denial would remain after an outage has ended, so it is the more useful reason.
+        let is_other = |error: &AskError| error.code() != Some(response_code::NO_PERMISSION);
+        match answers.failures().min_by_key(|(_, error)| is_other(error)) {
             Some((_, error)) if answers.successes().next().is_none() => Err(error.into()),
             _ => Ok(()),
+        }
+    }
+
+    /// A failure of which only the text is known: a denial, or else an outage.
+    pub(crate) fn denied_or_unavailable(reason: impl Display) -> Self {
+        let mut error = Self::unavailable(reason);
+        if rmq_admin::is_denial(&error.message) {
+            error.kind = Kind::Forbidden;
+        }
+        error
+    }
+
+    /// For an empty result: fails if a broker denied the request, which would otherwise look like an outage.
+    pub(crate) fn unless_permitted(gaps: &[Gap]) -> Result<()> {
+        match gaps.iter().find(|gap| rmq_admin::is_denial(&gap.reason)) {
+            Some(gap) => Err(Self::forbidden(&gap.reason)),
+            None => Ok(()),
         }
     }
 

@@ -1,6 +1,9 @@
 //! Defences against other web sites: the Host check, CSRF tokens and the security headers.
 
-use std::net::IpAddr;
+use std::{
+    net::IpAddr,
+    sync::atomic::{AtomicU64, Ordering},
+};
 
 use axum::http::{HeaderMap, HeaderValue, uri::Authority};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -68,19 +71,33 @@ pub(super) fn random_token() -> Result<String> {
     Ok(URL_SAFE_NO_PAD.encode(bytes))
 }
 
-/// A form's token is a MAC of the browser's cookie, so anonymous visitors cost no memory.
-pub(super) struct Csrf(hmac::Key);
+/// The serial number of a posted form whose token [`Csrf::check`] has accepted.
+pub(super) fn form_serial(input: &Input) -> Option<u64> {
+    let token = input
+        .param("csrf")
+        .filter(|_| input.is_post && !input.is_json())?;
+    token.split_once('.')?.0.parse().ok()
+}
+
+/// A form's token is a serial number, and a MAC of it and the browser's cookie, so anonymous visitors
+/// cost no memory.
+pub(super) struct Csrf {
+    key: hmac::Key,
+    next_serial: AtomicU64,
+}
 
 impl Csrf {
     pub(super) fn new() -> Result<Self> {
-        Ok(Self(hmac::Key::new(
-            hmac::HMAC_SHA256,
-            random_token()?.as_bytes(),
-        )))
+        Ok(Self {
+            key: hmac::Key::new(hmac::HMAC_SHA256, random_token()?.as_bytes()),
+            next_serial: AtomicU64::new(0),
+        })
     }
 
     pub(super) fn token(&self, cookie: &str) -> String {
-        URL_SAFE_NO_PAD.encode(hmac::sign(&self.0, cookie.as_bytes()))
+        let serial = self.next_serial.fetch_add(1, Ordering::Relaxed);
+        let mac = hmac::sign(&self.key, format!("{serial}.{cookie}").as_bytes());
+        format!("{serial}.{}", URL_SAFE_NO_PAD.encode(mac))
     }
 
     pub(super) fn check(&self, input: &Input) -> Result<()> {
@@ -94,12 +111,14 @@ impl Csrf {
         if input.is_json() {
             return Ok(());
         }
-        let token = input
-            .param("csrf")
-            .and_then(|token| URL_SAFE_NO_PAD.decode(token).ok());
+        let token = input.param("csrf").and_then(|token| {
+            let (serial, mac) = token.split_once('.')?;
+            Some((serial, URL_SAFE_NO_PAD.decode(mac).ok()?))
+        });
         match (input.cookie(SESSION_COOKIE), token) {
-            (Some(cookie), Some(token))
-                if hmac::verify(&self.0, cookie.as_bytes(), &token).is_ok() =>
+            (Some(cookie), Some((serial, mac)))
+                if hmac::verify(&self.key, format!("{serial}.{cookie}").as_bytes(), &mac)
+                    .is_ok() =>
             {
                 Ok(())
             }

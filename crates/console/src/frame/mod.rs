@@ -9,9 +9,11 @@ mod format;
 mod guard;
 mod input;
 mod login;
+mod permission;
 mod plot;
 mod routes;
 mod session;
+mod submissions;
 mod template;
 mod view;
 
@@ -39,6 +41,8 @@ pub(crate) struct App {
     templates: template::Templates,
     permits: Semaphore,
     changes: Mutex<JoinSet<()>>,
+    /// Locked before `changes`.
+    submissions: Mutex<submissions::Submissions<action::Pending>>,
 }
 
 impl App {
@@ -51,6 +55,7 @@ impl App {
             templates: template::Templates::new(&files)?,
             permits: Semaphore::new(HANDLERS_MAX),
             changes: Mutex::default(),
+            submissions: Mutex::new(submissions::Submissions::new()),
             files,
             options,
         })

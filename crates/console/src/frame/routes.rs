@@ -179,6 +179,10 @@ where
 
 async fn act(cx: Context, plan: BoxFuture<'static, Result<Plan>>) -> Result<View> {
     action::authorize(&cx)?;
+    // Before the plan, which may no longer be possible once the change has been made.
+    if let Some(first) = action::earlier_submission(&cx)? {
+        return action::result(first, true).await;
+    }
     let plan = bounded(Arc::clone(&cx.app), plan).await?;
     plan.preview_or_apply(&cx).await
 }

@@ -1,6 +1,7 @@
 //! The template engine, with the functions and filters that pages use.
 //!
-//! **Invariant:** every value is escaped. The `safe` filter does not exist.
+//! **Invariant:** every value is escaped, and none reorders the text around it. The `safe` filter does not
+//! exist.
 #![expect(
     clippy::needless_pass_by_value,
     reason = "the engine passes arguments by value"
@@ -13,6 +14,8 @@ use minijinja::{
     value::{Kwargs, Object, Rest, Serde, ValueOrKwargs, from_args, merge_maps},
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use rmq_admin::text::{escape_reordering, reorders};
+use rmq_types::Timestamp;
 
 use super::{
     Context, Error, Result,
@@ -43,6 +46,12 @@ impl Templates {
         engine.set_formatter(|out, state, value| {
             if value.is_none() {
                 Ok(())
+            } else if let Some(text) = value
+                .as_str()
+                .filter(|it| !value.is_safe() && it.contains(reorders))
+            {
+                let shown = Value::from(escape_reordering(text).into_owned());
+                minijinja::escape_formatter(out, state, &shown)
             } else {
                 minijinja::escape_formatter(out, state, value)
             }
@@ -123,6 +132,9 @@ fn add_functions(engine: &mut Environment<'static>) {
     engine.add_function("t", translate);
     engine.add_function("url", url);
     engine.add_function("here", here);
+    engine.add_function("may", may);
+    // For what a form sends back or a button copies, which must keep every character.
+    engine.add_filter("exact", minijinja::filters::escape);
     engine.add_function("param", param);
     engine.add_function("params", params);
     engine.add_function(
@@ -140,23 +152,28 @@ fn add_functions(engine: &mut Environment<'static>) {
     });
     engine.add_filter("duration", duration);
     engine.add_filter("ago", ago);
-    for (name, pattern, unknown) in [
-        ("time", "%F %T", UNKNOWN),
-        ("clock", "%T", UNKNOWN),
-        ("time_input", "%FT%T", ""),
-    ] {
-        engine.add_filter(
-            name,
-            move |state: &State, millis: Option<i64>| -> Rendered {
-                let zone = context_of(state)?.input.zone();
-                let time = millis.and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
-                Ok(time.map_or_else(
-                    || unknown.to_owned(),
-                    |time| zone.to_datetime(time).strftime(pattern).to_string(),
-                ))
-            },
-        );
-    }
+    engine.add_filter("time", time);
+    engine.add_filter("clock", clock);
+}
+
+fn may(state: &State, action: &str, subject: Option<&str>) -> Rendered<bool> {
+    Ok(context_of(state)?.may(action, subject.unwrap_or_default()))
+}
+
+fn time(state: &State, millis: Option<i64>) -> Rendered {
+    let zone = context_of(state)?.input.zone();
+    Ok(known(millis.map(|millis| {
+        crate::time::show(Timestamp::from_millis(millis), zone)
+    })))
+}
+
+/// The time of day, for the axes of plots.
+fn clock(state: &State, millis: Option<i64>) -> Rendered {
+    let zone = context_of(state)?.input.zone();
+    let time = millis.and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
+    Ok(known(time.map(|time| {
+        zone.to_datetime(time).strftime("%T").to_string()
+    })))
 }
 
 fn context_of(state: &State) -> Rendered<Context> {

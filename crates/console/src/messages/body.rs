@@ -2,8 +2,9 @@
 //!
 //! **Invariant:** the output is bounded, and has no character that hides or reorders others.
 
-use std::fmt::Write as _;
+use std::{borrow::Cow, fmt::Write as _};
 
+use rmq_admin::text::{from_gbk, reorders};
 use serde::{Serialize, de::IgnoredAny};
 
 pub(super) const VIEWS: [&str; 3] = ["json", "text", "hex"];
@@ -17,6 +18,8 @@ const INDENT_LEVELS_MAX: usize = 32;
 pub(super) struct Body {
     view: &'static str,
     is_json: bool,
+    /// Set if `text` was decoded from another encoding than UTF-8.
+    encoding: Option<&'static str>,
     text: String,
     bytes: usize,
     /// How many of the body's bytes `text` represents.
@@ -26,6 +29,21 @@ pub(super) struct Body {
 impl Body {
     /// Shows `bytes` in the wanted view, or in the one that suits them.
     pub(super) fn new(bytes: &[u8], wanted: Option<&str>) -> Self {
+        let Some(text) = from_gbk(bytes).filter(|_| wanted != Some("hex")) else {
+            return Self::of_utf8(bytes, wanted);
+        };
+        let body = Self::of_utf8(text.as_bytes(), wanted);
+        Self {
+            encoding: Some("GBK"),
+            bytes: bytes.len(),
+            // Approximate if the text was truncated.
+            shown_bytes: (body.shown_bytes as u64 * bytes.len() as u64 / text.len() as u64)
+                as usize,
+            ..body
+        }
+    }
+
+    fn of_utf8(bytes: &[u8], wanted: Option<&str>) -> Self {
         let text = as_text(bytes);
         let json = text.filter(|text| {
             text.trim_start().starts_with(['{', '['])
@@ -34,6 +52,7 @@ impl Body {
         let mut body = Self {
             view: "text",
             is_json: json.is_some(),
+            encoding: None,
             text: String::new(),
             bytes: bytes.len(),
             shown_bytes: 0,
@@ -123,7 +142,10 @@ pub(super) fn as_text(bytes: &[u8]) -> Option<&str> {
 
 /// The beginning of a text body.
 pub(super) fn preview(bytes: &[u8]) -> Option<String> {
-    let mut chars = as_text(bytes)?.chars();
+    let text = as_text(bytes)
+        .map(Cow::from)
+        .or_else(|| from_gbk(bytes).map(Cow::from))?;
+    let mut chars = text.chars();
     let mut preview = String::new();
     for c in chars.by_ref().take(PREVIEW_CHARS) {
         push_visible(&mut preview, c);
@@ -133,8 +155,7 @@ pub(super) fn preview(bytes: &[u8]) -> Option<String> {
 }
 
 fn push_visible(text: &mut String, c: char) {
-    let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    if reorders || (c.is_control() && !matches!(c, '\n' | '\r' | '\t')) {
+    if reorders(c) || (c.is_control() && !matches!(c, '\n' | '\r' | '\t')) {
         // Writing to a string cannot fail.
         let _ = write!(text, "\\u{:04x}", u32::from(c));
     } else {

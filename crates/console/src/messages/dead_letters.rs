@@ -68,10 +68,25 @@ pub(super) async fn groups(cx: Context) -> Result<View> {
 pub(super) async fn show(cx: Context) -> Result<View> {
     let (group, search) = (cx.group()?, search(&cx)?);
     let cursor = cx.parse::<Cursor>("cursor")?;
+    let page = cx.admin().search(&search, cursor.as_ref()).await?;
+    let (mut marks, mut resent) = (cx.admin().resent_letters(&group), Vec::new());
+    for letter in &page.found {
+        resent.push(marks.contains(letter).await?);
+    }
+    let mut results = Results::from(page).permitted()?;
+    // Without a dead-letter topic no broker is asked, and an empty list would say too much.
+    if results.scanned == 0 && results.gaps.is_empty() && !cx.may_see_group(group.as_str()) {
+        return Err(Error::forbidden(format!(
+            "listing dead letters needs the permission Get or Sub on Group:{group}"
+        )));
+    }
+    for (row, resent) in results.messages.iter_mut().zip(resent) {
+        row.resent = Some(resent);
+    }
     let letters = Letters {
         group: group.as_str(),
         command: with_filters(CommandLine::new("dlq list").arg(&group), &cx, &search),
-        results: cx.admin().search(&search, cursor.as_ref()).await?.into(),
+        results,
     };
     Ok(View::new("dead_letters/list.html", &letters))
 }

@@ -57,6 +57,7 @@ pub(super) async fn csv(cx: &Context, file_name: &str, mut search: Search) -> Re
 async fn read(admin: &AdminClient, search: &Search, cursor: Option<&Cursor>) -> Result<Chunk> {
     let page = admin.search(search, cursor).await?;
     if let Some(gap) = page.coverage.gaps.first() {
+        Error::unless_permitted(&[gap.clone().into()])?;
         return Err(Error::unavailable(format!(
             "the export would lack messages of {gap}; try again when it responds"
         )));
@@ -70,7 +71,10 @@ async fn read(admin: &AdminClient, search: &Search, cursor: Option<&Cursor>) -> 
 fn line(Found { queue, message }: &Found) -> String {
     let (encoding, body) = match (message.form, body::as_text(&message.body)) {
         (BodyForm::Compressed(_), _) => ("base64-compressed", STANDARD.encode(&message.body)),
-        (_, None) => ("base64", STANDARD.encode(&message.body)),
+        (_, None) => match rmq_admin::text::from_gbk(&message.body) {
+            Some(text) => ("gbk", text),
+            None => ("base64", STANDARD.encode(&message.body)),
+        },
         (_, Some(text)) => ("text", text.to_owned()),
     };
     let stored_at =

@@ -74,9 +74,19 @@ pub(super) async fn show(cx: Context) -> Result<View> {
     let groups_error = deliveries.as_ref().err().map(Error::to_string);
     let deliveries = deliveries.unwrap_or_default();
     let unpacked = message.unpacked_body(UNPACKED_BYTES_MAX);
+    let dead_letter_of = message.topic.strip_prefix(system::DLQ_PREFIX);
+    let mut row = MessageRow::from(&found);
+    if let Some(group) = dead_letter_of.and_then(|name| name.parse().ok()) {
+        row.resent = cx
+            .admin()
+            .resent_letters(&group)
+            .contains(&found)
+            .await
+            .ok();
+    }
     let view = MessageView {
-        message: MessageRow::from(&found),
-        dead_letter_of: message.topic.strip_prefix(system::DLQ_PREFIX),
+        message: row,
+        dead_letter_of,
         properties: message.properties.iter().cloned().collect(),
         body: Body::new(unpacked.as_deref().unwrap_or(&message.body), wanted),
         decompressed: unpacked.is_some() || message.form == BodyForm::Inflated,
@@ -140,6 +150,7 @@ impl From<Delivery> for GroupState {
             DeliveryState::Waiting => ("waiting", None),
             DeliveryState::InFlight => ("inFlight", None),
             DeliveryState::Consumed => ("consumed", None),
+            DeliveryState::Skipped => ("skipped", None),
             DeliveryState::FilteredOut => ("filteredOut", None),
             DeliveryState::Retrying => ("retrying", None),
             DeliveryState::Dead => ("dead", None),

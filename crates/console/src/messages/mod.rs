@@ -13,6 +13,7 @@ mod resend;
 mod results;
 mod search;
 mod send;
+mod skip;
 mod story;
 mod timers;
 mod transactions;
@@ -29,6 +30,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.page("/message", message::show);
     routes.page("/message/body", message::download);
     routes.action("/message/consume", consume::plan);
+    routes.action("/groups/{group}/skip", skip::plan);
     routes.page("/dead-letters", dead_letters::groups);
     routes.page("/dead-letters/{group}", dead_letters::show);
     routes.page("/dead-letters/{group}/export", dead_letters::export);

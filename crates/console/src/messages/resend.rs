@@ -9,7 +9,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use rmq_admin::{Cursor, Found, RedriveOptions, RedriveOutcome, RedriveTo, Redriver, Search};
+use rmq_admin::{
+    Cursor, Found, RedriveOptions, RedriveOutcome, RedriveTo, Redriver, ResentLetters, Search,
+};
 use serde::Serialize;
 
 use super::{dead_letters, query};
@@ -28,6 +30,9 @@ const PREVIEWED_MAX: usize = 20;
 #[derive(Default)]
 struct Batch {
     letters: Vec<Found>,
+    already_resent: usize,
+    /// The letters, and those that were left out because they were resent before.
+    selected: usize,
     next: Option<Cursor>,
     gaps: Vec<Gap>,
 }
@@ -36,6 +41,8 @@ struct Batch {
 #[serde(rename_all = "camelCase")]
 struct Preview<'a> {
     count: usize,
+    /// How many of them were resent before.
+    already_resent: usize,
     by_origin: BTreeMap<&'a str, usize>,
     /// A dry run of the first letters.
     letters: Vec<LetterOutcome>,
@@ -85,9 +92,10 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
         (true, None) => {
             let search = dead_letters::search(&cx)?;
             command = dead_letters::with_filters(command.arg("--all"), &cx, &search)
+                .flag("--skip-resent", cx.flag("skipResent"))
                 .optional("--cursor", cx.param("cursor"));
             let batch = in_range(&cx, search, size).await?;
-            command = command.optional("--max", batch.next.as_ref().map(|_| batch.letters.len()));
+            command = command.optional("--max", batch.next.as_ref().map(|_| batch.selected));
             batch
         }
         (false, Some(_)) => {
@@ -117,6 +125,7 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
     )
     .subject(&group);
     if batch.letters.is_empty() {
+        Error::unless_permitted(&batch.gaps)?;
         return Ok(plan.refuse("no dead letter matches; nothing was resent"));
     }
     let redriver = cx.admin().redriver(&group, options);
@@ -129,9 +138,20 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
 
 impl Batch {
     /// Drops the body, which a resend reads again.
-    fn add(&mut self, mut letter: Found) {
-        letter.message.body = Bytes::new();
-        self.letters.push(letter);
+    async fn add(
+        &mut self,
+        mut letter: Found,
+        marks: &mut ResentLetters,
+        skips_resent: bool,
+    ) -> Result<()> {
+        let is_resent = marks.contains(&letter).await?;
+        self.selected += 1;
+        if !(is_resent && skips_resent) {
+            self.already_resent += usize::from(is_resent);
+            letter.message.body = Bytes::new();
+            self.letters.push(letter);
+        }
+        Ok(())
     }
 
     async fn preview(&self, dry_run: Redriver) -> Preview<'_> {
@@ -142,6 +162,7 @@ impl Batch {
         let count = self.letters.len();
         Preview {
             count,
+            already_resent: self.already_resent,
             by_origin,
             letters: resend(
                 dry_run,
@@ -165,9 +186,11 @@ async fn selected(cx: &Context, size: usize) -> Result<Batch> {
             "at this rate, at most {size} dead letters can be selected; select fewer, or resend a range"
         )));
     }
-    let mut batch = Batch::default();
+    let (mut batch, mut marks) = (Batch::default(), cx.admin().resent_letters(&cx.group()?));
     for id in &ids {
-        batch.add(query::by_id(cx, id).await?);
+        batch
+            .add(query::by_id(cx, id).await?, &mut marks, false)
+            .await?;
     }
     batch.letters.sort_by_key(|letter| letter.message.stored_at);
     Ok(batch)
@@ -180,12 +203,13 @@ async fn in_range(cx: &Context, mut search: Search, size: usize) -> Result<Batch
         ..Batch::default()
     };
     let started = Instant::now();
+    let mut marks = cx.admin().resent_letters(&cx.group()?);
     search.newest_first = false;
     loop {
         search.limit = size - batch.letters.len();
         let page = cx.admin().search(&search, batch.next.as_ref()).await?;
         for letter in page.found {
-            batch.add(letter);
+            batch.add(letter, &mut marks, cx.flag("skipResent")).await?;
         }
         batch.next = page.next;
         // A broker that failed stays in the cursor, so only the last page's gaps remain open.
@@ -219,7 +243,7 @@ async fn resend(
             keys: letter.message.keys().map(str::to_owned),
             succeeded: outcome.succeeded(),
             outcome: outcome.name(),
-            detail: outcome.to_string(),
+            detail: redriver.detail(&outcome),
         });
     }
     outcomes

@@ -5,7 +5,7 @@ use rmq_types::Timestamp;
 use serde::Serialize;
 
 use super::body;
-use crate::frame::Gap;
+use crate::frame::{Error, Gap, Result};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -23,6 +23,9 @@ pub(super) struct MessageRow {
     attempts: i32,
     /// Whether it is a timer's or a transaction's record, which only its ID can address.
     held: bool,
+    /// Whether a dead letter was resent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) resent: Option<bool>,
     body_bytes: usize,
     /// `None` for a binary body.
     preview: Option<String>,
@@ -46,6 +49,7 @@ impl From<&Found> for MessageRow {
                 .to_owned(),
             attempts: message.reconsume_times,
             held: message.held_for().is_some(),
+            resent: None,
             body_bytes: message.body.len(),
             preview: body::preview(&message.body),
         }
@@ -95,6 +99,14 @@ impl From<SearchPage> for Results {
 }
 
 impl Results {
+    /// Fails if the user was denied and nothing was examined.
+    pub(super) fn permitted(self) -> Result<Self> {
+        if self.scanned == 0 {
+            Error::unless_permitted(&self.gaps)?;
+        }
+        Ok(self)
+    }
+
     /// Adds gaps, naming each broker once.
     pub(super) fn add_gaps(&mut self, gaps: Vec<Gap>) {
         for gap in gaps {

@@ -57,6 +57,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
             None => in_all_topics(&cx).await?,
         };
         if let Some(by_id) = view.results.take().filter(|_| results.messages.is_empty()) {
+            let by_id = by_id.permitted()?;
             results.add_gaps(by_id.gaps);
         }
         view.results = Some(results);
@@ -85,18 +86,21 @@ fn command(cx: &Context, search: &Search) -> CommandLine {
 async fn in_topic(cx: &Context, search: &Search) -> Result<Results> {
     let cursor = cx.parse::<Cursor>("cursor")?;
     let mut page = cx.admin().search(search, cursor.as_ref()).await?;
-    let is_unknown_key =
-        cursor.is_none() && page.coverage.scanned == 0 && page.coverage.gaps.is_empty();
-    if let Some(key) = search.key.as_deref().filter(|_| is_unknown_key) {
-        page.found = cx
+    if let Some(key) = search.key.as_deref().filter(|_| cursor.is_none()) {
+        let mut held = cx
             .admin()
             .find_held(&search.topic, key)
             .await
             .unwrap_or_default();
-        page.coverage.scanned = page.found.len() as u64;
-        page.found.retain(|held| search.selects(&held.message));
+        page.coverage.scanned += held.len() as u64;
+        held.retain(|found| {
+            let broker = search.broker.as_ref();
+            broker.is_none_or(|it| *it == found.queue.broker) && search.selects(&found.message)
+        });
+        held.append(&mut page.found);
+        page.found = held;
     }
-    Ok(page.into())
+    Results::from(page).permitted()
 }
 
 /// The key index needs a topic, so this asks for one after another. The cursor is the next topic.
@@ -128,6 +132,17 @@ async fn in_all_topics(cx: &Context) -> Result<Results> {
             all.add_gaps(page.gaps);
         }
         left = rest;
+    }
+    if let Some(key) = query::key(cx).filter(|_| left.is_empty()) {
+        for held in cx.admin().find_held_anywhere(&cx.scope(), key).await {
+            let topic = held.message.held_for().and_then(|name| name.parse().ok());
+            if let Some(topic) = topic
+                && query::search(cx, topic)?.selects(&held.message)
+            {
+                all.messages.push((&held).into());
+            }
+            all.scanned += 1;
+        }
     }
     if let Some(next) = left.first() {
         all.next = Some(next.to_string());
@@ -179,7 +194,8 @@ pub(super) async fn tail(cx: Context) -> Result<View> {
             ..query::search(&cx, topic)?
         };
         let since = cx.parse::<Cursor>("cursor")?;
-        view.results = Some(cx.admin().tail(&search, since.as_ref()).await?.into());
+        view.results =
+            Some(Results::from(cx.admin().tail(&search, since.as_ref()).await?).permitted()?);
     }
     Ok(View::new("messages/tail.html", &view))
 }

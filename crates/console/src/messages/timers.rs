@@ -45,6 +45,9 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         max: limit + 1,
     };
     let answers = cx.admin().pending_timers(&cx.scope(), &query).await?;
+    if answers.successes().next().is_none() {
+        Error::unless_permitted(&Gap::of(&answers))?;
+    }
     let command = query
         .topic
         .iter()

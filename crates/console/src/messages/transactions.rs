@@ -36,6 +36,9 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         max: limit + 1,
     };
     let answers = cx.admin().transactions(&cx.scope(), &query).await?;
+    if answers.successes().next().is_none() {
+        Error::unless_permitted(&Gap::of(&answers))?;
+    }
     let (mut topics, mut transactions) = (BTreeMap::<&str, u64>::new(), Vec::new());
     for (target, list) in answers.successes() {
         for (topic, count) in &list.open {

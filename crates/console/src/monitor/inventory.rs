@@ -8,7 +8,7 @@ use futures::{StreamExt as _, stream};
 use rmq_admin::{AdminClient, AskError, Scope, Target};
 use rmq_protocol::{
     body::{Activity, GroupActivity, ProducerTable, TopicActivity, TopicBacklog},
-    remoting::{response_code, version_name},
+    remoting::response_code,
 };
 use rmq_types::{Clock as _, SystemClock, system};
 use serde::Serialize;
@@ -143,13 +143,6 @@ pub(crate) fn is_system_topic(topic: &str, target: &Target) -> bool {
         )
 }
 
-/// `5.3.1` for the ordinal that Java calls `V5_3_1`.
-pub(crate) fn version_text(ordinal: i32) -> String {
-    let name = version_name(ordinal);
-    name.strip_prefix('V')
-        .map_or_else(|| name.to_string(), |digits| digits.replace('_', "."))
-}
-
 #[derive(Default)]
 struct Sum {
     gaps: Vec<Gap>,
@@ -238,7 +231,7 @@ impl Sum {
                     client_id: producer.client_id.clone(),
                     address: producer.remote_ip,
                     language: producer.language,
-                    version: version_text(producer.version),
+                    version: rmq_admin::text::version(producer.version),
                     seen_at: producer.last_update_timestamp,
                 };
                 self.producers

@@ -19,7 +19,7 @@ use tokio::{
 
 use history::History;
 pub(crate) use history::Metric;
-pub(crate) use inventory::{Backlog, Inventory, is_system_topic, version_text};
+pub(crate) use inventory::{Backlog, Inventory, is_system_topic};
 pub(crate) use map::ClusterMap;
 pub(crate) use table::{Page, Row, Table};
 

@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, time::Duration};
 use futures::future::join_all;
 use rmq_admin::{Answers, GroupBacklog, QueueBacklog};
 use rmq_protocol::body::{
-    Connection, ConsumeType, ConsumerConnection, MessageModel, MessageQueue, TopicBacklog,
+    Connection, ConsumeType, ConsumerConnection, GroupHistory, MessageModel, MessageQueue,
+    TopicBacklog,
 };
 use rmq_types::{GroupName, system};
 use serde::Serialize;
@@ -18,7 +19,7 @@ use tokio::{
 use super::topic::ROWS_MAX;
 use crate::{
     frame::{Context, Error, Gap, Result, View},
-    monitor::{Backlog, Metric, version_text},
+    monitor::{Backlog, Metric},
 };
 
 /// A hung client is often why somebody opens this page, so the page does not wait long for it.
@@ -30,6 +31,7 @@ const CLIENTS_AT_ONCE: usize = 2;
 pub(super) struct Group {
     pub(super) name: GroupName,
     pub(super) brokers: Answers<GroupBacklog>,
+    history: GroupHistory,
 }
 
 #[derive(Serialize)]
@@ -49,7 +51,12 @@ impl Group {
         let name = cx.group()?;
         let brokers = cx.admin().backlog(&name, &cx.scope()).await?;
         Error::unless_any(&brokers)?;
-        let group = Self { name, brokers };
+        let history = cx.admin().group_history(&name, &brokers).await;
+        let group = Self {
+            name,
+            brokers,
+            history,
+        };
         // Brokers report an empty backlog for any name, and asking for its settings creates a group.
         let is_empty = group.queues().next().is_none() && group.consumption().is_none();
         if is_empty
@@ -87,11 +94,12 @@ impl Group {
             .find_map(|(_, broker)| broker.members.how.as_ref())
     }
 
-    /// `None` while the clients broadcast.
+    /// `None` if the clients broadcast, or did so last.
     pub(super) fn backlog(&self) -> Option<Backlog> {
+        let broadcasts = |how: &ConsumerConnection| how.message_model == MessageModel::Broadcasting;
         if self
             .consumption()
-            .is_some_and(|how| how.message_model == MessageModel::Broadcasting)
+            .map_or(self.history.last.broadcasting, broadcasts)
         {
             return None;
         }
@@ -170,7 +178,7 @@ impl Client {
             client_id: connection.client_id.clone(),
             address: connection.client_addr.clone(),
             language: connection.language.clone(),
-            version: version_text(connection.version),
+            version: rmq_admin::text::version(connection.version),
             queues: None,
             problem: None,
         }
@@ -203,6 +211,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         "deadProblem": group.dead().err(),
         "rate": group.brokers.successes().map(|(_, broker)| broker.rate).sum::<f64>(),
         "subscriptions": subscriptions.collect::<Vec<_>>(),
+        "conflicts": group.history.conflicts.iter().map(|it| json!({ "clients": it.clients, "subscriptions": it.subscriptions.to_string() })).collect::<Vec<_>>(),
         "queueCount": group.queues().count(),
         "queues": queue_rows(&group, &clients),
         "clients": clients,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rmq_admin::{GroupChange, OffsetMove, ResetTo};
+use rmq_admin::{GroupChange, ResetTo};
 use rmq_protocol::body::SubscriptionGroupConfig;
 use rmq_types::{GroupName, TopicName, system};
 use serde_json::{Value, json};
@@ -174,14 +174,15 @@ pub(super) async fn reset(cx: Context) -> Result<Plan> {
     let brokers = cx.admin().preview_reset(&name, &topic, to).await?;
     Error::unless_any(&brokers)?;
     let moves: Vec<_> = brokers.successes().flat_map(|(_, moves)| moves).collect();
-    let total = |distance: fn(&OffsetMove) -> i64| {
-        moves
-            .iter()
-            .map(|it| distance(it).max(0))
-            .fold(0, i64::saturating_add)
-    };
-    preview["skipped"] = total(|it| it.to - it.from).into();
-    preview["repeated"] = total(|it| it.from - it.to).into();
+    let counts = cx
+        .admin()
+        .count_reset((&name, &topic), &brokers, |_| true)
+        .await?;
+    preview["skipped"] = counts.skipped.into();
+    preview["repeated"] = counts.repeated.into();
+    preview["filter"] = counts.filter.into();
+    preview["estimated"] = counts.estimated.into();
+    preview["broadcasting"] = counts.broadcasting.into();
     preview["queueCount"] = moves.len().into();
     preview["queues"] = moves.iter().take(ROWS_MAX).map(|it| json!({ "broker": it.queue.broker, "queue": it.queue.id, "from": it.from, "to": it.to })).collect();
     preview["gaps"] = json!(Gap::of(&brokers));

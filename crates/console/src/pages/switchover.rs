@@ -12,6 +12,7 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
             "a switchover needs permissions on the cluster",
         ));
     }
+    cx.require_permission("broker.switchover", "")?;
     let broker: BrokerName = cx.require("broker")?;
     let map = cx.monitor().map().await?;
     if !map.has_broker(broker.as_str()) {
@@ -34,7 +35,7 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
         .admin()
         .group_for_switchover(&controllers, &broker)
         .await
-        .map_err(Error::unavailable)?;
+        .map_err(Error::denied_or_unavailable)?;
     let choice = match cx.parse("to")? {
         Some(id) if group.master == Some(id) => {
             Err(vec![format!("broker {id} is already the master")])
@@ -101,7 +102,7 @@ fn outcome(report: Report) -> Result<Outcome> {
         switchover::Outcome::Unverified { why } => Some(why),
         switchover::Outcome::Refused(reasons) => return Err(Error::invalid(reasons.join("; "))),
         switchover::Outcome::RolledBack { step, why } => {
-            return Err(Error::unavailable(format!(
+            return Err(Error::denied_or_unavailable(format!(
                 "the master is unchanged, because the switchover was rolled back ({step}): {why}"
             )));
         }

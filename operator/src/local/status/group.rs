@@ -284,6 +284,14 @@ fn unwritable(group: &GroupSight) -> String {
     }
     match (group.master(), group.perm) {
         (None, _) => "it has no master",
+        (Some(master), _)
+            if master
+                .runtime
+                .as_ref()
+                .is_err_and(|error| rmq_admin::is_denial(&error.to_string())) =>
+        {
+            "its master denies this user the permission to read its state"
+        }
         (Some(master), _) if master.runtime.is_err() => "its master is not responding",
         (Some(master), _) if !master.is_active() => "its master is stopping",
         (Some(master), _) if !master.takes_writes() => {

@@ -1,0 +1,88 @@
+//! How the CLI and the console turn what clients wrote into text for people.
+
+use std::{borrow::Cow, fmt::Write as _};
+
+use rmq_protocol::remoting::version_name;
+
+/// Whether a character invisibly changes the order or the lines of the text around it.
+#[must_use]
+pub fn reorders(c: char) -> bool {
+    matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Writes the characters that [`reorders`] names as `\u202e`, which is also their form in JSON.
+#[must_use]
+pub fn escape_reordering(text: &str) -> Cow<'_, str> {
+    if !text.contains(reorders) {
+        return text.into();
+    }
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        if reorders(c) {
+            // Writing to a string cannot fail.
+            let _ = write!(escaped, "\\u{:04x}", u32::from(c));
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped.into()
+}
+
+/// Decodes a body that is not UTF-8 and looks like GBK, the default of Java on Chinese Windows.
+#[must_use]
+pub fn from_gbk(bytes: &[u8]) -> Option<String> {
+    if str::from_utf8(bytes).is_ok() {
+        return None;
+    }
+    let text = encoding_rs::GBK.decode_without_bom_handling_and_without_replacement(bytes)?;
+    let is_odd = |c: char| {
+        (c.is_control() && !c.is_ascii_whitespace()) || matches!(c, '\u{e000}'..='\u{f8ff}')
+    };
+    // Latin-1 text and short binary values often decode too, but into rare characters. Both bytes of a
+    // common one are above 0xA0.
+    let (mut wide, mut common, mut rest) = (0_usize, 0_usize, bytes.iter());
+    while let Some(first) = rest.find(|byte| !byte.is_ascii()) {
+        let second = rest.next().copied().unwrap_or(0);
+        wide += 1;
+        common += usize::from(*first > 0xa0 && second > 0xa0);
+    }
+    (common * 3 >= wide && !text.contains(is_odd)).then(|| text.into_owned())
+}
+
+/// `5.3.1` for the ordinal that Java calls `V5_3_1`.
+#[must_use]
+pub fn version(ordinal: i32) -> String {
+    let name = version_name(ordinal);
+    name.strip_prefix('V')
+        .map_or_else(|| name.to_string(), |digits| digits.replace('_', "."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gbk_is_decoded_and_other_bytes_are_not_taken_for_it() {
+        for text in ["订单 7", "{\"城市\":\"臺北\"}"] {
+            let (bytes, ..) = encoding_rs::GBK.encode(text);
+            assert_eq!(from_gbk(&bytes).as_deref(), Some(text));
+        }
+        for bytes in [
+            "订单".as_bytes(),
+            b"M\xfcller",
+            b"\x08\xb6\xa9",
+            b"\xff\x00",
+            b"\xb6",
+        ] {
+            assert_eq!(from_gbk(bytes), None, "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn marks_that_reorder_text_are_escaped_and_letters_are_not() {
+        assert_eq!(
+            escape_reordering("a\u{202e}b\u{200f}\u{2067}ש"),
+            r"a\u202eb\u200f\u2067ש"
+        );
+    }
+}

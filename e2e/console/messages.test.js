@@ -143,8 +143,26 @@ withTopic('refunds', 'selected dead letters are resent with their properties, an
   await follow(page, '#resend-selected');
   await follow(page, '#confirm');
   assert.equal(await page.locator('#result tr[data-outcome=sent]').count(), 2);
+  await page.reload();
+  await page.waitForSelector('#reloaded');
   for (const message of await receivedBy(group, ['refund-a', 'refund-c'])) assert.equal(message.properties.region, 'eu');
+  await page.goto(`/dead-letters/${group}`);
+  assert.deepEqual((await texts(page, `${ROWS}:has(.resent) .excerpt`)).sort(), ['refund-a', 'refund-c']);
   assert.match(await cluster.read('console/log/console.log'), /dlq\.resend.*treasury/);
+});
+
+withTopic('ledger', 'the message that blocks an ordered consumer with a full cache is skipped', async ({ page, topic }) => {
+  const group = 'bookkeeping';
+  const { offsetId } = await java.send(topic, 'poison');
+  const rest = ['entry-1', 'entry-2', 'entry-3'];
+  for (const body of rest) await java.send(topic, body);
+  // With more messages in its cache than this, the client stops pulling.
+  await java.run('ordered', { group, topic, cached: 1 });
+  await openWith(page, `/message?id=${offsetId}`, `#groups tr[data-name=${group}][data-state=inFlight]`);
+  await follow(page, '#skip');
+  await follow(page, '#confirm');
+  await receivedBy(group, rest);
+  await openWith(page, `/message?id=${offsetId}`, `#groups tr[data-name=${group}][data-state=skipped]`);
 });
 
 withTopic('comments', 'markup and formulas stay text in pages, the live tail and exports', async ({ page, topic }) => {

@@ -10,7 +10,7 @@ export class JavaApplication {
   }
 
   /**
-   * @param {'send' | 'begin' | 'push' | 'pull' | 'accept' | 'received'} verb
+   * @param {'send' | 'begin' | 'push' | 'ordered' | 'pull' | 'accept' | 'received'} verb
    * @param {object} fields
    */
   async run(verb, fields) {

@@ -22,7 +22,8 @@ struct Cluster {
     address: String,
     user: &'static str,
     console: Running,
-    _servers: [Running; 2],
+    /// The broker and the NameServer.
+    servers: [Running; 2],
     _dir: TempDir,
 }
 
@@ -69,7 +70,7 @@ impl Cluster {
             address,
             user: ROOT,
             console,
-            _servers: [broker, namesrv],
+            servers: [broker, namesrv],
             _dir: dir,
         };
         eventually("the console lists topics", || {

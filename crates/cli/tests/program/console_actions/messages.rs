@@ -1,5 +1,8 @@
 //! The console's pages about messages, against real processes.
 
+mod groups;
+mod presentation;
+
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::{
     message::OffsetId,
@@ -10,7 +13,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 
 use super::{APP, Cluster};
-use crate::program::eventually;
+use crate::program::{eventually, run};
 
 fn with_orders(acl: bool) -> Cluster {
     let cluster = Cluster::start(acl);
@@ -40,6 +43,31 @@ impl Cluster {
         let (status, body) = self.request(&format!("POST /api/v1{path}"), r#"{"confirm":"yes"}"#);
         assert_eq!(status, expected, "{path}: {body}");
         serde_json::from_str(&body).unwrap()
+    }
+
+    #[track_caller]
+    fn page(&self, path: &str) -> String {
+        let (status, page) = self.request(&format!("GET {path}"), "");
+        assert_eq!(status, 200, "{path}: {page}");
+        page
+    }
+
+    /// Runs `rocketmq admin` and returns what it printed, or its error.
+    fn admin(&self, line: &str) -> Result<String, String> {
+        let args = ["admin", "-n", &self.name_server];
+        let output = run(&args.into_iter().chain(line.split(' ')).collect::<Vec<_>>());
+        if output.status.success() {
+            Ok(String::from_utf8(output.stdout).unwrap())
+        } else {
+            Err(String::from_utf8(output.stderr).unwrap())
+        }
+    }
+
+    #[track_caller]
+    fn admin_json(&self, line: &str) -> Value {
+        let lines = self.admin(&format!("{line} -o json")).unwrap();
+        let parse = |line| serde_json::from_str::<Value>(line).unwrap();
+        lines.lines().map(parse).collect()
     }
 
     /// Sends to `orders` and returns the offset ID.
@@ -319,7 +347,7 @@ fn a_user_sees_only_the_messages_of_permitted_topics() {
     let secret = "/send?topic=salaries&body=confidential&keys=k+confidential";
     let secret_id = text(&cluster.confirm(secret, 200)["result"]["offsetId"]);
     cluster.confirm(&format!("{secret}&delaySeconds=3600"), 200);
-    cluster.finds("/messages?q=k", &["public", "confidential"]);
+    cluster.finds("/messages?q=k", &["public", "confidential", "confidential"]);
     eventually("the timer is listed", || {
         cluster.view("/timers")["total"] == 1
     });

@@ -14,7 +14,9 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
+import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
 import org.apache.rocketmq.client.producer.SendResult;
@@ -57,6 +59,7 @@ public final class ConsoleApplication {
             case "send" -> send(command);
             case "begin" -> begin(group, command.getString("topic"));
             case "push" -> push(group, command);
+            case "ordered" -> ordered(group, command);
             case "pull" -> pull(group, command);
             case "accept" -> rejecting.put(group, false);
             case "received" -> List.copyOf(received.get(group));
@@ -113,6 +116,24 @@ public final class ConsoleApplication {
                 received.get(group).add(Map.of("body", body, "properties", Map.copyOf(message.getProperties())));
             }
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+        });
+        consumer.start();
+        return consumer.buildMQClientId();
+    }
+
+    /** Starts an ordered consumer that never gets past a message with the body "poison". */
+    private String ordered(String group, JSONObject command) throws Exception {
+        received.put(group, new ConcurrentLinkedQueue<>());
+        DefaultMQPushConsumer consumer = clients.newPushConsumer(group);
+        consumer.setPullThresholdForQueue(command.getIntValue("cached"));
+        consumer.subscribe(command.getString("topic"), "*");
+        consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
+            String body = new String(messages.get(0).getBody(), StandardCharsets.UTF_8);
+            if (body.equals("poison")) {
+                return ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT;
+            }
+            received.get(group).add(Map.of("body", body));
+            return ConsumeOrderlyStatus.SUCCESS;
         });
         consumer.start();
         return consumer.buildMQClientId();

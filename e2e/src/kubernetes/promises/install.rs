@@ -111,6 +111,13 @@ pub(super) fn cluster(kube: &KubeCluster) -> Found {
     let uninstall = [&uninstall[..], &namespace].concat();
     let said = kube.try_helm(&uninstall)?;
     anyhow::ensure!(!said.ok, "a protected cluster was uninstalled: {said:?}");
+    let status = kube.helm(&[&["status", "shop"][..], &namespace].concat())?;
+    anyhow::ensure!(status.contains("STATUS: deployed"), "{status}");
+    let topic = kube.get(shop.namespace(), "rmqt", "shop-orders")?;
+    anyhow::ensure!(
+        topic.is_some_and(|topic| topic["metadata"]["deletionTimestamp"].is_null()),
+        "a refused uninstall deleted the Topic"
+    );
     let place = (shop.namespace(), "rmq", "shop");
     let word = "rocketmq.rs/allow-deletion=shop";
     kube.kubectl(&[&namespace[..], &["annotate", "rmq", "shop", word]].concat())?;

@@ -31,7 +31,7 @@ jobs:
           target/x86_64-unknown-linux-gnu/image/rocketmq --version
           qemu-aarch64 target/aarch64-unknown-linux-gnu/image/rocketmq --version
       - name: Pack the release archives
-        run: cargo xtask dist --arch amd64,arm64
+        run: cargo xtask dist --arch amd64,arm64 --registry "$REGISTRY/${GITHUB_REPOSITORY,,}"
       - name: Log in
         env:
           TOKEN: ${{ github.token }}

@@ -5,8 +5,8 @@
 
 use crate::archive::{self, Content, Entry};
 use crate::image::{self, Processor};
-use crate::sbom;
 use crate::workspace::{self, root, say};
+use crate::{release, sbom};
 use anyhow::Context as _;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -29,6 +29,8 @@ struct Options {
     /// A binary for this host that is packed as it is.
     program: Option<PathBuf>,
     out: PathBuf,
+    /// Where `cargo xtask release` publishes. Without it, the charts name the image of `cargo xtask image`.
+    registry: Option<String>,
 }
 
 impl Options {
@@ -37,6 +39,7 @@ impl Options {
             processors: vec![host],
             program: None,
             out: workspace::target().join("dist"),
+            registry: None,
         };
         for pair in words.chunks(2) {
             match *pair {
@@ -46,8 +49,12 @@ impl Options {
                 }
                 ["--program", file] => options.program = Some(std::path::absolute(file)?),
                 ["--out", directory] => options.out = directory.into(),
+                ["--registry", place] => {
+                    release::check_place(place)?;
+                    options.registry = Some(place.to_owned());
+                }
                 _ => anyhow::bail!(
-                    "dist {}: the options are --arch A,B, --program FILE and --out DIR",
+                    "dist {}: the options are --arch A,B, --program FILE, --registry HOST/PATH and --out DIR",
                     pair.join(" ")
                 ),
             }
@@ -73,6 +80,9 @@ pub(crate) fn run(words: &[&str]) -> anyhow::Result<bool> {
         None => image::build("image", processor),
     };
     let mut files = sources()?;
+    if let Some(place) = &options.registry {
+        name_published_image(&mut files, place)?;
+    }
     // A binary for another processor cannot run here, and the scripts are the same for all.
     files.extend(completions(&binary_for(host)?)?);
     for &processor in &options.processors {
@@ -110,6 +120,17 @@ fn sources() -> anyhow::Result<Files> {
         .filter(|path| is_page(path) || SHIPPED.iter().any(|shipped| path.starts_with(shipped)))
         .map(|path| Ok((path.display().to_string(), read(&root().join(path))?)))
         .collect()
+}
+
+/// Makes the charts, and the page that lists their defaults, name the image below `place`.
+fn name_published_image(files: &mut Files, place: &str) -> anyhow::Result<()> {
+    for (path, bytes) in files {
+        if path.starts_with("charts/") || path == "docs/reference/chart-values.md" {
+            let text = std::str::from_utf8(bytes).with_context(|| format!("{path} is no text"))?;
+            *bytes = release::with_image(text, place).into_bytes();
+        }
+    }
+    Ok(())
 }
 
 fn completions(binary: &Path) -> anyhow::Result<Files> {
@@ -188,6 +209,24 @@ mod tests {
             }
         }
         assert_eq!(broken, [""; 0]);
+    }
+
+    #[test]
+    fn the_charts_of_a_published_archive_name_the_published_image() {
+        let mut files = sources().unwrap();
+        name_published_image(&mut files, "registry.example.com/mq").unwrap();
+        for chart in ["operator", "cluster"] {
+            let values = std::str::from_utf8(&files[&format!("charts/{chart}/values.yaml")]);
+            let values = values.unwrap();
+            assert!(values.contains("repository: registry.example.com/mq/rocketmq\n"));
+            assert!(!values.contains("localhost"), "{values}");
+        }
+        let workflow = std::fs::read_to_string(root().join(".github/workflows/release.yaml"));
+        let workflow = workflow.unwrap();
+        let place = workflow.split("cargo xtask release ").nth(1).unwrap();
+        let option = format!("--registry {}", place.split(' ').next().unwrap());
+        let mut packs = workflow.lines().filter(|line| line.contains("xtask dist"));
+        assert!(packs.next().unwrap().contains(&option));
     }
 
     #[test]

@@ -27,7 +27,7 @@ usage: cargo xtask tidy
        cargo xtask test --full
        cargo xtask charts
        cargo xtask image [--profile image-dev] [--arch amd64,arm64] [--program FILE,FILE] [--name NAME:TAG] [--out FILE]
-       cargo xtask dist [--arch amd64,arm64] [--program FILE] [--out DIR]
+       cargo xtask dist [--arch amd64,arm64] [--program FILE] [--registry HOST/PATH] [--out DIR]
        cargo xtask release HOST/PATH [--tag vVERSION] [--public] [--profile image-dev] [--program AMD64,ARM64]
 
 tidy   layers, sizes, headers, names, ignored tests, generated files, machine paths

@@ -11,6 +11,8 @@ use crate::workspace::{self, output, root, say};
 use anyhow::Context as _;
 use std::path::Path;
 
+pub(crate) use registry::check_place;
+
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Folders of `charts/`, each after those that it needs.
 const CHARTS: [&str; 3] = ["operator-crds", "operator", "cluster"];
@@ -57,7 +59,7 @@ pub(crate) fn run(place: &str, words: &[&str]) -> anyhow::Result<bool> {
         public,
         image: mut words,
     } = Options::parse(words)?;
-    registry::check_place(place)?;
+    check_place(place)?;
     named::check_versions(VERSION)?;
     output("skopeo", &["--version"])?;
     let folder = root().join("target/publish");
@@ -99,6 +101,11 @@ pub(crate) fn run(place: &str, words: &[&str]) -> anyhow::Result<bool> {
     Ok(true)
 }
 
+/// `text` with the image that is published below `place` instead of the local one.
+pub(crate) fn with_image(text: &str, place: &str) -> String {
+    text.replace(DEFAULT_NAME, &format!("{place}/rocketmq"))
+}
+
 /// Packs a copy of a chart that names what is published in place of what lies in the sources.
 fn package(chart: &str, place: &str, folder: &str) -> anyhow::Result<String> {
     let (source, copy) = (Path::new("charts").join(chart), format!("{folder}/{chart}"));
@@ -108,7 +115,7 @@ fn package(chart: &str, place: &str, folder: &str) -> anyhow::Result<String> {
         };
         let text = workspace::text(&file)?;
         let text = text.with_context(|| format!("{} is no text", file.display()))?;
-        let mut text = text.replace(DEFAULT_NAME, &format!("{place}/rocketmq"));
+        let mut text = with_image(&text, place);
         if file.ends_with("NOTES.txt") {
             let published = format!(" --version {VERSION} oci://{place}/charts/rocketmq-");
             text = text.replace(" charts/", &published);

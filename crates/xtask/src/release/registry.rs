@@ -20,7 +20,7 @@ fn is_loopback(name: &str) -> bool {
 }
 
 /// An error unless it begins with a host: skopeo would take any other word for an account of Docker Hub.
-pub(super) fn check_place(place: &str) -> anyhow::Result<()> {
+pub(crate) fn check_place(place: &str) -> anyhow::Result<()> {
     anyhow::ensure!(
         host(place).contains(['.', ':']) && !place.split('/').any(str::is_empty),
         "{place} is no place in a registry: write it as registry.example.com/mq"

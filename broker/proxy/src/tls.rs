@@ -77,11 +77,15 @@ impl GrpcTls {
         Ok(Self { tls, acceptor })
     }
 
-    /// Appends the expiry metric, unless the certificate is self-signed.
+    /// Appends the metrics of expiry and lifetime, unless the certificate is self-signed.
     pub(crate) fn write(&self, out: &mut String) {
-        if let Some(end) = self.tls.expiry() {
+        if let Some(validity) = self.tls.validity() {
+            let end = validity.not_after;
             let name = "rocketmq_proxy_certificate_end_timestamp_seconds";
             let _ = writeln!(out, "# TYPE {name} gauge\n{name} {end}");
+            let seconds = end.saturating_sub(validity.not_before);
+            let name = "rocketmq_proxy_certificate_lifetime_seconds";
+            let _ = writeln!(out, "# TYPE {name} gauge\n{name} {seconds}");
         }
     }
 }

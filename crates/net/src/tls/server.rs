@@ -183,14 +183,14 @@ impl Tls {
 
     /// When the certificate for clients expires, in seconds since 1970, if it comes from a file.
     pub fn expiry(&self) -> Option<i64> {
+        Some(self.validity()?.not_after)
+    }
+
+    /// When the certificate for clients is valid, if it comes from a file.
+    pub fn validity(&self) -> Option<Validity> {
         let current = self.current().filter(|_| !self.settings().test_mode)?;
         let files = &current.files;
-        Some(
-            files
-                .validity("server")
-                .or(files.validity("peer"))?
-                .not_after,
-        )
+        files.validity("server").or(files.validity("peer"))
     }
 
     /// Appends the metrics in the Prometheus text form; nothing if TLS is not in use.
@@ -201,9 +201,17 @@ impl Tls {
         };
         let name = "rocketmq_tls_certificate_expiry_timestamp_seconds";
         let _ = writeln!(out, "# TYPE {name} gauge");
-        for lifetime in &state.configs.current().files.lifetimes {
+        let current = state.configs.current();
+        for lifetime in &current.files.lifetimes {
             let (label, end) = (lifetime.label, lifetime.validity.not_after);
             let _ = writeln!(out, "{name}{{certificate=\"{label}\"}} {end}");
+        }
+        let name = "rocketmq_tls_certificate_lifetime_seconds";
+        let _ = writeln!(out, "# TYPE {name} gauge");
+        for lifetime in &current.files.lifetimes {
+            let (label, validity) = (lifetime.label, lifetime.validity);
+            let seconds = validity.not_after.saturating_sub(validity.not_before);
+            let _ = writeln!(out, "{name}{{certificate=\"{label}\"}} {seconds}");
         }
         let name = "rocketmq_tls_reload_failing";
         let failing = u8::from(state.configs.is_failing());

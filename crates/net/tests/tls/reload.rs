@@ -134,6 +134,10 @@ fn files_with_a_byte_order_mark_and_windows_line_endings_and_comments_are_read()
     rig.write("tls.key", &combined);
     rig.tls.reload().unwrap();
     assert_eq!(rig.tls.expiry(), Some(RENEWED.not_after));
+    let (mut metrics, seconds) = (String::new(), RENEWED.not_after - RENEWED.not_before);
+    rig.tls.write_metrics(&mut metrics);
+    let lifetime = format!("lifetime_seconds{{certificate=\"server\"}} {seconds}\n");
+    assert!(metrics.contains(&lifetime), "{metrics}");
 }
 
 #[test]

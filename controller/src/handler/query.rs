@@ -13,7 +13,8 @@ use rmq_protocol::{
     body::{BrokerReplicasInfo, MemberLog, PastElection, ReplicaIdentity, ReplicasInfo, Waiting},
     header::{
         APPLIED_FIELD, FORMAT_FIELD, GetControllerMetadataResponse, GetNextBrokerId,
-        GetNextBrokerIdResponse, GetReplicaInfo, GetReplicaInfoResponse, TERM_FIELD, VOTES_FIELD,
+        GetNextBrokerIdResponse, GetReplicaInfo, GetReplicaInfoResponse, STATE_FORMAT_FIELD,
+        TERM_FIELD, VOTES_FIELD,
     },
     remoting::{Command, response_code},
 };
@@ -40,9 +41,13 @@ pub(super) fn metadata(core: &Core, call: &Call) -> Command {
         peers: Some(peers_text(&peers).into()),
     };
     let (applied, _) = core.node.log_range();
+    // The operator starts no controller that cannot read this format.
+    let is_upgraded = core.node.state(State::is_fencing);
+    let state_format = if is_upgraded { SNAPSHOT_VERSION } else { 1 };
     let answer = call
         .success()
         .with_header(&header)
+        .with_ext(STATE_FORMAT_FIELD, state_format.to_string())
         .with_ext(APPLIED_FIELD, applied.to_string())
         .with_ext(FORMAT_FIELD, SNAPSHOT_VERSION.to_string())
         .with_ext(VOTES_FIELD, core.node.votes().to_string());

@@ -4,7 +4,7 @@ use rmq_protocol::{
     body::{BrokerReplicasInfo, SyncStateSet},
     header::{
         DecodeHeader, GetControllerMetadataResponse, GetReplicaInfo, GetReplicaInfoResponse,
-        TERM_FIELD,
+        STATE_FORMAT_FIELD, TERM_FIELD,
     },
     remoting::{Command, request_code, response_code},
 };
@@ -72,6 +72,7 @@ async fn every_controller_says_who_leads_and_who_there_is() {
         Some(rig.address(leader).into())
     );
     assert_eq!(header.peers.unwrap().split(';').count(), 3);
+    assert_eq!(answer.ext.get(STATE_FORMAT_FIELD), Some("2"));
     let term = answer.ext.get(TERM_FIELD).unwrap();
     assert!((1..100).contains(&term.parse::<u64>().unwrap()), "{term}");
 }

@@ -6,6 +6,7 @@
 mod config;
 mod elect;
 mod find;
+mod format;
 mod members;
 mod waiting;
 

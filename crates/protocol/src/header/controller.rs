@@ -27,6 +27,8 @@ pub const NOT_EXECUTED_FIELD: &str = "rmqNotExecuted";
 pub const DIRECT_FIELD: &str = "rmqDirect";
 /// In a controller's response to 1005, ours: the newest format of the replicated state that it reads.
 pub const FORMAT_FIELD: &str = "rmqFormat";
+/// In a controller's response to 1005, ours: the format that its replicated state is in.
+pub const STATE_FORMAT_FIELD: &str = "rmqStateFormat";
 /// In a heartbeat (904), ours: a [`rmq_types::member::MemberReport`] as JSON.
 pub const MEMBER_FIELD: &str = "rmqMember";
 /// In the response to a heartbeat, ours: a [`rmq_types::member::Directive`] as JSON.

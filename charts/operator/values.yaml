@@ -40,8 +40,8 @@ rbac:
   # Whether the operator may read StorageClasses, to check that a volume can be expanded before it
   # tries.
   readStorageClasses: true
-  # Whether the operator may read Nodes, to move masters off a node before it is drained and to
-  # replace members on lost nodes. Without this, a master hands over when it is evicted.
+  # Whether the operator may read Nodes and PersistentVolumes, to move masters off a node before it is
+  # drained and to replace members on lost nodes. Without this, a master hands over when it is evicted.
   readNodes: true
   # Whether the operator may manage Users and get, create and update Secrets in the watched
   # namespaces. Without this, clusters have no internal TLS and cannot use `spec.security`.

@@ -149,7 +149,7 @@ capabilities:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, create, update]
-{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
+{{- if or (.Capabilities.APIVersions.Has "security.openshift.io/v1") (include "operator.platformUserIds" .) }}
 # A deletionPolicy sets a Secret's owner, which OpenShift allows only to those who may delete it.
 - apiGroups: [""]
   resources: [secrets]

@@ -13,7 +13,8 @@ spec:
   policyTypes: [Ingress]
   ingress:
   - ports:
-    - port: http
+    # By number, because OVN-Kubernetes takes a named port for all ports.
+    - port: 5557
       protocol: TCP
     {{- with .Values.networkPolicy.metricsFrom }}
     from:

@@ -1,15 +1,16 @@
-//! The suite `charts`: what charts render, what they refuse, and what they say. Needs no cluster.
+//! The suite `charts`: what charts render, what they refuse, what they say, and when alerts fire. Needs no cluster.
 //!
 //! **Invariant:** helm itself judges; nothing of its work is repeated here.
 
 use super::command::{self, Progress, Said};
 use super::tools;
-use crate::suite::{Case, Outcome};
+use crate::suite::{Case, NotHere, Outcome};
 use anyhow::Context as _;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
 
+mod alerts;
 mod checks;
 mod refusals;
 
@@ -33,6 +34,7 @@ pub(crate) fn run(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
             progress.say(name);
             let (outcome, detail) = match check(&charts) {
                 Ok(()) => (Outcome::Passed, String::new()),
+                Err(error) if error.is::<NotHere>() => (Outcome::Skipped, error.to_string()),
                 Err(error) => (Outcome::Failed, format!("{error:#}")),
             };
             let name = (*name).to_owned();

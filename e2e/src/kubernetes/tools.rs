@@ -89,21 +89,42 @@ pub(super) fn image_archive() -> anyhow::Result<Option<PathBuf>> {
 
 /// A binary on the `PATH`, or else from the conda-forge package of the same name.
 pub(super) fn packaged(name: &str) -> anyhow::Result<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let find = |name: &str| {
-        std::env::split_paths(&path)
-            .map(|folder| folder.join(name))
-            .find(|file| file.is_file())
-    };
     let prefix = workspace().join("target/packages").join(name);
-    let binary = find(name).unwrap_or_else(|| prefix.join("bin").join(name));
+    let binary = on_path(name).unwrap_or_else(|| prefix.join("bin").join(name));
     if !binary.exists() {
         let missing = super::NotHere("install micromamba, or prometheus and lua");
-        let mut install = Command::new(find("micromamba").ok_or(missing)?);
+        let mut install = Command::new(on_path("micromamba").ok_or(missing)?);
         install
             .args(["create", "-y", "-q", "-c", "conda-forge", name, "-p"])
             .arg(prefix);
         command::output(install, None)?;
     }
     Ok(binary)
+}
+
+/// `promtool` from the `PATH`, or else from Debian; conda-forge's Prometheus lacks it. The package is only
+/// unpacked, because installing it can start a server.
+pub(super) fn promtool() -> anyhow::Result<PathBuf> {
+    let folder = workspace().join("target/packages/promtool");
+    let binary = on_path("promtool").unwrap_or_else(|| folder.join("promtool"));
+    if binary.exists() {
+        return Ok(binary);
+    }
+    on_path("apt-get").ok_or(super::NotHere("install promtool"))?;
+    std::fs::create_dir_all(&folder)?;
+    let scratch = tempfile::tempdir_in(&folder)?;
+    // Newer releases have a package for the tool alone. A new machine has no package lists yet.
+    let script = "get() { apt-get download promtool || apt-get download prometheus; }
+        { get || { apt-get update && get; }; } && dpkg-deb -x ./*.deb .";
+    let mut unpack = Command::new("sh");
+    unpack.args(["-c", script]).current_dir(scratch.path());
+    command::output(unpack, None).context("cannot get promtool: put it on the PATH")?;
+    std::fs::rename(scratch.path().join("usr/bin/promtool"), &binary)?;
+    Ok(binary)
+}
+
+fn on_path(name: &str) -> Option<PathBuf> {
+    std::env::split_paths(&std::env::var_os("PATH")?)
+        .map(|folder| folder.join(name))
+        .find(|file| file.is_file())
 }

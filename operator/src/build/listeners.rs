@@ -16,6 +16,8 @@ use rmq_operator_api::ListenerSpec;
 
 /// The first port that NameServer pods open for additional listeners. Clients see only the Service's port.
 const FIRST_POD_PORT: i32 = 19_870;
+/// The CRD allows four listeners.
+const ADDITIONAL_MAX: usize = 3;
 
 /// One additional listener of a cluster.
 #[derive(Clone, Copy, Debug)]
@@ -30,14 +32,20 @@ pub struct Additional<'a> {
 impl<'a> Build<'a> {
     /// The listeners after the first.
     pub fn additional_listeners(self) -> impl Iterator<Item = Additional<'a>> {
-        let cluster = &self.cluster.spec;
-        let ports = (FIRST_POD_PORT..).filter(|port| *port != cluster.name_server.port);
-        let listeners = cluster.listeners.iter().skip(1).zip(ports);
+        let listeners = self.cluster.spec.listeners.iter().skip(1);
+        let listeners = listeners.zip(self.listener_pod_ports());
         listeners.map(move |(spec, pod_port)| Additional {
             build: self,
             spec,
             pod_port,
         })
+    }
+
+    /// Every port that NameServer pods may open for additional listeners.
+    pub(super) fn listener_pod_ports(self) -> impl Iterator<Item = i32> + use<> {
+        let taken = self.cluster.spec.name_server.port;
+        let free = (FIRST_POD_PORT..).filter(move |port| *port != taken);
+        free.take(ADDITIONAL_MAX)
     }
 }
 

@@ -107,14 +107,19 @@ impl<'a> Build<'a> {
         Names::of(self.cluster)
     }
 
-    /// The objects that are of no part: accounts, the policy of all brokers, and what only looks on.
+    /// The objects that are of no part: accounts, the policies of brokers, and what only looks on.
+    /// `running` has the ports of the brokers' present pods.
     #[must_use]
-    pub fn shared_objects(&self, owner: &OwnerReference) -> Vec<Object> {
+    pub fn shared_objects(
+        &self,
+        owner: &OwnerReference,
+        running: &network::BrokerPorts,
+    ) -> Vec<Object> {
         let mut objects = vec![
             account::name_server(self, owner),
             account::broker(self, owner),
         ];
-        objects.extend(network::broker(self, owner));
+        objects.extend(network::brokers(self, owner, running));
         objects.extend(monitoring::pod_monitor(self, owner));
         objects.extend(monitoring::rules(self, owner));
         objects.extend(grpc_route::route(self, owner));

@@ -5,6 +5,7 @@
 
 use super::{Build, HTTP_PORT_NAME, Kind, Object};
 use crate::security::keys::CA_CERT;
+use Condition::{Counted, Expiring, Pod, Stored, While};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_operator_api::LinkStage;
 use rmq_operator_api::keys::{LABEL_CLUSTER, LABEL_GROUP, LABEL_ROLE};
@@ -15,18 +16,40 @@ const API_VERSION: &str = "monitoring.coreos.com/v1";
 /// The page of the manual that has a section for each alert.
 const RUNBOOKS: &str = "docs/kubernetes/runbooks.md";
 
-/// Name, expression, for how long, severity, and what it means. `SELF` stands for the cluster's own figures.
-const ALERTS: [(&str, &str, &str, &str, &str); 18] = [
+/// When an alert holds. `SELF` in an expression stands for the cluster's own series.
+#[derive(Clone, Copy)]
+enum Condition {
+    /// While this expression has a result.
+    While(&'static str),
+    /// While this comparison holds for a pod's metric.
+    Pod(&'static str, &'static str),
+    /// For this long after a counter has risen. The last field aggregates the pods, unless it is empty.
+    Counted(&'static str, &'static str, &'static str),
+    /// For an hour after a gauge that survives restarts has risen.
+    Stored(&'static str),
+    /// While a certificate, with these metrics for its end and lifetime, is within so many days of its end.
+    Expiring(&'static str, &'static str, i64),
+}
+
+/// A certificate is renewed with a third of its life left, and may then wait for a new CA until a sixth is left.
+/// So no alert fires before only one part in this many is left.
+const LAST_PART: i64 = 8;
+const DAY_SECONDS: i64 = 86_400;
+
+/// Name, condition, for how long, severity, and what it means.
+const ALERTS: [(&str, Condition, &str, &str, &str); 18] = [
     (
         "RocketMQPodDown",
-        "up{SELF} == 0",
+        Pod("up", "== 0"),
         "2m",
         "warning",
         "a pod does not respond to metrics scrapes",
     ),
     (
         "RocketMQNoControllerLeads",
-        "max(rocketmq_controller_leads{SELF}) == 0",
+        While(
+            "max(rocketmq_controller_leads{SELF} or up{SELF,pod=~\".+-controller-[0-9]+\"} == 0) == 0",
+        ),
         "1m",
         "critical",
         "the controllers have no leader: masters keep accepting sends, but a lost master is \
@@ -34,14 +57,16 @@ const ALERTS: [(&str, &str, &str, &str, &str); 18] = [
     ),
     (
         "RocketMQGroupNotWritable",
-        "max by (rocketmq_rs_group) (rocketmq_replication_writable{SELF}) == 0",
+        While(
+            "max by (rocketmq_rs_group) (rocketmq_replication_writable{SELF} or up{SELF,rocketmq_rs_group!=\"\"} == 0) == 0",
+        ),
         "1m",
         "critical",
         "no member of a broker group accepts sends",
     ),
     (
         "RocketMQGroupWaiting",
-        "max(rocketmq_controller_groups_waiting{SELF}) > 0",
+        While("max(rocketmq_controller_groups_waiting{SELF}) > 0"),
         "1m",
         "critical",
         "a broker group is waiting for a master: kubectl rmq status shows the cause and the \
@@ -49,7 +74,7 @@ const ALERTS: [(&str, &str, &str, &str, &str); 18] = [
     ),
     (
         "RocketMQMemberDiverged",
-        "rocketmq_replication_diverged{SELF} == 1",
+        Pod("rocketmq_replication_diverged", "== 1"),
         "1m",
         "critical",
         "a member has a diverged or foreign log and cannot rejoin its group: kubectl rmq \
@@ -57,56 +82,56 @@ const ALERTS: [(&str, &str, &str, &str, &str); 18] = [
     ),
     (
         "RocketMQMemberUntrusted",
-        "rocketmq_replication_trusted{SELF} == 0",
+        Pod("rocketmq_replication_trusted", "== 0"),
         "15m",
         "warning",
         "a member has not caught up since it started, so an election cannot rely on its log",
     ),
     (
         "RocketMQControllersUnreachable",
-        "rocketmq_replication_controllers_reachable{SELF} == 0",
+        Pod("rocketmq_replication_controllers_reachable", "== 0"),
         "2m",
         "warning",
         "a broker cannot reach any controller",
     ),
     (
         "RocketMQStorageFault",
-        "rocketmq_store_io_fault{SELF} == 1",
+        Pod("rocketmq_store_io_fault", "== 1"),
         "1m",
         "critical",
         "a broker cannot read or write its volume",
     ),
     (
         "RocketMQLogDamaged",
-        "rocketmq_store_damaged_ranges{SELF} > 0",
+        Pod("rocketmq_store_damaged_ranges", "> 0"),
         "5m",
         "critical",
         "a log has damaged records that no member has repaired",
     ),
     (
         "RocketMQDamageRepaired",
-        "increase(rocketmq_store_damage_repaired_total{SELF}[1h]) > 0",
+        Counted("rocketmq_store_damage_repaired_total", "1h", ""),
         "0m",
         "warning",
         "a broker repaired damaged records from another member: check its volume",
     ),
     (
         "RocketMQTruncatedMessagesSaved",
-        "delta(rocketmq_store_saved_tails{SELF}[1h]) > 0",
+        Stored("rocketmq_store_saved_tails"),
         "0m",
         "info",
         "a member truncated its log and saved the messages: rocketmq admin truncated list shows them",
     ),
     (
         "RocketMQReplicaBehind",
-        "max by (rocketmq_rs_group) (rocketmq_replication_lag_bytes{SELF}) > 268435456",
+        While("max by (rocketmq_rs_group) (rocketmq_replication_lag_bytes{SELF}) > 268435456"),
         "10m",
         "warning",
         "a replica is more than 256 MiB behind its master",
     ),
     (
         "RocketMQDiskNearlyFull",
-        "rocketmq_storage_disk_used_percent{SELF} > 85",
+        Pod("rocketmq_storage_disk_used_percent", "> 85"),
         "5m",
         "warning",
         "a broker's volume is almost full: it deletes messages early, and rejects sends once \
@@ -114,40 +139,85 @@ const ALERTS: [(&str, &str, &str, &str, &str); 18] = [
     ),
     (
         "RocketMQConsumersBehind",
-        "max by (consumer_group, topic) (rocketmq_consumer_lag_latency{SELF}) > 1800000",
+        While("max by (consumer_group, topic) (rocketmq_consumer_lag_latency{SELF}) > 1800000"),
         "10m",
         "warning",
         "a consumer group has an unconsumed message that is more than 30 minutes old",
     ),
     (
         "RocketMQDeadLetters",
-        "sum by (consumer_group) (increase(rocketmq_send_to_dlq_messages_total{SELF}[10m])) > 0",
+        Counted(
+            "rocketmq_send_to_dlq_messages_total",
+            "10m",
+            "max by (consumer_group) ",
+        ),
         "0m",
         "warning",
         "messages of a consumer group were moved to the dead-letter queue",
     ),
     (
         "RocketMQCertificateEnds",
-        "min(rocketmq_proxy_certificate_end_timestamp_seconds{SELF}) - time() < 1209600",
+        Expiring(
+            "rocketmq_proxy_certificate_end_timestamp_seconds",
+            "rocketmq_proxy_certificate_lifetime_seconds",
+            14,
+        ),
         "1h",
         "warning",
-        "the proxy certificate expires within two weeks or has expired",
+        "the proxy certificate expires soon or has expired",
     ),
     (
         "RocketMQTlsCertificateExpiring",
-        "min(rocketmq_tls_certificate_expiry_timestamp_seconds{SELF}) - time() < 604800",
+        Expiring(
+            "rocketmq_tls_certificate_expiry_timestamp_seconds",
+            "rocketmq_tls_certificate_lifetime_seconds",
+            7,
+        ),
         "1h",
         "warning",
-        "a certificate or CA that a server uses expires within a week or has expired",
+        "a certificate or CA that a server uses expires soon or has expired",
     ),
     (
         "RocketMQTlsReloadFailing",
-        "rocketmq_tls_reload_failing{SELF} == 1",
+        Pod("rocketmq_tls_reload_failing", "== 1"),
         "10m",
         "warning",
         "a server cannot load its renewed certificate and keeps the old one",
     ),
 ];
+
+impl Condition {
+    /// A pod's series end and begin anew when its role label changes, so every expression looks past that label.
+    /// A series that begins above zero has risen, although `increase` does not say so.
+    fn expression(self, build: &Build<'_>) -> String {
+        match self {
+            While(expression) => expression.to_owned(),
+            Pod(metric, test) => {
+                format!("max without (rocketmq_rs_role) ({metric}{{SELF}}) {test}")
+            }
+            Counted(metric, time, over) => {
+                let now = format!("max without (rocketmq_rs_role) ({metric}{{SELF}})");
+                let before = format!("last_over_time({now}[5m:30s] offset {time}) or 0 * {now}");
+                format!("{over}(increase({now}[{time}:30s]) > 0 or {now} - ({before})) > 0")
+            }
+            Stored(metric) => {
+                // A new pod has another address and the same volume.
+                let now = format!("max without (rocketmq_rs_role, instance) ({metric}{{SELF}})");
+                let before = format!("last_over_time({now}[1d:1m] offset 1h) or 0 * {now}");
+                format!("({now} > min_over_time({now}[1h:1m]) or {now} - ({before})) > 0")
+            }
+            Expiring(end, lifetime, days) => {
+                let (end, most) = (format!("{end}{{SELF}}"), days * DAY_SECONDS);
+                // Servers of older releases report no lifetime.
+                let asked = build.security().certificates;
+                let asked = i64::from(asked.validity_days.min(asked.ca_validity_days));
+                let assumed = (asked * DAY_SECONDS / LAST_PART).min(most);
+                let ahead = format!("clamp_max({lifetime}{{SELF}} / {LAST_PART}, {most})");
+                format!("min({end} - ({ahead} or 0 * {end} + {assumed})) - time() < 0")
+            }
+        }
+    }
+}
 
 /// Where Prometheus finds the figures of every pod.
 pub(super) fn pod_monitor(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
@@ -186,14 +256,14 @@ pub(super) fn rules(build: &Build<'_>, owner: &OwnerReference) -> Option<Object>
         .unwrap_or(RUNBOOKS);
     let rules: Vec<Value> = ALERTS
         .iter()
-        .map(|(name, expression, time, severity, text)| {
+        .map(|(name, condition, time, severity, text)| {
             json!({
                 "alert": name,
                 "annotations": {
                     "runbook_url": format!("{runbooks}#{}", name.to_lowercase()),
                     "summary": format!("{}: {text}", names.cluster()),
                 },
-                "expr": expression.replace("SELF", &own),
+                "expr": condition.expression(build).replace("SELF", &own),
                 "for": time,
                 // Aggregations drop these labels, and Alertmanager would merge the alerts of two clusters.
                 "labels": {

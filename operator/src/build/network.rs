@@ -2,11 +2,13 @@
 //!
 //! **Invariant:** the port of replication is for members of the same group only. Pods of the
 //! cluster and the operator always reach the ports of clients, whatever `allowFrom` says. What pods
-//! connect to is not restricted.
+//! connect to is not restricted. Ports are numbers, because OVN-Kubernetes takes a named port for all ports.
 
 use super::labels::Component;
-use super::proxy::REMOTING_IN_BROKER;
-use super::{Build, HTTP_PORT_NAME, Kind, Object};
+use super::{
+    Build, CONSOLE_PORT, CONTROLLER_PORT, DASHBOARD_PORT, HTTP_PORT, Kind, Object, PROXY_PORT,
+    PROXY_REMOTING_PORT,
+};
 use k8s_openapi::api::networking::v1::{
     IPBlock, NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
     NetworkPolicySpec,
@@ -15,7 +17,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReferen
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use rmq_operator_api::keys::LABEL_CLUSTER;
 use rmq_operator_api::{ConsoleSpec, DashboardSpec, PeerSpec};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The ports at which brokers listen for clients, by group.
+pub type BrokerPorts = BTreeMap<i32, BTreeSet<i32>>;
 
 /// What the operator's chart calls its pods, whatever the release is called.
 const OPERATOR: &str = "rocketmq-operator";
@@ -36,15 +41,14 @@ pub(crate) fn operator_namespace(policy: &NetworkPolicy) -> Option<String> {
 }
 
 pub(super) fn name_server(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
-    let additional: Vec<_> = build
-        .additional_listeners()
-        .map(|it| it.port_name())
-        .collect();
-    let mut of_clients = vec!["remoting"];
-    of_clients.extend(additional.iter().map(String::as_str));
+    let mut of_clients = vec![build.cluster.spec.name_server.port];
+    // When a listener is removed, pods that are not replaced yet serve the others at their earlier ports.
+    if build.additional_listeners().next().is_some() {
+        of_clients.extend(build.listener_pod_ports());
+    }
     let rules = vec![
         rule(&of_clients, build.clients()),
-        rule(&[HTTP_PORT_NAME], Vec::new()),
+        rule(&[HTTP_PORT], Vec::new()),
     ];
     let name = build.names().name_server();
     policy(build, (Component::NameServer, None), name, rules, owner)
@@ -53,8 +57,8 @@ pub(super) fn name_server(build: &Build<'_>, owner: &OwnerReference) -> Option<O
 /// Controllers speak to brokers, to each other and to the operator, and to nobody else.
 pub(super) fn controller(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
     let rules = vec![
-        rule(&["remoting"], build.family()),
-        rule(&[HTTP_PORT_NAME], Vec::new()),
+        rule(&[CONTROLLER_PORT], build.family()),
+        rule(&[HTTP_PORT], Vec::new()),
     ];
     let name = build.names().controller();
     policy(build, (Component::Controller, None), name, rules, owner)
@@ -62,8 +66,8 @@ pub(super) fn controller(build: &Build<'_>, owner: &OwnerReference) -> Option<Ob
 
 pub(super) fn proxy(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
     let rules = vec![
-        rule(&["grpc", "remoting"], build.clients()),
-        rule(&[HTTP_PORT_NAME], Vec::new()),
+        rule(&[PROXY_PORT, PROXY_REMOTING_PORT], build.clients()),
+        rule(&[HTTP_PORT], Vec::new()),
     ];
     let name = build.names().proxy();
     policy(build, (Component::Proxy, None), name, rules, owner)
@@ -74,7 +78,7 @@ pub(super) fn console(
     spec: &ConsoleSpec,
     owner: &OwnerReference,
 ) -> Option<Object> {
-    let rules = only_from(super::console::PORT_NAME, &spec.allow_from);
+    let rules = only_from(CONSOLE_PORT, &spec.allow_from);
     let name = build.names().console();
     policy(build, (Component::Console, None), name, rules, owner)
 }
@@ -84,35 +88,64 @@ pub(super) fn dashboard(
     spec: &DashboardSpec,
     owner: &OwnerReference,
 ) -> Option<Object> {
-    let rules = only_from(super::dashboard::PORT_NAME, &spec.allow_from);
+    let rules = only_from(DASHBOARD_PORT, &spec.allow_from);
     let (pods, name) = ((Component::Dashboard, None), build.names().dashboard());
     policy(build, pods, name, rules, owner)
 }
 
 /// Unlike elsewhere, an empty list lets nobody in.
-fn only_from(port: &str, allowed: &[PeerSpec]) -> Vec<NetworkPolicyIngressRule> {
+fn only_from(port: i32, allowed: &[PeerSpec]) -> Vec<NetworkPolicyIngressRule> {
     let peers: Vec<_> = allowed.iter().map(peer).collect();
     Vec::from_iter((!peers.is_empty()).then(|| rule(&[port], peers)))
 }
 
-/// One policy for the brokers of all groups; replication among them is told apart by their own
-/// names, which a master checks.
-pub(super) fn broker(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
+/// The policy of all brokers, and one for each group if groups listen at different ports: the client port of
+/// one is then the replication port of another. `running` keeps the ports of pods open until they are replaced.
+pub(super) fn brokers(
+    build: &Build<'_>,
+    owner: &OwnerReference,
+    running: &BrokerPorts,
+) -> Vec<Object> {
+    let mut groups = running.clone();
+    for index in 0..build.cluster.spec.brokers.groups {
+        let ports = groups.entry(index).or_default();
+        ports.insert(build.broker_port(index));
+    }
+    let (mut policies, mut common) = (Vec::new(), BTreeSet::new());
+    for (index, ports) in groups {
+        if build.broker_port(0) == build.broker_port(1) {
+            common.extend(ports);
+        } else {
+            let (pods, name) = ((Component::Broker, Some(index)), build.names().group(index));
+            policies.extend(policy(build, pods, name, of_brokers(build, &ports), owner));
+        }
+    }
+    let mut rules = of_brokers(build, &common);
+    if build.has_local_proxies() {
+        rules.push(rule(&[PROXY_PORT, PROXY_REMOTING_PORT], build.clients()));
+    }
+    rules.push(rule(&[HTTP_PORT], Vec::new()));
+    let name = build.names().brokers();
+    policies.extend(policy(build, (Component::Broker, None), name, rules, owner));
+    policies
+}
+
+/// Replication is open to the brokers of all groups; a master checks their names.
+fn of_brokers(build: &Build<'_>, ports: &BTreeSet<i32>) -> Vec<NetworkPolicyIngressRule> {
+    // A rule without ports would open all of them.
+    if ports.is_empty() {
+        return Vec::new();
+    }
     let peers = NetworkPolicyPeer {
         pod_selector: Some(matching(build.selector(Component::Broker, None))),
         ..NetworkPolicyPeer::default()
     };
-    let mut of_clients = vec!["remoting", "fast-remoting"];
-    if build.has_local_proxies() {
-        of_clients.extend(["grpc", REMOTING_IN_BROKER]);
-    }
-    let rules = vec![
+    let of_clients: Vec<i32> = ports.iter().flat_map(|port| [*port, port - 2]).collect();
+    let replication: Vec<i32> = ports.iter().map(|port| port + 1).collect();
+    vec![
         rule(&of_clients, build.clients()),
-        rule(&["replication"], vec![peers]),
-        rule(&[HTTP_PORT_NAME], Vec::new()),
-    ];
-    let name = build.names().brokers();
-    policy(build, (Component::Broker, None), name, rules, owner)
+        rule(&replication, vec![peers]),
+    ]
 }
 
 impl Build<'_> {
@@ -182,14 +215,14 @@ fn policy(
     })
 }
 
-fn rule(ports: &[&str], from: Vec<NetworkPolicyPeer>) -> NetworkPolicyIngressRule {
+fn rule(ports: &[i32], from: Vec<NetworkPolicyPeer>) -> NetworkPolicyIngressRule {
     NetworkPolicyIngressRule {
         from: (!from.is_empty()).then_some(from),
         ports: Some(
             ports
                 .iter()
-                .map(|name| NetworkPolicyPort {
-                    port: Some(IntOrString::String((*name).to_owned())),
+                .map(|port| NetworkPolicyPort {
+                    port: Some(IntOrString::Int(*port)),
                     protocol: Some("TCP".to_owned()),
                     ..NetworkPolicyPort::default()
                 })

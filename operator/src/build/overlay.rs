@@ -11,6 +11,9 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use rmq_operator_api::{ExtraContainer, ExtraVolume, PodTemplate};
 
+/// Begins the names of the volumes that a manifest adds.
+pub(crate) const VOLUME_PREFIX: &str = "x-";
+
 /// Adds `overlay` to `template`.
 pub(super) fn apply(overlay: &PodTemplate, template: &mut PodTemplateSpec) {
     if let Some(metadata) = &mut template.metadata {
@@ -151,7 +154,7 @@ fn replace(own: &mut Option<String>, said: Option<&String>) {
 
 /// Volumes of the manifest never meet the operator's own names.
 fn volume_name(extra: &ExtraVolume) -> String {
-    format!("x-{}", extra.name)
+    format!("{VOLUME_PREFIX}{}", extra.name)
 }
 
 fn volume(extra: &ExtraVolume) -> Volume {

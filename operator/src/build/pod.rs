@@ -28,7 +28,7 @@ pub(super) const DATA_DIR: &str = "/var/lib/rocketmq";
 /// Volume of [`CONFIG_DIR`].
 const CONFIG: &str = "config";
 /// Volume of [`DATA_DIR`], and template of the claims.
-pub(super) const DATA: &str = "data";
+pub(crate) const DATA: &str = "data";
 /// Most seconds a start may take: reading the data of a large broker after a crash.
 const START_SECONDS_MAX: i32 = 3600;
 

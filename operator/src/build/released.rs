@@ -42,7 +42,7 @@ fn revisions(manifest: &str) -> Vec<String> {
         cluster: &cluster,
         site: &site,
     };
-    let mut objects = build.shared_objects(&owner);
+    let mut objects = build.shared_objects(&owner, &BTreeMap::new());
     objects.extend(build.name_server_objects(&owner));
     objects.extend(build.controller_objects(&owner));
     objects.extend(build.proxy_objects(&owner));

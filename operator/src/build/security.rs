@@ -25,6 +25,8 @@ use std::net::IpAddr;
 
 const VOLUME: &str = "rocketmq-security";
 const DIR: &str = "/etc/rocketmq-security";
+/// The limit of X.509, in bytes.
+const COMMON_NAME_MAX: usize = 64;
 
 impl Names<'_> {
     /// The name in a certificate that makes its holder a server of this cluster. It never resolves.
@@ -214,13 +216,20 @@ impl Build<'_> {
     pub(crate) fn certificate(&self, issuer: &IssuerRef, owner: &OwnerReference) -> Object {
         let name = self.names().issued_secret();
         let names = self.certificate_names().into_iter();
-        let (addresses, hosts): (Vec<_>, Vec<_>) =
+        let (addresses, mut hosts): (Vec<_>, Vec<_>) =
             names.partition(|name| name.parse::<IpAddr>().is_ok());
+        // No server reads the common name, but Vault and Venafi issue nothing without one.
+        let mut common_name = self.names().peer_name();
+        if common_name.len() > COMMON_NAME_MAX {
+            common_name = format!("{}.rocketmq.internal", self.names().cluster());
+            hosts.push(common_name.clone());
+        }
         let value = json!({
             "apiVersion": Kind::Certificate.resource().api_version,
             "kind": Kind::Certificate.to_string(),
             "metadata": self.metadata(name.clone(), self.cluster_labels(), owner),
             "spec": {
+                "commonName": common_name,
                 "dnsNames": hosts,
                 "duration": format!("{}h0m0s", 24 * self.security().certificates.validity_days),
                 "ipAddresses": addresses,

@@ -161,7 +161,7 @@ fn all(text: &str, facts: &GroupFacts) -> Vec<Object> {
         site: &site,
     };
     let of_cluster = owner("RocketMQCluster", "shop");
-    let mut objects = build.shared_objects(&of_cluster);
+    let mut objects = build.shared_objects(&of_cluster, &BTreeMap::new());
     objects.extend(build.name_server_objects(&of_cluster));
     objects.extend(build.controller_objects(&of_cluster));
     for index in 0..cluster.spec.brokers.groups {
@@ -500,7 +500,7 @@ fn an_additional_listener_has_its_own_services_and_leaves_brokers_alone() {
     for (kind, expected) in [
         (Kind::ConfigMap, "19870"),
         (Kind::StatefulSet, "ln-out"),
-        (Kind::NetworkPolicy, "ln-out"),
+        (Kind::NetworkPolicy, "19870"),
     ] {
         let text = value_of(&after, kind, "shop-namesrv").to_string();
         assert!(text.contains(expected), "{text}");
@@ -532,7 +532,7 @@ fn where_the_platform_assigns_ids_only_an_identity_in_the_manifest_names_any() {
     };
     let owner = owner("RocketMQCluster", "shop");
     let others = [
-        build.shared_objects(&owner),
+        build.shared_objects(&owner, &BTreeMap::new()),
         build.name_server_objects(&owner),
         build.proxy_objects(&owner),
     ];
@@ -544,4 +544,87 @@ fn where_the_platform_assigns_ids_only_an_identity_in_the_manifest_names_any() {
     let brokers = build.group_workload(0, &owner, &GroupFacts::default());
     let pod = &value_of(&brokers, Kind::StatefulSet, "shop-b-0")["spec"]["template"]["spec"];
     assert_eq!(pod["securityContext"]["runAsUser"], 1000);
+}
+
+/// OVN-Kubernetes takes a named port for all ports.
+#[test]
+fn network_policies_name_their_ports_by_number_and_cover_every_port_of_their_pods() {
+    let with_dashboard = format!(
+        "{PLAIN}  proxy: {{mode: Local}}\n  dashboard: {{image: d, allowFrom: [{{cidr: 10.0.0.0/8}}]}}"
+    );
+    for text in [REPLICAS, FULL, &with_dashboard] {
+        let objects = all(text, &GroupFacts::default());
+        let policies = objects.iter().filter(|it| it.kind == Kind::NetworkPolicy);
+        for object in &objects {
+            let template = &object.value["spec"]["template"];
+            let selecting = policies.clone().filter(|policy| {
+                let selector = policy.value["spec"]["podSelector"]["matchLabels"].as_object();
+                let mut selector = selector.unwrap().iter();
+                selector.all(|(key, value)| template["metadata"]["labels"][key] == *value)
+            });
+            let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
+            let rules = selecting.flat_map(|policy| items(&policy.value["spec"]["ingress"]));
+            let ports = rules.flat_map(|rule| items(&rule["ports"]));
+            let open: Vec<Value> = ports.map(|port| port["port"].clone()).collect();
+            assert!(open.iter().all(Value::is_number), "{open:?}");
+            for port in items(&template["spec"]["containers"][0]["ports"]) {
+                let is_unused = object.name.ends_with("dashboard") && port["name"] != "http";
+                let is_open = open.contains(&port["containerPort"]);
+                assert!(
+                    is_open || is_unused || open.is_empty(),
+                    "{}: {port}",
+                    object.name
+                );
+            }
+        }
+    }
+}
+
+/// NGINX Gateway Fabric rejects a match without a method, and Gateway API 1.1 a rule with over eight matches.
+#[test]
+fn a_grpc_route_matches_every_method_of_the_protocol_by_name() {
+    let text = format!("{PLAIN}  proxy: {{grpcRoute: {{parentRefs: [{{name: edge}}]}}}}");
+    let route = built(&text, Kind::GRPCRoute, "shop-proxy");
+    let mut routed = Vec::new();
+    for rule in route["spec"]["rules"].as_array().unwrap() {
+        let matches = rule["matches"].as_array().unwrap();
+        assert!(matches.len() <= 8 && rule["backendRefs"].is_array());
+        routed.extend(matches.iter().map(|it| it["method"]["method"].as_str()));
+    }
+    let lines = include_str!("../../../broker/proxy/proto/rocketmq.proto").lines();
+    let calls = lines.filter_map(|line| line.trim().strip_prefix("rpc "));
+    let methods: Vec<_> = calls.map(|call| call.split('(').next()).collect();
+    assert_eq!(routed, methods);
+}
+
+#[test]
+fn a_certificate_has_a_common_name_that_fits_and_is_one_of_its_names() {
+    for (name, namespace) in [
+        ("shop".to_owned(), "mq".to_owned()),
+        ("n".repeat(40), "s".repeat(63)),
+    ] {
+        let mut cluster = manifest(PLAIN);
+        (cluster.metadata.name, cluster.metadata.namespace) = (Some(name), Some(namespace));
+        let build = Build {
+            cluster: &cluster,
+            site: &site(),
+        };
+        let issuer = serde_json::from_str(r#"{"name": "vault"}"#).unwrap();
+        let spec = &build.certificate(&issuer, &OwnerReference::default()).value["spec"];
+        assert!(spec["commonName"].as_str().unwrap().len() <= 64);
+        let names = spec["dnsNames"].as_array().unwrap();
+        assert!(names.contains(&spec["commonName"]), "{spec}");
+    }
+}
+
+#[test]
+fn without_a_reported_lifetime_the_expiry_alerts_follow_validity_days() {
+    let text = format!(
+        "{PLAIN}  monitoring: {{rules: true}}\n  security: {{certificates: {{validityDays: 8}}}}"
+    );
+    let rules = built(&text, Kind::PrometheusRule, "shop");
+    let rules = rules["spec"]["groups"][0]["rules"].as_array().unwrap();
+    let expressions = rules.iter().map(|rule| rule["expr"].as_str().unwrap());
+    let with_one_day = expressions.filter(|it| it.contains("certificate") && it.contains("86400)"));
+    assert_eq!(with_one_day.count(), 2);
 }

@@ -357,9 +357,11 @@ fn stuck(
         .and_then(|c| c.last_transition_time.as_ref())
         .map_or(created_at, |time| millis(&time.0));
     if now.since(unready_since) >= UNREADY_AFTER_MILLIS {
+        let gated = ready.filter(|c| c.reason.as_deref() == Some("ReadinessGatesNotReady"));
+        let message = gated.and_then(|c| c.message.as_deref());
         return found(
             StuckReason::NotReady,
-            "it is running but does not become ready",
+            message.unwrap_or("it is running but does not become ready"),
         );
     }
     None

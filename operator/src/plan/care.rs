@@ -1,5 +1,5 @@
-//! What is done for a cluster whose manifest is not carried out: it has a fault, or a version that
-//! cannot follow the one that runs.
+//! What is done for a cluster whose manifest is not carried out: it has a fault, a version that
+//! cannot follow the one that runs, or an image that cannot read the controllers' state.
 //!
 //! **Invariant:** nothing of that manifest enters here. Labels follow whoever is master, the other members
 //! of a group that takes sends may take them too, and a master leaves a node or a disk that goes. The guard
@@ -32,12 +32,13 @@ pub(crate) fn held(observed: &Observed, desired: &Desired) -> Option<String> {
             "version {version} is newer than this operator, {operator}: upgrade the operator first"
         ));
     }
-    newer_version(observed, desired).map(|running| {
+    let older = newer_version(observed, desired).map(|running| {
         format!(
             "version {version} is older than the running version {running} and may be unable \
                  to read its files: set spec.version to {running} or newer"
         )
-    })
+    });
+    older.or_else(|| desired.unreadable_state.clone())
 }
 
 /// The version that all pods run, if the one asked for cannot follow it. While only some pods have

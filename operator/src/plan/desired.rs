@@ -33,6 +33,8 @@ pub struct Desired {
     pub operator_version: Option<String>,
     /// `status.version.current`: the version that ran everywhere last.
     pub last_version: Option<String>,
+    /// Why its image cannot read the controllers' state, if that is known.
+    pub unreadable_state: Option<String>,
     /// The manifest cannot be carried out: nothing else of it counts while the cluster stays.
     pub faulty: bool,
     /// The NameServers.
@@ -276,6 +278,7 @@ impl Desired {
                 .status
                 .as_ref()
                 .and_then(|status| status.version.as_ref()?.current.clone()),
+            unreadable_state: None,
             faulty: false,
             paused: cluster.is_paused(),
             hibernated: spec.operation.hibernated,

@@ -17,6 +17,7 @@ pub use runtime::guarded::Guarded;
 pub use runtime::health::OperatorProbe;
 pub use runtime::lease::LeaseError;
 pub use runtime::options::OperatorOptions;
+pub use runtime::time_limit::time_limited;
 
 use cluster::stand_in;
 use kube::Client;
@@ -63,10 +64,10 @@ impl std::fmt::Debug for Operator {
 }
 
 impl Operator {
-    /// An operator that speaks through `client`.
+    /// An operator that speaks through `client`. Needs a Tokio runtime.
     pub fn new(client: Client, options: OperatorOptions) -> Result<Self, RunError> {
         Ok(Self {
-            client,
+            client: time_limited(client),
             options: Arc::new(options),
             metrics: Metrics::new()?,
             state: Arc::default(),

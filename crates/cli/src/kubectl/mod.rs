@@ -21,7 +21,7 @@ use clap::{Args, Parser, Subcommand};
 use kube::config::KubeConfigOptions;
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Client, Config, Resource};
-use rmq_operator::run::Guarded;
+use rmq_operator::run::{Guarded, time_limited};
 use rmq_operator_api::RocketMQCluster;
 use std::path::Path;
 use std::process::ExitCode;
@@ -179,7 +179,7 @@ impl Server {
         let client = Client::try_from(config)
             .context("cannot create a client for the Kubernetes API server")?;
         Ok(Self {
-            client,
+            client: time_limited(client),
             namespace,
             is_named,
         })

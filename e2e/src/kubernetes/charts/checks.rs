@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a check looks at what Kubernetes would be sent, never at a template.
 
-use super::{Charts, of_kind, only, refusals};
+use super::{Charts, alerts, of_kind, only, refusals};
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -65,6 +65,11 @@ pub(super) const ALL: &[Check] = &[
         metrics_tls,
     ),
     ("notes say what to do next", notes),
+    ("every alert has a test in which it fires", alerts::tested),
+    (
+        "every alert fires at its first event and is quiet otherwise",
+        alerts::fire,
+    ),
 ];
 
 fn ensure_eq(found: &Value, wanted: &Value, what: &str) -> anyhow::Result<()> {
@@ -113,6 +118,12 @@ fn operator_pods(charts: &Charts) -> anyhow::Result<()> {
     }
     let tag = container["image"].as_str().unwrap_or_default();
     anyhow::ensure!(tag.ends_with(":0.1.0"), "the image is {tag}");
+    // OVN-Kubernetes takes a named port for all ports.
+    ensure_eq(
+        &only(&objects, "NetworkPolicy")?["spec"]["ingress"][0]["ports"][0]["port"],
+        &container["ports"][0]["containerPort"],
+        "the NetworkPolicy's port",
+    )?;
     // A selector that matches no pod would protect nothing and say nothing.
     let labels = &deployment["spec"]["template"]["metadata"]["labels"];
     for (kind, path) in [
@@ -317,10 +328,9 @@ fn metrics_tls(charts: &Charts) -> anyhow::Result<()> {
 fn kinds(charts: &Charts) -> anyhow::Result<()> {
     let folder = super::super::tools::workspace().join("crds");
     let files = std::fs::read_dir(folder)?.count();
-    only(
-        &charts.render("operator-crds", &[])?,
-        "ValidatingAdmissionPolicy",
-    )?;
+    let objects = charts.render("operator-crds", &[])?;
+    let policies = of_kind(&objects, "ValidatingAdmissionPolicy").len();
+    anyhow::ensure!(policies == 2, "{policies} admission policies");
     let kept = charts.render("operator-crds", &["--set", "admissionPolicy=false"])?;
     anyhow::ensure!(kept.len() == files, "{} kinds, {files} files", kept.len());
     for kind in &kept {
@@ -445,6 +455,10 @@ fn user_ids(charts: &Charts) -> anyhow::Result<()> {
         (&["--set=userIds=platform"], false),
     ] {
         let text = json!(charts.render("operator", options)?).to_string();
+        anyhow::ensure!(
+            fixed || text.contains(r#""resources":["secrets"],"verbs":["delete"]"#),
+            "with {options:?}, OpenShift does not let the operator set a Secret's owner"
+        );
         anyhow::ensure!(
             text.contains("65532") == fixed && text.contains("--platform-user-ids") != fixed,
             "wrong user ids with {options:?}"

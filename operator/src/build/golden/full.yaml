@@ -50,7 +50,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 6c62eecf88515e1d
+    rocketmq.rs/applied-hash: 269ccc3d648af487
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop
@@ -59,7 +59,8 @@ metadata:
     app.kubernetes.io/part-of: rocketmq
     app.kubernetes.io/version: "0.1.0"
     rocketmq.rs/cluster: shop
-  name: shop-broker
+    rocketmq.rs/group: "0"
+  name: shop-b-0
   namespace: mq
   ownerReferences:
   - apiVersion: rocketmq.rs/v1alpha1
@@ -86,9 +87,9 @@ spec:
         matchLabels:
           team: shop
     ports:
-    - port: remoting
+    - port: 30100
       protocol: TCP
-    - port: fast-remoting
+    - port: 30098
       protocol: TCP
   - from:
     - podSelector:
@@ -98,10 +99,109 @@ spec:
           app.kubernetes.io/name: rocketmq
           rocketmq.rs/cluster: shop
     ports:
-    - port: replication
+    - port: 30101
       protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: broker
+      app.kubernetes.io/instance: shop
+      app.kubernetes.io/name: rocketmq
+      rocketmq.rs/cluster: shop
+      rocketmq.rs/group: "0"
+  policyTypes:
+  - Ingress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  annotations:
+    rocketmq.rs/applied-hash: b135feb6674e2103
+  labels:
+    app.kubernetes.io/component: broker
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: rmq-operator
+    app.kubernetes.io/name: rocketmq
+    app.kubernetes.io/part-of: rocketmq
+    app.kubernetes.io/version: "0.1.0"
+    rocketmq.rs/cluster: shop
+    rocketmq.rs/group: "1"
+  name: shop-b-1
+  namespace: mq
+  ownerReferences:
+  - apiVersion: rocketmq.rs/v1alpha1
+    blockOwnerDeletion: true
+    controller: true
+    kind: RocketMQCluster
+    name: shop
+    uid: 0f0f0f0f-0000-0000-0000-000000000001
+spec:
+  ingress:
+  - from:
+    - podSelector:
+        matchLabels:
+          rocketmq.rs/cluster: shop
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: rocketmq-system
+      podSelector:
+        matchLabels:
+          app.kubernetes.io/name: rocketmq-operator
+    - ipBlock:
+        cidr: 10.0.0.0/8
+    - namespaceSelector:
+        matchLabels:
+          team: shop
+    ports:
+    - port: 30101
+      protocol: TCP
+    - port: 30099
+      protocol: TCP
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: broker
+          app.kubernetes.io/instance: shop
+          app.kubernetes.io/name: rocketmq
+          rocketmq.rs/cluster: shop
+    ports:
+    - port: 30102
+      protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: broker
+      app.kubernetes.io/instance: shop
+      app.kubernetes.io/name: rocketmq
+      rocketmq.rs/cluster: shop
+      rocketmq.rs/group: "1"
+  policyTypes:
+  - Ingress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  annotations:
+    rocketmq.rs/applied-hash: 3a8b72d66ccc2afc
+  labels:
+    app.kubernetes.io/component: broker
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: rmq-operator
+    app.kubernetes.io/name: rocketmq
+    app.kubernetes.io/part-of: rocketmq
+    app.kubernetes.io/version: "0.1.0"
+    rocketmq.rs/cluster: shop
+  name: shop-broker
+  namespace: mq
+  ownerReferences:
+  - apiVersion: rocketmq.rs/v1alpha1
+    blockOwnerDeletion: true
+    controller: true
+    kind: RocketMQCluster
+    name: shop
+    uid: 0f0f0f0f-0000-0000-0000-000000000001
+spec:
+  ingress:
   - ports:
-    - port: http-metrics
+    - port: 5557
       protocol: TCP
   podSelector:
     matchLabels:
@@ -116,7 +216,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 04bbc1b729f4a5c2
+    rocketmq.rs/applied-hash: 13aa27e02d7e5ae6
   labels:
     app.kubernetes.io/component: dashboard
     app.kubernetes.io/instance: shop
@@ -141,7 +241,7 @@ spec:
         matchLabels:
           team: shop
     ports:
-    - port: http
+    - port: 8080
       protocol: TCP
   podSelector:
     matchLabels:
@@ -627,7 +727,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 5fb05090c565dec6
+    rocketmq.rs/applied-hash: 57fb541818f3fb6a
   labels:
     app.kubernetes.io/component: namesrv
     app.kubernetes.io/instance: shop
@@ -663,10 +763,10 @@ spec:
         matchLabels:
           team: shop
     ports:
-    - port: remoting
+    - port: 19876
       protocol: TCP
   - ports:
-    - port: http-metrics
+    - port: 5557
       protocol: TCP
   podSelector:
     matchLabels:
@@ -1982,7 +2082,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 4ac43019c5249968
+    rocketmq.rs/applied-hash: 3c2607b84497119c
   labels:
     app.kubernetes.io/component: proxy
     app.kubernetes.io/instance: shop
@@ -2018,12 +2118,12 @@ spec:
         matchLabels:
           team: shop
     ports:
-    - port: grpc
+    - port: 8081
       protocol: TCP
-    - port: remoting
+    - port: 8080
       protocol: TCP
   - ports:
-    - port: http-metrics
+    - port: 5557
       protocol: TCP
   podSelector:
     matchLabels:

@@ -50,7 +50,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: e3880e712c054c51
+    rocketmq.rs/applied-hash: edb525385255b97a
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop
@@ -71,9 +71,9 @@ metadata:
 spec:
   ingress:
   - ports:
-    - port: remoting
+    - port: 10911
       protocol: TCP
-    - port: fast-remoting
+    - port: 10909
       protocol: TCP
   - from:
     - podSelector:
@@ -83,10 +83,10 @@ spec:
           app.kubernetes.io/name: rocketmq
           rocketmq.rs/cluster: shop
     ports:
-    - port: replication
+    - port: 10912
       protocol: TCP
   - ports:
-    - port: http-metrics
+    - port: 5557
       protocol: TCP
   podSelector:
     matchLabels:
@@ -410,7 +410,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: b4fe5c67319c8f5a
+    rocketmq.rs/applied-hash: a9a43269fc3e0409
   labels:
     app.kubernetes.io/component: namesrv
     app.kubernetes.io/instance: shop
@@ -431,10 +431,10 @@ metadata:
 spec:
   ingress:
   - ports:
-    - port: remoting
+    - port: 9876
       protocol: TCP
   - ports:
-    - port: http-metrics
+    - port: 5557
       protocol: TCP
   podSelector:
     matchLabels:

@@ -50,7 +50,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 3115f8d55672ac12
+    rocketmq.rs/applied-hash: bb97a68d438a8201
   labels:
     app.kubernetes.io/component: broker
     app.kubernetes.io/instance: shop
@@ -59,7 +59,8 @@ metadata:
     app.kubernetes.io/part-of: rocketmq
     app.kubernetes.io/version: "0.1.0"
     rocketmq.rs/cluster: shop
-  name: shop-broker
+    rocketmq.rs/group: "0"
+  name: shop-broker-0
   namespace: mq
   ownerReferences:
   - apiVersion: rocketmq.rs/v1alpha1
@@ -83,9 +84,9 @@ spec:
     - ipBlock:
         cidr: 10.0.0.0/8
     ports:
-    - port: remoting
+    - port: 30100
       protocol: TCP
-    - port: fast-remoting
+    - port: 30098
       protocol: TCP
   - from:
     - podSelector:
@@ -95,10 +96,44 @@ spec:
           app.kubernetes.io/name: rocketmq
           rocketmq.rs/cluster: shop
     ports:
-    - port: replication
+    - port: 30101
       protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: broker
+      app.kubernetes.io/instance: shop
+      app.kubernetes.io/name: rocketmq
+      rocketmq.rs/cluster: shop
+      rocketmq.rs/group: "0"
+  policyTypes:
+  - Ingress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  annotations:
+    rocketmq.rs/applied-hash: 3a8b72d66ccc2afc
+  labels:
+    app.kubernetes.io/component: broker
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: rmq-operator
+    app.kubernetes.io/name: rocketmq
+    app.kubernetes.io/part-of: rocketmq
+    app.kubernetes.io/version: "0.1.0"
+    rocketmq.rs/cluster: shop
+  name: shop-broker
+  namespace: mq
+  ownerReferences:
+  - apiVersion: rocketmq.rs/v1alpha1
+    blockOwnerDeletion: true
+    controller: true
+    kind: RocketMQCluster
+    name: shop
+    uid: 0f0f0f0f-0000-0000-0000-000000000001
+spec:
+  ingress:
   - ports:
-    - port: http-metrics
+    - port: 5557
       protocol: TCP
   podSelector:
     matchLabels:
@@ -143,7 +178,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 002b8fae1c9e009b
+    rocketmq.rs/applied-hash: 470adb0b056db44a
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus
@@ -165,7 +200,9 @@ spec:
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqpoddown
         summary: "shop: a pod does not respond to metrics scrapes"
-      expr: up{namespace="mq",rocketmq_rs_cluster="shop"} == 0
+      expr: >-
+        max without (rocketmq_rs_role) (up{namespace="mq",rocketmq_rs_cluster="shop"})
+        == 0
       for: 2m
       labels:
         namespace: mq
@@ -175,7 +212,9 @@ spec:
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqnocontrollerleads
         summary: "shop: the controllers have no leader: masters keep accepting sends, but a lost master is not replaced"
-      expr: max(rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"}) == 0
+      expr: >-
+        max(rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"} or
+        up{namespace="mq",rocketmq_rs_cluster="shop",pod=~".+-controller-[0-9]+"} == 0) == 0
       for: 1m
       labels:
         namespace: mq
@@ -187,7 +226,8 @@ spec:
         summary: "shop: no member of a broker group accepts sends"
       expr: >-
         max by (rocketmq_rs_group)
-        (rocketmq_replication_writable{namespace="mq",rocketmq_rs_cluster="shop"}) == 0
+        (rocketmq_replication_writable{namespace="mq",rocketmq_rs_cluster="shop"} or
+        up{namespace="mq",rocketmq_rs_cluster="shop",rocketmq_rs_group!=""} == 0) == 0
       for: 1m
       labels:
         namespace: mq
@@ -208,7 +248,9 @@ spec:
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqmemberdiverged
         summary: "shop: a member has a diverged or foreign log and cannot rejoin its group: kubectl rmq status shows the command to run"
-      expr: rocketmq_replication_diverged{namespace="mq",rocketmq_rs_cluster="shop"} == 1
+      expr: >-
+        max without (rocketmq_rs_role)
+        (rocketmq_replication_diverged{namespace="mq",rocketmq_rs_cluster="shop"}) == 1
       for: 1m
       labels:
         namespace: mq
@@ -218,7 +260,9 @@ spec:
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqmemberuntrusted
         summary: "shop: a member has not caught up since it started, so an election cannot rely on its log"
-      expr: rocketmq_replication_trusted{namespace="mq",rocketmq_rs_cluster="shop"} == 0
+      expr: >-
+        max without (rocketmq_rs_role)
+        (rocketmq_replication_trusted{namespace="mq",rocketmq_rs_cluster="shop"}) == 0
       for: 15m
       labels:
         namespace: mq
@@ -229,7 +273,8 @@ spec:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqcontrollersunreachable
         summary: "shop: a broker cannot reach any controller"
       expr: >-
-        rocketmq_replication_controllers_reachable{namespace="mq",rocketmq_rs_cluster="shop"} == 0
+        max without (rocketmq_rs_role)
+        (rocketmq_replication_controllers_reachable{namespace="mq",rocketmq_rs_cluster="shop"}) == 0
       for: 2m
       labels:
         namespace: mq
@@ -239,7 +284,9 @@ spec:
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqstoragefault
         summary: "shop: a broker cannot read or write its volume"
-      expr: rocketmq_store_io_fault{namespace="mq",rocketmq_rs_cluster="shop"} == 1
+      expr: >-
+        max without (rocketmq_rs_role)
+        (rocketmq_store_io_fault{namespace="mq",rocketmq_rs_cluster="shop"}) == 1
       for: 1m
       labels:
         namespace: mq
@@ -249,7 +296,9 @@ spec:
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqlogdamaged
         summary: "shop: a log has damaged records that no member has repaired"
-      expr: rocketmq_store_damaged_ranges{namespace="mq",rocketmq_rs_cluster="shop"} > 0
+      expr: >-
+        max without (rocketmq_rs_role)
+        (rocketmq_store_damaged_ranges{namespace="mq",rocketmq_rs_cluster="shop"}) > 0
       for: 5m
       labels:
         namespace: mq
@@ -260,7 +309,13 @@ spec:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqdamagerepaired
         summary: "shop: a broker repaired damaged records from another member: check its volume"
       expr: >-
-        increase(rocketmq_store_damage_repaired_total{namespace="mq",rocketmq_rs_cluster="shop"}[1h]) > 0
+        (increase(max without (rocketmq_rs_role)
+        (rocketmq_store_damage_repaired_total{namespace="mq",rocketmq_rs_cluster="shop"})[1h:30s]) > 0 or max without
+        (rocketmq_rs_role)
+        (rocketmq_store_damage_repaired_total{namespace="mq",rocketmq_rs_cluster="shop"}) - (last_over_time(max without (rocketmq_rs_role)
+        (rocketmq_store_damage_repaired_total{namespace="mq",rocketmq_rs_cluster="shop"})[5m:30s] offset 1h)
+        or 0 * max without (rocketmq_rs_role)
+        (rocketmq_store_damage_repaired_total{namespace="mq",rocketmq_rs_cluster="shop"}))) > 0
       for: 0m
       labels:
         namespace: mq
@@ -271,7 +326,14 @@ spec:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqtruncatedmessagessaved
         summary: "shop: a member truncated its log and saved the messages: rocketmq admin truncated list shows them"
       expr: >-
-        delta(rocketmq_store_saved_tails{namespace="mq",rocketmq_rs_cluster="shop"}[1h]) > 0
+        (max without (rocketmq_rs_role, instance)
+        (rocketmq_store_saved_tails{namespace="mq",rocketmq_rs_cluster="shop"}) > min_over_time(max without (rocketmq_rs_role,
+        instance)
+        (rocketmq_store_saved_tails{namespace="mq",rocketmq_rs_cluster="shop"})[1h:1m]) or max without (rocketmq_rs_role, instance)
+        (rocketmq_store_saved_tails{namespace="mq",rocketmq_rs_cluster="shop"}) - (last_over_time(max without
+        (rocketmq_rs_role, instance)
+        (rocketmq_store_saved_tails{namespace="mq",rocketmq_rs_cluster="shop"})[1d:1m] offset 1h) or 0 * max without (rocketmq_rs_role, instance)
+        (rocketmq_store_saved_tails{namespace="mq",rocketmq_rs_cluster="shop"}))) > 0
       for: 0m
       labels:
         namespace: mq
@@ -294,8 +356,8 @@ spec:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqdisknearlyfull
         summary: "shop: a broker's volume is almost full: it deletes messages early, and rejects sends once the volume is full"
       expr: >-
-        rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"} >
-        85
+        max without (rocketmq_rs_role)
+        (rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"}) > 85
       for: 5m
       labels:
         namespace: mq
@@ -318,8 +380,13 @@ spec:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqdeadletters
         summary: "shop: messages of a consumer group were moved to the dead-letter queue"
       expr: >-
-        sum by (consumer_group)
-        (increase(rocketmq_send_to_dlq_messages_total{namespace="mq",rocketmq_rs_cluster="shop"}[10m])) > 0
+        max by (consumer_group) (increase(max without (rocketmq_rs_role)
+        (rocketmq_send_to_dlq_messages_total{namespace="mq",rocketmq_rs_cluster="shop"})[10m:30s]) > 0
+        or max without (rocketmq_rs_role)
+        (rocketmq_send_to_dlq_messages_total{namespace="mq",rocketmq_rs_cluster="shop"}) - (last_over_time(max without
+        (rocketmq_rs_role)
+        (rocketmq_send_to_dlq_messages_total{namespace="mq",rocketmq_rs_cluster="shop"})[5m:30s] offset 10m) or 0 * max without (rocketmq_rs_role)
+        (rocketmq_send_to_dlq_messages_total{namespace="mq",rocketmq_rs_cluster="shop"}))) > 0
       for: 0m
       labels:
         namespace: mq
@@ -328,9 +395,9 @@ spec:
     - alert: RocketMQCertificateEnds
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqcertificateends
-        summary: "shop: the proxy certificate expires within two weeks or has expired"
+        summary: "shop: the proxy certificate expires soon or has expired"
       expr: >-
-        min(rocketmq_proxy_certificate_end_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"}) - time() < 1209600
+        min(rocketmq_proxy_certificate_end_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"} - (clamp_max(rocketmq_proxy_certificate_lifetime_seconds{namespace="mq",rocketmq_rs_cluster="shop"} / 8, 1209600) or 0 * rocketmq_proxy_certificate_end_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"} + 1209600)) - time() < 0
       for: 1h
       labels:
         namespace: mq
@@ -339,9 +406,9 @@ spec:
     - alert: RocketMQTlsCertificateExpiring
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqtlscertificateexpiring
-        summary: "shop: a certificate or CA that a server uses expires within a week or has expired"
+        summary: "shop: a certificate or CA that a server uses expires soon or has expired"
       expr: >-
-        min(rocketmq_tls_certificate_expiry_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"}) - time() < 604800
+        min(rocketmq_tls_certificate_expiry_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"} - (clamp_max(rocketmq_tls_certificate_lifetime_seconds{namespace="mq",rocketmq_rs_cluster="shop"} / 8, 604800) or 0 * rocketmq_tls_certificate_expiry_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"} + 604800)) - time() < 0
       for: 1h
       labels:
         namespace: mq
@@ -351,7 +418,9 @@ spec:
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqtlsreloadfailing
         summary: "shop: a server cannot load its renewed certificate and keeps the old one"
-      expr: rocketmq_tls_reload_failing{namespace="mq",rocketmq_rs_cluster="shop"} == 1
+      expr: >-
+        max without (rocketmq_rs_role)
+        (rocketmq_tls_reload_failing{namespace="mq",rocketmq_rs_cluster="shop"}) == 1
       for: 10m
       labels:
         namespace: mq
@@ -688,7 +757,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: fc7ab92e7c658485
+    rocketmq.rs/applied-hash: 69a577d0bafd940e
   labels:
     app.kubernetes.io/component: namesrv
     app.kubernetes.io/instance: shop
@@ -721,10 +790,10 @@ spec:
     - ipBlock:
         cidr: 10.0.0.0/8
     ports:
-    - port: remoting
+    - port: 9876
       protocol: TCP
   - ports:
-    - port: http-metrics
+    - port: 5557
       protocol: TCP
   podSelector:
     matchLabels:
@@ -1075,7 +1144,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 3e0148354f1d9dd9
+    rocketmq.rs/applied-hash: a9fcde814794035e
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: shop
@@ -1106,10 +1175,10 @@ spec:
         matchLabels:
           app.kubernetes.io/name: rocketmq-operator
     ports:
-    - port: remoting
+    - port: 9878
       protocol: TCP
   - ports:
-    - port: http-metrics
+    - port: 5557
       protocol: TCP
   podSelector:
     matchLabels:
@@ -2298,7 +2367,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 4945b70ec2ccd8d1
+    rocketmq.rs/applied-hash: 6fb463fe8ddcea8d
   labels:
     app.kubernetes.io/component: proxy
     app.kubernetes.io/instance: shop
@@ -2331,12 +2400,12 @@ spec:
     - ipBlock:
         cidr: 10.0.0.0/8
     ports:
-    - port: grpc
+    - port: 8081
       protocol: TCP
-    - port: remoting
+    - port: 8080
       protocol: TCP
   - ports:
-    - port: http-metrics
+    - port: 5557
       protocol: TCP
   podSelector:
     matchLabels:

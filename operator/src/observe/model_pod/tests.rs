@@ -142,3 +142,17 @@ fn a_pod_that_was_ready_for_long_is_no_fault_at_the_moment_it_stops() {
     assert_eq!(reason(&status, 3600 + 599), None);
     assert_eq!(reason(&status, 3600 + 600), Some(StuckReason::NotReady));
 }
+
+#[test]
+fn a_pod_behind_a_closed_readiness_gate_is_not_healthy_and_the_gate_is_named() {
+    let why = "the status of pod readiness gate \"target-health/a\" is not \"True\", but False";
+    let status = json!({"conditions": [
+        {"type": "ContainersReady", "status": "True"},
+        {"type": "Ready", "status": "False", "reason": "ReadinessGatesNotReady", "message": why},
+    ]});
+    let registering = seen(&status, 180, &[]);
+    assert!(!registering.is_healthy() && registering.stuck.is_none());
+    let stuck = seen(&status, 600, &[]).stuck.unwrap();
+    assert_eq!(stuck.reason, StuckReason::NotReady);
+    assert!(stuck.message.contains("target-health/a"), "{stuck:?}");
+}

@@ -6,6 +6,7 @@
 use super::objects::Parts;
 use crate::apply::{Applied, ApplyError, Class};
 use crate::build::config::Keys;
+use crate::build::network::BrokerPorts;
 use crate::build::{Kind, Object};
 use crate::run::observe::{ordinal_of, pod_address};
 use k8s_openapi::api::core::v1::Pod;
@@ -64,6 +65,19 @@ pub(crate) fn broker_address(pod: &Pod) -> Result<String, String> {
 pub(crate) fn named(pod: &Pod, name: &str) -> Result<String, String> {
     let port = port_of(pod, name).ok_or_else(|| format!("the pod has no port {name}"))?;
     pod_address(pod, port)
+}
+
+/// The ports with which the brokers' present pods were started.
+pub(crate) fn broker_ports(parts: Parts<'_>) -> BrokerPorts {
+    let (pods, mut ports) = (&parts.context.stores.pods, BrokerPorts::new());
+    for pod in pods.of_cluster(parts.namespace(), &parts.cluster.name_any()) {
+        if let Some(Ok(index)) = pod.labels().get(LABEL_GROUP).map(|index| index.parse())
+            && let Some(port) = port_of(&pod, "remoting")
+        {
+            ports.entry(index).or_default().insert(port);
+        }
+    }
+    ports
 }
 
 /// The Services that lead to pods of group `index` with an earlier port: they stay as they are.

@@ -15,8 +15,10 @@ mod mastership;
 pub(super) mod objects;
 pub(super) mod preview;
 mod roster;
+mod scratch_volumes;
 pub(super) mod stand_in;
-mod told;
+mod state_format;
+pub(super) mod told;
 
 use crate::apply::Class;
 use crate::build::{Build, KeyClass, Names};
@@ -85,6 +87,7 @@ impl Reconcile for RocketMQCluster {
         let mut observed = Box::pin(observe::look(parts)).await;
         observed.security = security;
         backlog::steady(parts, &mut observed);
+        Box::pin(state_format::update(parts, &observed, &mut desired)).await;
         let now = SystemClock.now();
         let mut plan = plan::plan(&observed, &desired, now);
         let hands = Hands {
@@ -118,6 +121,9 @@ impl Reconcile for RocketMQCluster {
             now,
         };
         Box::pin(told::write(parts, &pass)).await?;
+        if !desired.paused && !desired.is_let_go() {
+            Box::pin(scratch_volumes::annotate(parts)).await;
+        }
         if let Some(error) = api {
             return Err(error);
         }
@@ -201,6 +207,7 @@ pub(super) fn desired(parts: Parts<'_>) -> Desired {
         desired.name_servers.managed_defaults = defaults;
     }
     desired.operator_version = Some(parts.context.options.version.clone());
+    desired.unreadable_state = state_format::refusal(parts);
     desired
 }
 

@@ -116,7 +116,7 @@ impl<'a> Parts<'a> {
         };
         let index = match component {
             Component::Shared => {
-                let mut objects = build.shared_objects(&owner);
+                let mut objects = build.shared_objects(&owner, &addresses::broker_ports(self));
                 objects.extend(self.console_objects(&owner));
                 objects.extend(build.address_map(&owner, || super::address_map::text(self)));
                 objects.retain(|object| self.is_served(object.kind));
@@ -396,7 +396,7 @@ impl<'a> Parts<'a> {
         {
             let build = self.build();
             let all = build
-                .shared_objects(owner)
+                .shared_objects(owner, &addresses::broker_ports(self))
                 .into_iter()
                 .chain(build.console_objects(owner, OwnersFile::default))
                 .chain(build.address_map(owner, String::new))

@@ -190,8 +190,11 @@ async fn check_group(
         let loss = losses.entry((index, ordinal)).or_default();
         let stand_in = loss.stand_in(member, master, SystemClock.now()).map(pod);
         for service in services(ordinal) {
-            if stand_in != current(parts, &service) {
-                let selected = select(parts, &service, &pod(ordinal), stand_in.as_deref()).await;
+            let stand_in = stand_in
+                .as_deref()
+                .filter(|_| !registers_pod(parts, &service, &pod(ordinal)));
+            if stand_in != current(parts, &service).as_deref() {
+                let selected = select(parts, &service, &pod(ordinal), stand_in).await;
                 outcome = outcome.and(selected);
             }
         }
@@ -226,4 +229,17 @@ fn is_in_service(parts: Parts<'_>, pod: &str) -> bool {
     pod.is_some_and(|pod| {
         pod.metadata.deletion_timestamp.is_none() && pod.labels().contains_key(LABEL_ROLE)
     })
+}
+
+/// Whether the Service's load balancer has the pod itself as its target, as a readiness gate shows. Registering
+/// a target takes longer than a stand-in lasts, and the member would have to be registered again afterwards.
+fn registers_pod(parts: Parts<'_>, service: &str, pod: &str) -> bool {
+    let (stores, namespace) = (&parts.context.stores, parts.namespace());
+    let service = stores
+        .services
+        .get(&ObjectRef::new(service).within(namespace));
+    let pod = stores.pods.get(&ObjectRef::new(pod).within(namespace));
+    let kind = service.and_then(|service| service.spec.as_ref()?.type_.clone());
+    let gates = pod.and_then(|pod| Some(pod.spec.as_ref()?.readiness_gates.as_ref()?.len()));
+    kind.as_deref() == Some("LoadBalancer") && gates.is_some_and(|count| count > 0)
 }

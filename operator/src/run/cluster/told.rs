@@ -16,7 +16,7 @@ use rmq_operator_api::{BrokerGroup, BrokerGroupStatus};
 use std::collections::BTreeMap;
 
 /// Writes what a pass has seen.
-pub(super) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(), ReconcileError> {
+pub(in crate::run) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(), ReconcileError> {
     let (context, cluster) = (parts.context, parts.cluster);
     let selector = selector(parts);
     let names = parts.build().names();
@@ -69,6 +69,11 @@ async fn one_group(
     after: &BrokerGroupStatus,
 ) -> Result<(), ReconcileError> {
     let (index, before) = (group.spec.index, group.status.as_ref());
+    if before.is_some_and(|before| differs_in_lag_only(before, after))
+        && !parts.context.figures.are_due(group)
+    {
+        return Ok(());
+    }
     if !parts.context.write_status(group, before, after).await? {
         return Ok(());
     }
@@ -81,6 +86,34 @@ async fn one_group(
         tell(parts, &note).await;
     }
     Ok(())
+}
+
+/// Whether the lag of replicas has changed, and nothing else but what moves with it.
+fn differs_in_lag_only(before: &BrokerGroupStatus, after: &BrokerGroupStatus) -> bool {
+    let besides_log_ends = |status: &BrokerGroupStatus| {
+        let mut status = status.clone();
+        status.log_ends_at = None;
+        let logs = status.members.iter_mut().filter_map(|it| it.log.as_mut());
+        logs.for_each(|log| log.end = None);
+        status
+    };
+    let besides_lag = |mut status: BrokerGroupStatus| {
+        status.summary.lag.clear();
+        for member in &mut status.members {
+            (member.lag_bytes, member.lag_millis) = (0, None);
+        }
+        if let Some(reads) = &mut status.read_routing {
+            reads.suggested_broker_id = None;
+            reads.candidates.sort_by_key(|it| it.broker_id);
+            for candidate in &mut reads.candidates {
+                candidate.lag_bytes = 0;
+            }
+        }
+        status
+    };
+    // Log ends have a pace of their own.
+    let (before, after) = (besides_log_ends(before), besides_log_ends(after));
+    before != after && besides_lag(before) == besides_lag(after)
 }
 
 /// Tells of a step that was taken.

@@ -1,9 +1,10 @@
 //! What consumers have left in a group that is drained.
 //!
 //! **Invariant:** a consumer group that reads a topic anywhere in the cluster is waited for in every queue of
-//! it, also where it has not been yet. While a master cannot say who reads there, nobody can say what is left.
+//! it, also where it has not been yet. Only a gap in that knowledge makes a drain wait for another group.
 
 use super::ask::{BrokerToAsk, number, twice};
+use super::readers::{self, Readers};
 use crate::observe::{Answer, Backlog, GroupSeen, Observed};
 use crate::run::cluster::objects::Parts;
 use crate::status::rounded;
@@ -11,14 +12,11 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use rmq_admin::{AdminClient, AskError, QueueProgress, TOOLS_GROUP, TopicLags};
 use rmq_operator_api::ScaleInPolicy;
 use rmq_protocol::remoting::response_code::TOPIC_NOT_EXIST;
-use rmq_types::{GroupName, TopicName, system};
-use std::collections::{BTreeMap, BTreeSet};
+use rmq_types::{GroupName, TopicName};
+use std::collections::BTreeMap;
 
 /// Questions that wait for an answer at the same time.
 const AT_ONCE: usize = 8;
-
-/// Consumer groups, by the topic that they read.
-type Readers = BTreeMap<String, BTreeSet<String>>;
 
 /// Adds their backlog to the groups that are drained. Consumers are the master's: a group without one gets none.
 pub(crate) async fn add(
@@ -28,67 +26,31 @@ pub(crate) async fn add(
     groups: &mut BTreeMap<i32, GroupSeen>,
 ) {
     let spec = &parts.cluster.spec;
-    let master = |index: i32, group: &GroupSeen| {
-        let master = (index, group.master()?);
-        let mut all = brokers.iter();
-        let found = all.find(|ask| (ask.group, ask.ordinal) == master)?;
-        found.address.clone().ok()
-    };
     let drained: Vec<(i32, String)> = groups
         .iter()
         .filter(|(index, group)| group.cordoned || **index >= spec.brokers.groups)
-        .filter_map(|(index, group)| Some((*index, master(*index, group)?)))
+        .filter_map(|(at, group)| Some((*at, readers::address(brokers, *at, group.master())?)))
         .collect();
-    if drained.is_empty() {
+    let known = readers::refresh(parts, admin, brokers, groups, !drained.is_empty());
+    let Some(known) = Box::pin(known).await else {
         return;
-    }
-    let masters: Vec<(String, Option<String>)> = groups
-        .iter()
-        .filter(|(_, group)| group.has_objects && !group.is_unused() && !group.is_marked_drained())
-        .map(|(index, group)| (group.broker_name.clone(), master(*index, group)))
-        .collect();
-    let readers = readers(admin, masters).await;
+    };
+    let (readers, policy) = (known.readers(), spec.scale_in.policy);
     for (index, address) in drained {
-        let found = match &readers {
-            Ok(readers) => twice(|| backlog(admin, &address, spec.scale_in.policy, readers))
-                .await
-                .map_err(|error| error.to_string()),
-            Err(why) => Err(why.clone()),
+        let Some(group) = groups.get_mut(&index) else {
+            continue;
         };
-        if let Some(group) = groups.get_mut(&index) {
-            group.backlog = Some(found.map_or_else(Answer::Unknown, Answer::Known));
-        }
-    }
-}
-
-/// Who has offsets at any of these masters, each after the name of its group.
-async fn readers(
-    admin: &AdminClient,
-    masters: Vec<(String, Option<String>)>,
-) -> Result<Readers, String> {
-    let all: Vec<TopicLags> = futures::stream::iter(masters)
-        .map(|(name, address)| async move {
-            let silent = |why: String| {
-                format!("cannot list the consumer groups of the topics on {name}: {why}")
-            };
-            let address = address.ok_or_else(|| silent("no master responds".to_owned()))?;
-            let lags = twice(|| admin.topic_lags_at(&address)).await;
-            lags.map_err(|error| silent(error.to_string()))
-        })
-        .buffered(AT_ONCE)
-        .try_collect()
-        .await?;
-    let mut readers = Readers::new();
-    for (group, topics) in all.into_iter().flatten() {
-        // What the system reads on one broker says nothing of another.
-        let topics = topics.into_keys();
-        for topic in topics.filter(|topic| !system::is_system_topic(topic)) {
-            if !system::is_system_group(&group) {
-                readers.entry(topic).or_default().insert(group.clone());
+        let found = twice(|| backlog(admin, &address, policy, &readers)).await;
+        let needs_readers = group.cordoned || policy != ScaleInPolicy::WaitRetention;
+        group.backlog = Some(match (found, known.gap(index).filter(|_| needs_readers)) {
+            (Err(error), _) => Answer::Unknown(error.to_string()),
+            // An unknown reader matters once the known ones are done, and only if there are messages.
+            (Ok(left), Some(why)) if left.remaining == 0 && left.newest_at.is_some() => {
+                Answer::Unknown(why.clone())
             }
-        }
+            (Ok(left), _) => Answer::Known(left),
+        });
     }
-    Ok(readers)
 }
 
 async fn backlog(

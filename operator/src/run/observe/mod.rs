@@ -9,6 +9,7 @@ pub(super) mod lost_node;
 mod outside;
 mod page;
 mod placement;
+pub(super) mod readers;
 mod refused;
 mod replicas;
 
@@ -319,7 +320,8 @@ async fn pods(
         };
         found.node_closed = is_on_closed_node(parts, &found);
         let nodes = parts.context.stores.nodes.as_ref();
-        if let Some(node) = lost_node::of(&found, nodes, &sight.claims) {
+        let volume_node = lost_node::node_of_volume(parts.context, &found, &sight.claims).await;
+        if let Some(node) = lost_node::of(&found, nodes, volume_node.as_ref()) {
             found.lose_node(node);
         }
         found.zone = placement::zone(parts, pod);

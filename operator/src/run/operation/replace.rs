@@ -77,7 +77,7 @@ pub(super) async fn work(
 
 fn is_on_lost_node(context: &Context, pod: &Pod) -> bool {
     let seen = PodSeen::of(pod, &[], SystemClock.now());
-    lost_node::of(&seen, context.stores.nodes.as_ref(), &[]).is_some()
+    lost_node::of(&seen, context.stores.nodes.as_ref(), None).is_some()
 }
 
 /// Asks this very pod: one that came in its place meanwhile has another disk.

@@ -13,6 +13,7 @@ use super::scope::{Stores, Watched};
 use crate::apply::{Applied, ApplyError, Class, StatusWriter, Writer};
 use crate::build::{Kind, Object};
 use crate::run::cluster::addresses::Refusals;
+use crate::run::observe::readers;
 use crate::run::resources::group_tables::GroupTables;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Client;
@@ -68,6 +69,7 @@ pub(crate) struct Context {
     pub(crate) admin: AdminPool,
     pub(crate) group_tables: GroupTables,
     pub(crate) figures: Figures,
+    pub(crate) readers: readers::Memory,
     pub(crate) refused_addresses: Refusals,
     failures: Mutex<HashMap<String, u32>>,
     /// Live keys that a program refused, by the UID of its pod; as many entries as there are such
@@ -89,6 +91,7 @@ impl Context {
             admin: AdminPool::default(),
             group_tables: GroupTables::default(),
             figures: Figures::default(),
+            readers: readers::Memory::default(),
             refused_addresses: Refusals::default(),
             client,
             stores,
@@ -241,6 +244,7 @@ impl Context {
             .unwrap_or_else(PoisonError::into_inner)
             .remove(&name);
         self.admin.forget(&name);
+        self.readers.forget(&name);
         self.writer
             .forget_cluster(&object.namespace().unwrap_or_default(), &object.name_any());
     }

@@ -18,6 +18,9 @@ pub(crate) const VALID: Duration = Duration::from_secs(15);
 /// A leader that has not renewed for this long has lost. Shorter than [`VALID`], so that it has
 /// stopped before another begins.
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
+/// How long a standby waits for one call. With [`RENEW_DEADLINE`] it is shorter than [`VALID`], so a lease
+/// that was taken slowly is still valid until its first renewal is due.
+const CALL_DEADLINE: Duration = Duration::from_secs(4);
 /// Between two looks at the lease.
 const PERIOD: Duration = Duration::from_secs(2);
 
@@ -94,8 +97,8 @@ impl Candidate {
         let mut seen: Option<String> = None;
         let mut since = Instant::now();
         loop {
-            match self.look().await {
-                Ok(lease) => {
+            match timeout(CALL_DEADLINE, self.look()).await {
+                Ok(Ok(lease)) => {
                     let version = lease
                         .as_ref()
                         .and_then(|l| l.metadata.resource_version.clone());
@@ -106,7 +109,8 @@ impl Candidate {
                     match evaluate(spec, &self.identity, since.elapsed()) {
                         Verdict::Wait => {}
                         verdict => {
-                            if self.write(lease, verdict).await.is_ok() {
+                            let written = timeout(CALL_DEADLINE, self.write(lease, verdict));
+                            if matches!(written.await, Ok(Ok(()))) {
                                 tracing::info!(
                                     lease = self.name,
                                     identity = self.identity,
@@ -117,7 +121,8 @@ impl Candidate {
                         }
                     }
                 }
-                Err(error) => {
+                Err(_) => tracing::warn!(lease = self.name, "timed out reading the lease"),
+                Ok(Err(error)) => {
                     if let ApiError::Api(status) = &error
                         && status.is_forbidden()
                     {
@@ -320,6 +325,22 @@ mod tests {
         assert!(lost.to_string().contains("in time"), "{lost}");
         assert!(begun.elapsed() < VALID);
         drop(server);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_standby_whose_requests_stall_asks_again_and_takes_over() {
+        let (client, mut server) = pair();
+        let candidate = Candidate::new(client, "ns", "l", "a");
+        let serve = async {
+            let stalled_read = server.take().await;
+            server.answer(200, lease("")).await;
+            let stalled_write = server.take().await;
+            server.answer(200, lease("")).await;
+            server.answer(200, lease("a")).await;
+            drop((stalled_read, stalled_write));
+        };
+        let both = async { tokio::join!(candidate.lead(), serve) };
+        timeout(VALID, both).await.unwrap().0.unwrap();
     }
 
     #[tokio::test]

@@ -18,5 +18,6 @@ pub(super) mod options;
 pub(super) mod queue;
 pub(super) mod scope;
 pub(super) mod store;
+pub(super) mod time_limit;
 mod turns;
 mod watch_waits;

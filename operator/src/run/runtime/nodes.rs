@@ -17,6 +17,8 @@ use rmq_types::Timestamp;
 use std::collections::BTreeSet;
 use tokio::task::JoinSet;
 
+/// The label by which local volumes name their node. It may differ from the node's name.
+pub(crate) const LABEL_HOSTNAME: &str = "kubernetes.io/hostname";
 /// Taints by which programs that remove nodes say so.
 const LEAVING: [&str; 3] = [
     "ToBeDeletedByClusterAutoscaler",
@@ -74,7 +76,8 @@ fn strip(node: &mut Node) {
     });
     node.metadata.managed_fields = None;
     node.metadata.annotations = None;
-    node.labels_mut().retain(|key, _| key == LABEL_ZONE);
+    node.labels_mut()
+        .retain(|key, _| key == LABEL_ZONE || key == LABEL_HOSTNAME);
     let spec = node.spec.take().unwrap_or_default();
     node.spec = Some(NodeSpec {
         taints: spec.taints,

@@ -86,19 +86,90 @@ async fn a_consumer_group_that_has_read_a_topic_on_another_broker_only_is_waited
     assert_goes(&mut scene).await;
 }
 
-#[tokio::test]
-async fn no_group_is_called_drained_while_another_cannot_say_who_reads_there() {
-    let mut scene = running().await;
+fn silence_first_group(scene: &mut Scene) {
     let pod = path(Kind::Pod, "shop-broker-0-0");
-    let status = scene.world.objects[&pod]["status"].clone();
     scene.world.put(&pod, json!({"status": {"podIP": null}}));
-    let why = kept(&mut scene).await["transition"]["reason"].to_string();
-    assert!(
-        why.contains("cannot list the consumer groups of the topics on broker-0"),
-        "{why}"
-    );
-    scene.world.put(&pod, json!({"status": status}));
-    assert_goes(&mut scene).await;
+}
+
+/// The second group holds seven old messages of `orders`, and no consumer has been there.
+fn store_unread_orders(scene: &mut Scene) {
+    let offsets = json!({"minOffset": 2, "maxOffset": 9, "lastUpdateTimestamp": 1});
+    scene.brokers[1].says = [
+        (code::GET_BROKER_CONSUME_STATS, "{}".to_owned()),
+        (code::GET_ALL_TOPIC_CONFIG, with_queues(1)),
+        (code::GET_TOPIC_STATS_INFO, of_queue(0, &offsets)),
+    ]
+    .into();
+}
+
+fn assert_waits_for_first_group(status: &Value) {
+    let why = status["transition"]["reason"].to_string();
+    let wanted = "cannot list the consumer groups of the topics on broker-0";
+    assert!(why.contains(wanted), "{status}");
+}
+
+#[tokio::test]
+async fn a_group_with_messages_waits_for_a_silent_group_whose_consumers_were_never_seen() {
+    let mut scene = running().await;
+    store_unread_orders(&mut scene);
+    silence_first_group(&mut scene);
+    assert_waits_for_first_group(&kept(&mut scene).await);
+}
+
+#[tokio::test]
+async fn a_drain_that_depends_on_no_consumer_does_not_wait_for_a_silent_group() {
+    for policy in ["WaitConsumed", "WaitRetention"] {
+        let mut scene = running().await;
+        if policy == "WaitRetention" {
+            store_unread_orders(&mut scene);
+        }
+        let change = |scene: &mut Scene| {
+            let spec = json!({"scaleIn": {"policy": policy}, "brokers": {"groups": 1}});
+            scene.world.edit(&spec);
+        };
+        silence_first_group(&mut scene);
+        scene.without_restart(change).await;
+        assert!(!scene.brokers[1].runs, "{}", scene.group_status(1));
+    }
+}
+
+fn lose_first_group_and_remove_second(scene: &mut Scene) {
+    silence_first_group(scene);
+    scene.world.edit(&json!({"brokers": {"groups": 1}}));
+}
+
+#[tokio::test]
+async fn the_consumers_that_a_silent_group_had_are_waited_for_and_the_group_itself_is_not() {
+    for has_consumer in [true, false] {
+        let mut scene = running().await;
+        store_unread_orders(&mut scene);
+        if !has_consumer {
+            scene.brokers[0].says = [(code::GET_BROKER_CONSUME_STATS, "{}".to_owned())].into();
+        }
+        scene
+            .without_restart(lose_first_group_and_remove_second)
+            .await;
+        assert_eq!(scene.brokers[1].runs, has_consumer);
+        if has_consumer {
+            assert_eq!(scene.group_status(1)["drain"]["remainingMessages"], 7);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_group_that_got_a_topic_of_a_silent_group_later_waits_for_that_group() {
+    let mut scene = running().await;
+    scene.brokers[0].says = [
+        (code::GET_BROKER_CONSUME_STATS, "{}".to_owned()),
+        (code::GET_ALL_TOPIC_CONFIG, with_queues(1)),
+    ]
+    .into();
+    let change = |scene: &mut Scene| {
+        lose_first_group_and_remove_second(scene);
+        store_unread_orders(scene);
+    };
+    scene.without_restart(change).await;
+    assert_waits_for_first_group(scene.group_status(1));
 }
 
 #[tokio::test]

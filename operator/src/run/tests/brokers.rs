@@ -214,6 +214,27 @@ impl Scene {
         (!writes.is_empty() || self.brokers != before).then_some(writes)
     }
 
+    /// Passes of one operator that keeps what it has learned, with a `change` after the first.
+    pub(super) async fn without_restart(&mut self, change: impl FnOnce(&mut Self)) {
+        let (client, mut server) = mock::pair();
+        let mut context = context(client, &self.world);
+        let mut change = Some(change);
+        for _ in 0..PASSES_MAX {
+            self.run_pods();
+            self.answering.lock().unwrap().clone_from(&self.brokers);
+            context.stores = stores(&self.world);
+            let cluster = context.stores.cluster("mq", "shop").unwrap();
+            let look = Box::pin(async {
+                cluster.reconcile(&context).await.unwrap();
+            });
+            serve_on(&mut self.world, &mut server, usize::MAX, look).await;
+            self.brokers.clone_from(&self.answering.lock().unwrap());
+            if let Some(change) = change.take() {
+                change(self);
+            }
+        }
+    }
+
     /// One look at the `Topic` called `second`.
     pub(super) async fn look_at_topic(&mut self) {
         self.answering.lock().unwrap().clone_from(&self.brokers);

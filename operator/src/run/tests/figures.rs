@@ -1,8 +1,10 @@
 //! Figures that are others at every look. Time is made to pass.
 
 use super::*;
-use crate::observe::{Answer, Backlog, Observed};
+use crate::observe::{Answer, Backlog, BrokerSeen, Observed, PodSeen};
+use crate::plan::Plan;
 use crate::run::cluster::objects::Parts;
+use crate::run::cluster::{Pass, desired, told};
 use crate::run::observe::backlog::steady;
 use crate::run::runtime::figures::APART;
 use tokio::time::advance;
@@ -63,4 +65,58 @@ async fn what_a_drain_has_left_is_told_at_a_pace_and_that_nothing_is_at_once() {
     assert_eq!([told(80), told(70), told(0)], [80, 90, 0]);
     advance(APART).await;
     assert_eq!(told(60), 60);
+}
+
+/// A master, and a replica that is `lag` bytes behind and has restarted so often.
+fn lagging(lag: i64, restarts: i32) -> Observed {
+    let mut observed = Observed::default();
+    let group = observed.groups.entry(0).or_default();
+    for (ordinal, max_offset) in [(0, lag), (1, 0)] {
+        group.pods.push(PodSeen {
+            name: format!("shop-broker-0-{ordinal}"),
+            ordinal,
+            restarts,
+            ..PodSeen::default()
+        });
+        let broker = BrokerSeen {
+            broker_id: ordinal.into(),
+            max_offset,
+            recovered: true,
+            ..BrokerSeen::default()
+        };
+        group.brokers.insert(ordinal, Answer::Known(broker));
+    }
+    observed
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_lag_of_a_replica_is_written_at_a_pace_and_any_other_change_at_once() {
+    let mut world = World::new();
+    add_group(&mut world);
+    let at = path(Kind::BrokerGroup, "shop-broker-0");
+    let (client, mut server) = mock::pair();
+    let mut context = context(client, &world);
+    let mut shown = async |mebibytes: i64, restarts: i32| {
+        context.stores = stores(&world);
+        let (context, cluster) = (&context, &context.stores.cluster("mq", "shop").unwrap());
+        let parts = Parts { context, cluster };
+        let pass = Pass {
+            desired: &desired(parts),
+            observed: &lagging(mebibytes << 20, restarts),
+            plan: &Plan::default(),
+            opened: &BTreeSet::new(),
+            problems: &[],
+            now: rmq_types::Timestamp::default(),
+        };
+        let write = Box::pin(async { told::write(parts, &pass).await.unwrap() });
+        serve_on(&mut world, &mut server, usize::MAX, write).await;
+        world.objects[&at]["status"]["summary"]["lag"].clone()
+    };
+    assert_eq!(shown(1, 0).await, "1Mi");
+    assert_eq!(shown(2, 0).await, "2Mi");
+    assert_eq!(shown(4, 0).await, "2Mi");
+    assert_eq!(shown(4, 1).await, "4Mi");
+    assert_eq!(shown(8, 1).await, "4Mi");
+    advance(APART).await;
+    assert_eq!(shown(8, 1).await, "8Mi");
 }

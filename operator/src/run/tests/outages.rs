@@ -349,3 +349,40 @@ async fn without_the_crds_or_rights_for_security_clusters_run_plain_and_users_wo
         .await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_list_or_watch_whose_response_never_ends_or_begins_is_asked_for_again() {
+    let end = undisturbed().await;
+    for (stalls, has_headers) in [("limit=", false), ("limit=", true), ("watch=true", false)] {
+        let server = with_cluster();
+        let (inner, mut seen) = (client(&server), BTreeSet::new());
+        let service = tower::service_fn(move |request: http::Request<kube::client::Body>| {
+            let uri = request.uri();
+            let is_first = uri.query().is_some_and(|query| query.contains(stalls))
+                && seen.insert(uri.path().to_owned());
+            let inner = inner.clone();
+            async move {
+                if !is_first {
+                    let response = inner.send(request).await?;
+                    return Ok(response.map(axum::body::Body::new));
+                }
+                if !has_headers {
+                    std::future::pending::<()>().await;
+                }
+                let never = futures::stream::pending::<std::io::Result<bytes::Bytes>>();
+                Ok::<_, kube::Error>(http::Response::new(axum::body::Body::from_stream(never)))
+            }
+        });
+        let options = OperatorOptions {
+            namespaces: vec!["mq".to_owned()],
+            ..options()
+        };
+        let operator = Operator::new(Client::new(service, "mq"), options).unwrap();
+        let (_stop, stopped) = watch::channel(false);
+        tokio::select! {
+            biased;
+            ended = Box::pin(operator.run(stopped)) => panic!("{ended:?}"),
+            _ = reaches(&server, &end) => {}
+        }
+    }
+}

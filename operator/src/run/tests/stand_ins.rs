@@ -159,3 +159,16 @@ async fn the_load_balancer_of_an_additional_listener_follows_the_master_too() {
         assert_eq!(selector[POD_NAME_LABEL], pod);
     }
 }
+
+#[tokio::test]
+async fn a_load_balancer_that_registers_pods_keeps_its_target() {
+    let listeners = json!([{"name": "in"}, {"name": "out", "type": "LoadBalancer"}]);
+    let own = json!({"replicas": 1, "externalRef": []});
+    let mut scene = Scene::with(json!({"listeners": listeners, "nameServer": own})).await;
+    let gates = json!([{"conditionType": "target-health.elbv2.k8s.aws/out"}]);
+    let gated = json!({"spec": {"readinessGates": gates}});
+    scene.world.put(&path(Kind::Pod, LOST), gated);
+    assert_eq!((scene.check(false).await, scene.selected()), (1, MASTER));
+    let selector = &scene.service("shop-out-0-0")["spec"]["selector"];
+    assert_eq!(selector[POD_NAME_LABEL], LOST);
+}

@@ -265,7 +265,7 @@ fn objects(parts: Parts<'_>) -> Vec<Object> {
         .cluster
         .controller_owner_ref(&())
         .unwrap_or_else(nobody);
-    let mut objects = build.shared_objects(&owner);
+    let mut objects = build.shared_objects(&owner, &super::addresses::broker_ports(parts));
     objects.extend(parts.console_objects(&owner));
     objects.extend(build.address_map(&owner, || super::address_map::text(parts)));
     objects.extend(build.name_server_objects(&owner));

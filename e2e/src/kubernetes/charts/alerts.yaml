@@ -1,0 +1,227 @@
+# Cases for each alert. A series has one value a minute from minute 0: `1x4` is five ones, `_x4` is four minutes
+# without a sample, and `stale` ends a series. alerts.rs defines the targets, such as `$master`. `$demoted` is
+# the same pod with another role label, and `$recreated` is its replacement.
+RocketMQPodDown:
+- name: the first fault
+  series:
+    up{$master}: 1x4 0x4 1x4
+  quiet: [6, 11]
+  fires: [7]
+- name: a change of role does not restart the wait
+  series:
+    up{$master}: 0x1 stale
+    up{$demoted}: _x2 0x2
+  quiet: [1]
+  fires: [2]
+RocketMQNoControllerLeads:
+- name: the first fault
+  series:
+    rocketmq_controller_leads{$controller}: 1x4 0x3 1x4
+  quiet: [5, 10]
+  fires: [6]
+- name: every controller is down
+  series:
+    rocketmq_controller_leads{$controller}: 1x4 stale
+    up{$controller}: 1x4 0x4
+  quiet: [5]
+  fires: [6]
+- name: only a broker is down
+  series:
+    up{$master}: "0x9"
+  quiet: [9]
+RocketMQGroupNotWritable:
+- name: the first fault
+  series:
+    rocketmq_replication_writable{$master}: 1x4 0x3 1x4
+  quiet: [5, 10]
+  fires: [6]
+- name: every member is down
+  series:
+    rocketmq_replication_writable{$master}: 1x4 stale
+    up{$master}: 1x4 0x4
+    up{$replica}: "0x9"
+    up{$proxy}: "0x9"
+  quiet: [4, 5]
+  fires: [6]
+RocketMQGroupWaiting:
+- name: the first fault
+  series:
+    rocketmq_controller_groups_waiting{$controller}: 0x4 1x3 0x4
+  quiet: [5, 10]
+  fires: [6]
+RocketMQMemberDiverged:
+- name: the first fault
+  series:
+    rocketmq_replication_diverged{$master}: 0x4 1x3 0x4
+  quiet: [5, 10]
+  fires: [6]
+RocketMQMemberUntrusted:
+- name: the first fault
+  series:
+    rocketmq_replication_trusted{$master}: 1x4 0x17 1x4
+  quiet: [19, 24]
+  fires: [20]
+- name: a change of role does not restart the wait
+  series:
+    rocketmq_replication_trusted{$master}: 0x7 stale
+    rocketmq_replication_trusted{$demoted}: _x8 0x15
+  quiet: [14]
+  fires: [15]
+RocketMQControllersUnreachable:
+- name: the first fault
+  series:
+    rocketmq_replication_controllers_reachable{$master}: 1x4 0x4 1x4
+  quiet: [6, 11]
+  fires: [7]
+RocketMQStorageFault:
+- name: the first fault
+  series:
+    rocketmq_store_io_fault{$master}: 0x4 1x3 0x4
+  quiet: [5, 10]
+  fires: [6]
+RocketMQLogDamaged:
+- name: the first fault
+  series:
+    rocketmq_store_damaged_ranges{$master}: 0x4 1x7 0x4
+  quiet: [9, 14]
+  fires: [10]
+- name: a change of role does not restart the wait
+  series:
+    rocketmq_store_damaged_ranges{$master}: 1x2 stale
+    rocketmq_store_damaged_ranges{$demoted}: _x3 1x5
+  quiet: [4]
+  fires: [5]
+RocketMQDamageRepaired:
+- name: the first repair
+  series:
+    rocketmq_store_damage_repaired_total{$master}: 0x4 1x70
+  quiet: [4, 70]
+  fires: [5, 60]
+- name: a repair before the first scrape
+  series:
+    rocketmq_store_damage_repaired_total{$recreated}: _x5 1x70
+  quiet: [4, 70]
+  fires: [5]
+- name: a repair at a change of role
+  series:
+    rocketmq_store_damage_repaired_total{$master}: 0x4 stale
+    rocketmq_store_damage_repaired_total{$demoted}: _x5 1x4
+  quiet: [4]
+  fires: [5]
+RocketMQTruncatedMessagesSaved:
+- name: a master truncates as it becomes a replica
+  series:
+    rocketmq_store_saved_tails{$master}: 0x4 stale
+    rocketmq_store_saved_tails{$demoted}: _x5 1x70
+  quiet: [4, 70]
+  fires: [5, 60]
+- name: a member returns after a long time and truncates before its first scrape
+  series:
+    rocketmq_store_saved_tails{$master}: 0x4 stale
+    rocketmq_store_saved_tails{$recreated}: _x80 1x4
+  quiet: [79]
+  fires: [80]
+- name: an old tail survives the replacement of its pod, is removed, and a new one is saved
+  series:
+    rocketmq_store_saved_tails{$master}: 1x69 stale
+    rocketmq_store_saved_tails{$recreated}: _x80 1x64 0x4 1x4
+  quiet: [80, 135, 149]
+  fires: [150]
+RocketMQReplicaBehind:
+- name: the first fault
+  series:
+    rocketmq_replication_lag_bytes{$master,broker_id="2"}: 0x4 300000000x12 0x4
+  quiet: [14, 19]
+  fires: [15]
+RocketMQDiskNearlyFull:
+- name: the first fault
+  series:
+    rocketmq_storage_disk_used_percent{$master}: 85x4 86x7 85x4
+  quiet: [9, 14]
+  fires: [10]
+- name: a change of role does not restart the wait
+  series:
+    rocketmq_storage_disk_used_percent{$master}: 86x2 stale
+    rocketmq_storage_disk_used_percent{$demoted}: _x3 86x5
+  quiet: [4]
+  fires: [5]
+RocketMQConsumersBehind:
+- name: the first fault
+  series:
+    rocketmq_consumer_lag_latency{$master,consumer_group="g",topic="t"}: 0x4 1900000x12 0x4
+  quiet: [14, 19]
+  fires: [15]
+RocketMQDeadLetters:
+- name: the series begins at 1, and a second message follows
+  series:
+    rocketmq_send_to_dlq_messages_total{$master,consumer_group="g",topic="t"}: _x5 1x19 2x15
+  quiet: [4, 16, 24, 36]
+  fires: [5, 14, 25]
+- name: a failed scrape and a change of role are no events
+  series:
+    rocketmq_send_to_dlq_messages_total{$master,consumer_group="g",topic="t"}: 3x14 stale 3x3 stale
+    rocketmq_send_to_dlq_messages_total{$demoted,consumer_group="g",topic="t"}: _x21 3x15
+  quiet: [14, 16, 21, 25, 30, 31]
+- name: the count begins again after a restart
+  series:
+    rocketmq_send_to_dlq_messages_total{$master,consumer_group="g",topic="t"}: 3x14 stale _ 1x4
+  quiet: [14]
+  fires: [17]
+- name: the count begins again in a new pod
+  series:
+    rocketmq_send_to_dlq_messages_total{$master,consumer_group="g",topic="t"}: 1x14 stale
+    rocketmq_send_to_dlq_messages_total{$recreated,consumer_group="g",topic="t"}: _x17 1x4
+  quiet: [14]
+  fires: [17]
+RocketMQCertificateEnds:
+- name: a certificate for a year reaches the last 14 days
+  series:
+    rocketmq_proxy_certificate_end_timestamp_seconds{$proxy}: 1209870x70
+    rocketmq_proxy_certificate_lifetime_seconds{$proxy}: 31536000x70
+  quiet: [64]
+  fires: [65]
+- name: a certificate for 8 days is quiet when its renewal is due
+  series:
+    rocketmq_proxy_certificate_end_timestamp_seconds{$proxy}: 230400x70
+    rocketmq_proxy_certificate_lifetime_seconds{$proxy}: 691200x70
+  quiet: [70]
+- name: a certificate for 8 days reaches its last day
+  series:
+    rocketmq_proxy_certificate_end_timestamp_seconds{$proxy}: 86670x70
+    rocketmq_proxy_certificate_lifetime_seconds{$proxy}: 691200x70
+  quiet: [64]
+  fires: [65]
+- name: an older server reports no lifetime
+  series:
+    rocketmq_proxy_certificate_end_timestamp_seconds{$proxy}: 1209870x70
+  quiet: [64]
+  fires: [65]
+RocketMQTlsCertificateExpiring:
+- name: a certificate for a year reaches the last 7 days
+  series:
+    rocketmq_tls_certificate_expiry_timestamp_seconds{$master,certificate="peer"}: 605070x70
+    rocketmq_tls_certificate_lifetime_seconds{$master,certificate="peer"}: 31536000x70
+  quiet: [64]
+  fires: [65]
+- name: a certificate for 8 days is quiet when its renewal is due
+  series:
+    rocketmq_tls_certificate_expiry_timestamp_seconds{$master,certificate="peer"}: 230400x70
+    rocketmq_tls_certificate_lifetime_seconds{$master,certificate="peer"}: 691200x70
+  quiet: [70]
+- name: a certificate for 8 days reaches its last day
+  series:
+    rocketmq_tls_certificate_expiry_timestamp_seconds{$master,certificate="peer"}: 86670x70
+    rocketmq_tls_certificate_lifetime_seconds{$master,certificate="peer"}: 691200x70
+  quiet: [64]
+  fires: [65]
+- name: an older server reports no lifetime
+  series:
+    rocketmq_tls_certificate_expiry_timestamp_seconds{$master,certificate="peer"}: 605070x70
+  quiet: [64]
+  fires: [65]
+RocketMQTlsReloadFailing:
+- name: the first fault
+  series:
+    rocketmq_tls_reload_failing{$master}: 0x4 1x12 0x4
+  quiet: [14, 19]
+  fires: [15]

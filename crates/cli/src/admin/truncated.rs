@@ -120,7 +120,7 @@ pub(super) async fn run(
     match verb {
         TruncatedVerb::List(members) => {
             let answers = admin.saved_tails(members.find(admin).await?).await;
-            out.answer(&ListView::of(&answers), ListView::text)?;
+            out.answer_with_gaps(&ListView::of(&answers), &answers.gaps(), ListView::text)?;
             require_all(&answers)
         }
         TruncatedVerb::Resend(args) => resend(admin, args, out).await,

@@ -204,7 +204,9 @@ impl View {
         };
         let mut text = table(head, self.logs.iter().map(row));
         for log in &self.logs {
-            let place = visible(&log.location);
+            // A missing group has no location.
+            let group = log.group.as_ref().filter(|_| log.location.is_empty());
+            let place = visible(group.unwrap_or(&log.location));
             if let Some(error) = &log.error {
                 let _ = write!(text, "\n{place}: {}", visible(error));
             }
@@ -285,7 +287,11 @@ pub(super) async fn run(admin: &AdminClient, args: &VerifyArgs, out: Output) -> 
         verified.await.into_iter().map(LogView::of).collect()
     };
     let view = View { logs };
-    out.answer(&view, View::text)?;
+    let gaps = view.logs.iter().filter_map(|log| {
+        let (broker, reason) = log.group.clone().zip(log.error.clone())?;
+        Some(rmq_admin::Gap { broker, reason })
+    });
+    out.answer_with_gaps(&view, &gaps.collect::<Vec<_>>(), View::text)?;
     view.require_intact()
 }
 

@@ -116,6 +116,7 @@ fn every_command_that_fans_out_fails_and_names_a_group_that_the_name_server_drop
         "timer status",
         "timer list",
         "transaction list",
+        "truncated list",
     ] {
         let table = cluster.fails(line);
         assert!(table.contains("partial result"), "{line}: {table}");

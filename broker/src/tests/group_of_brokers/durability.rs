@@ -158,12 +158,11 @@ async fn an_empty_broker_does_not_start_a_group_that_empty_controllers_have_forg
     );
     // The emptied member came back at another address, so its former id looks like a member that is away.
     group.brokers[1].start_again().await;
-    let info = told(&group, |info| {
-        waits_for(info, WaitCause::Rebuilding)
-            && member_that_is(info, LogTrust::Restarted).is_some()
+    told(&group, |info| {
+        let lacks_it = info.waiting.as_ref().is_some_and(|one| one.missing == [1]);
+        waits_for(info, WaitCause::Rebuilding) && lacks_it
     })
     .await;
-    assert!(info.waiting.unwrap().missing.contains(&1));
     let forget = Command::request(code::CLEAN_BROKER_DATA)
         .with_ext("clusterName", "c")
         .with_ext("brokerName", "b")

@@ -104,7 +104,8 @@ fn next_step(state: &mut State, view: &View, incarnation: u64) -> Step {
         || state.membership.has_fenced(view.epoch);
     // The election was based on a report. Only the process that made it knows that it still holds.
     let outdated = view.elected.map_or_else(
-        || lacks_what_was_promised(state, view),
+        // A log that lost its end no longer shows that an earlier process led this epoch, but the file does.
+        || lacks_what_was_promised(state, view) || state.highest_stored == view.epoch,
         |elected| elected != incarnation,
     );
     match &state.role {

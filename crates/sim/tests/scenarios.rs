@@ -177,3 +177,19 @@ fn controllers_that_are_restored_with_an_older_epoch_fail_over_again() {
         assert!(counts.restores == 1 && counts.promotions >= 3, "{counts:?}");
     }
 }
+
+#[test]
+fn a_master_of_format_1_that_lost_its_log_does_not_lead_its_epoch_again() {
+    let setup = Setup {
+        upgrades: true,
+        ..Setup::new(2, AckPolicy::Async)
+    };
+    let faults = vec![
+        (6000, Fault::Switchover(Replica(0))),
+        (12_000, Fault::Upgrade),
+        (20_000, Fault::KillControllers),
+        (21_000, Fault::Delete(Master, Part::Log)),
+        (21_000, Fault::MendAll),
+    ];
+    assert_eq!(run(&Plan::scripted(1, setup, faults)).violation, None);
+}

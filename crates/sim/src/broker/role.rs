@@ -120,7 +120,9 @@ impl Broker {
             || self.stored_epoch() >= Some(epoch)
             || self.membership.has_fenced(epoch);
         let lacks = self.may_lack && !view.unclean && view.ack != AckPolicy::Async;
-        let outdated = elected.map_or(lacks, |elected| elected != self.incarnation);
+        let outdated = elected.map_or(lacks || self.highest_stored == epoch, |elected| {
+            elected != self.incarnation
+        });
         if gone_by || outdated || self.become_master(env, me).is_none() {
             self.declined = Some(epoch);
             self.follow(env, None, epoch);

@@ -7,8 +7,9 @@
 use std::{collections::BTreeMap, rc::Rc};
 
 use rmq_controller_fsm::{
-    AckPolicy, ApplyBrokerId, Asked, Asking, BrokerGroup, Command, Detector, ElectionPolicy,
-    Enroll, Outcome, RESTART_WAIT_KEY, Refusal, RegisterBroker, State, Trigger, Unclean, apply,
+    AckPolicy, ApplyBrokerId, Asked, Asking, BrokerGroup, Clean, CleanBrokerData, Command,
+    Detector, ElectionPolicy, Enroll, Outcome, RESTART_WAIT_KEY, Refusal, RegisterBroker, State,
+    Trigger, Unclean, apply,
     detector::{Action, ConnectionId, Heartbeat, LastHeard},
     settings_of,
 };
@@ -143,6 +144,19 @@ impl Controller {
                 until: env.now + ASK_MILLIS,
                 ask_at: env.now,
             });
+        }
+    }
+
+    /// Somebody asks to forget these ids. Only a leader listens.
+    pub(crate) fn forget(&mut self, env: &Env, ids: &[BrokerId]) {
+        if let Some(leader) = &self.leader {
+            let now = env.moment(self.node);
+            let clean = CleanBrokerData {
+                group: env.group.clone(),
+                what: Clean::Ids(ids.iter().copied().collect()),
+                alive: leader.detector.alive(now, &self.state, &env.group),
+            };
+            self.quorum.propose(Some(Command::CleanBrokerData(clean)));
         }
     }
 
@@ -369,7 +383,9 @@ impl Controller {
         match command {
             Command::ElectMaster(_) => leader.detector.decided(&env.group),
             Command::Settle(_) => leader.detector.settle_decided(&env.group),
-            Command::CleanBrokerData(_) => leader.detector.rebuild_decided(&env.group),
+            Command::CleanBrokerData(clean) if clean.what == Clean::GroupEvenAlive => {
+                leader.detector.rebuild_decided(&env.group)
+            }
             Command::SetConfig(_) => leader.detector.set_settings(settings_of(&self.state)),
             _ => {}
         }
@@ -515,7 +531,7 @@ fn narrate(env: &mut Env, command: &Command, outcome: &Outcome) {
             outcome.code()
         )),
         (_, Outcome::SetAltered { view, .. }) => env.narrate(format_args!("set {:?}", view.set)),
-        (_, Outcome::Cleaned) => env.narrate(format_args!("the controllers drop their record")),
+        (_, Outcome::Cleaned) => env.narrate(format_args!("{command:?}")),
         (_, Outcome::Settled) => env.narrate(format_args!("settled")),
         _ => {}
     }

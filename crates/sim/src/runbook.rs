@@ -6,12 +6,14 @@
 use rmq_controller_fsm::Unclean;
 use rmq_types::member::{LogTrust, WaitCause};
 
-use crate::{broker::Broker, volume::Volume, world::World};
+use crate::{broker::Broker, controller::Controller, net::node_at, volume::Volume, world::World};
 
 impl World {
     /// Takes at most one step; returns whether it took one.
     pub(crate) fn intervene(&mut self) -> bool {
-        let acted = self.discard_damage() || self.resolve_conflict().is_some();
+        let acted = self.discard_damage()
+            || self.forget_strangers().is_some()
+            || self.resolve_conflict().is_some();
         self.checker.counts.interventions += u64::from(acted);
         acted
     }
@@ -36,6 +38,26 @@ impl World {
             }
         }
         acted
+    }
+
+    /// Forgets the ids that rebuilt controllers took from a volume of another cluster. The controllers cannot
+    /// tell them from members that are away, and a member with an empty log does not stand in for one.
+    fn forget_strangers(&mut self) -> Option<()> {
+        let leads = |one: &Controller| one.detector().is_some();
+        let node = self.controllers.iter().position(leads)?;
+        let (leader, name) = (&self.controllers[node], &self.env.group);
+        let now = self.env.moment(node);
+        let waiting = leader.detector()?.waiting(now, &leader.state, name)?;
+        let registered = leader.state.group(name)?.replicas();
+        let mut strangers = waiting.missing;
+        strangers.retain(|id| node_at(&registered[id].address).is_none());
+        let has_empty = self.brokers.iter().any(|one| one.volume.log.is_empty());
+        (waiting.cause == WaitCause::Rebuilding && has_empty && !strangers.is_empty())
+            .then_some(())?;
+        self.env
+            .narrate(format_args!("PERSON forgets {strangers:?}"));
+        self.controllers[node].forget(&self.env, &strangers);
+        Some(())
     }
 
     fn resolve_conflict(&mut self) -> Option<()> {

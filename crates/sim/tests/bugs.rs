@@ -210,9 +210,10 @@ fn restored_controllers_that_do_not_notice_it_are_found() {
         (7000, Fault::BackUpControllers),
         (8000, Fault::Kill(Replica(0))),
         (12_000, Fault::RestoreControllers),
-        (17_000, Fault::Kill(Master)),
-        (17_000, Fault::Start(Replica(0))),
-        (35_000, Fault::MendAll),
+        (13_000, Fault::Start(Replica(0))),
+        (20_000, Fault::Cut(Master, Replica(0))),
+        (20_250, Fault::Kill(Master)),
+        (28_000, Fault::MendAll),
     ];
     is_found_after(Bug::HideKnownDecisions, 2, &faults, loses);
 }

@@ -226,8 +226,10 @@ fn the_console_marks_reads_as_partial_refuses_exports_and_audits_what_a_change_l
         let (_, page) = request(&format!("GET {}", path.replace("overview", "")), "");
         assert!(page.contains("This result is incomplete"), "{path}: {page}");
     }
-    let (status, text) = request("GET /api/v1/messages/export?topic=both", "");
-    assert!(status == "503" && text.contains("lost"), "{status}: {text}");
+    for path in ["/messages/export?topic=both", "/groups/unknown"] {
+        let (status, text) = request(&format!("GET /api/v1{path}"), "");
+        assert!(status == "503" && text.contains("lost"), "{path}: {text}");
+    }
     for path in [
         "/groups/readers/reset?topic=both&to=earliest",
         "/new-topic?name=another",
@@ -235,6 +237,6 @@ fn the_console_marks_reads_as_partial_refuses_exports_and_audits_what_a_change_l
         let (status, text) = request(&format!("POST /api/v1{path}"), r#"{"confirm":"yes"}"#);
         assert!(status == "207" && text.contains("lost"), "{path}: {text}");
         let audit = console.said("console change");
-        assert!(audit.contains("1 failed"), "{audit}");
+        assert!(audit.contains("1 failed; left out: lost"), "{audit}");
     }
 }

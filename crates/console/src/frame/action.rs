@@ -70,6 +70,8 @@ impl Display for CommandLine {
 pub(crate) struct Outcome {
     result: Value,
     failed: usize,
+    /// The servers on which the change was not made.
+    left_out: Vec<String>,
 }
 
 impl Outcome {
@@ -77,12 +79,28 @@ impl Outcome {
         Self {
             result: Value::from(Serde(result)),
             failed: 0,
+            left_out: Vec::new(),
         }
     }
 
     /// Records how many parts of the change failed.
     pub(crate) fn failed(self, failed: usize) -> Self {
         Self { failed, ..self }
+    }
+
+    /// Adds the servers that were left out to the failed parts.
+    pub(crate) fn left_out(mut self, servers: Vec<String>) -> Self {
+        self.failed += servers.len();
+        self.left_out = servers;
+        self
+    }
+
+    fn for_audit(&self) -> String {
+        match (self.failed, self.left_out.join(", ")) {
+            (0, _) => "ok".to_owned(),
+            (failed, servers) if servers.is_empty() => format!("{failed} failed"),
+            (failed, servers) => format!("{failed} failed; left out: {servers}"),
+        }
     }
 }
 
@@ -275,15 +293,14 @@ fn start(
     running.spawn(async move {
         let outcome = change.await;
         line.outcome = match &outcome {
-            Ok(Outcome { failed: 0, .. }) => "ok".to_owned(),
-            Ok(Outcome { failed, .. }) => format!("{failed} failed"),
+            Ok(outcome) => outcome.for_audit(),
             Err(error) => error.to_string(),
         };
         // The next list that the user opens should show the change.
         line.cx.monitor().invalidate();
         line.cx.app.access.invalidate();
         drop(line);
-        let report = outcome.map(|Outcome { result, failed }| Report {
+        let report = outcome.map(|Outcome { result, failed, .. }| Report {
             result: Some(result),
             failed,
             ..report

@@ -126,13 +126,22 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
     .subject(&group);
     if batch.letters.is_empty() {
         Error::unless_permitted(&batch.gaps)?;
-        return Ok(plan.refuse("no dead letter matches; nothing was resent"));
+        return Ok(match batch.gaps.first() {
+            None => plan.refuse("no dead letter matches; nothing was resent"),
+            Some(gap) => plan.refuse(format!(
+                "nothing was resent: {} could not be read, and no other dead letter matches",
+                gap.broker
+            )),
+        });
     }
     let redriver = cx.admin().redriver(&group, options);
     Ok(plan.command(command).apply(async move {
         let letters = resend(redriver, &batch.letters, RESEND_TIME_MAX).await;
         let failed = letters.iter().filter(|letter| !letter.succeeded).count();
-        Ok(Outcome::new(&Resent { letters }).failed(failed + batch.gaps.len()))
+        let left_out = batch.gaps.iter().map(|gap| gap.broker.clone()).collect();
+        Ok(Outcome::new(&Resent { letters })
+            .failed(failed)
+            .left_out(left_out))
     }))
 }
 

@@ -97,11 +97,7 @@ impl Applied {
     }
 
     pub(super) fn outcome(&self) -> Outcome {
-        Outcome::new(self).failed(
-            self.servers
-                .iter()
-                .filter(|server| server.error.is_some())
-                .count(),
-        )
+        let failed = self.servers.iter().filter(|one| one.error.is_some());
+        Outcome::new(self).left_out(failed.map(|one| one.server.clone()).collect())
     }
 }

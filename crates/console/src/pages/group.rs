@@ -73,6 +73,10 @@ impl Group {
                 .successes()
                 .any(|(_, groups)| groups.contains_key(group.name.as_str()))
             {
+                // The group may exist only on a broker that did not respond.
+                if let Some((_, error)) = tables.failures().next() {
+                    return Err(error.into());
+                }
                 return Err(Error::not_found(format!(
                     "consumer group {} does not exist",
                     group.name

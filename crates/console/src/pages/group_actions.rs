@@ -25,7 +25,13 @@ pub(super) async fn create(cx: Context) -> Result<Plan> {
     let Some(name) = cx.parse::<GroupName>("name")? else {
         return Ok(plan.refuse("the parameter name is required"));
     };
-    if config(&cx, &name).await?.is_some() {
+    let tables = cx.admin().groups(&cx.scope()).await?;
+    Error::unless_any(&tables)?;
+    // Where only some brokers have the group, creating it again adds it to the others.
+    if tables
+        .successes()
+        .all(|(_, groups)| groups.contains_key(name.as_str()))
+    {
         return Err(Error::invalid(format!(
             "consumer group {name} already exists"
         )));
@@ -52,10 +58,13 @@ pub(super) async fn edit(cx: Context) -> Result<Plan> {
 async fn config(cx: &Context, name: &GroupName) -> Result<Option<SubscriptionGroupConfig>> {
     let tables = cx.admin().groups(&cx.scope()).await?;
     Error::unless_any(&tables)?;
-    Ok(tables
+    let found = tables
         .successes()
-        .find_map(|(_, groups)| groups.get(name.as_str()))
-        .cloned())
+        .find_map(|(_, groups)| groups.get(name.as_str()));
+    if let (None, Some((_, error))) = (found, tables.failures().next()) {
+        return Err(error.into());
+    }
+    Ok(found.cloned())
 }
 
 fn settings(config: &SubscriptionGroupConfig) -> Value {

@@ -235,7 +235,7 @@ async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Resu
         .await
         .map_err(advise)?;
     let entries = merged(&answers, |acls| entries_of(acls, args.user.as_deref()));
-    out.answer(&ListView { entries }, |view| {
+    out.answer_with_gaps(&ListView { entries }, &answers.gaps(), |view| {
         let rows = view.entries.iter().map(|OnBrokers { item, brokers }| {
             [
                 item.user.clone(),

@@ -203,7 +203,7 @@ async fn list(admin: &AdminClient, scope: &ScopeArgs, out: Output) -> anyhow::Re
         .await
         .map_err(advise)?;
     let users = merged(&answers, |users| users.iter().map(UserView::of).collect());
-    out.answer(&ListView { users }, |view| {
+    out.answer_with_gaps(&ListView { users }, &answers.gaps(), |view| {
         let rows = view.users.iter().map(|OnBrokers { item, brokers }| {
             [
                 item.user.clone(),

@@ -5,8 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-pub use rmq_files::LoadError;
-pub(crate) use rmq_files::{Checksum, sync_folder};
+pub(crate) use rmq_files::{Checksum, LoadError, sync_folder};
 
 /// Why a table could not be written. The change was not taken.
 #[derive(Debug, thiserror::Error)]

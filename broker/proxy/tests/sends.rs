@@ -243,11 +243,13 @@ async fn a_transaction_ends_at_any_proxy() {
             ..v2::EndTransactionRequest::default()
         })
     };
+    let unknown = transaction_id.replace("id-1", "unknown");
     for (id, wanted) in [
         ("", Code::InvalidTransactionId),
         ("other", Code::InvalidTransactionId),
         ("id@a@x@1", Code::InvalidTransactionId),
         ("id@@1@1", Code::InvalidTransactionId),
+        (&unknown, Code::InvalidTransactionId),
         (&transaction_id, Code::Ok),
     ] {
         let answer = stage.client.end_transaction(end(id)).await.unwrap();

@@ -201,7 +201,7 @@ async fn after_two_kills_without_a_file_of_batches_an_ordered_group_skips_nothin
     for _ in 0..2 {
         broker.kill();
         // On a slow computer it was written.
-        let _ = std::fs::remove_file(broker.folder().join("config/consumerOrderInfo.json"));
+        super::storage::remove_table(broker.folder(), "consumerOrderInfo.json");
         broker.start_again().await;
     }
     let again = broker.pop_waiting(&ORDER).await;

@@ -126,7 +126,7 @@ fn the_scrub_mends_any_field_of_the_index() {
         let (dir, _) = stopped(20);
         let path = index_file(dir.path());
         let sound = fs::read(&path).unwrap();
-        let slot = (40..ENTRIES).find(|at| sound[*at as usize] == 7);
+        let slot = (40..ENTRIES).find(|at| sound[*at as usize] != 0);
         flip_in(&path, position.or(slot).unwrap());
         let (store, _) = open(dir.path());
         indexed(&store);

@@ -400,6 +400,10 @@ impl Fake {
             req::ACK_MESSAGE => self.ack(&cmd),
             req::CHANGE_MESSAGE_INVISIBLETIME => self.change(&cmd),
             req::CONSUMER_SEND_MSG_BACK => self.send_back(&cmd),
+            req::END_TRANSACTION if field("msgId") == "unknown" => {
+                Command::response(0, resp::SYSTEM_ERROR)
+                    .with_remark("no half message has this id and these offsets")
+            }
             req::END_TRANSACTION => {
                 let how = field("commitOrRollback").parse().unwrap();
                 self.set(|state| state.ended.push(how));

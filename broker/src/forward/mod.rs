@@ -82,7 +82,7 @@ pub(crate) struct Forwarding {
     /// The ports are about to be closed.
     closing: AtomicBool,
     patience: Mutex<Patience>,
-    pauses: Arc<Pauses>,
+    pauses: Pauses,
     /// The master, as the other members report it to a broker that has no role.
     successor: Mutex<Option<String>>,
     last_use: Mutex<linger::LastUse>,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use tokio::task::JoinSet;
 
 /// Java's default send timeout. A producer has repeated an older request elsewhere, or has given it up.
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -18,7 +19,10 @@ const BACKLOG_TIME: Duration = Duration::from_secs(1);
 
 /// The latest pause of this process.
 #[derive(Debug)]
-pub struct Pauses(Mutex<Seen>);
+pub struct Pauses {
+    seen: Arc<Mutex<Seen>>,
+    _watching: JoinSet<()>,
+}
 
 #[derive(Debug)]
 struct Seen {
@@ -43,25 +47,27 @@ impl Seen {
 impl Pauses {
     /// Watches on the current runtime for as long as the result is kept.
     #[must_use]
-    pub fn watch() -> Arc<Self> {
-        let pauses = Arc::new(Self(Mutex::new(Seen {
+    pub fn watch() -> Self {
+        let seen = Arc::new(Mutex::new(Seen {
             running_at: Instant::now(),
             pause: None,
-        })));
-        let watched = Arc::downgrade(&pauses);
-        tokio::spawn(async move {
-            while let Some(pauses) = watched.upgrade() {
-                pauses.arrival(Instant::now());
-                drop(pauses);
+        }));
+        let (watched, mut watching) = (Arc::clone(&seen), JoinSet::new());
+        watching.spawn(async move {
+            loop {
+                watched.lock().arrival(Instant::now());
                 tokio::time::sleep(CHECK_EVERY).await;
             }
         });
-        pauses
+        Self {
+            seen,
+            _watching: watching,
+        }
     }
 
     /// The earliest time at which a request that was read at `read_at` may have arrived.
     pub fn arrival(&self, read_at: Instant) -> Instant {
-        self.0.lock().arrival(read_at)
+        self.seen.lock().arrival(read_at)
     }
 }
 

@@ -384,7 +384,7 @@ impl Controller {
             Command::ElectMaster(_) => leader.detector.decided(&env.group),
             Command::Settle(_) => leader.detector.settle_decided(&env.group),
             Command::CleanBrokerData(clean) if clean.what == Clean::GroupEvenAlive => {
-                leader.detector.rebuild_decided(&env.group)
+                leader.detector.rebuild_decided(&env.group);
             }
             Command::SetConfig(_) => leader.detector.set_settings(settings_of(&self.state)),
             _ => {}

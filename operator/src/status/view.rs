@@ -12,7 +12,7 @@ pub(super) fn wanted(facts: &Facts<'_>) -> ClusterView {
         leads: false,
         error: match view {
             Answer::Known(_) => None,
-            Answer::Unknown(why) => Some(why.to_string()),
+            Answer::Unknown(why) => Some(why.clone()),
         },
     });
     let groups = health::wanted(facts).map(|(index, seen)| {

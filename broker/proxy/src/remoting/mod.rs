@@ -103,7 +103,7 @@ struct Front {
     /// One permit for each byte.
     room: Arc<Semaphore>,
     tasks: Tasks,
-    pauses: Arc<Pauses>,
+    pauses: Pauses,
 }
 
 impl Front {

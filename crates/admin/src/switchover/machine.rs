@@ -167,7 +167,7 @@ impl Switchover {
             (Step::Look, Event::Seen(seen)) => self.looked(now, seen),
             (Step::Fence, Event::Fenced(fenced)) => self.fenced(now, fenced),
             (Step::CatchUp, Event::End(end)) => self.caught_up(now, end),
-            (Step::Tables, Event::Uncopied(uncopied)) => self.compared(now, uncopied),
+            (Step::Tables, Event::Uncopied(uncopied)) => self.compared(now, &uncopied),
             (Step::Elect, Event::Elected(election)) => self.elected(now, election),
             (Step::Doubt(why), Event::Seen(seen)) => self.doubted(now, why, seen),
             (Step::Write, Event::Written(written)) => self.written(now, written),
@@ -250,7 +250,7 @@ impl Switchover {
         self.go(Step::Fence)
     }
 
-    fn compared(&mut self, now: Moment, uncopied: Result<Vec<String>, String>) -> Action {
+    fn compared(&mut self, now: Moment, uncopied: &Result<Vec<String>, String>) -> Action {
         let id = self.to.id;
         let why = match uncopied.as_deref() {
             Ok([]) => None,

@@ -105,7 +105,7 @@ pub(super) async fn run(admin: &AdminClient, verb: &TimerVerb, out: Output) -> a
     match verb {
         _ if reports.is_empty() => {}
         TimerVerb::List(_) => {
-            out.answer_with_gaps(&ListView::of(&reports, query.max), &gaps, ListView::text)?
+            out.answer_with_gaps(&ListView::of(&reports, query.max), &gaps, ListView::text)?;
         }
         _ => out.answer_with_gaps(&StatusView::of(&reports), &gaps, StatusView::text)?,
     }

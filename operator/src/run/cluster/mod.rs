@@ -74,7 +74,8 @@ impl Reconcile for RocketMQCluster {
         };
         let mut problems = problems(&named, context);
         problems.extend(missing);
-        let mut desired = desired(parts);
+        // Boxed, like the calls below, to keep the future of a reconcile small.
+        let mut desired = Box::new(desired(parts));
         desired.controllers.target = controllers;
         desired.faulty = !problems.is_empty();
         if desired.deletion_blocked && finalize::release_with_namespace(context, self).await? {

@@ -4,6 +4,7 @@
 //! can know that a group was scaled in.
 
 use super::execute::Hands;
+use crate::observe::GroupSeen;
 use futures::future::join_all;
 use std::collections::BTreeMap;
 
@@ -17,7 +18,12 @@ pub(super) async fn align(hands: &Hands<'_>) {
     if desired.paused || desired.faulty || desired.hibernated {
         return;
     }
-    let has_served = |index: &i32| observed.groups.get(index).is_some_and(|it| it.has_served());
+    let has_served = |index: &i32| {
+        observed
+            .groups
+            .get(index)
+            .is_some_and(GroupSeen::has_served)
+    };
     let served = desired.groups.iter().filter(|(index, _)| has_served(index));
     let wanted: BTreeMap<String, usize> = served
         .map(|(_, group)| (group.broker_name.clone(), group.members.max(0) as usize))

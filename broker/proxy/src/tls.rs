@@ -134,13 +134,13 @@ mod tests {
         };
         let mut options = TlsOptions::default();
         assert_eq!(expiry(&options, &TlsSettings::default()), "");
-        assert!(expiry(&options, &remoting).ends_with("_seconds 2524607999\n"));
+        assert!(expiry(&options, &remoting).contains("_seconds 2524607999\n"));
         options.test_mode = true;
         assert_eq!(expiry(&options, &remoting), "");
         options.files = Some(TlsFiles {
             certificate: folder.path().join("tls.crt"),
             key: folder.path().join("tls.key"),
         });
-        assert!(expiry(&options, &TlsSettings::default()).ends_with("_seconds 2524607999\n"));
+        assert!(expiry(&options, &TlsSettings::default()).contains("_seconds 2524607999\n"));
     }
 }

@@ -228,7 +228,7 @@ mod tests {
     fn times_are_told_in_milliseconds() {
         let spec = spec(
             "controller: {failover: {masterLease: 2s, detectTimeout: 3500ms}}, \
-             brokers: {replication: {maxLagTime: 10s}, readFromReplica: {mode: Off}}",
+             brokers: {replication: {maxLagTime: 10s}, readFromReplica: {mode: 'Off'}}",
         );
         let controller = map(controller(&spec));
         assert_eq!(controller["masterLeaseMillis"], "2000");

@@ -45,6 +45,11 @@ impl Controllers {
         if !waiting.missing.is_empty() {
             let names: Vec<String> = waiting.missing.iter().map(|id| name(*id)).collect();
             parts.push(format!("start {}", names.join(", ")));
+            if waiting.cause == WaitCause::Rebuilding {
+                let forget =
+                    "remove one whose volume is gone with `rocketmq admin controller forget`";
+                parts.push(forget.to_owned());
+            }
         } else if present < expected {
             parts.push("start the members that are not running".to_owned());
         }
@@ -97,6 +102,12 @@ mod tests {
             "too few members of the in-sync set are running; start broker 1, broker 3"
         );
         assert_eq!(command.as_deref(), Some("elect 2"));
+    }
+
+    #[test]
+    fn a_rebuild_names_the_command_for_a_member_that_cannot_return() {
+        let (text, _) = explained(&waiting(WaitCause::Rebuilding, &[1]));
+        assert!(text.contains("start broker 1; remove one") && text.contains("controller forget"));
     }
 
     #[test]

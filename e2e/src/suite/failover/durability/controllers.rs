@@ -93,15 +93,17 @@ pub(super) fn fail_over(rig: &Rig) -> anyhow::Result<String> {
 }
 
 pub(super) fn wiped_with_first_broker() -> anyhow::Result<String> {
-    let rig = Rig::start(Shape::THREE, &program()?)?;
-    rig.fill(500)?;
-    let first = rig.group().member(1)?.name;
-    let wiped = [rig.controllers.clone(), vec![first.clone()]].concat();
-    let rig = rig.reopen(&program()?, |cluster| {
-        let mut names = wiped.iter();
-        names.try_for_each(|name| volume::wipe(&cluster.join(name).join("data")))
-    })?;
-    rig.judge(|rig| {
+    Rig::start(Shape::THREE, &program()?)?.judge(|rig| {
+        rig.fill(500)?;
+        let first = rig.group().member(1)?.name;
+        // It returns at its address. At another one it would be a newcomer, which cannot stand in for it.
+        let everybody = [rig.controllers.clone(), rig.brokers.clone()].concat();
+        rig.stop(&everybody, Signal::KILL)?;
+        for name in rig.controllers.iter().chain([&first]) {
+            volume::wipe(&rig.data(name))?;
+        }
+        rig.resume(&everybody)?;
+        rig.settle()?;
         let master = rig.group().master()?.name;
         anyhow::ensure!(master != first, "the wiped broker {first} is master");
         Ok(format!("{first} was wiped, {master} is master"))

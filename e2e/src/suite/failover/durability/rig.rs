@@ -114,18 +114,11 @@ impl Rig {
         })
     }
 
-    /// Stops `up` cleanly, lets `meanwhile` change the cluster's folder, and runs `up` of `binary` on
-    /// it. The history goes on.
-    pub(super) fn reopen(
-        mut self,
-        binary: &Path,
-        meanwhile: impl FnOnce(&Path) -> anyhow::Result<()>,
-    ) -> anyhow::Result<Self> {
+    /// Stops `up` cleanly, and runs `up` of `binary` on its folder. The history goes on.
+    pub(super) fn reopen(mut self, binary: &Path) -> anyhow::Result<Self> {
         self.run.stop_load()?;
         self.note("stop the cluster");
-        let folder = self.run.group.cluster.data_dir();
         let root = self.run.group.cluster.stop()?;
-        meanwhile(&folder)?;
         let (group, launcher) = up(root, binary)?;
         Self::on(group, launcher, self.run.shared)
     }

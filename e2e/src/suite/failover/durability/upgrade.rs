@@ -79,7 +79,7 @@ fn roll_to(rig: &Rig, binary: &Path, order: [Role; 2]) -> anyhow::Result<()> {
 fn reopen(commit: &str) -> anyhow::Result<String> {
     let rig = Rig::start(Shape::THREE, &earlier::binary(commit, Profile::Debug)?)?;
     let committed = prepare(&rig)?;
-    let rig = rig.reopen(&program()?, |_| Ok(()))?;
+    let rig = rig.reopen(&program()?)?;
     rig.judge(|rig| check(rig, committed))
 }
 

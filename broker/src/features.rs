@@ -50,19 +50,13 @@ impl Features {
         self.integrity.count_tails(&shared.store);
         let mark = replication::mark(shared);
         let mut written = true;
-        let mut outcomes = vec![
-            shared.offsets.flush(shared.now()),
-            shared.topics.compact(),
-            shared.groups.compact(),
-        ];
-        shared.each_subsystem(|it| outcomes.push(it.checkpoint()));
-        for outcome in outcomes {
-            if let Err(error) = outcome {
+        shared.each_subsystem(|it| {
+            if let Err(error) = it.checkpoint() {
                 tracing::warn!(%error, "cannot write a metadata table; will retry");
                 shared.write_health.note(&error);
                 written = false;
             }
-        }
+        });
         if let Some(mark) = mark.filter(|_| written)
             && let Err(error) = replication::store_mark(shared, mark)
         {

@@ -25,6 +25,7 @@ mod server;
 mod shared;
 mod static_topics;
 mod sync;
+mod tables;
 mod timer;
 mod transaction;
 mod users;

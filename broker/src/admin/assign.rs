@@ -231,7 +231,7 @@ pub(crate) fn set_mode(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 /// Code 402.
 pub(crate) fn all_modes(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
-    Ok(success().with_body(shared.modes.snapshot().to_json()))
+    Ok(success().with_body(shared.modes.all().to_json()))
 }
 
 #[cfg(test)]

@@ -35,9 +35,11 @@ use crate::{
     send::Sends,
     shared::{
         Capabilities, Damage, History, HistoryUpkeep, OwnFields, Promotion, Pulse, Registrar,
-        Registry, Shared, Subsystem as _, Workers, access::Access, commit::Parked, registrar::Ask,
+        Registry, ReplicatedTable, Shared, Subsystem as _, Workers, access::Access, commit::Parked,
+        registrar::Ask,
     },
     static_topics,
+    tables::{Groups, Offsets, Topics},
     timer::Timers,
     transaction::Transactions,
     users::Users,
@@ -133,7 +135,7 @@ pub(super) fn open(opening: Opening) -> Result<(Arc<Features>, mpsc::Receiver<As
         groups: ConfigTable::open(&folder)?,
         offsets: OffsetTable::open(&folder)?,
         history: History::open(&folder, replication.is_some()),
-        modes: RequestModes::open(&folder)?,
+        modes: Arc::new(RequestModes::open(&folder)?),
         write_health: Arc::new(WriteHealth::new(&folder)),
         consumers: Mutex::default(),
         selectors: Mutex::default(),
@@ -160,13 +162,19 @@ pub(super) fn open(opening: Opening) -> Result<(Arc<Features>, mpsc::Receiver<As
         pulse: Pulse::new(Instant::now()),
         stopping: AtomicBool::new(false),
     });
-    let features = open_features(&shared, &folder, &arrivals, forwarding)?;
+    let features = open_features(&shared, &folder, &arrivals, forwarding, no_topics)?;
     arrivals.attach(&features);
     shared.topics.report_to(&shared.write_health);
     shared.groups.report_to(&shared.write_health);
     shared.apply_damage_policy();
-    shared.check_tables(no_topics);
-    if shared.replication.is_none() {
+    if let Some(replication) = &shared.replication {
+        let changes = &replication.metadata.changes;
+        shared.topics.note_changes(changes);
+        shared.groups.note_changes(changes);
+        shared.modes.note_changes(changes);
+        shared.offsets.note_changes();
+        replication::check_tables(&shared, &replication.metadata);
+    } else {
         lead_alone(&features, report.clean)?;
     }
     Ok((features, asks))
@@ -185,6 +193,7 @@ fn open_features(
     folder: &Path,
     arrivals: &Arrivals,
     forwarding: Arc<Forwarding>,
+    no_topics: bool,
 ) -> Result<Arc<Features>, StartError> {
     let levels = parse_levels(&shared.settings.get().message_delay_level);
     let table = DelayTable::open(folder, levels.map_err(StartError::Setting)?)?;
@@ -198,26 +207,24 @@ fn open_features(
         source,
     })?;
     let users = Arc::new(Users::new(shared.clone()));
-    let history = Arc::new(HistoryUpkeep(shared.clone()));
-    let registry = Arc::new(Registry {
-        subsystems: vec![
-            pulls.clone(),
-            pops.clone(),
-            // After pops, which import their records from the timer queue.
-            timers.clone(),
-            delays.clone(),
-            transactions.clone(),
-            users.clone(),
-            history.clone(),
-        ],
-        tables: vec![
-            pops.clone(),
-            delays.clone(),
-            timers.clone(),
-            users.clone(),
-            history,
-        ],
-    });
+    let tables: Vec<Arc<dyn ReplicatedTable>> = vec![
+        // Marks of pops must reach the log before the consumer offsets of the same moment.
+        pops.clone(),
+        // Requested first: only this request is refused by a member that is elected and has not read its log yet.
+        Arc::new(Offsets(shared.clone())),
+        Arc::new(Topics::new(shared.clone(), no_topics)),
+        Arc::new(Groups(shared.clone())),
+        shared.modes.clone(),
+        // After pops, which import their records from the timer queue.
+        timers.clone(),
+        delays.clone(),
+        users.clone(),
+        Arc::new(HistoryUpkeep(shared.clone())),
+    ];
+    let registry = Arc::new(Registry::new(
+        tables,
+        vec![pulls.clone(), transactions.clone()],
+    ));
     let _ = shared.registry.set(Arc::downgrade(&registry));
     Ok(Arc::new(Features {
         shared: shared.clone(),

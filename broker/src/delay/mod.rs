@@ -16,8 +16,8 @@ use rmq_types::{CommitLogOffset, system::SCHEDULE_TOPIC};
 
 use crate::{
     files::{LoadError, PersistError},
-    metadata::TakeOverError,
-    shared::{Promotion, ReplicatedTable, Scheduler, Shared, Subsystem},
+    metadata::{Changes, TakeOverError},
+    shared::{Promotion, ReplicatedTable, Scheduler, Shared, Stamp, Subsystem},
 };
 
 pub(crate) use rest::rest;
@@ -75,16 +75,18 @@ impl ReplicatedTable for Delays {
         FILE
     }
 
-    fn take_changes(&self) -> Option<Vec<u8>> {
-        self.table.take_news().map(|table| table.to_json())
+    fn queue_changes(&self, out: &Changes) {
+        if let Some(table) = self.table.take_news() {
+            out.push(FILE, table.to_json());
+        }
     }
 
     fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
         self.restore(change)
     }
 
-    fn snapshot(&self) -> Option<Vec<u8>> {
-        Some(self.table.snapshot().to_json())
+    fn snapshot(&self, out: &Changes) {
+        out.push(FILE, self.table.snapshot().to_json());
     }
 
     fn request_code(&self) -> Option<i32> {
@@ -96,7 +98,7 @@ impl ReplicatedTable for Delays {
         Ok(())
     }
 
-    fn merge(&self, whole: &[u8]) -> Result<(), TakeOverError> {
+    fn merge(&self, whole: &[u8], _is_complete: bool) -> Result<(), TakeOverError> {
         self.table
             .merge(&DelayOffsets::from_json(whole)?, self.shared.now());
         Ok(())
@@ -106,14 +108,14 @@ impl ReplicatedTable for Delays {
         self.table.clip(&self.shared.store);
     }
 
-    fn positions(&self) -> Vec<(&'static str, u32, i64)> {
+    fn positions(&self) -> Vec<(Box<str>, u32, i64)> {
         let levels = self.table.snapshot().offset_table.into_iter();
         levels
-            .filter_map(|(level, offset)| Some((SCHEDULE_TOPIC, queue_of(level)?, offset)))
+            .filter_map(|(level, offset)| Some((SCHEDULE_TOPIC.into(), queue_of(level)?, offset)))
             .collect()
     }
 
-    fn stamp(&self) -> Option<(&'static str, i64)> {
-        Some(("delays", self.table.written_at()))
+    fn stamp(&self) -> Option<(&'static str, Stamp)> {
+        Some(("delays", Stamp::Number(self.table.written_at())))
     }
 }

@@ -30,6 +30,18 @@ pub(super) struct Entry<V, X> {
     pub(super) extra: Option<X>,
 }
 
+impl<V, X> Entry<V, X> {
+    /// Changes nothing but the version.
+    pub(super) fn empty(version: DataVersion) -> Self {
+        Self {
+            version,
+            put: Vec::new(),
+            remove: Vec::new(),
+            extra: None,
+        }
+    }
+}
+
 /// The open file.
 #[derive(Debug)]
 pub(super) struct Journal {

@@ -18,7 +18,7 @@ mod topics;
 pub(crate) use changes::{Change, Changes};
 pub(crate) use health::WriteHealth;
 pub(crate) use offsets::{OffsetTable, Pending, QueueProgress};
-pub(crate) use request_modes::{FILE as REQUEST_MODES_FILE, RequestModes};
+pub(crate) use request_modes::RequestModes;
 pub(crate) use restore::restore_topics;
 pub(crate) use rmq_protocol::body::{PERM_READ, PERM_WRITE};
 pub(crate) use system_topics::PERM_INHERIT;

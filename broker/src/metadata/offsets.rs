@@ -13,10 +13,13 @@ use rmq_protocol::body::{ConsumerOffsets, DataVersion};
 use rmq_types::Timestamp;
 use rustc_hash::FxHashMap;
 
+use super::Changes;
 use crate::files::{self, LoadError, PersistError};
 
 /// How many commits make one step of the table's version (`consumerOffsetUpdateVersionStep`).
 const VERSION_STEP: u64 = 500;
+/// Groups whose offsets go in one change.
+const GROUPS_MAX: usize = 1000;
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Progress {
@@ -70,9 +73,12 @@ pub(crate) struct OffsetTable {
 }
 
 impl OffsetTable {
+    /// Its file under `config/`.
+    pub(crate) const FILE: &str = "consumerOffset.json";
+
     /// Reads the table from `folder`.
     pub(crate) fn open(folder: &Path) -> Result<Self, LoadError> {
-        let path = folder.join("consumerOffset.json");
+        let path = folder.join(Self::FILE);
         let file = files::read_json(&path, ConsumerOffsets::from_json)?.unwrap_or_default();
         let mut state = State {
             version: file.data_version,
@@ -329,13 +335,22 @@ impl OffsetTable {
         self.lock().news.get_or_insert_default();
     }
 
-    /// Has replicas hear of every group again.
-    pub(crate) fn note_all(&self) {
-        let State { topics, news, .. } = &mut *self.lock();
-        if let Some(news) = news {
-            for (topic, groups) in topics {
-                news.extend(groups.keys().map(|group| format!("{topic}@{group}")));
-            }
+    /// Queues the progress that replicas have not heard of. The caller holds the change log's `noting`.
+    pub(crate) fn queue_changes(&self, out: &Changes) {
+        while let Some(news) = self.take_news(GROUPS_MAX) {
+            out.push(Self::FILE, news.to_json());
+        }
+    }
+
+    /// Queues the progress of every group.
+    pub(crate) fn queue_whole(&self, out: &Changes) {
+        let mut keys = Vec::new();
+        for (topic, groups) in &self.lock().topics {
+            keys.extend(groups.keys().map(|group| format!("{topic}@{group}")));
+        }
+        for keys in keys.chunks(GROUPS_MAX) {
+            let change = self.lock().change_of(keys.iter().cloned());
+            out.push(Self::FILE, change.to_json());
         }
     }
 
@@ -359,41 +374,17 @@ impl OffsetTable {
         self.lock().written_at
     }
 
-    /// The progress of at most `max` groups that replicas have not heard of, whole, as the file has it.
-    /// One without queues is gone.
-    #[must_use]
-    pub(crate) fn take_news(&self, max: usize) -> Option<ConsumerOffsets> {
+    /// The progress of at most `max` groups that replicas have not heard of.
+    fn take_news(&self, max: usize) -> Option<ConsumerOffsets> {
         let mut state = self.lock();
         let news = state.news.as_mut().filter(|news| !news.is_empty())?;
         let later = news.iter().nth(max).cloned();
         let later = later.map(|first| news.split_off(&first));
         let now = std::mem::replace(news, later.unwrap_or_default());
-        let mut out = ConsumerOffsets {
-            data_version: state.version,
-            ..ConsumerOffsets::default()
-        };
-        for key in now {
-            let Some((topic, group)) = key.split_once('@') else {
-                continue;
-            };
-            let queues = state.topics.get(topic).and_then(|groups| groups.get(group));
-            let of = |what: fn(&Progress) -> Option<i64>| -> BTreeMap<i32, i64> {
-                let queues = queues.into_iter().flatten();
-                queues
-                    .filter_map(|(queue, progress)| Some((*queue, what(progress)?)))
-                    .collect()
-            };
-            let resets = of(|progress| progress.reset);
-            if !resets.is_empty() {
-                out.reset_offset_table.insert(key.clone(), resets);
-            }
-            out.offset_table
-                .insert(key, of(|progress| progress.committed));
-        }
-        Some(out)
+        Some(state.change_of(now))
     }
 
-    /// Takes over what [`OffsetTable::take_news`] gave at a master.
+    /// Takes over what [`OffsetTable::queue_changes`] queued on a master.
     pub(crate) fn follow(&self, news: ConsumerOffsets) {
         let mut state = self.lock();
         let mut resets = news.reset_offset_table;
@@ -435,19 +426,20 @@ impl OffsetTable {
         state.changed = true;
     }
 
-    /// The furthest place of any group in each queue that is not `known`.
+    /// The furthest offset of any group in each queue that is `wanted`.
     #[must_use]
-    pub(crate) fn furthest(&self, known: impl Fn(&str, i32) -> bool) -> Vec<(Box<str>, i32, i64)> {
+    pub(crate) fn furthest(&self, wanted: impl Fn(&str, u32) -> bool) -> Vec<(Box<str>, u32, i64)> {
         let state = self.lock();
         let mut found = Vec::new();
         for (topic, groups) in &state.topics {
-            let mut places: BTreeMap<i32, i64> = BTreeMap::new();
+            let mut places: BTreeMap<u32, i64> = BTreeMap::new();
             for (queue, progress) in groups.values().flatten() {
-                let place = progress.committed.unwrap_or(0);
-                let furthest = places.entry(*queue).or_default();
-                *furthest = place.max(*furthest);
+                if let (Ok(queue), Some(place)) = (u32::try_from(*queue), progress.committed) {
+                    let furthest = places.entry(queue).or_default();
+                    *furthest = place.max(*furthest);
+                }
             }
-            places.retain(|queue, place| *place > 0 && !known(topic, *queue));
+            places.retain(|queue, place| *place > 0 && wanted(topic, *queue));
             let places = places.into_iter();
             found.extend(places.map(|(queue, place)| (topic.clone(), queue, place)));
         }
@@ -501,6 +493,33 @@ impl OffsetTable {
 }
 
 impl State {
+    /// The whole progress of each `topic@group`, as the file has it. One without queues is gone.
+    fn change_of(&self, keys: impl IntoIterator<Item = String>) -> ConsumerOffsets {
+        let mut out = ConsumerOffsets {
+            data_version: self.version,
+            ..ConsumerOffsets::default()
+        };
+        for key in keys {
+            let Some((topic, group)) = key.split_once('@') else {
+                continue;
+            };
+            let queues = self.topics.get(topic).and_then(|groups| groups.get(group));
+            let of = |what: fn(&Progress) -> Option<i64>| -> BTreeMap<i32, i64> {
+                let queues = queues.into_iter().flatten();
+                queues
+                    .filter_map(|(queue, progress)| Some((*queue, what(progress)?)))
+                    .collect()
+            };
+            let resets = of(|progress| progress.reset);
+            if !resets.is_empty() {
+                out.reset_offset_table.insert(key.clone(), resets);
+            }
+            out.offset_table
+                .insert(key, of(|progress| progress.committed));
+        }
+        out
+    }
+
     fn progress(&mut self, topic: &str, group: &str, queue: i32) -> &mut Progress {
         if !self.topics.contains_key(topic) {
             self.topics.insert(topic.into(), FxHashMap::default());

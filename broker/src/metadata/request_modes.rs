@@ -10,9 +10,6 @@ use rmq_protocol::body::{MessageRequestModes, SetMessageRequestMode};
 use super::changes::Changes;
 use crate::files::{self, LoadError, PersistError};
 
-/// File name under `config/`.
-pub(crate) const FILE: &str = "messageRequestMode.json";
-
 /// The table.
 #[derive(Debug)]
 pub(crate) struct RequestModes {
@@ -22,9 +19,12 @@ pub(crate) struct RequestModes {
 }
 
 impl RequestModes {
+    /// Its file under `config/`.
+    pub(crate) const FILE: &str = "messageRequestMode.json";
+
     /// Reads the table from `folder`.
     pub(crate) fn open(folder: &Path) -> Result<Self, LoadError> {
-        let path = folder.join(FILE);
+        let path = folder.join(Self::FILE);
         let table = files::read_json(&path, MessageRequestModes::from_json)?.unwrap_or_default();
         Ok(Self {
             path,
@@ -69,14 +69,14 @@ impl RequestModes {
             .insert(mode.consumer_group.clone(), mode);
         files::write_json(&self.path, &next.to_json_pretty())?;
         if let Some(changes) = self.changes.get() {
-            changes.push(FILE, next.to_json());
+            changes.push(Self::FILE, next.to_json());
         }
         *table = next;
         Ok(())
     }
 
     /// Adds the modes of another member that are not set here; waits for the disk.
-    pub(crate) fn merge(&self, theirs: MessageRequestModes) -> Result<(), PersistError> {
+    pub(crate) fn add_missing(&self, theirs: MessageRequestModes) -> Result<(), PersistError> {
         let topics = theirs.message_request_mode_map.into_values();
         topics
             .flat_map(std::collections::BTreeMap::into_values)
@@ -84,12 +84,10 @@ impl RequestModes {
             .try_for_each(|mode| self.set(mode))
     }
 
-    /// Notes the whole table for replicas.
-    pub(crate) fn note_whole(&self) {
+    /// Queues the whole table as one change.
+    pub(crate) fn queue_whole(&self, out: &Changes) {
         let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(changes) = self.changes.get() {
-            changes.push(FILE, table.to_json());
-        }
+        out.push(Self::FILE, table.to_json());
     }
 
     /// How many modes are set.
@@ -102,7 +100,7 @@ impl RequestModes {
 
     /// The whole table.
     #[must_use]
-    pub(crate) fn snapshot(&self) -> MessageRequestModes {
+    pub(crate) fn all(&self) -> MessageRequestModes {
         self.table
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -243,19 +243,19 @@ impl<K: Kind> ConfigTable<K> {
         rewound.is_some()
     }
 
-    /// Notes the whole table for replicas, as a change called `name`.
-    pub(crate) fn note_whole(&self, name: &'static str) {
+    /// Queues the whole table as a change called `name`.
+    pub(crate) fn queue_whole(&self, name: &'static str, out: &Changes) {
         let _in_order = self.journal();
-        if let Some(changes) = self.changes.get() {
-            let (version, values) = self.snapshot();
-            changes.push(
-                name,
-                self.with_extra(|extra| K::render(version, &values, extra)),
-            );
-        }
+        out.push(name, self.whole());
     }
 
-    /// Takes over what [`Self::note_whole`] noted, unless this table is newer; waits for the disk.
+    /// The text of the file.
+    pub(crate) fn whole(&self) -> Vec<u8> {
+        let (version, values) = self.snapshot();
+        self.with_extra(|extra| K::render(version, &values, extra))
+    }
+
+    /// Takes over what [`Self::queue_whole`] queued, unless this table is newer; waits for the disk.
     pub(crate) fn follow_whole(&self, text: &[u8]) -> Result<(), TakeOverError> {
         if K::parse(text)?.version.compare(&self.version()).is_ge() {
             self.take_over(text)?;
@@ -351,13 +351,8 @@ impl<K: Kind> ConfigTable<K> {
     pub(crate) fn begin_state(&self, state: i64, now: Timestamp) -> Result<(), PersistError> {
         let mut journal = self.journal();
         self.write().copy = false;
-        let entry = Entry {
-            version: self.version().next(state, now.millis()),
-            put: Vec::new(),
-            remove: Vec::new(),
-            extra: None,
-        };
-        self.commit(&mut journal, entry)
+        let version = self.version().next(state, now.millis());
+        self.commit(&mut journal, Entry::empty(version))
     }
 
     fn read(&self) -> RwLockReadGuard<'_, State<K::Value, K::Extra>> {
@@ -466,10 +461,8 @@ impl<K: Kind> ConfigTable<K> {
             return Ok(None);
         }
         let entry = Entry {
-            version: self.next_version(now),
             put: changed,
-            remove: Vec::new(),
-            extra: None,
+            ..Entry::empty(self.next_version(now))
         };
         let change = Changed {
             names: entry.put.iter().map(|v| K::name(v).to_owned()).collect(),
@@ -503,10 +496,8 @@ impl<K: Kind> ConfigTable<K> {
             return Ok(false);
         }
         let entry = Entry {
-            version: self.next_version(now),
-            put: Vec::new(),
             remove: vec![name.to_owned()],
-            extra: None,
+            ..Entry::empty(self.next_version(now))
         };
         self.commit(&mut journal, entry)?;
         Ok(true)
@@ -519,13 +510,7 @@ impl<K: Kind> ConfigTable<K> {
         if self.read().copy {
             return Ok(());
         }
-        let entry = Entry {
-            version: self.next_version(now),
-            put: Vec::new(),
-            remove: Vec::new(),
-            extra: None,
-        };
-        self.commit(&mut journal, entry)
+        self.commit(&mut journal, Entry::empty(self.next_version(now)))
     }
 
     /// Changes what is kept beside the settings; waits for the disk if it is other than before.
@@ -541,10 +526,8 @@ impl<K: Kind> ConfigTable<K> {
             return Ok(());
         }
         let entry = Entry {
-            version: self.next_version(now),
-            put: Vec::new(),
-            remove: Vec::new(),
             extra: Some(next),
+            ..Entry::empty(self.next_version(now))
         };
         self.commit(&mut journal, entry)
     }
@@ -560,9 +543,7 @@ impl<K: Kind> ConfigTable<K> {
         if journal.is_empty() {
             return Ok(());
         }
-        let (version, values) = self.snapshot();
-        let text = self.with_extra(|extra| K::render(version, &values, extra));
-        self.write_whole(&mut journal, &text)
+        self.write_whole(&mut journal, &self.whole())
     }
 
     /// The journal may go only when neither the file nor its backup needs it.

@@ -213,7 +213,7 @@ impl GroupMarks {
             replication.metadata.changes.push(pops.name(), news);
         }
         if is_finished {
-            change_log::note_offsets(shared, &replication.metadata);
+            shared.offsets.queue_changes(&replication.metadata.changes);
         }
         drop(noting);
         change_log::replicate(shared);

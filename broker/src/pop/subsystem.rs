@@ -5,7 +5,7 @@ use rmq_types::CommitLogOffset;
 use super::Pops;
 use crate::{
     files::{LoadError, PersistError},
-    metadata::TakeOverError,
+    metadata::{Changes, TakeOverError},
     metrics::Page,
     shared::{Promotion, ReplicatedTable, Subsystem},
 };
@@ -81,14 +81,13 @@ impl ReplicatedTable for Pops {
         "popInFlight"
     }
 
-    fn precedes_offsets(&self) -> bool {
-        true
-    }
-
-    fn take_changes(&self) -> Option<Vec<u8>> {
-        let replication = self.shared.replication.as_ref()?;
-        let epoch = replication.with_master(|master, _| master.epoch())?;
-        self.group_marks.take_news(self, epoch)
+    fn queue_changes(&self, out: &Changes) {
+        if let Some(replication) = &self.shared.replication
+            && let Some(epoch) = replication.with_master(|master, _| master.epoch())
+            && let Some(change) = self.group_marks.take_news(self, epoch)
+        {
+            out.push(self.name(), change);
+        }
     }
 
     fn apply(&self, change: &[u8], at: CommitLogOffset) -> Result<(), TakeOverError> {

@@ -1,4 +1,4 @@
-//! Topics, groups, offsets, marks of pops, delays and request modes of the group.
+//! Keeps every [`ReplicatedTable`] the same on all members of the group.
 //!
 //! A master appends every change to a system topic of the log, offsets at most 100 ms after they were
 //! committed; replicas take the changes over in the log's order. A replica that follows another master
@@ -7,7 +7,7 @@
 //! | record | |
 //! |---|---|
 //! | topic, queue | `rmq_sys_SYNC_BROKER_MEMBER_<group>`, 0 |
-//! | body | file of the table, part, parts, with spaces between, a line feed, then JSON |
+//! | body | name of the table, part, parts, with spaces between, a line feed, then JSON |
 //!
 //! **Invariant:** a change stands in the log before any message that needs it and before it is answered;
 //! so whoever holds a message, or is elected, has its topic. Taking a change over twice, or again from
@@ -21,33 +21,29 @@ use std::{
 };
 
 use rmq_protocol::{
-    body::{ConsumerOffsets, MessageRequestModes, SubscriptionGroupConfig, TopicConfig},
-    json::JsonError,
     message::Record,
-    remoting::{Command, request_code, response_code},
+    remoting::{Command, response_code},
 };
 use rmq_store::{ReadRequest, ReadStatus};
-use rmq_types::{CommitLogOffset, MasterEpoch, Timestamp};
+use rmq_types::{CommitLogOffset, MasterEpoch};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::requests::{LOG_MIN_FIELD, QUEUE_ENDS};
 use crate::{
     files::{PersistError, write_json},
-    metadata::{
-        ConfigTable, REQUEST_MODES_FILE, TakeOverError, add_system_topics, align_template,
-        restore_topics,
-    },
+    metadata::TakeOverError,
     shared::{
         ReplicatedTable, Replication, Shared,
         change_log::{
-            ChangeLog, MARK_FILE, OFFSETS, Parts, Stamps, Taking,
+            ChangeLog, MARK_FILE, Parts, Stamps, Taking,
             old_queues::{Ends, OldQueues},
             replicate, replicate_progress,
         },
     },
-    static_topics,
     sync::lock,
 };
+
+pub(crate) use rebuild::check_tables;
 
 /// How long offsets may be ahead of the log.
 const EVERY: Duration = Duration::from_millis(100);
@@ -56,9 +52,7 @@ const ASK_JAVA_EVERY: Duration = Duration::from_secs(3);
 /// Between two tries to get whole tables.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 const ASK_MAX: Duration = Duration::from_secs(10);
-/// Changes that carry a whole table, and the two that enclose a snapshot of all tables.
-const TOPICS_SNAPSHOT: &str = "allTopics";
-const GROUPS_SNAPSHOT: &str = "allGroups";
+/// The changes that enclose a snapshot of all tables.
 const SNAPSHOT_BEGIN: &str = "snapshotBegin";
 const SNAPSHOT_END: &str = "snapshotEnd";
 /// In question 43: a replica of ours asks. Only a master answers it, and with the resets that are pending.
@@ -71,8 +65,6 @@ enum AskError {
     Call(#[from] rmq_net::CallError),
     #[error("request {code} was refused with code {answer}")]
     Refused { code: i32, answer: i32 },
-    #[error(transparent)]
-    Text(#[from] JsonError),
     #[error("cannot parse the end offsets of the queues: {0}")]
     Ends(#[from] serde_json::Error),
     #[error(transparent)]
@@ -158,19 +150,8 @@ async fn take_whole(
     let next = shared
         .store
         .max_queue_offset(&replication.metadata.topic, 0);
-    // First: who is elected but not master yet has not read its log to the end, and refuses this one.
-    let offsets = ask(shared, master, request_code::GET_ALL_CONSUMER_OFFSET).await?;
-    let offsets = ConsumerOffsets::from_json(&offsets)?;
-    let topics = ask(shared, master, request_code::GET_ALL_TOPIC_CONFIG).await?;
-    let groups = ask(
-        shared,
-        master,
-        request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
-    )
-    .await?;
-    let tables = ask_tables(shared, master).await?;
-    let modes = ask(shared, master, request_code::GET_ALL_MESSAGE_REQUEST_MODE).await?;
-    let modes = MessageRequestModes::from_json(&modes)?;
+    let request = |code| Command::request(code).with_ext(FOR_REPLICA_FIELD, "true");
+    let tables = ask_tables(shared, master, request).await?;
     let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
     let taken = tokio::task::spawn_blocking(move || -> Result<(), AskError> {
         let mut taking = lock(&replication.metadata.taking);
@@ -181,23 +162,15 @@ async fn take_whole(
         if !take_changes(&shared, &replication.metadata, &mut taking, OnDamage::Wait)? {
             return Err(AskError::Behind);
         }
-        shared.topics.take_over(&topics)?;
-        shared.groups.take_over(&groups)?;
-        shared.offsets.take_over(offsets);
-        for (table, whole) in tables {
-            table.restore(&whole)?;
+        for (table, response) in tables {
+            table.restore(&response.body)?;
         }
-        shared.modes.take_over(modes)?;
         taking.next = next.unwrap_or(0);
         taking.parts = Parts::default();
         taking.had_whole = true;
         replication.metadata.set_incomplete(false);
         if taking.whole_of.replace(epoch) != Some(epoch) {
-            tracing::info!(%epoch, topics = shared.topics.len(), groups = shared.groups.len(),
-                "copied the master's metadata tables");
-            if replication.follows_java.load(Ordering::Acquire) {
-                static_topics::report_of_master(&topics);
-            }
+            tracing::info!(%epoch, "copied the master's metadata tables");
         }
         Ok(())
     });
@@ -224,7 +197,7 @@ async fn take_ends(shared: &Arc<Shared>, replication: &Arc<Replication>) -> Resu
         taking.ends_asked_at = Some(Instant::now());
     }
     let question = Command::request(QUEUE_ENDS).with_ext(LOG_MIN_FIELD, min.get().to_string());
-    let ends: Ends = serde_json::from_slice(&call(shared, &master, question).await?)?;
+    let ends: Ends = serde_json::from_slice(&call(shared, &master, question).await?.body)?;
     let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
     let taken = tokio::task::spawn_blocking(move || -> Result<(), AskError> {
         let log = &replication.metadata;
@@ -238,42 +211,34 @@ async fn take_ends(shared: &Arc<Shared>, replication: &Arc<Replication>) -> Resu
     taken.await.unwrap_or(Ok(()))
 }
 
-/// The features' tables as another member has them, except those that it is too old to know.
+/// The tables as another member has them, except those that it does not have.
 async fn ask_tables(
     shared: &Shared,
     member: &str,
-) -> Result<Vec<(Arc<dyn ReplicatedTable>, bytes::Bytes)>, AskError> {
+    request: fn(i32) -> Command,
+) -> Result<Vec<(Arc<dyn ReplicatedTable>, Command)>, AskError> {
     let mut found = Vec::new();
     for table in shared.tables() {
         let Some(code) = table.request_code() else {
             continue;
         };
-        match ask(shared, member, code).await {
-            Ok(whole) => found.push((table, whole)),
-            Err(AskError::Refused { .. }) if table.is_optional() => {}
-            Err(AskError::Refused {
-                answer: response_code::REQUEST_CODE_NOT_SUPPORTED,
-                ..
-            }) => {}
+        match call(shared, member, request(code)).await {
+            Ok(response) => found.push((table, response)),
+            Err(AskError::Refused { answer, .. }) if table.is_absent(answer) => {}
             Err(error) => return Err(error),
         }
     }
     Ok(found)
 }
 
-async fn ask(shared: &Shared, master: &str, code: i32) -> Result<bytes::Bytes, AskError> {
-    let question = Command::request(code).with_ext(FOR_REPLICA_FIELD, "true");
-    call(shared, master, question).await
-}
-
-async fn call(shared: &Shared, master: &str, question: Command) -> Result<bytes::Bytes, AskError> {
+async fn call(shared: &Shared, master: &str, question: Command) -> Result<Command, AskError> {
     let code = question.code;
     let answer = shared.peers.call(master, question, ASK_MAX).await?;
     if answer.code != response_code::SUCCESS {
         let answer = answer.code;
         return Err(AskError::Refused { code, answer });
     }
-    Ok(answer.body)
+    Ok(answer)
 }
 
 /// Takes over the changes that are acknowledged.
@@ -400,7 +365,10 @@ fn take_record(
                 log.set_incomplete(false);
             }
         }
-        (_, Some(whole)) => take(shared, (table, record.physical_offset), &whole)?,
+        (_, Some(whole)) => {
+            let at = CommitLogOffset::new(record.physical_offset.unsigned_abs());
+            shared.apply_change(table, &whole, at)?;
+        }
     }
     Ok(())
 }
@@ -417,57 +385,6 @@ fn head_of(body: &[u8]) -> Option<(&str, usize, usize, &[u8])> {
         count.parse().ok()?,
         body.get(end + 1..)?,
     ))
-}
-
-fn take(shared: &Shared, (table, at): (&str, i64), text: &[u8]) -> Result<(), TakeOverError> {
-    match table {
-        OFFSETS => shared.offsets.follow(ConsumerOffsets::from_json(text)?),
-
-        TOPICS_SNAPSHOT => shared.topics.follow_whole(text)?,
-        GROUPS_SNAPSHOT => shared.groups.follow_whole(text)?,
-
-        REQUEST_MODES_FILE => shared
-            .modes
-            .take_over(MessageRequestModes::from_json(text)?)?,
-        _ if table == ConfigTable::<TopicConfig>::FILE => {
-            for topic in shared.topics.follow(text)? {
-                delete_queues(shared, &topic, at);
-            }
-        }
-        _ if table == ConfigTable::<SubscriptionGroupConfig>::FILE => {
-            shared.groups.follow(text)?;
-        }
-        _ => {
-            if let Some(known) = shared.tables().iter().find(|it| it.name() == table) {
-                known.apply(text, CommitLogOffset::new(at.unsigned_abs()))?;
-            } else {
-                tracing::warn!(table, "skipping a metadata change for an unknown table");
-            }
-        }
-    }
-    Ok(())
-}
-
-/// The master deleted a topic with a change at `at` of the log. Whole tables do not say so: they may
-/// have another topic of the same name.
-fn delete_queues(shared: &Shared, topic: &str, at: i64) {
-    let at = CommitLogOffset::new(at.unsigned_abs());
-    if let Some(replication) = &shared.replication
-        && let Err(error) = replication
-            .metadata
-            .old_queues
-            .keep(|old, _, _| old != topic)
-    {
-        tracing::warn!(
-            topic, %error,
-            "cannot remove the saved end offsets of a deleted topic's queues"
-        );
-    }
-    match shared.store.delete_topic_below(topic, at) {
-        Ok(true) => shared.stats.forget(topic),
-        Ok(false) => {}
-        Err(error) => tracing::warn!(topic, %error, "cannot remove the queues of a deleted topic"),
-    }
 }
 
 /// On becoming master: everything that the log holds counts, and what follows is of the new epoch. On
@@ -495,18 +412,9 @@ pub(super) fn lead(
     taking.whole_of = None;
     drop(taking);
     replication.metadata.changes.clear();
-    let (now, known_until) = (shared.now(), shared.topics.version().timestamp);
-    shared.topics.begin_state(i64::from(epoch.get()), now)?;
-    shared.groups.begin_state(i64::from(epoch.get()), now)?;
-    let settings = shared.settings.get();
-    add_system_topics(&shared.topics, &settings, now)?;
-    align_template(&shared.topics, &settings, now)?;
-    if replication.follows_java.load(Ordering::Acquire) {
-        // A Java master may have created a topic and stored its messages since its tables were last copied.
-        let known_until = Timestamp::from_millis(known_until);
-        restore_topics(&shared.topics, &shared.store, known_until, now)?;
+    for table in shared.tables() {
+        table.lead(epoch)?;
     }
-
     begin_old_queues(shared, &replication.metadata.old_queues);
     shared.take_progress_back();
     Ok(())
@@ -516,26 +424,16 @@ pub(super) fn lead(
 /// Each goes on where a master said that it ended. A Java master does not say, so also not before the
 /// group that has read most of it: new messages must not lie before anybody.
 fn begin_old_queues(shared: &Shared, old: &OldQueues) {
-    let store = &shared.store;
-    let known = |topic: &str, queue: i32| {
-        let queue = u32::try_from(queue).ok();
-        queue.is_none_or(|queue| store.next_queue_offset(topic, queue) > Some(0))
-            || !shared.topics.contains(topic)
-    };
     let begin = |topic: &str, queue: u32, place: i64| {
-        if let Err(error) = store.begin_queue(topic, queue, place) {
+        if let Err(error) = shared.store.begin_queue(topic, queue, place) {
             tracing::warn!(
                 topic, queue, place, %error,
                 "cannot start a queue at the master's offset"
             );
         }
     };
-    for (topic, queue, place) in shared.offsets.furthest(known) {
-        // Known to be a number of a queue.
-        begin(&topic, queue.unsigned_abs(), place);
-    }
     for (topic, queue, place) in shared.tables().iter().flat_map(|it| it.positions()) {
-        begin(topic, queue, place);
+        begin(&topic, queue, place);
     }
     // Of two beginnings the greater one counts.
     for (topic, queues) in old.all() {

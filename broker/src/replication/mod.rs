@@ -17,7 +17,7 @@
 //! | `epoch_file` | where each epoch begins, on the disk |
 //! | `requests` | what controllers, replicas and tools ask |
 //! | `status`, `safety` | how it stands, and whether it may be stopped |
-//! | `metadata` | topics, groups, offsets and the rest, as a replica takes them over |
+//! | `metadata` | the replicated tables, as a replica takes them over |
 //! | `lock_log` | queue locks, as the next master takes them over |
 //!
 //! **Invariant:** roles change on the replication thread alone, which also does every action of a
@@ -49,7 +49,7 @@ use std::time::Duration;
 
 pub(crate) use lock_log::record_locks;
 pub(crate) use membership::remembered_members;
-pub(crate) use metadata::{FOR_REPLICA_FIELD, mark, store_mark};
+pub(crate) use metadata::{FOR_REPLICA_FIELD, check_tables, mark, store_mark};
 pub(crate) use requests::{
     LOG_MIN_FIELD, QUEUE_ENDS, epoch_cache, exchange_ha, fence, ha_status, queue_ends, report_now,
     role_changed,

@@ -19,6 +19,7 @@ mod new_messages;
 mod own_fields;
 mod pulse;
 pub(crate) mod registrar;
+mod replicated;
 mod request;
 mod respond;
 pub(crate) mod role;
@@ -56,6 +57,7 @@ use session::{Consumers, Producers, QueueLocks};
 
 pub(crate) use answer::{Answer, Failure, success, write_failure};
 pub(crate) use capabilities::{Capabilities, Capability};
+pub(crate) use change_log::Stamp;
 pub(crate) use cursor::{QueueCursor, Stop};
 pub(crate) use damage::Damage;
 pub(crate) use filter::Filter;
@@ -65,10 +67,11 @@ pub(crate) use new_messages::{NewMessage, NewMessages};
 pub(crate) use own_fields::OwnFields;
 pub(crate) use pulse::Pulse;
 pub(crate) use registrar::Registrar;
+pub(crate) use replicated::{FileState, ReplicatedTable};
 pub(crate) use request::{Call, KeptCall};
 pub(crate) use role::{Needs, Replication};
 pub(crate) use scheduler::Scheduler;
-pub(crate) use subsystem::{Promotion, Registry, ReplicatedTable, Subsystem};
+pub(crate) use subsystem::{Promotion, Registry, Subsystem};
 pub(crate) use work::Workers;
 
 /// How a handler reaches a client.
@@ -105,7 +108,7 @@ pub(crate) struct Shared {
     /// What resets skipped, what was resent, and how members subscribe.
     pub history: History,
     /// Pull or pop.
-    pub modes: RequestModes,
+    pub modes: Arc<RequestModes>,
     /// Whether the files of these tables can be written.
     pub write_health: Arc<WriteHealth>,
     /// Consumers online.
@@ -207,20 +210,6 @@ impl Shared {
                  again",
             )
         })
-    }
-
-    /// Takes back whatever progress lies behind the end of its queue: the log lost what stood there, and what
-    /// will stand there are other messages.
-    pub(crate) fn take_progress_back(&self) {
-        let end = |topic: &str, queue: u32| self.store.next_queue_offset(topic, queue).unwrap_or(0);
-        for table in self.tables() {
-            table.truncate();
-        }
-        self.offsets.clip(|topic, queue| {
-            let end = end(topic, u32::try_from(queue).ok()?);
-            // Of revive topics the last record that is done with stands in the table, as Java has it.
-            Some(end - i64::from(topic.starts_with(system::REVIVE_TOPIC_PREFIX)))
-        });
     }
 
     /// Below this, what was appended may be answered with success.

@@ -1,4 +1,4 @@
-//! The two traits through which shared code and replication reach the features.
+//! The trait through which shared code and replication reach the features.
 //!
 //! **Invariant:** nothing here is called once per message.
 
@@ -6,10 +6,10 @@ use std::sync::{Arc, Weak};
 
 use rmq_types::{CommitLogOffset, MasterEpoch};
 
-use super::Shared;
+use super::{ReplicatedTable, Shared};
 use crate::{
     files::{LoadError, PersistError},
-    metadata::TakeOverError,
+    metadata::{Changes, TakeOverError},
     metrics::Page,
 };
 
@@ -79,69 +79,25 @@ pub(crate) struct Promotion {
     pub(crate) log_end: CommitLogOffset,
 }
 
-/// State of a feature that reaches the replicas as changes in the log. Older replicas skip unknown tables.
-pub(crate) trait ReplicatedTable: Send + Sync {
-    /// Its name in the log, without spaces.
-    fn name(&self) -> &'static str;
-
-    /// Whether its changes must be written before the consumer offsets of the same moment.
-    fn precedes_offsets(&self) -> bool {
-        false
-    }
-
-    /// On a master: what has changed since the last call.
-    fn take_changes(&self) -> Option<Vec<u8>>;
-
-    /// On a replica: applies the change that is stored at `at`. Recent changes may be applied again.
-    fn apply(&self, change: &[u8], at: CommitLogOffset) -> Result<(), TakeOverError>;
-
-    /// A change that holds the whole table, written before older changes expire.
-    fn snapshot(&self) -> Option<Vec<u8>> {
-        None
-    }
-
-    /// The request to which a member responds with the whole table.
-    fn request_code(&self) -> Option<i32> {
-        None
-    }
-
-    /// Whether a member may refuse that request, as Java does for a feature that is switched off.
-    fn is_optional(&self) -> bool {
-        false
-    }
-
-    /// Replaces the table by the master's response to that request.
-    fn restore(&self, _whole: &[u8]) -> Result<(), TakeOverError> {
-        Ok(())
-    }
-
-    /// On a master that has lost changes: adds what another member's response holds.
-    fn merge(&self, _whole: &[u8]) -> Result<(), TakeOverError> {
-        Ok(())
-    }
-
-    /// Changes were skipped because they were damaged or had expired.
-    fn missed(&self) {}
-
-    /// Takes back progress beyond the end of its queue, after the log has lost its tail.
-    fn truncate(&self) {}
-
-    /// Topic, queue and offset of each read position. A queue that this log has no record of begins there.
-    fn positions(&self) -> Vec<(&'static str, u32, i64)> {
-        Vec::new()
-    }
-
-    /// A key, and the growing version of the table's file on the disk. A start detects a lost file by it.
-    fn stamp(&self) -> Option<(&'static str, i64)> {
-        None
-    }
-}
-
 /// The features of a broker, in the order in which they hear of events.
 #[derive(Default)]
 pub(crate) struct Registry {
     pub(crate) subsystems: Vec<Arc<dyn Subsystem>>,
-    pub(crate) tables: Vec<Arc<dyn ReplicatedTable>>,
+    tables: Vec<Arc<dyn ReplicatedTable>>,
+}
+
+impl Registry {
+    /// The tables hear of events before the `others`.
+    pub(crate) fn new(
+        tables: Vec<Arc<dyn ReplicatedTable>>,
+        others: Vec<Arc<dyn Subsystem>>,
+    ) -> Self {
+        let first = tables.iter().map(|it| it.clone() as Arc<dyn Subsystem>);
+        Self {
+            subsystems: first.chain(others).collect(),
+            tables,
+        }
+    }
 }
 
 impl Shared {
@@ -168,8 +124,46 @@ impl Shared {
             .try_for_each(|it| it.promote(promotion))
     }
 
-    /// The replicated tables of the features.
+    /// The replicated tables, in the order in which they are written to the log and requested.
     pub(crate) fn tables(&self) -> Vec<Arc<dyn ReplicatedTable>> {
         self.registry().tables.clone()
+    }
+
+    /// Queues a snapshot of all tables, in any role and without replicas too. Applied in order, the changes
+    /// rebuild the tables.
+    pub(crate) fn snapshot_tables(&self, out: &Changes) {
+        for table in self.tables() {
+            table.snapshot(out);
+        }
+    }
+
+    /// Applies a change or a snapshot called `name`, which is stored at `at`.
+    pub(crate) fn apply_change(
+        &self,
+        name: &str,
+        text: &[u8],
+        at: CommitLogOffset,
+    ) -> Result<(), TakeOverError> {
+        for table in self.tables() {
+            if name == table.name() {
+                return table.apply(text, at);
+            }
+            if name == table.snapshot_name() {
+                return table.apply_snapshot(text);
+            }
+        }
+        tracing::warn!(
+            table = name,
+            "skipping a metadata change for an unknown table"
+        );
+        Ok(())
+    }
+
+    /// Takes back whatever progress lies beyond the end of its queue: the log has lost those messages, and
+    /// others will get their offsets.
+    pub(crate) fn take_progress_back(&self) {
+        for table in self.tables() {
+            table.truncate();
+        }
     }
 }

@@ -159,3 +159,30 @@ async fn an_error_of_the_store_makes_a_single_broker_not_ready_but_its_disk_limi
     assert!(!storage_failed());
     assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["one"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_of_a_single_broker_rebuilds_its_tables_on_another_one() {
+    let (source, target) = (TestBroker::start().await, TestBroker::start().await);
+    source.topic("T", 7).await;
+    source.group("G").await;
+    source.send("T", "one").await;
+    source.commit("G", ("T", 0), 1).await;
+    let mode = r#"{"topic":"T","consumerGroup":"G","mode":"POP","popShareQueueNum":2}"#;
+    ok(source.ask_body(code::SET_MESSAGE_REQUEST_MODE, mode).await);
+    let snapshot = crate::metadata::Changes::default();
+    source.shared().snapshot_tables(&snapshot);
+    while let Some(change) = snapshot.first() {
+        let at = rmq_types::CommitLogOffset::new(0);
+        (target.shared().apply_change(change.table, &change.text, at)).unwrap();
+        snapshot.done();
+    }
+    assert_eq!(queues_of(&target, "T").await, Some(7));
+    for table in [
+        code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
+        code::GET_ALL_CONSUMER_OFFSET,
+        code::GET_ALL_MESSAGE_REQUEST_MODE,
+    ] {
+        let copied = ok(target.ask(table).await).body;
+        assert_eq!(copied, ok(source.ask(table).await).body, "request {table}");
+    }
+}

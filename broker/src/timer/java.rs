@@ -111,10 +111,6 @@ impl ReplicatedTable for Timers {
         "timercheck"
     }
 
-    fn take_changes(&self) -> Option<Vec<u8>> {
-        None
-    }
-
     fn apply(&self, _change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
         Ok(())
     }
@@ -123,7 +119,8 @@ impl ReplicatedTable for Timers {
         Some(request_code::GET_TIMER_CHECK_POINT)
     }
 
-    fn is_optional(&self) -> bool {
+    /// Java refuses the request while timers are switched off.
+    fn is_absent(&self, _response_code: i32) -> bool {
         true
     }
 

@@ -15,15 +15,17 @@ use std::sync::{
 use parking_lot::Mutex;
 use ring::rand::SystemRandom;
 use rmq_auth::{Sealer, StoredUser};
+use rmq_protocol::remoting::response_code;
 use rmq_types::CommitLogOffset;
 
 use crate::{
     config::access::read_keys,
     files::{LoadError, PersistError},
-    metadata::{ConfigTable, TakeOverError},
+    metadata::{Changes, ConfigTable, TakeOverError},
     metrics::Page,
     shared::{
-        Answer, Call, Capability, Failure, Promotion, ReplicatedTable, Shared, Subsystem, success,
+        Answer, Call, Capability, Failure, Promotion, ReplicatedTable, Shared, Stamp, Subsystem,
+        success,
     },
 };
 
@@ -235,27 +237,24 @@ impl ReplicatedTable for Users {
         ConfigTable::<StoredUser>::FILE
     }
 
-    /// The table queues each change itself.
-    fn take_changes(&self) -> Option<Vec<u8>> {
-        None
-    }
-
     fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
         self.table().follow_record(change)?;
         self.shared.access.refresh();
         Ok(())
     }
 
-    /// The table queues this itself too, so that no change can overtake it.
-    fn snapshot(&self) -> Option<Vec<u8>> {
+    fn snapshot(&self, out: &Changes) {
         if self.table().version().counter > 0 {
-            self.table().note_whole(self.name());
+            self.table().queue_whole(self.name(), out);
         }
-        None
     }
 
     fn request_code(&self) -> Option<i32> {
         Some(GET_USER_TABLE)
+    }
+
+    fn is_absent(&self, code: i32) -> bool {
+        code == response_code::REQUEST_CODE_NOT_SUPPORTED
     }
 
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
@@ -265,13 +264,13 @@ impl ReplicatedTable for Users {
     }
 
     /// Takes the newer table whole, because a union would bring deleted users back.
-    fn merge(&self, whole: &[u8]) -> Result<(), TakeOverError> {
+    fn merge(&self, whole: &[u8], _is_complete: bool) -> Result<(), TakeOverError> {
         self.table().follow_whole(whole)?;
         self.shared.access.refresh();
         Ok(())
     }
 
-    fn stamp(&self) -> Option<(&'static str, i64)> {
-        Some(("users", self.table().version().counter))
+    fn stamp(&self) -> Option<(&'static str, Stamp)> {
+        Some(("users", Stamp::Number(self.table().version().counter)))
     }
 }

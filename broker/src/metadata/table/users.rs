@@ -64,12 +64,6 @@ impl Kind for StoredUser {
 }
 
 impl ConfigTable<StoredUser> {
-    /// The text of the file.
-    pub(crate) fn whole(&self) -> Vec<u8> {
-        let (version, users) = self.snapshot();
-        StoredUser::render(version, &users, &())
-    }
-
     /// The records in another broker's [`Self::whole`].
     pub(crate) fn records_in(whole: &[u8]) -> Result<Vec<StoredUser>, JsonError> {
         Ok(StoredUser::parse(whole)?.values)

@@ -9,63 +9,44 @@
 
 use std::sync::Arc;
 
-use rmq_protocol::{
-    body::{ConsumerOffsets, MessageRequestModes, TopicConfigWrapper},
-    remoting::{Command, request_code, response_code},
-};
-use rmq_types::{MasterEpoch, Timestamp};
+use rmq_protocol::remoting::Command;
+use rmq_types::MasterEpoch;
 
-use super::{
-    ASK_MAX, AskError, GROUPS_SNAPSHOT, SNAPSHOT_BEGIN, SNAPSHOT_END, TOPICS_SNAPSHOT, call,
-    keep_log,
-};
+use super::{AskError, SNAPSHOT_BEGIN, SNAPSHOT_END, ask_tables, keep_log};
 use crate::{
-    metadata::{INCOMPLETE_FIELD, restore_topics},
+    metadata::INCOMPLETE_FIELD,
     shared::{
-        Replication, Shared,
+        FileState, Replication, Shared,
         change_log::{ChangeLog, Stamps, Taking, note_progress, replicate},
     },
     sync::lock,
 };
 
-impl Shared {
-    /// Compares the tables with their stamps, and has the log replayed if one has lost changes. `no_topics`:
-    /// there was no table of topics at all.
-    pub(crate) fn check_tables(&self, no_topics: bool) {
-        let Some(replication) = &self.replication else {
-            return;
-        };
-        let log = &replication.metadata;
-        let mut taking = lock(&log.taking);
-        let earlier = Stamps::load(&log.folder);
-        let (topics_gap, groups_gap) = (self.topics.rewind(), self.groups.rewind());
-        let mut behind =
-            Stamps::of(self, 0, false).behind(&earlier.clone().unwrap_or_default(), self);
-        // Every master begins with a change of the groups, so a member that has followed one has a version.
-        let no_groups =
-            earlier.is_none() && taking.next > 0 && self.groups.version().state_version == 0;
-        if topics_gap || no_topics {
-            behind.push("topics.json");
+/// Compares the tables with their stamps, and has the log replayed if one has lost changes.
+pub(crate) fn check_tables(shared: &Shared, log: &ChangeLog) {
+    let mut taking = lock(&log.taking);
+    let earlier = Stamps::load(&log.folder);
+    let is_unstamped = earlier.is_none() && taking.next > 0;
+    let mut behind = Vec::new();
+    for table in shared.tables() {
+        let state = table.check_file(is_unstamped);
+        if state == FileState::Lost || earlier.as_ref().is_some_and(|it| it.is_ahead_of(&*table)) {
+            behind.push(table.name());
         }
-        if groups_gap || no_groups {
-            behind.push("subscriptionGroup.json");
+        if state == FileState::Doubtful || !behind.is_empty() {
+            taking.next = 0;
         }
-        behind.sort_unstable();
-        behind.dedup();
-        taking.next = match &earlier {
-            _ if !behind.is_empty() => 0,
-            Some(earlier) => earlier.mark.min(taking.next),
-            None if self.offsets.written_at() == 0 => 0,
-            None => taking.next,
-        };
-        if !behind.is_empty() && self.store.max_offset().get() > 0 {
-            tracing::error!(files = ?behind,
+    }
+    if let Some(earlier) = &earlier {
+        taking.next = taking.next.min(earlier.mark);
+    }
+    if !behind.is_empty() && shared.store.max_offset().get() > 0 {
+        tracing::error!(files = ?behind,
             "metadata tables are missing or older than the log; rebuilding them from the log and \
              the other members");
-        }
-        log.set_incomplete(!behind.is_empty() || earlier.is_some_and(|it| it.incomplete));
-        keep_log(self, log, taking.next);
     }
+    log.set_incomplete(!behind.is_empty() || earlier.is_some_and(|it| it.incomplete));
+    keep_log(shared, log, taking.next);
 }
 
 impl Taking {
@@ -107,19 +88,11 @@ pub(super) fn snapshot_if_due(shared: &Shared, log: &ChangeLog) {
     }
     let changes = &log.changes;
     changes.push(SNAPSHOT_BEGIN, b"{}".to_vec());
-    shared.topics.note_whole(TOPICS_SNAPSHOT);
-    shared.groups.note_whole(GROUPS_SNAPSHOT);
-    shared.modes.note_whole();
-    {
-        let _noting = lock(&log.noting);
-        shared.offsets.note_all();
-        for table in shared.tables() {
-            if let Some(whole) = table.snapshot() {
-                changes.push(table.name(), whole);
-            }
-        }
-    }
+    // First, because the offsets in the snapshot must not be ahead of the marks of pops.
     note_progress(shared);
+    let noting = lock(&log.noting);
+    shared.snapshot_tables(changes);
+    drop(noting);
     changes.push(SNAPSHOT_END, b"{}".to_vec());
     replicate(shared);
     *last = Some((end, shared.store.max_offset().get().saturating_sub(end)));
@@ -150,35 +123,21 @@ async fn merge_from(
     peer: &str,
     epoch: MasterEpoch,
 ) -> Result<bool, AskError> {
-    let ask = async |code| call(shared, peer, Command::request(code)).await;
-    let code = request_code::GET_ALL_CONSUMER_OFFSET;
-    let answer = shared.peers.call(peer, Command::request(code), ASK_MAX);
-    let answer = answer.await?;
-    if answer.code != response_code::SUCCESS {
-        let answer = answer.code;
-        return Err(AskError::Refused { code, answer });
-    }
-    let complete = !answer.ext.is_true(INCOMPLETE_FIELD);
-    let offsets = ConsumerOffsets::from_json(&answer.body)?;
-    let topics = ask(request_code::GET_ALL_TOPIC_CONFIG).await?;
-    // One that has not read the log up to this epoch would bring back what was changed or deleted since.
-    let version = TopicConfigWrapper::from_json(&topics)?.data_version;
-    if version.state_version != i64::from(epoch.get()) {
-        return Err(AskError::Behind);
-    }
-    let groups = ask(request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await?;
-    let tables = super::ask_tables(shared, peer).await?;
-    let modes = ask(request_code::GET_ALL_MESSAGE_REQUEST_MODE).await?;
-    let modes = MessageRequestModes::from_json(&modes)?;
+    let tables = ask_tables(shared, peer, Command::request).await?;
+    let complete = !tables
+        .iter()
+        .any(|(_, it)| it.ext.is_true(INCOMPLETE_FIELD));
     let shared = Arc::clone(shared);
     let merged = tokio::task::spawn_blocking(move || -> Result<bool, AskError> {
+        // A member that has not read the log up to this epoch would bring back what was changed or deleted since.
+        for (table, response) in &tables {
+            if table.is_outdated(&response.body, epoch)? {
+                return Err(AskError::Behind);
+            }
+        }
         let _in_order = lock(&shared.writing);
-        shared.topics.merge(&topics, complete, shared.now())?;
-        shared.groups.merge(&groups, complete, shared.now())?;
-        shared.modes.merge(modes)?;
-        shared.offsets.merge(offsets);
-        for (table, whole) in tables {
-            table.merge(&whole)?;
+        for (table, response) in tables {
+            table.merge(&response.body, complete)?;
         }
         shared.take_progress_back();
         replicate(&shared);
@@ -197,9 +156,8 @@ async fn finish(shared: &Arc<Shared>, replication: &Arc<Replication>, term: u64,
             return;
         }
         if guess {
-            let (since, now) = (Timestamp::default(), shared.now());
-            if let Err(error) = restore_topics(&shared.topics, &shared.store, since, now) {
-                tracing::warn!(%error, "cannot restore topics from their queues");
+            if let Err(error) = shared.tables().iter().try_for_each(|it| it.reconstruct()) {
+                tracing::warn!(%error, "cannot reconstruct the metadata tables from the store");
                 return;
             }
             tracing::error!(
@@ -209,10 +167,7 @@ async fn finish(shared: &Arc<Shared>, replication: &Arc<Replication>, term: u64,
             shared.registrar.refresh();
         }
         replication.metadata.set_incomplete(false);
-        tracing::info!(
-            topics = shared.topics.len(),
-            "merged the metadata tables with those of the other members"
-        );
+        tracing::info!("merged the metadata tables with those of the other members");
     });
     if let Err(error) = finished.await {
         tracing::error!(%error, "completing the metadata tables panicked");

@@ -27,15 +27,10 @@ use crate::{
 };
 use old_queues::OldQueues;
 
-pub(crate) use stamps::Stamps;
+pub(crate) use stamps::{Stamp, Stamps};
 
 /// Longest part of a change in one record.
 const PART_BYTES_MAX: usize = 256 * 1024;
-
-/// Groups whose offsets go in one record.
-const GROUPS_MAX: usize = 1000;
-
-pub(crate) const OFFSETS: &str = "consumerOffset.json";
 
 /// Up to where the tables on the disk have the changes of the log.
 pub(crate) const MARK_FILE: &str = "replicatedChanges.json";
@@ -202,30 +197,15 @@ pub(crate) fn append_record(
     Ok(appended.end)
 }
 
-/// Queues the changes of the consumer offsets and of the features' tables.
+/// Queues the changes of the tables that collect them, such as the consumer offsets.
 pub(crate) fn note_progress(shared: &Shared) {
     let Some(replication) = &shared.replication else {
         return;
     };
     let log = &replication.metadata;
     let _noting = lock(&log.noting);
-    let tables = shared.tables();
-    let note = |early: bool| {
-        for table in tables.iter().filter(|it| it.precedes_offsets() == early) {
-            if let Some(change) = table.take_changes() {
-                log.changes.push(table.name(), change);
-            }
-        }
-    };
-    note(true);
-    note_offsets(shared, log);
-    note(false);
-}
-
-/// Queues the changes of the consumer offsets. The caller holds `noting`.
-pub(crate) fn note_offsets(shared: &Shared, log: &ChangeLog) {
-    while let Some(news) = shared.offsets.take_news(GROUPS_MAX) {
-        log.changes.push(OFFSETS, news.to_json());
+    for table in shared.tables() {
+        table.queue_changes(&log.changes);
     }
 }
 

@@ -11,11 +11,28 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     files::{PersistError, read_json, write_json},
-    metadata::REQUEST_MODES_FILE,
-    shared::Shared,
+    shared::{ReplicatedTable, Shared},
 };
 
 const FILE: &str = "replicatedTables.json";
+
+/// The version of a table's file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Stamp {
+    Number(i64),
+    Version(DataVersion),
+}
+
+impl Stamp {
+    fn is_before(self, other: Self) -> bool {
+        match (self, other) {
+            (Self::Number(this), Self::Number(other)) => this < other,
+            (Self::Version(this), Self::Version(other)) => this.compare(&other).is_lt(),
+            _ => false,
+        }
+    }
+}
 
 /// The age of every table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,15 +42,9 @@ pub(crate) struct Stamps {
     pub(crate) mark: i64,
     /// The tables were known to lack changes.
     pub(crate) incomplete: bool,
-    topics: DataVersion,
-    groups: DataVersion,
-    /// Time in the file of offsets, in milliseconds.
-    offsets: i64,
-    /// The features' tables, by the keys of their stamps.
+    /// By the key that each table gives its stamp.
     #[serde(flatten)]
-    tables: BTreeMap<String, i64>,
-    /// Request modes have no version, but none is ever removed.
-    modes: usize,
+    tables: BTreeMap<String, Stamp>,
 }
 
 impl Stamps {
@@ -42,16 +53,12 @@ impl Stamps {
         Self {
             mark,
             incomplete,
-            topics: shared.topics.version(),
-            groups: shared.groups.version(),
-            offsets: shared.offsets.written_at(),
             tables: shared
                 .tables()
                 .iter()
                 .filter_map(|it| it.stamp())
                 .map(|(key, version)| (key.to_owned(), version))
                 .collect(),
-            modes: shared.modes.len(),
         }
     }
 
@@ -67,23 +74,28 @@ impl Stamps {
         write_json(&folder.join(FILE), text.as_bytes())
     }
 
-    /// The files that are older than they were at `earlier`.
-    pub(crate) fn behind(&self, earlier: &Self, shared: &Shared) -> Vec<&'static str> {
-        let tables = shared.tables().into_iter().filter_map(|table| {
-            let (key, _) = table.stamp()?;
-            Some((table.name(), self.tables.get(key) < earlier.tables.get(key)))
-        });
-        let topics = self.topics.compare(&earlier.topics).is_lt();
-        let groups = self.groups.compare(&earlier.groups).is_lt();
-        [
-            ("topics.json", topics),
-            ("subscriptionGroup.json", groups),
-            (super::OFFSETS, self.offsets < earlier.offsets),
-            (REQUEST_MODES_FILE, self.modes < earlier.modes),
-        ]
-        .into_iter()
-        .chain(tables)
-        .filter_map(|(file, behind)| behind.then_some(file))
-        .collect()
+    /// Whether the file of `table` is older than it was when these stamps were written.
+    pub(crate) fn is_ahead_of(&self, table: &dyn ReplicatedTable) -> bool {
+        let is_older = |(key, now): (&str, Stamp)| {
+            (self.tables.get(key)).is_some_and(|then| now.is_before(*then))
+        };
+        table.stamp().is_some_and(is_older)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn stamps_keep_the_format_that_older_releases_read_and_write() {
+        let version = json!({"counter": 7, "stateVersion": 2, "timestamp": 9});
+        let file = json!({"mark": 3, "incomplete": true, "topics": version, "offsets": 5});
+        let stamps: Stamps = serde_json::from_str(&file.to_string()).unwrap();
+        assert_eq!(json!(stamps), file);
+        assert!(Stamp::Number(4).is_before(stamps.tables["offsets"]));
+        assert!(Stamp::Version(DataVersion::default()).is_before(stamps.tables["topics"]));
     }
 }

@@ -8,7 +8,7 @@ use rmq_types::{CommitLogOffset, system};
 use super::{FILE, Groups, State};
 use crate::{
     files::{PersistError, write_json},
-    metadata::TakeOverError,
+    metadata::{Changes, TakeOverError},
     shared::{ReplicatedTable, Shared, Subsystem},
     sync::lock,
 };
@@ -80,14 +80,14 @@ impl ReplicatedTable for HistoryUpkeep {
         FILE
     }
 
-    fn take_changes(&self) -> Option<Vec<u8>> {
+    fn queue_changes(&self, out: &Changes) {
         let mut state = lock(&self.0.history.state);
-        let unsent = std::mem::take(state.unsent.as_mut().filter(|it| !it.is_empty())?);
+        let unsent = state.unsent.as_mut().map(std::mem::take);
         let entry = |group: String| {
             let entry = state.groups.get(&group).cloned().unwrap_or_default();
             (group, entry)
         };
-        serde_json::to_vec(&unsent.into_iter().map(entry).collect::<Groups>()).ok()
+        queue(&unsent.into_iter().flatten().map(entry).collect(), out);
     }
 
     fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
@@ -99,14 +99,20 @@ impl ReplicatedTable for HistoryUpkeep {
         Ok(())
     }
 
-    fn snapshot(&self) -> Option<Vec<u8>> {
-        let state = lock(&self.0.history.state);
-        let groups = Some(&state.groups).filter(|groups| !groups.is_empty())?;
-        serde_json::to_vec(groups).ok()
+    fn snapshot(&self, out: &Changes) {
+        queue(&lock(&self.0.history.state).groups, out);
     }
 
     fn truncate(&self) {
         let store = &self.0.store;
         self.remove(|topic, queue| store.next_queue_offset(topic, queue).unwrap_or(0)..i64::MAX);
+    }
+}
+
+fn queue(groups: &Groups, out: &Changes) {
+    if !groups.is_empty()
+        && let Ok(change) = serde_json::to_vec(groups)
+    {
+        out.push(FILE, change);
     }
 }

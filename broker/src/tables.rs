@@ -1,0 +1,309 @@
+//! How topics, groups, offsets and request modes are saved and replicated. Their content is in `metadata`.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use parking_lot::Mutex;
+use rmq_protocol::{
+    body::{
+        ConsumerOffsets, MessageRequestModes, SubscriptionGroupConfig, TopicConfig,
+        TopicConfigWrapper,
+    },
+    remoting::request_code,
+};
+use rmq_types::{CommitLogOffset, MasterEpoch, Timestamp, system};
+
+use crate::{
+    files::PersistError,
+    metadata::{
+        Changes, ConfigTable, OffsetTable, RequestModes, TakeOverError, add_system_topics,
+        align_template, restore_topics,
+    },
+    shared::{FileState, ReplicatedTable, Shared, Stamp, Subsystem},
+    static_topics,
+};
+
+pub(crate) struct Topics {
+    shared: Arc<Shared>,
+    /// The broker started without a table of topics.
+    was_missing: bool,
+    /// The epoch of the last master whose table was searched for static topics.
+    searched: Mutex<Option<MasterEpoch>>,
+}
+
+impl Topics {
+    pub(crate) fn new(shared: Arc<Shared>, was_missing: bool) -> Self {
+        Self {
+            shared,
+            was_missing,
+            searched: Mutex::default(),
+        }
+    }
+
+    /// The current epoch, if this broker copies or last copied a Java master.
+    fn java_epoch(&self) -> Option<MasterEpoch> {
+        let replication = self.shared.replication.as_ref()?;
+        let is_java = replication.follows_java.load(Ordering::Acquire);
+        is_java.then(|| replication.epoch())
+    }
+
+    /// The master deleted a topic with the change at `at`. A whole table cannot say so: it may have another
+    /// topic of the same name.
+    fn delete_queues(&self, topic: &str, at: CommitLogOffset) {
+        let shared = &self.shared;
+        let old_queues = (shared.replication.as_ref()).map(|it| &it.metadata.old_queues);
+        if let Some(Err(error)) = old_queues.map(|it| it.keep(|old, _, _| old != topic)) {
+            tracing::warn!(
+                topic, %error,
+                "cannot remove the saved end offsets of a deleted topic's queues"
+            );
+        }
+        match shared.store.delete_topic_below(topic, at) {
+            Ok(true) => shared.stats.forget(topic),
+            Ok(false) => {}
+            Err(error) => {
+                tracing::warn!(topic, %error, "cannot remove the queues of a deleted topic");
+            }
+        }
+    }
+
+    fn restore_from_queues(&self, since: Timestamp) -> Result<(), PersistError> {
+        let shared = &self.shared;
+        restore_topics(&shared.topics, &shared.store, since, shared.now())
+    }
+}
+
+impl Subsystem for Topics {
+    fn checkpoint(&self) -> Result<(), PersistError> {
+        self.shared.topics.compact()
+    }
+}
+
+impl ReplicatedTable for Topics {
+    fn name(&self) -> &'static str {
+        ConfigTable::<TopicConfig>::FILE
+    }
+
+    fn apply(&self, change: &[u8], at: CommitLogOffset) -> Result<(), TakeOverError> {
+        for deleted in self.shared.topics.follow(change)? {
+            self.delete_queues(&deleted, at);
+        }
+        Ok(())
+    }
+
+    fn snapshot(&self, out: &Changes) {
+        self.shared.topics.queue_whole(self.snapshot_name(), out);
+    }
+
+    fn snapshot_name(&self) -> &'static str {
+        "allTopics"
+    }
+
+    fn apply_snapshot(&self, whole: &[u8]) -> Result<(), TakeOverError> {
+        self.shared.topics.follow_whole(whole)
+    }
+
+    fn request_code(&self) -> Option<i32> {
+        Some(request_code::GET_ALL_TOPIC_CONFIG)
+    }
+
+    fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
+        self.shared.topics.take_over(whole)?;
+        if let Some(epoch) = self.java_epoch()
+            && self.searched.lock().replace(epoch) != Some(epoch)
+        {
+            static_topics::report_of_master(whole);
+        }
+        Ok(())
+    }
+
+    fn is_outdated(&self, whole: &[u8], epoch: MasterEpoch) -> Result<bool, TakeOverError> {
+        let version = TopicConfigWrapper::from_json(whole)?.data_version;
+        Ok(version.state_version != i64::from(epoch.get()))
+    }
+
+    fn merge(&self, whole: &[u8], is_complete: bool) -> Result<(), TakeOverError> {
+        (self.shared.topics).merge(whole, is_complete, self.shared.now())
+    }
+
+    fn reconstruct(&self) -> Result<(), PersistError> {
+        self.restore_from_queues(Timestamp::default())
+    }
+
+    fn lead(&self, epoch: MasterEpoch) -> Result<(), PersistError> {
+        let (topics, now) = (&self.shared.topics, self.shared.now());
+        let known_until = Timestamp::from_millis(topics.version().timestamp);
+        topics.begin_state(i64::from(epoch.get()), now)?;
+        let settings = self.shared.settings.get();
+        add_system_topics(topics, &settings, now)?;
+        align_template(topics, &settings, now)?;
+        if self.java_epoch().is_some() {
+            // A Java master may have created a topic and stored its messages since its tables were last copied.
+            self.restore_from_queues(known_until)?;
+        }
+        Ok(())
+    }
+
+    fn stamp(&self) -> Option<(&'static str, Stamp)> {
+        Some(("topics", Stamp::Version(self.shared.topics.version())))
+    }
+
+    fn check_file(&self, _is_unstamped: bool) -> FileState {
+        FileState::lost_if(self.shared.topics.rewind() || self.was_missing)
+    }
+}
+
+pub(crate) struct Groups(pub(crate) Arc<Shared>);
+
+impl Subsystem for Groups {
+    fn checkpoint(&self) -> Result<(), PersistError> {
+        self.0.groups.compact()
+    }
+}
+
+impl ReplicatedTable for Groups {
+    fn name(&self) -> &'static str {
+        ConfigTable::<SubscriptionGroupConfig>::FILE
+    }
+
+    fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
+        self.0.groups.follow(change).map(drop)
+    }
+
+    fn snapshot(&self, out: &Changes) {
+        self.0.groups.queue_whole(self.snapshot_name(), out);
+    }
+
+    fn snapshot_name(&self) -> &'static str {
+        "allGroups"
+    }
+
+    fn apply_snapshot(&self, whole: &[u8]) -> Result<(), TakeOverError> {
+        self.0.groups.follow_whole(whole)
+    }
+
+    fn request_code(&self) -> Option<i32> {
+        Some(request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
+    }
+
+    fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
+        self.0.groups.take_over(whole).map(drop)
+    }
+
+    fn merge(&self, whole: &[u8], is_complete: bool) -> Result<(), TakeOverError> {
+        self.0.groups.merge(whole, is_complete, self.0.now())
+    }
+
+    fn lead(&self, epoch: MasterEpoch) -> Result<(), PersistError> {
+        (self.0.groups).begin_state(i64::from(epoch.get()), self.0.now())
+    }
+
+    fn stamp(&self) -> Option<(&'static str, Stamp)> {
+        Some(("groups", Stamp::Version(self.0.groups.version())))
+    }
+
+    fn check_file(&self, is_unstamped: bool) -> FileState {
+        let groups = &self.0.groups;
+        // Every master begins with a change of the groups, so a member that has followed one has a version.
+        FileState::lost_if(groups.rewind() || (is_unstamped && groups.version().state_version == 0))
+    }
+}
+
+pub(crate) struct Offsets(pub(crate) Arc<Shared>);
+
+impl Subsystem for Offsets {
+    fn checkpoint(&self) -> Result<(), PersistError> {
+        self.0.offsets.flush(self.0.now())
+    }
+}
+
+impl ReplicatedTable for Offsets {
+    fn name(&self) -> &'static str {
+        OffsetTable::FILE
+    }
+
+    fn queue_changes(&self, out: &Changes) {
+        self.0.offsets.queue_changes(out);
+    }
+
+    fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
+        self.0.offsets.follow(ConsumerOffsets::from_json(change)?);
+        Ok(())
+    }
+
+    fn snapshot(&self, out: &Changes) {
+        self.0.offsets.queue_whole(out);
+    }
+
+    fn request_code(&self) -> Option<i32> {
+        Some(request_code::GET_ALL_CONSUMER_OFFSET)
+    }
+
+    fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
+        self.0.offsets.take_over(ConsumerOffsets::from_json(whole)?);
+        Ok(())
+    }
+
+    fn merge(&self, whole: &[u8], _is_complete: bool) -> Result<(), TakeOverError> {
+        self.0.offsets.merge(ConsumerOffsets::from_json(whole)?);
+        Ok(())
+    }
+
+    fn truncate(&self) {
+        self.0.offsets.clip(|topic, queue| {
+            let queue = u32::try_from(queue).ok()?;
+            let end = self.0.store.next_queue_offset(topic, queue).unwrap_or(0);
+            // For revive topics the table holds the last finished record, as in Java.
+            Some(end - i64::from(topic.starts_with(system::REVIVE_TOPIC_PREFIX)))
+        });
+    }
+
+    fn positions(&self) -> Vec<(Box<str>, u32, i64)> {
+        self.0.offsets.furthest(|topic, queue| {
+            self.0.store.next_queue_offset(topic, queue) <= Some(0) && self.0.topics.contains(topic)
+        })
+    }
+
+    fn stamp(&self) -> Option<(&'static str, Stamp)> {
+        Some(("offsets", Stamp::Number(self.0.offsets.written_at())))
+    }
+
+    fn check_file(&self, is_unstamped: bool) -> FileState {
+        if is_unstamped && self.0.offsets.written_at() == 0 {
+            return FileState::Doubtful;
+        }
+        FileState::Current
+    }
+}
+
+impl Subsystem for RequestModes {}
+
+impl ReplicatedTable for RequestModes {
+    fn name(&self) -> &'static str {
+        Self::FILE
+    }
+
+    fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
+        self.restore(change)
+    }
+
+    fn snapshot(&self, out: &Changes) {
+        self.queue_whole(out);
+    }
+
+    fn request_code(&self) -> Option<i32> {
+        Some(request_code::GET_ALL_MESSAGE_REQUEST_MODE)
+    }
+
+    fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
+        Ok(self.take_over(MessageRequestModes::from_json(whole)?)?)
+    }
+
+    fn merge(&self, whole: &[u8], _is_complete: bool) -> Result<(), TakeOverError> {
+        Ok(self.add_missing(MessageRequestModes::from_json(whole)?)?)
+    }
+
+    /// Request modes have no version, but none is ever removed.
+    fn stamp(&self) -> Option<(&'static str, Stamp)> {
+        Some(("modes", Stamp::Number(self.len() as i64)))
+    }
+}

@@ -243,7 +243,7 @@ impl Cluster {
     }
 }
 
-fn signal(process: u32, signal: Signal) -> anyhow::Result<()> {
+pub(crate) fn signal(process: u32, signal: Signal) -> anyhow::Result<()> {
     let pid = i32::try_from(process).ok().and_then(Pid::from_raw);
     kill_process(pid.context("a pid that is no pid")?, signal)
         .with_context(|| format!("cannot signal process {process}"))

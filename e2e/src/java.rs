@@ -212,8 +212,18 @@ pub(crate) fn start_name_server(
     tools: &JavaTools,
     folder: &Path,
 ) -> anyhow::Result<(Process, String)> {
-    let conf = folder.join("namesrv.conf");
     let port = ports::free()?;
+    let process = start_name_server_on(tools, folder, port)?;
+    Ok((process, format!("127.0.0.1:{port}")))
+}
+
+/// Starts a Java NameServer on this port.
+pub(crate) fn start_name_server_on(
+    tools: &JavaTools,
+    folder: &Path,
+    port: u16,
+) -> anyhow::Result<Process> {
+    let conf = folder.join("namesrv.conf");
     let text = format!(
         "rocketmqHome={home}\nlistenPort={port}\nkvConfigPath={home}/kv.json\nconfigStorePath={home}/namesrv.properties\n",
         home = folder.display()
@@ -222,7 +232,7 @@ pub(crate) fn start_name_server(
     let command = tools.driver(folder, "namesrv", &["namesrv", "--conf", path_text(&conf)?]);
     let mut process = Process::start("Java NameServer", command, &folder.join("namesrv.err"))?;
     process.wait_for_line(START, "ready line", ready)?;
-    Ok((process.disposable(), format!("127.0.0.1:{port}")))
+    Ok(process.disposable())
 }
 
 /// Starts a Java broker from a `broker.conf` and waits until it is registered.

@@ -3,11 +3,12 @@
 //! **Invariant:** a case begins and ends with a whole group. Times are told and not judged; what is
 //! judged are conditions that must come, and at the end the whole history.
 
-use super::group::{Broker, Group, MEMBERS};
+use super::group::{Broker, Group, MEMBERS, Processes};
 use super::load::{Load, Shared};
 use super::times::Times;
 use super::verdict::verdict;
 use super::wire::send_request;
+use crate::cluster::Cluster;
 use crate::poll::{patience, until_done, until_every};
 use anyhow::Context as _;
 use rmq_net::{Client, ClientOptions};
@@ -28,9 +29,9 @@ const CAUGHT_UP: Duration = Duration::from_mins(1);
 
 /// A run: one cluster, one history.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct Run<P = Cluster> {
     load: Option<Load>,
-    pub(super) group: Group,
+    pub(super) group: Group<P>,
     pub(super) shared: Arc<Shared>,
 }
 
@@ -42,13 +43,9 @@ struct Switched {
     pause_millis: Option<u64>,
 }
 
-impl Run {
-    pub(super) fn start() -> anyhow::Result<Self> {
-        Self::on(Group::start()?, Arc::new(Shared::new()))
-    }
-
+impl<P: Processes> Run<P> {
     /// Puts a group under load, and adds what clients see to this history.
-    pub(super) fn on(group: Group, shared: Arc<Shared>) -> anyhow::Result<Self> {
+    pub(super) fn on(group: Group<P>, shared: Arc<Shared>) -> anyhow::Result<Self> {
         group.await_whole()?;
         let moment = shared.now();
         let load = Load::start(group.runtime.handle(), &shared, &group.wire);
@@ -68,17 +65,54 @@ impl Run {
         moment: u64,
         not_by: Option<&Broker>,
     ) -> anyhow::Result<Duration> {
-        let not_by = not_by.map(|old| old.addr.as_str());
+        self.await_ack_except(moment, not_by.map(|old| old.addr.as_str()))
+    }
+
+    /// The same, with that broker's address.
+    pub(super) fn await_ack_except(
+        &self,
+        moment: u64,
+        not_by: Option<&str>,
+    ) -> anyhow::Result<Duration> {
         let limit = WRITABLE * patience();
         let acked = self.shared.ack_after(moment, not_by, limit);
         self.group.runtime.block_on(acked).with_context(|| {
             let state = self.group.decided();
             format!(
-                "nobody took a send within {} s; the controllers say {state:?}; up said: {}",
+                "nobody took a send within {} s; the controllers say {state:?}; logs: {}",
                 limit.as_secs(),
                 self.group.cluster.log_tail()
             )
         })
+    }
+
+    /// Adds a producer for each of these brokers, which sends to it whoever is master.
+    pub(super) fn insist(&mut self, brokers: &[String]) {
+        if let Some(load) = &mut self.load {
+            load.insist(self.group.runtime.handle(), &self.group.wire, brokers);
+        }
+    }
+
+    /// Stops the producers, and the consumer once it has caught up.
+    pub(super) fn stop_load(&mut self) -> anyhow::Result<()> {
+        let load = self.load.take().context("the load was stopped before")?;
+        self.group.runtime.block_on(load.stop(CAUGHT_UP))
+    }
+
+    /// Stops the load and judges everything that clients saw.
+    pub(super) fn verdict(&mut self) -> anyhow::Result<String> {
+        self.group.await_whole()?;
+        self.stop_load()?;
+        let master = self.group.master_address()?;
+        let (admin, wire) = (&self.group.admin, &self.group.wire);
+        let reads = verdict(&self.shared, admin, wire, &master);
+        self.group.runtime.block_on(reads)
+    }
+}
+
+impl Run<Cluster> {
+    pub(super) fn start() -> anyhow::Result<Self> {
+        Self::on(Group::start()?, Arc::new(Shared::new()))
     }
 
     /// Kills the master again and again.
@@ -288,21 +322,5 @@ impl Run {
              broker: {} ms",
             elsewhere.as_millis()
         ))
-    }
-
-    /// Stops the producers, and the consumer once it has caught up.
-    pub(super) fn stop_load(&mut self) -> anyhow::Result<()> {
-        let load = self.load.take().context("the load was stopped before")?;
-        self.group.runtime.block_on(load.stop(CAUGHT_UP))
-    }
-
-    /// Stops the load and judges everything that clients saw.
-    pub(super) fn verdict(&mut self) -> anyhow::Result<String> {
-        self.group.await_whole()?;
-        self.stop_load()?;
-        let master = self.group.master()?;
-        let (admin, wire) = (&self.group.admin, &self.group.wire);
-        let reads = verdict(&self.shared, admin, wire, &master.addr);
-        self.group.runtime.block_on(reads)
     }
 }

@@ -1,17 +1,18 @@
-//! The broker group under test: who is master, whose process that is, and when all is whole again.
+//! The broker group under test, whoever runs its processes: who is master, and when all is whole again.
 //!
-//! **Invariant:** processes are signalled by the pid that stands in their own lock file now, never by
-//! one of an earlier start.
+//! **Invariant:** the processes of `rocketmq up` are signalled by the pid that stands in their own lock file
+//! now, never by one of an earlier start.
 
+use super::nodes::Nodes;
 use super::wire::{TOPIC, Wire};
-use crate::cluster::{Cluster, program, project_root};
+use crate::cluster::{self, Cluster, program, project_root};
 use crate::poll::{until_done, until_every};
 use crate::report::BrokerReport;
 use anyhow::Context as _;
 use rmq_admin::{AdminClient, AdminOptions, Controllers};
 use rmq_protocol::body::{ReplicaIdentity, ReplicasInfo};
 use rmq_types::BrokerName;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::io::Write as _;
 use std::net::TcpStream;
 use std::path::PathBuf;
@@ -26,10 +27,54 @@ const SOON: Duration = Duration::from_millis(10);
 /// Members of a group in examples/ha.yaml.
 pub(super) const MEMBERS: usize = 3;
 
-/// A cluster of `examples/ha.yaml` and its first group.
+/// What a server is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    NameServer,
+    Controller,
+    Broker,
+}
+
+/// What runs the servers: `rocketmq up`, or the test itself with [`Nodes`].
+pub(super) trait Processes {
+    /// Of the brokers, only the members of the first group.
+    fn addresses(&self, role: Role) -> Vec<String>;
+    /// How the logs end, for the message of a failure.
+    fn log_tail(&self) -> String;
+}
+
+impl Processes for Cluster {
+    fn addresses(&self, role: Role) -> Vec<String> {
+        let report = self.report();
+        match role {
+            Role::NameServer => {
+                let all = report.name_servers.iter();
+                all.map(|one| one.address.clone()).collect()
+            }
+            Role::Controller => {
+                let all = report.controllers.iter();
+                all.map(|one| one.address.clone()).collect()
+            }
+            Role::Broker => {
+                let first = report.brokers.first().map(|one| &one.group);
+                let members = report
+                    .brokers
+                    .iter()
+                    .filter(|one| Some(&one.group) == first);
+                members.map(|one| one.address.clone()).collect()
+            }
+        }
+    }
+
+    fn log_tail(&self) -> String {
+        Cluster::log_tail(self)
+    }
+}
+
+/// A running cluster, and the clients of its first group.
 #[derive(Debug)]
-pub(super) struct Group {
-    pub(super) cluster: Cluster,
+pub(super) struct Group<P = Cluster> {
+    pub(super) cluster: P,
     pub(super) runtime: Runtime,
     pub(super) admin: AdminClient,
     pub(super) controllers: Controllers,
@@ -48,33 +93,15 @@ pub(super) struct Broker {
     pub(super) addr: String,
 }
 
-impl Group {
-    /// Starts the cluster; the topic is on the first group only.
-    pub(super) fn start() -> anyhow::Result<Self> {
-        let folder = tempfile::tempdir().context("no temporary folder")?;
-        let manifest = folder.path().join("ha.yaml");
-        let text = std::fs::read_to_string(project_root().join("examples/ha.yaml"))?;
-        std::fs::write(&manifest, slow_at_once(&text)?)?;
-        let cluster = Cluster::up_with(&manifest, &["--restart-wait-max", "1"])?;
-        let group = Self::of(cluster, program()?)?;
-        group.create_topic()?;
-        Ok(group)
-    }
-
-    /// The first group of a running cluster.
-    pub(super) fn of(cluster: Cluster, binary: PathBuf) -> anyhow::Result<Self> {
+impl<P: Processes> Group<P> {
+    fn new(cluster: P, name: BrokerName, binary: PathBuf) -> anyhow::Result<Self> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
             .build()
             .context("no runtime")?;
-        let report = cluster.report();
-        let name_servers = report.name_servers.iter().map(|ns| ns.address.clone());
-        let name_servers: Vec<String> = name_servers.collect();
-        let controllers = report.controllers.iter().map(|c| c.address.clone());
-        let controllers: Vec<String> = controllers.collect();
-        let first = report.brokers.first().context("a cluster without broker")?;
-        let name = BrokerName::parse(&first.group)?;
+        let name_servers = cluster.addresses(Role::NameServer);
+        let controllers = cluster.addresses(Role::Controller);
         let wire = Wire::new(name_servers.first().context("no NameServer")?);
         // The client's connections belong to this runtime.
         let (admin, controllers) = runtime.block_on(async {
@@ -109,19 +136,15 @@ impl Group {
             "-b",
             self.name.as_str(),
         ];
-        until_done(WHOLE, "the topic", || self.admin_verb(&create)).map(drop)
-    }
-
-    /// The processes of the group, in the order of `up`'s table.
-    pub(super) fn members(&self) -> impl Iterator<Item = &BrokerReport> {
-        let brokers = self.cluster.report().brokers.iter();
-        brokers.filter(|broker| broker.group == self.name.as_str())
+        let made = until_done(WHOLE, "the topic", || self.admin_verb(&create));
+        made.map(drop).with_context(|| self.cluster.log_tail())
     }
 
     /// Runs `rocketmq admin`, whatever its exit code.
     pub(super) fn admin_output(&self, arguments: &[&str]) -> anyhow::Result<Output> {
+        let name_servers = self.cluster.addresses(Role::NameServer).join(";");
         Command::new(&self.binary)
-            .args(["admin", "-n", &self.cluster.name_servers(), "-o", "json"])
+            .args(["admin", "-n", &name_servers, "-o", "json"])
             .args(["--timeout", "30"])
             .args(arguments)
             .output()
@@ -149,15 +172,101 @@ impl Group {
         found.context("the controllers do not know the group")
     }
 
-    /// The same, once they answer and the group has a master.
+    /// Waits until what the controllers decided meets a condition, and returns it.
+    pub(super) fn await_decided(
+        &self,
+        what: &str,
+        mut condition: impl FnMut(&ReplicasInfo) -> bool,
+    ) -> anyhow::Result<ReplicasInfo> {
+        let mut last = None;
+        let waited = until_every(SOON, WHOLE, what, || {
+            let decided = self.decided().ok();
+            Ok(decided.is_some_and(|decided| condition(last.insert(decided))))
+        });
+        waited
+            .with_context(|| format!("last seen: {last:?}; logs: {}", self.cluster.log_tail()))?;
+        last.context("the controllers did not respond")
+    }
+
+    /// What the controllers decided, once they answer and the group has a master.
     pub(super) fn decided_soon(&self) -> anyhow::Result<ReplicasInfo> {
-        let mut decided = None;
-        until_every(SOON, WHOLE, "controllers that know a master", || {
-            let answer = self.decided().ok();
-            decided = answer.filter(|answer| answer.master_broker_id.is_some());
-            Ok(decided.is_some())
+        self.await_decided("controllers that know a master", |decided| {
+            decided.master_broker_id.is_some() && decided.master_address.is_some()
+        })
+    }
+
+    pub(super) fn master_address(&self) -> anyhow::Result<String> {
+        self.decided_soon()?.master_address.context("no master")
+    }
+
+    /// Waits until so many members are in sync.
+    pub(super) fn await_set(&self, members: usize, what: &str) -> anyhow::Result<()> {
+        self.await_decided(what, |decided| decided.in_sync_replicas.len() == members)
+            .map(drop)
+    }
+
+    /// Whether clients find the master that the controllers name.
+    pub(super) fn is_routed(&self, decided: &ReplicasInfo) -> bool {
+        let routed = self.runtime.block_on(self.wire.broker(0));
+        routed.is_some() && routed == decided.master_address
+    }
+
+    /// Waits until there is a master that clients find and everybody is in sync.
+    pub(super) fn await_whole(&self) -> anyhow::Result<()> {
+        let members = self.cluster.addresses(Role::Broker).len();
+        self.await_decided(
+            "a master in the routes, with every replica in sync",
+            |decided| {
+                let set = &decided.in_sync_replicas;
+                set.len() == members && set.iter().all(|one| one.alive) && self.is_routed(decided)
+            },
+        )
+        .map(drop)
+    }
+
+    /// Address of the controller that leads, once one does.
+    pub(super) fn leader(&self) -> anyhow::Result<String> {
+        let mut leader = None;
+        until_every(SOON, WHOLE, "a controller that leads", || {
+            leader = self.runtime.block_on(self.controllers.leader()).ok();
+            Ok(leader.is_some())
         })?;
-        decided.context("the group has no master")
+        leader.context("no controller leads")
+    }
+}
+
+impl Group<Nodes> {
+    /// The group of these servers. Its brokers may be added later.
+    pub(super) fn on(nodes: Nodes) -> anyhow::Result<Self> {
+        let name = BrokerName::parse(nodes.group)?;
+        Self::new(nodes, name, program()?)
+    }
+}
+
+impl Group<Cluster> {
+    /// Starts `examples/ha.yaml`; the topic is on the first group only.
+    pub(super) fn start() -> anyhow::Result<Self> {
+        let folder = tempfile::tempdir().context("no temporary folder")?;
+        let manifest = folder.path().join("ha.yaml");
+        let text = std::fs::read_to_string(project_root().join("examples/ha.yaml"))?;
+        std::fs::write(&manifest, slow_at_once(&text)?)?;
+        let cluster = Cluster::up_with(&manifest, &["--restart-wait-max", "1"])?;
+        let group = Self::of(cluster, program()?)?;
+        group.create_topic()?;
+        Ok(group)
+    }
+
+    /// The first group of a running cluster.
+    pub(super) fn of(cluster: Cluster, binary: PathBuf) -> anyhow::Result<Self> {
+        let first = cluster.report().brokers.first();
+        let name = BrokerName::parse(&first.context("a cluster without broker")?.group)?;
+        Self::new(cluster, name, binary)
+    }
+
+    /// The processes of the group, in the order of `up`'s table.
+    pub(super) fn members(&self) -> impl Iterator<Item = &BrokerReport> {
+        let brokers = self.cluster.report().brokers.iter();
+        brokers.filter(|broker| broker.group == self.name.as_str())
     }
 
     fn broker(&self, member: &ReplicaIdentity) -> anyhow::Result<Broker> {
@@ -194,24 +303,6 @@ impl Group {
         let mut members = decided.in_sync_replicas.iter();
         let member = members.find(|member| member.broker_id == id);
         self.broker(member.with_context(|| format!("broker {id} is not in sync"))?)
-    }
-
-    /// Waits until there is a master that clients find and everybody is in sync.
-    pub(super) fn await_whole(&self) -> anyhow::Result<()> {
-        let mut last = None;
-        let waited = until_every(SOON, WHOLE, "a master with every replica in sync", || {
-            let Ok(decided) = self.decided() else {
-                return Ok(false);
-            };
-            let routed = self.runtime.block_on(self.wire.broker(0));
-            let whole = decided.in_sync_replicas.len() == self.members().count()
-                && decided.in_sync_replicas.iter().all(|member| member.alive)
-                && routed.is_some()
-                && routed == decided.master_address;
-            last = Some((decided, routed));
-            Ok(whole)
-        });
-        waited.with_context(|| format!("last seen: {last:?}; up said: {}", self.cluster.log_tail()))
     }
 
     /// Messages that a member has given to consumers, by its metrics.
@@ -254,9 +345,7 @@ impl Group {
 
     pub(super) fn signal(&self, name: &str, signal: Signal) -> anyhow::Result<u32> {
         let pid = self.pid_of(name)?;
-        let raw = i32::try_from(pid).ok().and_then(Pid::from_raw);
-        kill_process(raw.context("a pid that is no pid")?, signal)
-            .with_context(|| format!("cannot signal {name}, process {pid}"))?;
+        cluster::signal(pid, signal).with_context(|| format!("the process of {name}"))?;
         Ok(pid)
     }
 
@@ -270,17 +359,7 @@ impl Group {
         )
     }
 
-    /// Address of the controller that leads, once one does.
-    pub(super) fn leader(&self) -> anyhow::Result<String> {
-        let mut leader = None;
-        until_every(SOON, WHOLE, "a controller that leads", || {
-            leader = self.runtime.block_on(self.controllers.leader()).ok();
-            Ok(leader.is_some())
-        })?;
-        leader.context("no controller leads")
-    }
-
-    /// Its name.
+    /// The name of the controller that leads.
     pub(super) fn leading_controller(&self) -> anyhow::Result<String> {
         let addr = self.leader()?;
         let mut known = self.cluster.report().controllers.iter();

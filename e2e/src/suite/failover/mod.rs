@@ -19,6 +19,7 @@ mod load;
 mod migration;
 mod mqadmin;
 mod network;
+mod nodes;
 mod progress;
 mod times;
 pub(crate) mod unnoticed;

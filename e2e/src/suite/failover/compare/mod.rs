@@ -126,7 +126,7 @@ fn measure(name: &'static str, java: Option<&JavaTools>, keys: Keys) -> anyhow::
     eprintln!("{name}: starts");
     let trio = Trio::start(java, keys)?;
     let shared = Arc::new(Shared::new());
-    let load = Load::start(trio.runtime.handle(), &shared, &trio.wire);
+    let load = Load::start(trio.group.runtime.handle(), &shared, &trio.group.wire);
     await_acks(&shared, WARM)?;
     // Each with the first acknowledgement whose loss would be put down to it.
     let mut played = Vec::new();
@@ -142,11 +142,12 @@ fn measure(name: &'static str, java: Option<&JavaTools>, keys: Keys) -> anyhow::
         eprintln!("{name}: {event}: {} ms", cost.pause.as_millis());
         played.push((first, cost));
     }
-    trio.runtime.block_on(load.stop(CAUGHT_UP))?;
+    trio.group.runtime.block_on(load.stop(CAUGHT_UP))?;
     let master = trio.master()?;
-    let last = trio
-        .runtime
-        .block_on(read_all(&trio.admin, &trio.wire, &master))?;
+    let last =
+        trio.group
+            .runtime
+            .block_on(read_all(&trio.group.admin, &trio.group.wire, &master))?;
     let stored = last.stored.iter().filter_map(|seen| seen.number).collect();
     let history = shared.history();
     let mut rest = history.acks.as_slice();
@@ -173,17 +174,17 @@ fn play(trio: &Trio, shared: &Shared, signal: Option<Signal>) -> anyhow::Result<
     let old = trio.master()?;
     let began = shared.now();
     match signal {
-        Some(signal) => trio.signal(&old, signal)?,
+        Some(signal) => trio.group.cluster.signal(&old, signal)?,
         None => trio.switch_over()?,
     }
     let taken_over = shared.ack_after(began, Some(&old), WRITABLE);
-    let ended = trio.runtime.block_on(taken_over).is_some();
+    let ended = trio.group.runtime.block_on(taken_over).is_some();
     if ended {
         await_acks(shared, STEADY)?;
     }
     let during = began..shared.now();
     if signal == Some(Signal::STOP) {
-        trio.signal(&old, Signal::CONT)?;
+        trio.group.cluster.signal(&old, Signal::CONT)?;
     }
     Ok(Cost {
         pause: longest_pause(&shared.history().acks, &during),

@@ -32,7 +32,7 @@ pub(in crate::suite) fn play() -> anyhow::Result<String> {
     let name_server = place.name_server.clone();
     let admin = |login: Login, line: &str| login.admin(&format!("-n {name_server} {line}"));
     let java = place.start_java(&JavaTools::prepare()?)?;
-    place.await_set(1, "the Java broker as master")?;
+    place.group.await_set(1, "the Java broker as master")?;
     until_done(MOVED, "a topic", || {
         admin(ROOT, &format!("topic create {TOPIC} -q 1 -c {CLUSTER}"))
     })?;
@@ -61,7 +61,7 @@ pub(in crate::suite) fn play() -> anyhow::Result<String> {
                 .is_err_and(|error| error.to_string().contains("NO_PERMISSION"));
             anyhow::ensure!(is_denied, "turn {turn}: {refused:?}");
         }
-        place.await_set(2, "both brokers in sync")?;
+        place.group.await_set(2, "both brokers in sync")?;
     }
     until_done(MOVED, "the messages of all masters", || {
         let read = admin(ROOT, &format!("consume {TOPIC} --from first --no-follow"))?;

@@ -7,7 +7,7 @@
 use super::super::chance::{Chance, seed};
 use super::fleet::{
     BROKERS, CONTROLLERS, Fleet, NAME_SERVER, NEW_CONTROLLER, REPLICATION_PORT, START, at,
-    await_start, verb_soon,
+    await_start,
 };
 use super::lab::{Fault, apart};
 use std::thread::park_timeout;
@@ -57,7 +57,7 @@ pub(super) fn with_one_replica(fleet: &mut Fleet, _: u32) -> anyhow::Result<Stri
     fleet.faults(&apart(&inside, &outside))?;
     park_timeout(CUT);
     let whole = fleet.heal()?;
-    fleet.await_ack(fleet.shared.now(), None)?;
+    fleet.await_ack(fleet.run.shared.now(), None)?;
     Ok(format!("healed → all in sync: {} ms", whole.as_millis()))
 }
 
@@ -96,7 +96,7 @@ pub(super) fn bridge(fleet: &mut Fleet, _: u32) -> anyhow::Result<String> {
     let other = others(&CONTROLLERS, leader)[0];
     fleet.faults(&apart(&[leader], &[other]))?;
     park_timeout(CUT);
-    let time = fleet.await_ack(fleet.shared.now(), None)?;
+    let time = fleet.await_ack(fleet.run.shared.now(), None)?;
     let whole = fleet.heal()?;
     let (time, whole) = (time.as_millis(), whole.as_millis());
     Ok(format!(
@@ -111,7 +111,7 @@ pub(super) fn resets(fleet: &mut Fleet, _: u32) -> anyhow::Result<String> {
         park_timeout(RESET_FOR);
         fleet.faults(&[])?;
         park_timeout(RESET_EVERY.saturating_sub(RESET_FOR));
-        fleet.await_ack(fleet.shared.now(), None)?;
+        fleet.await_ack(fleet.run.shared.now(), None)?;
     }
     let whole = fleet.heal()?;
     crate::until(START, "one link for each replica, and no more", || {
@@ -135,7 +135,7 @@ pub(super) fn lossy(fleet: &mut Fleet, _: u32) -> anyhow::Result<String> {
 }
 
 fn acknowledged_since(fleet: &Fleet, moment: u64) -> usize {
-    let history = fleet.shared.history();
+    let history = fleet.run.shared.history();
     let acks = history.acks.iter();
     acks.filter(|ack| ack.began >= moment).count()
 }
@@ -150,13 +150,13 @@ pub(super) fn any_order(fleet: &mut Fleet, _: u32) -> anyhow::Result<String> {
         for node in BROKERS {
             fleet.kill(node)?;
         }
-        let moment = fleet.shared.now();
+        let moment = fleet.run.shared.now();
         for node in order {
             fleet.begin(node)?;
             await_start(node)?;
         }
         times.push(fleet.await_ack(moment, None)?.as_millis());
-        fleet.await_whole()?;
+        fleet.group().await_whole()?;
     }
     Ok(format!("all killed → first accepted send: {times:?} ms"))
 }
@@ -167,22 +167,22 @@ pub(super) fn lost_disk(fleet: &mut Fleet, _: u32) -> anyhow::Result<String> {
     let away = others(&CONTROLLERS, leader)[0];
     fleet.kill(leader)?;
     fleet.wipe(leader)?;
-    fleet.await_ack(fleet.shared.now(), None)?;
+    fleet.await_ack(fleet.run.shared.now(), None)?;
     fleet.kill(away)?;
     fleet.begin(leader)?;
     // It may have promised something that only the one that is away knows: both come back.
     fleet.begin(away)?;
     fleet.await_logged(leader, "votes again")?;
-    fleet.await_whole()?;
+    fleet.group().await_whole()?;
     // Without the third, the one that lost its disk is needed for every decision.
     let third = others(&others(&CONTROLLERS, leader), away)[0];
     fleet.kill(third)?;
     let master = fleet.master()?;
     fleet.kill(master)?;
-    let time = fleet.await_ack(fleet.shared.now(), None)?;
+    let time = fleet.await_ack(fleet.run.shared.now(), None)?;
     fleet.begin(third)?;
     fleet.begin(master)?;
-    fleet.await_whole()?;
+    fleet.group().await_whole()?;
     Ok(format!(
         "it voted again; killed master → first accepted send: {} ms",
         time.as_millis()
@@ -197,23 +197,23 @@ pub(super) fn replaced(fleet: &mut Fleet, _: u32) -> anyhow::Result<String> {
     let ((old_id, old_place), (new_id, new_place)) = (named(old), named(NEW_CONTROLLER));
     fleet.kill(old)?;
     fleet.begin(NEW_CONTROLLER)?;
-    verb_soon(&["controller", "add", &new_place])?;
-    verb_soon(&["controller", "remove", &old_id])?;
+    fleet.verb_soon(&["controller", "add", &new_place])?;
+    fleet.verb_soon(&["controller", "remove", &old_id])?;
     // With one of the others away the new one is needed for every decision.
     let away = others(&CONTROLLERS, old)[0];
     fleet.kill(away)?;
     let master = fleet.master()?;
-    let moment = fleet.shared.now();
+    let moment = fleet.run.shared.now();
     fleet.kill(master)?;
     let time = fleet.await_ack(moment, Some(master))?;
     for node in [away, master, old] {
         fleet.begin(node)?;
     }
     await_start(old)?;
-    verb_soon(&["controller", "add", &old_place])?;
-    verb_soon(&["controller", "remove", &new_id])?;
+    fleet.verb_soon(&["controller", "add", &old_place])?;
+    fleet.verb_soon(&["controller", "remove", &new_id])?;
     fleet.kill(NEW_CONTROLLER)?;
-    fleet.await_whole()?;
+    fleet.group().await_whole()?;
     Ok(format!(
         "killed master → first accepted send: {} ms",
         time.as_millis()
@@ -243,7 +243,7 @@ pub(super) fn at_random(fleet: &mut Fleet, rounds: u32) -> anyhow::Result<String
         }
     }
     let whole = fleet.heal()?;
-    fleet.await_ack(fleet.shared.now(), None)?;
+    fleet.await_ack(fleet.run.shared.now(), None)?;
     Ok(format!(
         "{rounds} times, seed {seed}; healed → all in sync: {} ms",
         whole.as_millis()

@@ -100,7 +100,7 @@ pub(super) fn with_java_client(tools: &JavaTools) -> anyhow::Result<String> {
     );
     on_own_thread(|| {
         let mut fleet = Fleet::start()?;
-        fleet::verb_soon(&["topic", "create", TOPIC, "-q", "4", "-b", fleet::GROUP])?;
+        fleet.verb_soon(&["topic", "create", TOPIC, "-q", "4", "-b", fleet::GROUP])?;
         let folder = tempfile::tempdir().context("no temporary folder")?;
         let mut client =
             Endurance::start(tools, &fleet::at(fleet::NAME_SERVER), TOPIC, folder.path())?;

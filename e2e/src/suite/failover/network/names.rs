@@ -78,14 +78,14 @@ pub(super) fn lead_nowhere(fleet: &mut Fleet, _: u32) -> anyhow::Result<String> 
         // It comes back without a route: all brokers have to connect to it again.
         fleet.kill(NAME_SERVER)?;
         fleet.begin(NAME_SERVER)?;
-        fleet.await_whole()?;
+        fleet.group().await_whole()?;
         let master = fleet.master()?;
         let cut = [&lost[..], &[Fault::Reset(CONTROLLER_PORT)]].concat();
         fleet.faults(&cut)?;
         // Now the controllers have to connect to each other again before they can decide anything.
         std::thread::park_timeout(RESET_FOR);
         crate::until(START, "controllers that lost each other", || {
-            Ok(fleet.decided().is_err())
+            Ok(fleet.group().decided().is_err())
         })?;
         fleet.kill(master)?;
         let moment = fleet.faults(&lost)?;

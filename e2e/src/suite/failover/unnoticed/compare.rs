@@ -3,13 +3,14 @@
 //! **Invariant:** each event gets a new cluster and new clients, and one cluster runs at a time. An event
 //! that could not be completed is reported as such, never as a figure.
 
-use super::super::compare::trio::{Keys, Trio};
+use super::super::compare::trio::{CLUSTER, Keys, Trio};
+use super::super::group::{Processes as _, Role};
 use super::applications::{Applications, Endpoints};
 use super::events::{self, Servers};
 use super::figures::EventReport;
 use super::journal::now;
 use super::ours::{Ours, REPLICA_KILLED};
-use crate::java::JavaTools;
+use crate::java::{JavaTools, start_gateway};
 use crate::poll::until_done;
 use crate::process::{End, Process};
 use serde::Serialize;
@@ -135,10 +136,12 @@ impl Java {
         // The load is light, and six JVMs with the optimising compiler would saturate a small host.
         let tools = JavaTools::prepare_with_proxy()?;
         let trio = Trio::start(Some(&tools), RARE_TIMER_FLUSHES)?;
-        Applications::create_topics(|arguments| trio.verb(arguments))?;
-        let (process, proxy) = trio.start_java_proxy(&tools)?;
+        Applications::create_topics(|arguments| trio.group.admin_verb(arguments).map(drop))?;
+        let nodes = &trio.group.cluster;
+        let name_servers = nodes.addresses(Role::NameServer).join(";");
+        let (process, proxy) = start_gateway(&tools, nodes.folder.path(), &name_servers, CLUSTER)?;
         let mut load = Applications::start(&Endpoints {
-            name_servers: trio.name_server().to_owned(),
+            name_servers,
             proxy,
             network_of: None,
         })?;
@@ -156,7 +159,7 @@ impl Java {
 
 impl Servers for Java {
     fn members(&self) -> Vec<String> {
-        self.trio.members()
+        self.trio.group.cluster.addresses(Role::Broker)
     }
 
     fn master(&self) -> anyhow::Result<String> {
@@ -169,8 +172,10 @@ impl Servers for Java {
     }
 
     fn restart(&mut self, member: &str, how: End) -> anyhow::Result<u64> {
-        let mut started = 0;
-        self.trio.restart(member, how, || started = now())?;
+        let nodes = &mut self.trio.group.cluster;
+        nodes.end(member, how)?;
+        let started = now();
+        nodes.start(&[member])?;
         self.trio.await_whole()?;
         Ok(started)
     }

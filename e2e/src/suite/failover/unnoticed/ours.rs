@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** the servers have their default settings, except while readers are sent to replicas.
 
-use super::super::group::Group;
+use super::super::group::{Group, Processes as _, Role};
 use super::applications::{Applications, Endpoints, LOCKED_TOPIC, QUEUES};
 use super::events::{AFTERMATH, Servers};
 use super::journal::now;
@@ -138,8 +138,7 @@ impl Ours {
 
 impl Servers for Ours {
     fn members(&self) -> Vec<String> {
-        let members = self.group.members();
-        members.map(|member| member.address.clone()).collect()
+        self.group.cluster.addresses(Role::Broker)
     }
 
     fn master(&self) -> anyhow::Result<String> {

@@ -17,6 +17,9 @@ pub(super) const TOPIC: &str = "failover";
 /// Its queues.
 pub(super) const QUEUES: u8 = 4;
 
+/// The consumer that locks queues.
+pub(super) const LOCK_HOLDER: &str = "failover-client";
+
 const ROUTE: Duration = Duration::from_secs(1);
 const PULL: Duration = Duration::from_secs(5);
 const PULL_MESSAGES: i32 = 256;
@@ -98,26 +101,27 @@ impl Wire {
 
     /// Locks the first queue for a consumer group, as an ordered consumer does.
     pub(super) async fn lock(&self, broker: &str, name: &str, group: &str) -> anyhow::Result<()> {
-        let request = LockBatchRequest {
-            client_id: "failover-client".to_owned(),
-            consumer_group: group.to_owned(),
-            mq_set: vec![MessageQueue {
-                broker_name: name.to_owned(),
-                queue_id: 0,
-                topic: TOPIC.to_owned(),
-            }],
-            only_this_broker: false,
-        };
+        let request = lock_request(name, group, LOCK_HOLDER);
+        let granted = self.try_lock(broker, &request).await?;
+        anyhow::ensure!(granted, "{broker} did not grant the lock");
+        Ok(())
+    }
+
+    /// Returns whether the broker granted the lock.
+    pub(super) async fn try_lock(
+        &self,
+        broker: &str,
+        request: &LockBatchRequest,
+    ) -> anyhow::Result<bool> {
         let command = Command::request(code::LOCK_BATCH_MQ).with_body(request.to_json());
         let answer = self.client.call(broker, command, PULL).await?;
-        let locked = LockBatchResponse::from_json(&answer.body);
         anyhow::ensure!(
-            locked.is_ok_and(|locked| locked.lock_ok_mq_set == request.mq_set),
-            "{broker} did not grant the lock: code {}, {}",
+            answer.code == answer::SUCCESS,
+            "{broker} refused a lock request with code {}: {}",
             answer.code,
             answer.remark.unwrap_or_default()
         );
-        Ok(())
+        Ok(LockBatchResponse::from_json(&answer.body)?.lock_ok_mq_set == request.mq_set)
     }
 
     /// Reads on in a queue, without waiting for new messages.
@@ -166,6 +170,20 @@ impl Wire {
         }
         pulled.next = field(&answer, "nextBeginOffset")?;
         Ok(pulled)
+    }
+}
+
+/// The body of a lock or an unlock of the first queue of the broker group `name`.
+pub(super) fn lock_request(name: &str, group: &str, client: &str) -> LockBatchRequest {
+    LockBatchRequest {
+        client_id: client.to_owned(),
+        consumer_group: group.to_owned(),
+        mq_set: vec![MessageQueue {
+            broker_name: name.to_owned(),
+            queue_id: 0,
+            topic: TOPIC.to_owned(),
+        }],
+        only_this_broker: false,
     }
 }
 

@@ -7,6 +7,7 @@ use super::super::super::chance::Chance;
 use super::super::rig::{LIMIT, Rig};
 use super::super::volume::{self, Stored};
 use super::plan::{Controllers, Damage, Round};
+use super::scenarios;
 use crate::poll::until_done;
 use anyhow::Context as _;
 use rustix::process::Signal;
@@ -81,6 +82,11 @@ impl Injector<'_> {
                 self.bring_back(down)?;
             }
             Round::LackOfRoom { member } => self.take_room(&names[*member])?,
+            Round::EmptyNewcomer => scenarios::empty_newcomer(rig, &names)?,
+            Round::RunAlone { member } => scenarios::run_alone(rig, &names[*member])?,
+            Round::AbandonedRequests { client_closes } => {
+                scenarios::abandoned_requests(rig, *client_closes)?;
+            }
             Round::Blackout { controllers } => {
                 let down = self.crash(&names, *controllers)?;
                 let longest = names

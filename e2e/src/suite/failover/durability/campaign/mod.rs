@@ -5,6 +5,7 @@
 
 mod inject;
 mod plan;
+mod scenarios;
 
 use super::super::chance::{self, Chance};
 use super::rig::Rig;

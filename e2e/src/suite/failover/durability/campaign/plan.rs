@@ -72,6 +72,16 @@ pub(super) enum Round {
     CloseLinks {
         times: u64,
     },
+    /// A new, empty broker starts while the group waits for a master that acknowledged alone.
+    EmptyNewcomer,
+    /// A replica takes sends with `enableControllerMode=false`, and rejoins.
+    RunAlone {
+        member: usize,
+    },
+    /// The master is frozen and replaced, and wakes with requests whose client has given up.
+    AbandonedRequests {
+        client_closes: bool,
+    },
 }
 
 impl Round {
@@ -102,6 +112,9 @@ impl Round {
             Self::RestoreControllers => (vec![Some("controllers restored")], None),
             Self::LackOfRoom { .. } => (vec![Some("volume short of room")], None),
             Self::CloseLinks { .. } => (vec![Some("clean closes")], None),
+            Self::EmptyNewcomer => (vec![Some("empty member during a wait")], None),
+            Self::RunAlone { .. } => (vec![Some("member run alone")], None),
+            Self::AbandonedRequests { .. } => (vec![Some("abandoned requests")], None),
         };
         let controllers = controllers.map(|fault| match fault {
             Controllers::KillLeader => "controller leader killed",
@@ -154,7 +167,7 @@ impl Plan {
         ];
         let controllers = (chance.below(5) < 2).then(|| chance.pick(&all));
         let millis = 200 + chance.below(3500);
-        match chance.below(20) {
+        match chance.below(23) {
             0..=2 if self.relayed => Round::CloseLinks {
                 times: 1 + chance.below(4),
             },
@@ -172,6 +185,13 @@ impl Plan {
             9 => Round::RestoreControllers,
             8 => Round::LackOfRoom {
                 member: chance.index(self.shape.members),
+            },
+            20 => Round::EmptyNewcomer,
+            21 => Round::RunAlone {
+                member: 1 + chance.index(self.shape.members - 1),
+            },
+            22 => Round::AbandonedRequests {
+                client_closes: chance.below(2) == 0,
             },
             _ => {
                 let mut members: Vec<usize> = (0..self.shape.members).collect();
@@ -217,6 +237,6 @@ mod tests {
     fn five_hundred_faults_hold_every_kind() {
         let rounds = (0..20).flat_map(|seed| Plan::new(seed, 25).rounds);
         let kinds: BTreeSet<_> = rounds.flat_map(|round| round.faults()).collect();
-        assert_eq!(kinds.len(), 17, "{kinds:?}");
+        assert_eq!(kinds.len(), 20, "{kinds:?}");
     }
 }

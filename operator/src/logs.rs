@@ -20,18 +20,17 @@ pub(crate) trait Remedies {
 
 /// What a broker reports of damage and of its volume. Java brokers report none of it.
 pub(crate) fn of_runtime(runtime: &BrokerRuntime) -> LogStatus {
-    let count = |name| runtime.number(name).unwrap_or_default();
     let printable = |text: &str| {
         let plain = text.chars().map(|c| if c.is_control() { ' ' } else { c });
         plain.take(FAULT_MAX).collect()
     };
     LogStatus {
-        end: runtime.log_end(),
-        damaged_ranges: count("damagedRanges"),
-        damage_found: count("damageFound"),
-        damage_repaired: count("damageRepaired"),
-        saved_tails: count("savedTails"),
-        storage_fault: runtime.get("storageFault").map(printable),
+        end: runtime.log_end,
+        damaged_ranges: runtime.damaged_ranges,
+        damage_found: runtime.damage_found,
+        damage_repaired: runtime.damage_repaired,
+        saved_tails: runtime.saved_tails,
+        storage_fault: runtime.storage_fault.as_deref().map(printable),
         ..LogStatus::default()
     }
 }
@@ -143,7 +142,7 @@ mod tests {
             ("storageFault", "read-only\n\u{1b}"),
         ];
         let table = table.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let log = of_runtime(&BrokerRuntime(KvTable {
+        let log = of_runtime(&BrokerRuntime::from(&KvTable {
             table: table.into(),
         }));
         let counts = (log.damaged_ranges, log.damage_found, log.damage_repaired);

@@ -1,7 +1,6 @@
 //! The brokers of a cluster and how they are doing.
 //!
-//! **Invariant:** a broker that does not answer stays in the list with the reason. Figures a broker
-//! does not give are absent, never zero.
+//! **Invariant:** a broker that does not answer stays in the list with the reason.
 
 use rmq_protocol::{
     body::{ClusterInfo, KvTable},
@@ -9,96 +8,7 @@ use rmq_protocol::{
 };
 use rmq_types::{BrokerId, ClusterName};
 
-use crate::{AdminClient, Answers, Target, TargetError, answers::ask_all, client::body};
-
-/// What a broker says of itself (code 28).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct BrokerRuntime(
-    /// Names and values as Java's tools know them.
-    pub KvTable,
-);
-
-impl BrokerRuntime {
-    /// One value.
-    #[must_use]
-    pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.table.get(name).map(String::as_str)
-    }
-
-    /// The broker's version as it names it.
-    #[must_use]
-    pub fn version(&self) -> Option<&str> {
-        self.get("brokerVersionDesc")
-    }
-
-    /// Messages stored a second, mean of the last 10 s.
-    #[must_use]
-    pub fn in_tps(&self) -> Option<f64> {
-        self.first_number("putTps")
-    }
-
-    /// Messages handed out a second, mean of the last 10 s.
-    #[must_use]
-    pub fn out_tps(&self) -> Option<f64> {
-        self.first_number("getTransferredTps")
-    }
-
-    /// Share of the disk in use, 0 to 1.
-    #[must_use]
-    pub fn disk_ratio(&self) -> Option<f64> {
-        self.first_number("commitLogDiskRatio")
-            .filter(|ratio| *ratio >= 0.0)
-    }
-
-    /// Where its log ends, in bytes.
-    #[must_use]
-    pub fn log_end(&self) -> Option<i64> {
-        self.get("commitLogMaxOffset")?.parse().ok()
-    }
-
-    /// One value that is a whole number.
-    #[must_use]
-    pub fn number(&self, name: &str) -> Option<i64> {
-        self.get(name)?.parse().ok()
-    }
-
-    /// Its id at the controllers, once it has one.
-    #[must_use]
-    pub fn controller_id(&self) -> Option<i64> {
-        self.number("brokerControllerId").filter(|id| *id > 0)
-    }
-
-    /// The ids in sync, if it is a master under controllers and takes sends.
-    #[must_use]
-    pub fn serving_set(&self) -> Option<Vec<i64>> {
-        let serves = self.get("replicationRole") == Some("master")
-            && self.get("replicationWritable") == Some("true");
-        let ids = self.get("syncStateSet").filter(|_| serves)?.split(',');
-        Some(ids.filter_map(|id| id.parse().ok()).collect())
-    }
-
-    /// Messages stored since midnight.
-    #[must_use]
-    pub fn in_today(&self) -> Option<i64> {
-        self.difference("msgPutTotalTodayNow", "msgPutTotalTodayMorning")
-    }
-
-    /// Messages handed out since midnight.
-    #[must_use]
-    pub fn out_today(&self) -> Option<i64> {
-        self.difference("msgGetTotalTodayNow", "msgGetTotalTodayMorning")
-    }
-
-    fn first_number(&self, name: &str) -> Option<f64> {
-        let number: f64 = self.get(name)?.split_whitespace().next()?.parse().ok()?;
-        number.is_finite().then_some(number)
-    }
-
-    fn difference(&self, now: &str, before: &str) -> Option<i64> {
-        let now: i64 = self.get(now)?.parse().ok()?;
-        now.checked_sub(self.get(before)?.parse().ok()?)
-    }
-}
+use crate::{AdminClient, Answers, AskError, BrokerRuntime, Target, TargetError, answers::ask_all};
 
 impl AdminClient {
     /// Every broker of one cluster or of all, replicas included, with what it says of itself.
@@ -117,10 +27,10 @@ impl AdminClient {
     }
 
     /// What one broker says of itself.
-    pub async fn runtime(&self, addr: &str) -> Result<BrokerRuntime, crate::AskError> {
-        let code = request_code::GET_BROKER_RUNTIME_INFO;
-        let answer = self.ask(addr, Command::request(code)).await?;
-        body(addr, code, &answer, KvTable::from_json).map(BrokerRuntime)
+    pub async fn runtime(&self, addr: &str) -> Result<BrokerRuntime, AskError> {
+        let request = Command::request(request_code::GET_BROKER_RUNTIME_INFO);
+        let keys = self.fetch(addr, request, KvTable::from_json).await?;
+        Ok(BrokerRuntime::from(&keys))
     }
 }
 
@@ -163,43 +73,5 @@ fn members(
             known: known(),
         }),
         _ => Ok(members),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn runtime(pairs: &[(&str, &str)]) -> BrokerRuntime {
-        let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
-        BrokerRuntime(KvTable {
-            table: pairs.iter().map(pair).collect(),
-        })
-    }
-
-    #[test]
-    fn rates_are_the_first_of_three_and_totals_count_from_midnight() {
-        let runtime = runtime(&[
-            ("putTps", "12.5 3.0 1.0"),
-            ("commitLogDiskRatio", "0.42"),
-            ("msgPutTotalTodayNow", "100"),
-            ("msgPutTotalTodayMorning", "30"),
-        ]);
-        assert_eq!(runtime.in_tps(), Some(12.5));
-        assert_eq!(runtime.disk_ratio(), Some(0.42));
-        assert_eq!(runtime.in_today(), Some(70));
-    }
-
-    #[test]
-    fn figures_that_are_missing_or_no_numbers_are_absent() {
-        let runtime = runtime(&[
-            ("putTps", ""),
-            ("getTransferredTps", "NaN"),
-            ("commitLogDiskRatio", "-1.0"),
-        ]);
-        assert_eq!(runtime.in_tps(), None);
-        assert_eq!(runtime.out_tps(), None);
-        assert_eq!(runtime.disk_ratio(), None);
-        assert_eq!(runtime.in_today(), None);
     }
 }

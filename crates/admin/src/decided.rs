@@ -76,14 +76,21 @@ impl GroupSight {
     #[must_use]
     pub fn master_id(&self) -> Option<i64> {
         let elected = self.decided.as_ref().and_then(|one| one.master_broker_id);
-        elected.or_else(|| self.serving()?.0.controller_id())
+        elected.or_else(|| {
+            self.master_runtime()
+                .filter(|it| it.serving_set.is_some())?
+                .controller_id
+        })
     }
 
     /// The members of a group with controllers, by id, each with whether it is in sync with a master.
     /// While the controllers are away, these are the members that answer.
     #[must_use]
     pub fn replicas(&self) -> Vec<(ReplicaIdentity, bool)> {
-        let own_set = self.serving().map(|(_, set)| set).unwrap_or_default();
+        let own_set = self
+            .master_runtime()
+            .and_then(|it| it.serving_set.as_deref());
+        let own_set = own_set.unwrap_or_default();
         let mut all: Vec<(ReplicaIdentity, bool)> = match &self.decided {
             Some(decided) => members(decided)
                 .map(|(member, in_set)| {
@@ -98,7 +105,7 @@ impl GroupSight {
                 .collect(),
             None => (self.members.iter())
                 .filter_map(|member| {
-                    let broker_id = member.runtime.as_ref().ok()?.controller_id()?;
+                    let broker_id = member.runtime.as_ref().ok()?.controller_id?;
                     let identity = ReplicaIdentity {
                         alive: true,
                         broker_address: member.addr.clone(),
@@ -119,12 +126,6 @@ impl GroupSight {
     pub fn runtime_at(&self, addr: &str) -> Option<&BrokerRuntime> {
         let member = self.members.iter().find(|member| member.addr == addr)?;
         member.runtime.as_ref().ok()
-    }
-
-    /// The registered master with its own in-sync set, while it takes sends.
-    fn serving(&self) -> Option<(&BrokerRuntime, Vec<i64>)> {
-        let runtime = self.master()?.runtime.as_ref().ok()?;
-        Some((runtime, runtime.serving_set()?))
     }
 
     /// A broker that is alone, master and without an epoch has no controller.

@@ -21,6 +21,7 @@ mod dead_letter;
 mod decided;
 mod delivery;
 mod denial;
+mod endpoints;
 mod error;
 mod follow;
 mod group;
@@ -37,6 +38,7 @@ mod replication;
 mod reset_count;
 mod roster;
 mod route;
+mod runtime;
 mod search;
 mod send;
 mod skip;
@@ -59,7 +61,6 @@ pub use address::{AddressError, parse_addresses};
 pub use answers::{Answer, Answers};
 pub use backlog::{GroupBacklog, OffsetMove, QueueBacklog};
 pub use client::{AdminClient, AdminOptions};
-pub use cluster::BrokerRuntime;
 pub use config::ConfigMap;
 pub use controller::{
     ControllerBelief, ControllerError, ControllerSight, Controllers, Elect, Elected,
@@ -67,6 +68,7 @@ pub use controller::{
 pub use dead_letter::DeadLetterQueue;
 pub use delivery::{ConsumeError, Consumed, Delivery, DeliveryState};
 pub use denial::is_denial;
+pub use endpoints::{Risk, has_certificate};
 pub use error::{
     AskError, FollowError, NameServerError, OffsetError, ReadError, SendError, TargetError,
 };
@@ -85,6 +87,7 @@ pub use reset_count::ResetCounts;
 pub use rmq_net::{ClientSecurity, Credentials};
 pub use rmq_selector::{Selector, SelectorError};
 pub use route::{Queue, TopicRoute};
+pub use runtime::{BrokerRuntime, ReplicaLag};
 pub use search::{
     Budget, Coverage, Cursor, Found, Gap, MessageFilter, Search, SearchError, SearchPage, Stop,
 };

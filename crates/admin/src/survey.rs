@@ -107,6 +107,12 @@ impl GroupSight {
         self.members.iter().find(|member| member.id == MASTER)
     }
 
+    /// What the registered master reports.
+    #[must_use]
+    pub fn master_runtime(&self) -> Option<&BrokerRuntime> {
+        self.master()?.runtime.as_ref().ok()
+    }
+
     /// Whether pulls are served.
     #[must_use]
     pub fn is_readable(&self) -> Option<bool> {
@@ -139,10 +145,7 @@ impl GroupSight {
             return Some((now, members.len()));
         }
         let all = self.members.len() + self.absent.len();
-        let master = self.master().is_some_and(|master| master.runtime.is_ok());
-        if !master {
-            return None;
-        }
+        self.master_runtime()?;
         match (&self.replication, all) {
             (_, 1) => Some((1, 1)),
             (Some(info), _) => {
@@ -156,7 +159,7 @@ impl GroupSight {
     /// Bytes of log that the slowest replica lacks; none if there is no replica, or nobody says.
     #[must_use]
     pub fn lag_bytes(&self) -> Option<i64> {
-        let end = |member: &MemberSight| member.runtime.as_ref().ok()?.log_end();
+        let end = |member: &MemberSight| member.runtime.as_ref().ok()?.log_end;
         let master = end(self.master()?)?;
         let replicas = self.members.iter().filter(|member| member.id != MASTER);
         replicas
@@ -172,15 +175,13 @@ impl MemberSight {
     #[must_use]
     pub fn takes_writes(&self) -> bool {
         let runtime = self.runtime.as_ref().ok();
-        let refusals = ["replicationWritable", "storeWritable"];
-        runtime.is_some_and(|runtime| refusals.iter().all(|key| runtime.get(key) != Some("false")))
+        runtime.is_some_and(|runtime| !runtime.lacks_lease && !runtime.store_closed)
     }
 
     /// True if it answers and does not stop.
     #[must_use]
     pub fn is_active(&self) -> bool {
-        let runtime = self.runtime.as_ref().ok();
-        runtime.is_some_and(|runtime| runtime.get("brokerActive") != Some("false"))
+        self.runtime.as_ref().is_ok_and(|runtime| !runtime.stopping)
     }
 }
 
@@ -459,7 +460,7 @@ mod tests {
         MemberSight {
             id,
             addr: format!("h:{id}"),
-            runtime: Ok(BrokerRuntime(KvTable {
+            runtime: Ok(BrokerRuntime::from(&KvTable {
                 table: pairs.iter().map(pair).collect(),
             })),
         }

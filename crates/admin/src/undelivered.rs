@@ -2,7 +2,8 @@
 //!
 //! **Invariant:** messages whose topic the broker does not know yet count for every topic.
 
-use rmq_protocol::{body::OPEN_TRANSACTIONS_PREFIX, timer::PENDING_TIMERS_PREFIX};
+use std::collections::BTreeMap;
+
 use rmq_types::TopicName;
 
 use crate::BrokerRuntime;
@@ -41,15 +42,13 @@ impl BrokerRuntime {
     pub fn undelivered(&self, topic: Option<&TopicName>) -> Undelivered {
         let counts =
             |name: &str| name.is_empty() || topic.is_none_or(|topic| topic.as_str() == name);
-        let sum = |prefix: &str| {
-            let rows = self.0.table.iter();
-            rows.filter(|(key, _)| key.strip_prefix(prefix).is_some_and(counts))
-                .filter_map(|(_, count)| count.parse().ok())
-                .fold(0, i64::saturating_add)
+        let sum = |by_topic: &BTreeMap<String, i64>| {
+            let rows = by_topic.iter().filter(|(name, _)| counts(name));
+            rows.fold(0_i64, |sum, (_, count)| sum.saturating_add(*count))
         };
         Undelivered {
-            timers: sum(PENDING_TIMERS_PREFIX),
-            transactions: sum(OPEN_TRANSACTIONS_PREFIX),
+            timers: sum(&self.pending_timers),
+            transactions: sum(&self.open_transactions),
         }
     }
 }
@@ -60,14 +59,15 @@ mod tests {
 
     #[test]
     fn a_topic_counts_its_own_messages_and_those_of_unknown_topics() {
-        let mut runtime = BrokerRuntime::default();
+        let mut keys = rmq_protocol::body::KvTable::default();
         for (key, count) in [
             ("pendingTimers_a", 1),
             ("pendingTimers_ab", 2),
             ("pendingTimers_", 4),
         ] {
-            runtime.0.table.insert(key.into(), count.to_string());
+            keys.table.insert(key.into(), count.to_string());
         }
+        let runtime = BrokerRuntime::from(&keys);
         let topic = TopicName::parse("a").unwrap();
         assert_eq!(runtime.undelivered(Some(&topic)).timers, 5);
         assert_eq!(runtime.undelivered(None).total(), 7);

@@ -133,8 +133,7 @@ impl ClusterView {
         let members = survey.groups.iter().flat_map(|group| &group.members);
         let mut runtimes = members.filter_map(|member| member.runtime.as_ref().ok());
         Self {
-            brokers_reach_controllers: runtimes
-                .any(|runtime| runtime.get("controllersReachable") == Some("true")),
+            brokers_reach_controllers: runtimes.any(|runtime| runtime.reaches_controllers),
             name_servers: name_servers.collect(),
             controllers: controllers.collect(),
             groups: survey.groups.iter().map(GroupView::of).collect(),
@@ -294,7 +293,7 @@ impl MemberView {
             addr: addr.to_owned(),
             presence,
             in_sync: None,
-            fault: runtime.and_then(|runtime| runtime.get("storageFault").map(str::to_owned)),
+            fault: runtime.and_then(|runtime| runtime.storage_fault.clone()),
         }
     }
 }

@@ -41,11 +41,11 @@ async fn every_broker_is_listed_and_a_dead_one_says_why() {
     cluster.kill(1);
     let brokers = cluster.client().brokers(None).await.unwrap();
     let (target, runtime) = brokers.successes().next().unwrap();
-    assert_eq!((target.label(), runtime.version()), ("a", Some("V5_3_3")));
     assert_eq!(
-        (runtime.in_tps(), runtime.out_tps()),
-        (Some(1.5), Some(2.5))
+        (target.label(), runtime.version.as_deref()),
+        ("a", Some("V5_3_3"))
     );
+    assert_eq!((runtime.in_tps, runtime.out_tps), (Some(1.5), Some(2.5)));
     let (target, error) = brokers.failures().next().unwrap();
     assert_eq!(target.label(), "b");
     assert!(

@@ -77,13 +77,11 @@ fn ask(control: &mut Control) -> Option<u64> {
     longest(&KvTable::from_json(&answer.ok()?.body).ok()?)
 }
 
-/// The longest time in `replicaLag_<id>` = `<bytes>,<milliseconds>,<fit to be read>`.
+/// The lag of the slowest replica, in milliseconds.
 fn longest(info: &KvTable) -> Option<u64> {
-    let lags = info
-        .table
-        .iter()
-        .filter(|(key, _)| key.starts_with("replicaLag_"));
-    lags.filter_map(|(_, value)| value.split(',').nth(1)?.parse().ok())
+    let replicas = rmq_admin::BrokerRuntime::from(info).replicas.into_values();
+    replicas
+        .filter_map(|lag| lag.lag_millis.try_into().ok())
         .max()
 }
 

@@ -53,7 +53,7 @@ impl LogEnd {
         let mut control = Control::connect(addr).ok()?;
         let info = Command::request(request_code::GET_BROKER_RUNTIME_INFO);
         let info = KvTable::from_json(&control.call(info).ok()?.body).ok()?;
-        let offset = info.table.get("commitLogMaxOffset")?.parse().ok()?;
+        let offset = u64::try_from(rmq_admin::BrokerRuntime::from(&info).log_end?).ok()?;
         let config = Command::request(request_code::GET_BROKER_CONFIG);
         let config = control.call(config).ok();
         let config = config.and_then(|answer| java_properties::parse_map(&answer.body).ok());

@@ -11,8 +11,9 @@ pub mod model_volume;
 pub use model::{
     Answer, Backlog, BrokerSeen, ClusterSeen, ControllersSeen, DISK_FULL_PERMILLE, ElectionSeen,
     GroupSeen, MemberKnown, NO_ID, NameServerView, NameServersSeen, ObjectsState, Observed,
-    ProxiesSeen, ReplicaSaid, Risk, SetSeen, SyncStateSeen,
+    ProxiesSeen, SetSeen, SyncStateSeen,
 };
 pub use model_pod::{LostNode, PodSeen, RoleLabels, Stuck, StuckReason};
 pub use model_security::{Obstacle, SecuritySeen};
 pub use model_volume::{VolumePhase, VolumeSeen};
+pub use rmq_admin::Risk;

@@ -4,6 +4,7 @@
 //! whose `fresh` is false takes no disruptive step.
 
 use super::{PodSeen, VolumeSeen};
+use rmq_admin::{ReplicaLag, Risk};
 use rmq_operator_api::{DrainPhase, LogStatus, OutsideEndpoints};
 use rmq_protocol::body::{LogTrust, MemberLog, WaitCause, Waiting};
 use rmq_types::Timestamp;
@@ -309,79 +310,9 @@ pub struct BrokerSeen {
     /// Whether clients may still take it for the master, so that it forwards their requests.
     pub serves_old_routes: bool,
     /// What a master says of its replicas, by broker id; empty when it does not say.
-    pub replicas: BTreeMap<i64, ReplicaSaid>,
+    pub replicas: BTreeMap<i64, ReplicaLag>,
     /// Why it should not be restarted now.
     pub risks: Vec<Risk>,
-}
-
-/// What a master says of a replica.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ReplicaSaid {
-    /// Bytes it is behind.
-    pub lag_bytes: i64,
-    /// Milliseconds it is behind.
-    pub lag_millis: i64,
-    /// Whether consumers are sent there.
-    pub readable: bool,
-}
-
-/// Why a broker should not be restarted now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Risk {
-    /// Acknowledged messages are on no other member.
-    WouldLoseAckedData,
-    /// Fewer than `minInSync` would be left.
-    WouldDropBelowMinInSync,
-    /// It is the last one in sync.
-    LastInSync,
-    /// It is master and nobody can follow it.
-    MasterWithoutCandidate,
-    /// It is reading its files.
-    Recovering,
-    /// A transaction is being checked; good to know only.
-    TransactionCheckInFlight,
-    /// The group has too few members to ever be safe; planned downtime.
-    StructurallyUnsafe,
-    /// Its page does not answer.
-    NoAnswer,
-}
-
-impl Risk {
-    /// Every one.
-    pub const ALL: [Self; 8] = [
-        Self::WouldLoseAckedData,
-        Self::WouldDropBelowMinInSync,
-        Self::LastInSync,
-        Self::MasterWithoutCandidate,
-        Self::Recovering,
-        Self::TransactionCheckInFlight,
-        Self::StructurallyUnsafe,
-        Self::NoAnswer,
-    ];
-
-    /// Whether it forbids a restart.
-    #[must_use]
-    pub const fn blocks(self) -> bool {
-        !matches!(
-            self,
-            Self::TransactionCheckInFlight | Self::StructurallyUnsafe
-        )
-    }
-
-    /// As the broker's page and the status spell it.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::WouldLoseAckedData => "wouldLoseAckedData",
-            Self::WouldDropBelowMinInSync => "wouldDropBelowMinInSync",
-            Self::LastInSync => "lastInSync",
-            Self::MasterWithoutCandidate => "masterWithoutCandidate",
-            Self::Recovering => "recovering",
-            Self::TransactionCheckInFlight => "transactionCheckInFlight",
-            Self::StructurallyUnsafe => "structurallyUnsafe",
-            Self::NoAnswer => "noAnswer",
-        }
-    }
 }
 
 /// What consumers of a group have left.

@@ -6,8 +6,9 @@ use super::Facts;
 use super::conditions::{Conditions, Truth};
 use super::health::wanted;
 use super::texts::{rounded_bytes, sized};
-use crate::observe::{Answer, GroupSeen, PodSeen, ReplicaSaid};
+use crate::observe::{Answer, GroupSeen, PodSeen};
 use crate::plan::Step;
+use rmq_admin::ReplicaLag;
 use rmq_operator_api::{
     ConditionReason as R, ConditionType as T, ReadCandidate, ReadMode, ReadRouting,
 };
@@ -214,7 +215,7 @@ fn replicas(group: &GroupSeen) -> impl Iterator<Item = (&PodSeen, i64, i64)> {
 }
 
 /// What the master of a group says of a replica.
-pub(super) fn said(group: &GroupSeen, broker_id: i64) -> Option<&ReplicaSaid> {
+pub(super) fn said(group: &GroupSeen, broker_id: i64) -> Option<&ReplicaLag> {
     let master = group.broker(group.master()?)?;
     master.replicas.get(&broker_id)
 }

@@ -111,12 +111,12 @@ fn broker(answer: &Answer<BrokerRuntime>) -> BrokerView {
             "replica"
         },
         address: target.addr.clone(),
-        version: runtime.and_then(BrokerRuntime::version).map(str::to_owned),
-        in_tps: runtime.and_then(BrokerRuntime::in_tps),
-        out_tps: runtime.and_then(BrokerRuntime::out_tps),
-        in_today: runtime.and_then(BrokerRuntime::in_today),
-        out_today: runtime.and_then(BrokerRuntime::out_today),
-        disk_ratio: runtime.and_then(BrokerRuntime::disk_ratio),
+        version: runtime.and_then(|it| it.version.clone()),
+        in_tps: runtime.and_then(|it| it.in_tps),
+        out_tps: runtime.and_then(|it| it.out_tps),
+        in_today: runtime.and_then(|it| it.in_today),
+        out_today: runtime.and_then(|it| it.out_today),
+        disk_ratio: runtime.and_then(|it| it.disk_ratio),
         error: answer.outcome.as_ref().err().map(ToString::to_string),
     }
 }

@@ -51,13 +51,13 @@ struct ReadRoutingView {
 
 impl ReadRoutingView {
     fn of(group: &GroupSight) -> Self {
-        let master = group.master();
-        let runtime = master.and_then(|master| master.runtime.as_ref().ok());
-        let said = |name: &str| runtime.and_then(|runtime| runtime.get(name));
-        let choices = said("readRoutingChoices").unwrap_or_default().split("; ");
+        let master = group.master_runtime();
+        let choices = master
+            .into_iter()
+            .flat_map(|it| it.read_choices.split("; "));
         let choices = choices.filter(|choice| !choice.is_empty());
         Self {
-            mode: said("readRouting").map(str::to_owned),
+            mode: master.and_then(|it| it.read_routing.clone()),
             choices: choices.map(str::to_owned).collect(),
         }
     }
@@ -156,10 +156,10 @@ impl ReplicaView {
                 .filter(|_| !one.replaced)
         };
         let end = |one: &ReplicaIdentity| {
-            let own = runtime(one).and_then(rmq_admin::BrokerRuntime::log_end);
+            let own = runtime(one).and_then(|own| own.log_end);
             own.or(one.log.map(|log| log.end))
         };
-        let kept_from = master.and_then(|master| runtime(master)?.number("commitLogMinOffset"));
+        let kept_from = master.and_then(|master| runtime(master)?.log_start);
         let (log_end, trust) = (end(member), member.log.map(|log| log.trust));
         let stays_out = matches!(trust, Some(LogTrust::Diverged | LogTrust::Foreign));
         // An empty replica begins wherever the master's log does.
@@ -186,8 +186,7 @@ impl ReplicaView {
             in_sync,
             lag_bytes: ends.map(|(master, own)| master.saturating_sub(own).max(0)),
             too_far_behind,
-            storage_fault: runtime(member)
-                .and_then(|own| Some(own.get("storageFault")?.to_owned())),
+            storage_fault: runtime(member).and_then(|own| own.storage_fault.clone()),
             state,
             log_end,
             trusted: trust.map(|trust| trust == LogTrust::Trusted),
@@ -374,9 +373,11 @@ mod tests {
         group.members.push(rmq_admin::MemberSight {
             id: 0,
             addr: "127.0.0.1:10921".to_owned(),
-            runtime: Ok(rmq_admin::BrokerRuntime(rmq_protocol::body::KvTable {
-                table: table.into(),
-            })),
+            runtime: Ok(rmq_admin::BrokerRuntime::from(
+                &rmq_protocol::body::KvTable {
+                    table: table.into(),
+                },
+            )),
         });
         let view = ReplicationView::of(&group).unwrap();
         assert_eq!(view.read_routing.mode.as_deref(), Some("Automatic"));
@@ -392,9 +393,11 @@ mod tests {
         let member = |id, addr: &str, name: &str, value: &str| rmq_admin::MemberSight {
             id,
             addr: addr.to_owned(),
-            runtime: Ok(rmq_admin::BrokerRuntime(rmq_protocol::body::KvTable {
-                table: [(name.to_owned(), value.to_owned())].into(),
-            })),
+            runtime: Ok(rmq_admin::BrokerRuntime::from(
+                &rmq_protocol::body::KvTable {
+                    table: [(name.to_owned(), value.to_owned())].into(),
+                },
+            )),
         };
         for (end, stuck) in [("0", false), ("99", true), ("100", false)] {
             let mut group = group();
@@ -414,9 +417,11 @@ mod tests {
         group.members.push(rmq_admin::MemberSight {
             id: 3,
             addr: "127.0.0.1:10931".to_owned(),
-            runtime: Ok(rmq_admin::BrokerRuntime(rmq_protocol::body::KvTable {
-                table: [("storageFault".to_owned(), fault.to_owned())].into(),
-            })),
+            runtime: Ok(rmq_admin::BrokerRuntime::from(
+                &rmq_protocol::body::KvTable {
+                    table: [("storageFault".to_owned(), fault.to_owned())].into(),
+                },
+            )),
         });
         let lines = remarks("broker-0", &ReplicationView::of(&group).unwrap());
         let wanted = format!("broker-0: member 3 has a storage fault: {fault}");

@@ -608,7 +608,7 @@ mod tests {
                 ("syncStateSet", "1,2"),
             ];
             let table = table.map(|(key, value)| (key.to_owned(), value.to_owned()));
-            survey.groups[0].members[0].runtime = Ok(BrokerRuntime(KvTable {
+            survey.groups[0].members[0].runtime = Ok(BrokerRuntime::from(&KvTable {
                 table: table.into(),
             }));
             view(&survey, None)

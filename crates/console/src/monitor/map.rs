@@ -3,8 +3,8 @@
 use std::{cmp::Reverse, ops::Range};
 
 use rmq_admin::{
-    BrokerRuntime, ClusterView, Controllers, GroupSight, GroupView, Health, MemberView, Presence,
-    ServerView, Survey,
+    ClusterView, Controllers, GroupSight, GroupView, Health, MemberView, Presence, ServerView,
+    Survey,
 };
 use serde::Serialize;
 
@@ -157,12 +157,7 @@ impl BrokerGroup {
     fn new(group: &GroupSight, view: &GroupView) -> Self {
         let members = view.members.iter();
         let decided = group.decided.as_ref();
-        let of_master = |key: &str| {
-            master_runtime(group)?
-                .get(key)
-                .filter(|text| !text.is_empty())
-                .map(str::to_owned)
-        };
+        let master = group.master_runtime();
         let waiting = decided
             .and_then(|decided| decided.waiting.as_ref())
             .map(|waiting| {
@@ -175,16 +170,14 @@ impl BrokerGroup {
             missing: view.is_missing(),
             epoch: decided.map(|decided| decided.master_epoch).or(group.epoch),
             writable: view.writable,
-            read_routing: of_master("readRouting"),
-            read_choices: of_master("readRoutingChoices"),
+            read_routing: master.and_then(|it| it.read_routing.clone()),
+            read_choices: master
+                .map(|it| it.read_choices.clone())
+                .filter(|it| !it.is_empty()),
             waiting,
             members: members.map(|member| Member::new(group, member)).collect(),
         }
     }
-}
-
-fn master_runtime(group: &GroupSight) -> Option<&BrokerRuntime> {
-    group.master()?.runtime.as_ref().ok()
 }
 
 impl Member {
@@ -201,25 +194,21 @@ impl Member {
             Presence::Silent(error) => Some(error.clone()),
             Presence::Responding | Presence::Stopping => member.fault.clone(),
         };
-        let behind = master_runtime(group)
-            .filter(|_| role == Role::Replica)
-            .and_then(|master| {
-                // The master's own figure is exact; two log ends were read at different times.
-                let reported = master
-                    .get(&format!("replicaLag_{id}"))
-                    .and_then(|text| text.split(',').next()?.parse::<i64>().ok());
-                reported
-                    .or_else(|| Some(master.log_end()?.saturating_sub(runtime?.log_end()?).max(0)))
-            });
+        let master = group.master_runtime().filter(|_| role == Role::Replica);
+        // The master's own figure is exact; two log ends were read at different times.
+        let behind = master.and_then(|master| match master.replicas.get(&id) {
+            Some(reported) => Some(reported.lag_bytes),
+            None => Some(master.log_end?.saturating_sub(runtime?.log_end?).max(0)),
+        });
         Self {
             id,
             addr: addr.to_owned(),
             role,
             in_sync: member.in_sync,
             behind_bytes: behind,
-            rate_in: runtime.and_then(BrokerRuntime::in_tps),
-            rate_out: runtime.and_then(BrokerRuntime::out_tps),
-            disk_ratio: runtime.and_then(BrokerRuntime::disk_ratio),
+            rate_in: runtime.and_then(|it| it.in_tps),
+            rate_out: runtime.and_then(|it| it.out_tps),
+            disk_ratio: runtime.and_then(|it| it.disk_ratio),
             problem,
         }
     }

@@ -172,7 +172,7 @@ impl Place {
     fn await_sends(&self, addr: &str) -> anyhow::Result<()> {
         let end = || {
             let runtime = self.group.runtime.block_on(self.group.admin.runtime(addr));
-            runtime.ok().and_then(|runtime| runtime.log_end())
+            runtime.ok().and_then(|runtime| runtime.log_end)
         };
         let before = end();
         crate::until(MOVED, "sends to our broker", || Ok(end() > before))

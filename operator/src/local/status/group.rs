@@ -113,7 +113,7 @@ pub fn group_status(
 
 /// Where readers go that lag; none without controllers.
 fn read_routing(group: &GroupSight, members: &[MemberStatus]) -> Option<ReadRouting> {
-    let runtime = group.master()?.runtime.as_ref().ok()?;
+    let runtime = group.master_runtime()?;
     let decided = group.decided.as_ref()?;
     let replicas = decided.in_sync_replicas.len().saturating_sub(1);
     let mut candidates: Vec<_> = members
@@ -131,13 +131,10 @@ fn read_routing(group: &GroupSight, members: &[MemberStatus]) -> Option<ReadRout
     Some(ReadRouting {
         zones: Vec::new(),
         candidates,
-        mode: runtime.get("readRouting")?.to_owned(),
+        mode: runtime.read_routing.clone()?,
         suggested_broker_id: None,
         fallback_to_master: replicas == 0,
-        reason: runtime
-            .get("readRoutingChoices")
-            .unwrap_or_default()
-            .to_owned(),
+        reason: runtime.read_choices.clone(),
     })
 }
 
@@ -250,9 +247,7 @@ fn member_status(
         group.master_id(),
         admin,
     );
-    let master_end = group
-        .master()
-        .and_then(|one| one.runtime.as_ref().ok()?.log_end());
+    let master_end = group.master_runtime().and_then(|master| master.log_end);
     MemberStatus {
         pod,
         ordinal,
@@ -276,9 +271,7 @@ fn member_status(
 }
 
 fn unwritable(group: &GroupSight) -> String {
-    let runtime = group
-        .master()
-        .and_then(|master| master.runtime.as_ref().ok());
+    let runtime = group.master_runtime();
     if let Some(fault) = runtime.and_then(|runtime| logs::of_runtime(runtime).storage_fault) {
         return format!("its master cannot use its volume: {fault}");
     }
@@ -305,8 +298,7 @@ fn unwritable(group: &GroupSight) -> String {
 
 /// When a broker was started, as it says.
 fn started(member: &MemberSight) -> Option<Timestamp> {
-    let runtime = member.runtime.as_ref().ok()?;
-    let millis = runtime.get("bootTimestamp")?.parse().ok()?;
+    let millis = member.runtime.as_ref().ok()?.started_at?;
     Timestamp::from_millisecond(millis).ok()
 }
 

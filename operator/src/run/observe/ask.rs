@@ -5,7 +5,7 @@
 //! before that, so that one connection that ended does not make a cluster look broken.
 
 use super::page;
-use crate::observe::{Answer, BrokerSeen, NameServerView, ReplicaSaid};
+use crate::observe::{Answer, BrokerSeen, NameServerView};
 use futures::StreamExt as _;
 use rmq_admin::{AdminClient, AskError, ConfigMap, ControllerBelief};
 use rmq_protocol::body::ReplicasInfo;
@@ -239,43 +239,27 @@ async fn broker(
     )?;
     Ok(BrokerSeen {
         broker_id: number(&config, "brokerId").unwrap_or_default(),
-        own_id: runtime.controller_id(),
-        serving_set: runtime.serving_set().map(BTreeSet::from_iter),
+        own_id: runtime.controller_id,
         store: crate::logs::of_runtime(&runtime),
+        serving_set: runtime.serving_set.map(BTreeSet::from_iter),
         address: registered(&config),
         intended_address: ask.intended.clone(),
-        version: runtime.version().map(str::to_owned),
+        version: runtime.version,
         metadata: Some(metadata.hashes(placed)),
-        max_offset: runtime.log_end().unwrap_or_default(),
+        max_offset: runtime.log_end.unwrap_or_default(),
         disk_used_permille: runtime
-            .disk_ratio()
+            .disk_ratio
             .map_or(0, |ratio| (ratio * 1000.0).round() as u32),
         // A broker listens once it has read its files.
         recovered: true,
-        fenced: runtime.get("replicationRole") != Some("replica")
-            && runtime.get("replicationWritable") == Some("false"),
-        store_closed: runtime.get("storeWritable") == Some("false"),
-        serves_old_routes: runtime.get("servesOldRoutes") == Some("true"),
-        replicas: replicas(&runtime.0.table),
+        fenced: runtime.lacks_lease && !runtime.is_replica,
+        store_closed: runtime.store_closed,
+        serves_old_routes: runtime.serves_old_routes,
+        replicas: runtime.replicas,
         risks,
         rejected: BTreeMap::new(),
         config,
     })
-}
-
-/// `replicaLag_2` with `bytes,milliseconds,readable` of each replica, as a master tells it.
-fn replicas(runtime: &BTreeMap<String, String>) -> BTreeMap<i64, ReplicaSaid> {
-    let one = |(key, value): (&String, &String)| {
-        let id = key.strip_prefix("replicaLag_")?.parse().ok()?;
-        let mut parts = value.split(',');
-        let said = ReplicaSaid {
-            lag_bytes: parts.next()?.parse().ok()?,
-            lag_millis: parts.next()?.parse().ok()?,
-            readable: parts.next()?.parse().ok()?,
-        };
-        Some((id, said))
-    };
-    runtime.iter().filter_map(one).collect()
 }
 
 pub(super) fn number(config: &ConfigMap, key: &str) -> Option<i64> {
@@ -301,30 +285,6 @@ fn registered(config: &ConfigMap) -> String {
 mod tests {
     use super::*;
     use std::cell::Cell;
-
-    #[test]
-    fn a_master_tells_how_far_its_replicas_are() {
-        let table = |lines: &[(&str, &str)]| -> BTreeMap<String, String> {
-            let line = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-            lines.iter().map(line).collect()
-        };
-        let said = replicas(&table(&[
-            ("replicaLag_2", "0,3,true"),
-            ("replicaLag_3", "70000,9000,false"),
-            ("replicas", "2 in sync"),
-        ]));
-        let of = |id: i64| said[&id];
-        assert_eq!(
-            (of(2).lag_bytes, of(2).lag_millis, of(2).readable),
-            (0, 3, true)
-        );
-        assert_eq!(
-            (of(3).lag_bytes, of(3).lag_millis, of(3).readable),
-            (70_000, 9_000, false)
-        );
-        let odd = [("replicaLag_x", "0,3,true"), ("replicaLag_4", "0,3")];
-        assert!(replicas(&table(&odd)).is_empty());
-    }
 
     #[test]
     fn the_registered_address_is_the_one_in_force() {

@@ -72,10 +72,7 @@ async fn backlog(
         .max_by_key(|(_, lag)| *lag)
         .map(|(name, _)| name.clone());
     let unread = sum(of_groups.map(|(_, lag)| lag));
-    let levels = runtime.0.table.iter();
-    let later = sum(levels
-        .filter(|(key, _)| key.starts_with("scheduleMessageOffset_"))
-        .filter_map(|(_, value)| still_to_come(value)));
+    let later = sum(runtime.delayed.values().flatten().copied());
     let undelivered = runtime.undelivered(None);
     let remaining = sum([unread, later, undelivered.total()].into_iter());
     // Last: whatever was sent meanwhile shows here.
@@ -150,13 +147,6 @@ pub(crate) fn sum(counts: impl Iterator<Item = i64>) -> i64 {
     counts.fold(0, |sum, count| sum.saturating_add(count.max(0)))
 }
 
-/// `delivered,last` of a delay level: how many messages wait for their time.
-pub(crate) fn still_to_come(text: &str) -> Option<i64> {
-    let (delivered, last) = text.split_once(',')?;
-    let (delivered, last): (i64, i64) = (delivered.trim().parse().ok()?, last.trim().parse().ok()?);
-    Some(last.saturating_sub(delivered).max(0))
-}
-
 /// Keeps the figures that a status has until new ones are due. That something is left, or nothing, is never
 /// held back: the plan decides by it.
 pub(crate) fn steady(parts: Parts<'_>, observed: &mut Observed) {
@@ -176,17 +166,5 @@ pub(crate) fn steady(parts: Parts<'_>, observed: &mut Observed) {
             backlog.remaining = told;
             backlog.slowest_group.clone_from(&drain.slowest_group);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn messages_that_wait_for_their_time_are_counted() {
-        assert_eq!(still_to_come("3,10"), Some(7));
-        assert_eq!(still_to_come("10, 3"), Some(0));
-        assert_eq!(still_to_come("x"), None);
     }
 }

@@ -1,8 +1,7 @@
-//! What a broker's own page says of a restart: `/restart-safety`.
+//! Asks a broker's `/restart-safety` endpoint whether it may be restarted.
 //!
-//! **Invariant:** bounded in time and bytes, and closed where in doubt: a page that fails is a risk. One
-//! that does not have the question (404) has no objection; the guard still judges by the controllers'
-//! word.
+//! **Invariant:** the request is bounded in time and bytes, and one that fails is a risk. The guard
+//! also judges by what the controllers report.
 
 use crate::observe::Risk;
 use rmq_http::{GetOptions, Response};
@@ -11,7 +10,7 @@ use std::time::Duration;
 const DEADLINE: Duration = Duration::from_secs(2);
 const PATH: &str = "/restart-safety";
 
-/// Why the broker whose page is at `address` should not be restarted now.
+/// Why the broker whose endpoint is at `address` should not be restarted now.
 pub(super) async fn risks(address: &str) -> Vec<Risk> {
     let options = GetOptions {
         timeout: DEADLINE,
@@ -26,17 +25,8 @@ pub(super) async fn risks(address: &str) -> Vec<Risk> {
     }
 }
 
-/// The risks that an answer names. One that says no without a word that is known is a risk itself.
 fn read(response: &Response) -> Vec<Risk> {
-    let Response { status, body } = response;
-    let named = |risk: &Risk| body.contains(risk.as_str());
-    let found: Vec<Risk> = Risk::ALL.into_iter().filter(named).collect();
-    match status.as_str() {
-        "404" => Vec::new(),
-        "200" => found,
-        _ if !found.is_empty() => found,
-        _ => vec![Risk::NoAnswer],
-    }
+    Risk::all_in(response.status.as_u16(), &response.body)
 }
 
 #[cfg(test)]

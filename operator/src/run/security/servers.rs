@@ -13,6 +13,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
+use rmq_admin::has_certificate;
 use rmq_http::GetOptions;
 use rmq_net::tls::ClientTls;
 use rmq_net::{Client, ClientOptions, ClientSecurity};
@@ -31,8 +32,6 @@ const ROLES: [Component; 4] = [
 ];
 const DEADLINE: Duration = Duration::from_secs(3);
 const HANDSHAKES_AT_ONCE: usize = 16;
-/// Every server that has loaded a certificate exports this metric.
-const TLS_METRIC: &str = "rocketmq_tls_certificate_expiry_timestamp_seconds";
 
 /// The pods and pod templates of the four server roles.
 pub(super) struct Servers<'a> {
@@ -149,8 +148,7 @@ impl<'a> Servers<'a> {
             &options,
         ))
         .await;
-        metrics
-            .is_ok_and(|metrics| metrics.status.is_success() && !metrics.body.contains(TLS_METRIC))
+        metrics.is_ok_and(|metrics| metrics.status.is_success() && !has_certificate(&metrics.body))
     }
 
     /// Makes the kubelets refresh the mounted Secrets now, as they do after any change to a pod. A failure only

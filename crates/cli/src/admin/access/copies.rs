@@ -2,35 +2,23 @@
 //!
 //! **Invariant:** a group that works and can read the others is not named, because it catches up within seconds.
 
-use std::collections::BTreeMap;
-
-use rmq_admin::{BrokerRuntime, GroupSight, Survey};
-use rmq_auth::{USERS_COPIED_TO, USERS_COPY_PROBLEM};
-
-fn master_of(group: &GroupSight) -> Option<&BrokerRuntime> {
-    group.master()?.runtime.as_ref().ok()
-}
-
-/// Why `reader` cannot copy the users of `source`.
-fn problem(reader: &GroupSight, source: &GroupSight) -> Option<String> {
-    let text = master_of(reader)?.get(USERS_COPY_PROBLEM)?;
-    serde_json::from_str::<BTreeMap<String, String>>(text)
-        .ok()?
-        .remove(&source.broker)
-}
+use rmq_admin::{GroupSight, Survey};
 
 /// Why `group` is not known to have the changes that `source` has, if that will last.
 fn delay(group: &GroupSight, source: &GroupSight) -> Option<String> {
-    let copied_to = master_of(source)?.get(USERS_COPIED_TO)?;
-    if copied_to.split(',').any(|name| name == group.broker) {
+    let copied_to = source.master_runtime()?.users_copied_to.as_ref()?;
+    if copied_to.contains(&group.broker) {
         return None;
     }
-    if master_of(group).is_none() || group.is_writable() == Some(false) {
+    if group.master_runtime().is_none() || group.is_writable() == Some(false) {
         return Some("it copies them when it has a writable master again".to_owned());
     }
     let mut directions = [(group, source), (source, group)].into_iter();
     directions.find_map(|(reader, source)| {
-        let cause = problem(reader, source)?;
+        let cause = reader
+            .master_runtime()?
+            .user_copy_problems
+            .get(&source.broker)?;
         Some(format!(
             "{} cannot copy from {}: {cause}",
             reader.broker, source.broker

@@ -152,8 +152,7 @@ pub(super) fn unwritable(rig: &mut Rig) -> anyhow::Result<String> {
         rig.burst();
         let response = group.http_get(&master.name, "/readyz")?;
         let figures = group.runtime.block_on(group.admin.runtime(&master.addr))?;
-        Ok(response.split(' ').nth(1) == Some("503")
-            && figures.get("storeWritable") == Some("false"))
+        Ok(response.split(' ').nth(1) == Some("503") && figures.store_closed)
     })?;
     let time = rig.run.await_ack(moment, Some(&master))?;
     rig.while_frozen(&master.name, || {

@@ -4,8 +4,7 @@
 //! like Java's, take sends to a closed topic from a producer with an old route, and delayed messages that they
 //! accepted before.
 
-use crate::run::observe::backlog::still_to_come;
-use rmq_admin::Undelivered;
+use rmq_admin::{BrokerRuntime, Undelivered};
 use rmq_operator_api::DurationText;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -84,20 +83,17 @@ impl Remains {
 
 /// The longest of the `levels` (`messageDelayLevel`) at which messages wait, by a broker's runtime figures. One
 /// that cannot be read is endless.
-pub(super) fn longest_delay(levels: &str, runtime: &BTreeMap<String, String>) -> Duration {
+pub(super) fn longest_delay(levels: &str, runtime: &BrokerRuntime) -> Duration {
     let levels: Vec<&str> = levels.split_whitespace().collect();
-    let waiting = runtime.iter().filter_map(|(key, value)| {
-        let level = key.strip_prefix("scheduleMessageOffset_")?;
-        (still_to_come(value) != Some(0)).then_some(level)
-    });
-    let delay = |level: &str| {
-        let text = levels.get(level.parse::<usize>().ok()?.checked_sub(1)?)?;
+    let waiting = runtime.delayed.iter().filter(|(_, left)| **left != Some(0));
+    let delay = |level: usize| {
+        let text = levels.get(level.checked_sub(1)?)?;
         match text.strip_suffix('d') {
             Some(days) => DAY.checked_mul(days.parse().ok()?),
             None => Some(DurationText::parse(text).ok()?.get()),
         }
     };
-    let delays = waiting.map(|level| delay(level).unwrap_or(Duration::MAX));
+    let delays = waiting.map(|(level, _)| delay(*level).unwrap_or(Duration::MAX));
     delays.max().unwrap_or_default()
 }
 
@@ -153,7 +149,8 @@ mod tests {
                 let key = format!("scheduleMessageOffset_{level}");
                 (key, (*offsets).to_owned())
             };
-            longest_delay("1s 2m 3d", &figures.iter().map(figure).collect())
+            let table = figures.iter().map(figure).collect();
+            longest_delay("1s 2m 3d", &(&rmq_protocol::body::KvTable { table }).into())
         };
         assert_eq!(of(&[]), Duration::ZERO);
         assert_eq!(of(&[(1, "0,4"), (2, "3,4"), (3, "9,9")]).as_secs(), 120);

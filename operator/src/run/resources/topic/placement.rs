@@ -278,7 +278,7 @@ impl Placement<'_> {
         let (config, runtime) = tokio::try_join!(admin.broker_config(at), admin.runtime(at))?;
         let levels = config.get("messageDelayLevel").map_or("", String::as_str);
         let mut remains = Remains {
-            longest_delay: longest_delay(levels, &runtime.0.table),
+            longest_delay: longest_delay(levels, &runtime),
             undelivered: runtime.undelivered(Some(self.name)),
             ..Remains::default()
         };

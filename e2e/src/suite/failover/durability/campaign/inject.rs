@@ -159,8 +159,8 @@ impl Injector<'_> {
                 let info = group
                     .runtime
                     .block_on(group.admin.runtime(&member.address))?;
-                let damaged = info.number("damagedRanges");
-                anyhow::ensure!(damaged == Some(0), "{name} has {damaged:?} damaged ranges");
+                let damaged = info.damaged_ranges;
+                anyhow::ensure!(damaged == 0, "{name} has {damaged} damaged ranges");
                 let start = volume::log_start(&self.rig.data(name));
                 anyhow::ensure!(start == Some(0), "the log of {name} begins at {start:?}");
             }

@@ -1,0 +1,252 @@
+//! What a broker reports about itself (code 28), as typed values.
+//!
+//! **Invariant:** tools read run-time keys only here. Java brokers and earlier releases lack many
+//! of them, so a key that is missing or malformed is absent and never an error.
+
+use std::{collections::BTreeMap, str::FromStr};
+
+use rmq_auth::{USERS_COPIED_TO, USERS_COPY_PROBLEM};
+use rmq_protocol::{
+    body::{KvTable, OPEN_TRANSACTIONS_PREFIX},
+    timer::PENDING_TIMERS_PREFIX,
+};
+
+/// A broker's report. The default is that of a working broker that reports nothing.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct BrokerRuntime {
+    /// The RocketMQ version that it advertises, such as `V5_3_3`.
+    pub version: Option<String>,
+    /// When it started, in milliseconds since the Unix epoch.
+    pub started_at: Option<i64>,
+    /// Whether it is shutting down.
+    pub stopping: bool,
+    /// Messages stored per second, over the last 10 s.
+    pub in_tps: Option<f64>,
+    /// Messages delivered per second, over the last 10 s.
+    pub out_tps: Option<f64>,
+    /// Messages stored since midnight.
+    pub in_today: Option<i64>,
+    /// Messages delivered since midnight.
+    pub out_today: Option<i64>,
+
+    /// The share of its volume in use, from 0 to 1.
+    pub disk_ratio: Option<f64>,
+    /// The offset at which its log starts.
+    pub log_start: Option<i64>,
+    /// The offset at which its log ends.
+    pub log_end: Option<i64>,
+    /// Whether its store refuses messages, because the volume is full or a write failed.
+    pub store_closed: bool,
+    /// Why it cannot use its volume.
+    pub storage_fault: Option<String>,
+    /// Ranges of its log that are damaged now.
+    pub damaged_ranges: i64,
+    /// Damaged ranges that it has found since it started.
+    pub damage_found: i64,
+    /// Those of them that it has repaired.
+    pub damage_repaired: i64,
+    /// Log tails that it saved before a truncation.
+    pub saved_tails: i64,
+
+    /// Its id at the controllers, once it has one.
+    pub controller_id: Option<i64>,
+    /// Whether it hears from the leading controller.
+    pub reaches_controllers: bool,
+    /// Whether the controllers have made it a replica.
+    pub is_replica: bool,
+    /// Whether it lacks the right to write. A broker without controllers always has it.
+    pub lacks_lease: bool,
+    /// The ids in sync, if it is a master under controllers and accepts sends.
+    pub serving_set: Option<Vec<i64>>,
+    /// Whether clients may still take it for the master, so that it forwards their requests.
+    pub serves_old_routes: bool,
+    /// A master's replicas, by id.
+    pub replicas: BTreeMap<i64, ReplicaLag>,
+    /// Which consumers a master sends to replicas: `Automatic` or `Off`.
+    pub read_routing: Option<String>,
+    /// The consumer groups that it has sent there and why, separated by `; `.
+    pub read_choices: String,
+
+    /// The groups that have its changes of users; `None` if it does not copy users.
+    pub users_copied_to: Option<Vec<String>>,
+    /// Why it cannot copy the users of other groups, by group.
+    pub user_copy_problems: BTreeMap<String, String>,
+    /// Messages that wait for their delay, by level; `None` where the count is malformed.
+    pub delayed: BTreeMap<usize, Option<i64>>,
+    /// Pending timer messages by topic. The empty name stands for topics that are not known yet.
+    pub pending_timers: BTreeMap<String, i64>,
+    /// Open transactions by topic, likewise.
+    pub open_transactions: BTreeMap<String, i64>,
+}
+
+/// What a master reports about a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplicaLag {
+    /// How many bytes it is behind.
+    pub lag_bytes: i64,
+    /// How many milliseconds it is behind.
+    pub lag_millis: i64,
+    /// Whether consumers are sent to it.
+    pub readable: bool,
+}
+
+impl From<&KvTable> for BrokerRuntime {
+    fn from(keys: &KvTable) -> Self {
+        let text = |key: &str| keys.table.get(key).map(String::as_str);
+        let owned = |key: &str| keys.table.get(key).cloned();
+        let is = |key: &str, value: &str| text(key) == Some(value);
+        let number = |key: &str| text(key)?.parse::<i64>().ok();
+        let count = |key: &str| number(key).unwrap_or_default();
+        let since = |now: &str, morning: &str| number(now)?.checked_sub(number(morning)?);
+        // A rate is followed by its means over longer periods.
+        let first = |key: &str| {
+            let first: f64 = text(key)?.split_whitespace().next()?.parse().ok()?;
+            first.is_finite().then_some(first)
+        };
+        let serves = is("replicationRole", "master") && is("replicationWritable", "true");
+        Self {
+            version: owned("brokerVersionDesc"),
+            started_at: number("bootTimestamp"),
+            stopping: is("brokerActive", "false"),
+            in_tps: first("putTps"),
+            out_tps: first("getTransferredTps"),
+            in_today: since("msgPutTotalTodayNow", "msgPutTotalTodayMorning"),
+            out_today: since("msgGetTotalTodayNow", "msgGetTotalTodayMorning"),
+            disk_ratio: first("commitLogDiskRatio").filter(|ratio| *ratio >= 0.0),
+            log_start: number("commitLogMinOffset"),
+            log_end: number("commitLogMaxOffset"),
+            store_closed: is("storeWritable", "false"),
+            storage_fault: owned("storageFault"),
+            damaged_ranges: count("damagedRanges"),
+            damage_found: count("damageFound"),
+            damage_repaired: count("damageRepaired"),
+            saved_tails: count("savedTails"),
+            controller_id: number("brokerControllerId").filter(|id| *id > 0),
+            reaches_controllers: is("controllersReachable", "true"),
+            is_replica: is("replicationRole", "replica"),
+            lacks_lease: is("replicationWritable", "false"),
+            serving_set: text("syncStateSet").filter(|_| serves).map(list),
+            serves_old_routes: is("servesOldRoutes", "true"),
+            replicas: family(keys, "replicaLag_", replica_lag),
+            read_routing: owned("readRouting"),
+            read_choices: owned("readRoutingChoices").unwrap_or_default(),
+            users_copied_to: text(USERS_COPIED_TO).map(list),
+            user_copy_problems: text(USERS_COPY_PROBLEM)
+                .and_then(|json| serde_json::from_str(json).ok())
+                .unwrap_or_default(),
+            delayed: family(keys, "scheduleMessageOffset_", |text| {
+                Some(still_to_come(text))
+            }),
+            pending_timers: family(keys, PENDING_TIMERS_PREFIX, |text| text.parse().ok()),
+            open_transactions: family(keys, OPEN_TRANSACTIONS_PREFIX, |text| text.parse().ok()),
+        }
+    }
+}
+
+fn list<T: FromStr>(text: &str) -> Vec<T> {
+    text.split(',').flat_map(str::parse).collect()
+}
+
+/// The values of the keys that start with `prefix`, by the rest of the key.
+fn family<K: FromStr + Ord, V>(
+    keys: &KvTable,
+    prefix: &str,
+    read: fn(&str) -> Option<V>,
+) -> BTreeMap<K, V> {
+    let rows = keys.table.iter();
+    rows.filter_map(|(key, text)| Some((key.strip_prefix(prefix)?.parse().ok()?, read(text)?)))
+        .collect()
+}
+
+/// Reads `bytes,milliseconds,readable`.
+fn replica_lag(text: &str) -> Option<ReplicaLag> {
+    let mut parts = text.split(',');
+    Some(ReplicaLag {
+        lag_bytes: parts.next()?.parse().ok()?,
+        lag_millis: parts.next()?.parse().ok()?,
+        readable: parts.next()?.parse().ok()?,
+    })
+}
+
+/// Reads the offsets `delivered,last` of a delay level.
+fn still_to_come(text: &str) -> Option<i64> {
+    let (delivered, last) = text.split_once(',')?;
+    let (delivered, last): (i64, i64) = (delivered.trim().parse().ok()?, last.trim().parse().ok()?);
+    Some(last.saturating_sub(delivered).max(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn runtime(pairs: &[(&str, &str)]) -> BrokerRuntime {
+        let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        BrokerRuntime::from(&KvTable {
+            table: pairs.iter().map(pair).collect(),
+        })
+    }
+
+    #[test]
+    fn rates_are_the_first_of_three_and_totals_count_from_midnight() {
+        let runtime = runtime(&[
+            ("putTps", "12.5 3.0 1.0"),
+            ("commitLogDiskRatio", "0.42"),
+            ("msgPutTotalTodayNow", "100"),
+            ("msgPutTotalTodayMorning", "30"),
+        ]);
+        assert_eq!(runtime.in_tps, Some(12.5));
+        assert_eq!(runtime.disk_ratio, Some(0.42));
+        assert_eq!(runtime.in_today, Some(70));
+    }
+
+    #[test]
+    fn figures_that_are_missing_or_no_numbers_are_absent() {
+        let runtime = runtime(&[
+            ("putTps", ""),
+            ("getTransferredTps", "NaN"),
+            ("commitLogDiskRatio", "-1.0"),
+            ("brokerControllerId", "-1"),
+            (USERS_COPY_PROBLEM, "["),
+            ("aKeyOfALaterRelease", "1"),
+        ]);
+        assert_eq!(runtime, BrokerRuntime::default());
+    }
+
+    #[test]
+    fn a_master_tells_how_far_its_replicas_are() {
+        let said = runtime(&[
+            ("replicaLag_2", "0,3,true"),
+            ("replicaLag_3", "70000,9000,false"),
+            ("replicas", "2 in sync"),
+        ]);
+        let of = |id: i64| {
+            let lag = said.replicas[&id];
+            (lag.lag_bytes, lag.lag_millis, lag.readable)
+        };
+        assert_eq!([of(2), of(3)], [(0, 3, true), (70_000, 9_000, false)]);
+        let odd = [("replicaLag_x", "0,3,true"), ("replicaLag_4", "0,3")];
+        assert!(runtime(&odd).replicas.is_empty());
+    }
+
+    #[test]
+    fn only_a_master_with_a_lease_has_a_serving_set() {
+        let of = |role: &str, writable: &str| {
+            let keys = [
+                ("replicationRole", role),
+                ("replicationWritable", writable),
+                ("syncStateSet", "1,3"),
+            ];
+            runtime(&keys).serving_set
+        };
+        assert_eq!(of("master", "true"), Some(vec![1, 3]));
+        assert_eq!(of("master", "false"), None);
+        assert_eq!(of("replica", "false"), None);
+    }
+
+    #[test]
+    fn messages_that_wait_for_their_time_are_counted() {
+        assert_eq!(still_to_come("3,10"), Some(7));
+        assert_eq!(still_to_come("10, 3"), Some(0));
+        assert_eq!(still_to_come("x"), None);
+    }
+}

@@ -2,8 +2,6 @@
 //!
 //! **Invariant:** no call returns a password, although Java brokers send them.
 
-use std::sync::Arc;
-
 use rmq_protocol::{
     body::{AclInfo, PolicyInfo, UserInfo},
     header::{AclHeader, DeleteAcl, UserHeader},
@@ -12,7 +10,6 @@ use rmq_protocol::{
 
 use crate::{
     AdminClient, Answers, AskError, Scope, TargetError,
-    answers::ask_all,
     client::{body, request},
 };
 
@@ -61,20 +58,14 @@ pub enum AccessChange {
 impl AdminClient {
     /// The users of every broker of `scope`.
     pub async fn users(&self, scope: &Scope) -> Result<Answers<Vec<UserInfo>>, TargetError> {
-        let answers = ask_all(self.targets(scope).await?, |_, addr| {
-            let admin = self.clone();
-            async move { admin.users_at(&addr).await }
-        });
-        Ok(answers.await)
+        self.ask_scope(scope, |addr| async move { self.users_at(&addr).await })
+            .await
     }
 
     /// The ACLs of every broker of `scope`.
     pub async fn acls(&self, scope: &Scope) -> Result<Answers<Vec<AclInfo>>, TargetError> {
-        let answers = ask_all(self.targets(scope).await?, |_, addr| {
-            let admin = self.clone();
-            async move { admin.acls_at(&addr).await }
-        });
-        Ok(answers.await)
+        self.ask_scope(scope, |addr| async move { self.acls_at(&addr).await })
+            .await
     }
 
     /// Makes a change on every broker of `scope`.
@@ -83,12 +74,8 @@ impl AdminClient {
         change: &AccessChange,
         scope: &Scope,
     ) -> Result<Answers<()>, TargetError> {
-        let change = Arc::new(change.clone());
-        let answers = ask_all(self.targets(scope).await?, |_, addr| {
-            let (admin, change) = (self.clone(), Arc::clone(&change));
-            async move { admin.change_access_at(&addr, &change).await }
-        });
-        Ok(answers.await)
+        let work = |addr: String| async move { self.change_access_at(&addr, change).await };
+        self.ask_scope(scope, work).await
     }
 
     async fn change_access_at(&self, addr: &str, change: &AccessChange) -> Result<(), AskError> {
@@ -120,9 +107,8 @@ impl AdminClient {
 
     /// The users of the broker at `addr` (code 3005).
     pub async fn users_at(&self, addr: &str) -> Result<Vec<UserInfo>, AskError> {
-        let code = request_code::AUTH_LIST_USER;
-        let answer = self.ask(addr, Command::request(code)).await?;
-        let users = body(addr, code, &answer, UserInfo::list_from_json)?;
+        let request = Command::request(request_code::AUTH_LIST_USER);
+        let users = self.fetch(addr, request, UserInfo::list_from_json).await?;
         Ok(users.into_iter().map(without_passwords).collect())
     }
 
@@ -139,17 +125,13 @@ impl AdminClient {
     /// Creates a user; the broker refuses one that exists (code 3001).
     pub async fn create_user_at(&self, addr: &str, user: &UserInfo) -> Result<(), AskError> {
         let command = user_request(request_code::AUTH_CREATE_USER, &user.username);
-        self.ask(addr, command.with_body(user.to_json()))
-            .await
-            .map(drop)
+        self.tell(addr, command.with_body(user.to_json())).await
     }
 
     /// Changes the fields of an existing user that are set in `user` (code 3002).
     pub async fn update_user_at(&self, addr: &str, user: &UserInfo) -> Result<(), AskError> {
         let command = user_request(request_code::AUTH_UPDATE_USER, &user.username);
-        self.ask(addr, command.with_body(user.to_json()))
-            .await
-            .map(drop)
+        self.tell(addr, command.with_body(user.to_json())).await
     }
 
     /// Creates or updates a user, and returns whether it was created.
@@ -166,14 +148,13 @@ impl AdminClient {
     /// Deletes a user with its ACL; a missing user is no error (code 3003).
     pub async fn delete_user_at(&self, addr: &str, user: &str) -> Result<(), AskError> {
         let command = user_request(request_code::AUTH_DELETE_USER, user);
-        self.ask(addr, command).await.map(drop)
+        self.tell(addr, command).await
     }
 
     /// The ACLs of the broker at `addr` (code 3010).
     pub async fn acls_at(&self, addr: &str) -> Result<Vec<AclInfo>, AskError> {
-        let code = request_code::AUTH_LIST_ACL;
-        let answer = self.ask(addr, Command::request(code)).await?;
-        body(addr, code, &answer, AclInfo::list_from_json)
+        let request = Command::request(request_code::AUTH_LIST_ACL);
+        self.fetch(addr, request, AclInfo::list_from_json).await
     }
 
     /// The policies of an existing user (code 3009).
@@ -197,9 +178,7 @@ impl AdminClient {
         user: &str,
         policies: &[PolicyInfo],
     ) -> Result<(), AskError> {
-        self.ask(addr, acl_update(user, policies, None))
-            .await
-            .map(drop)
+        self.tell(addr, acl_update(user, policies, None)).await
     }
 
     /// Replaces a user's whole ACL atomically (code 3007). A Java broker merges instead.
@@ -209,9 +188,8 @@ impl AdminClient {
         user: &str,
         policies: &[PolicyInfo],
     ) -> Result<(), AskError> {
-        self.ask(addr, acl_update(user, policies, Some(true)))
+        self.tell(addr, acl_update(user, policies, Some(true)))
             .await
-            .map(drop)
     }
 
     /// Deletes a user's whole ACL (code 3008).
@@ -222,7 +200,7 @@ impl AdminClient {
             resource: None,
         };
         let command = request(request_code::AUTH_DELETE_ACL, &header);
-        self.ask(addr, command).await.map(drop)
+        self.tell(addr, command).await
     }
 
     /// Deletes the entries of one resource from the `Custom` or the `Default` policy (code 3008).
@@ -239,7 +217,7 @@ impl AdminClient {
             resource: Some(resource.into()),
         };
         let command = request(request_code::AUTH_DELETE_ACL, &header);
-        self.ask(addr, command).await.map(drop)
+        self.tell(addr, command).await
     }
 }
 

@@ -5,27 +5,21 @@
 use std::collections::BTreeMap;
 
 use rmq_protocol::{
-    body::{
-        Activity, ConsumeStats, GroupActivity, ProducerTable, TopicBacklog, TopicConfigWrapper,
-        VisibleNames,
-    },
+    body::{Activity, ConsumeStats, GroupActivity, ProducerTable, TopicBacklog, VisibleNames},
     header::{GET_ACTIVITY, GET_VISIBLE_NAMES},
-    json::JsonError,
     remoting::{
         Command, request_code,
         response_code::{NO_PERMISSION, REQUEST_CODE_NOT_SUPPORTED},
     },
 };
 
-use crate::{AdminClient, AskError, client::body};
+use crate::{AdminClient, AskError};
 
 impl AdminClient {
     /// The topics and groups of the broker at `addr`. Java brokers report fewer figures.
     pub async fn activity_at(&self, addr: &str) -> Result<Activity, AskError> {
-        match self
-            .fetch(addr, Command::request(GET_ACTIVITY), Activity::from_json)
-            .await
-        {
+        let request = Command::request(GET_ACTIVITY);
+        match self.fetch(addr, request, Activity::from_json).await {
             Err(error) if error.code() == Some(REQUEST_CODE_NOT_SUPPORTED) => {
                 self.activity_from_tables(addr).await
             }
@@ -34,10 +28,7 @@ impl AdminClient {
     }
 
     async fn activity_from_tables(&self, addr: &str) -> Result<Activity, AskError> {
-        let request = Command::request(request_code::GET_ALL_TOPIC_CONFIG);
-        let topics = self
-            .fetch(addr, request, TopicConfigWrapper::from_json)
-            .await?;
+        let topics = self.topic_configs_at(addr).await?;
         let mut backlogs: BTreeMap<String, Vec<TopicBacklog>> = self
             .consume_stats_at(addr)
             .await?
@@ -55,21 +46,15 @@ impl AdminClient {
             });
         Ok(Activity {
             groups: groups.collect(),
-            topics: topics.topic_config_table.values().map(Into::into).collect(),
+            topics: topics.values().map(Into::into).collect(),
         })
     }
 
     /// What this client's user may see on the broker at `addr`. The broker refuses the request with
     /// `NO_PERMISSION` only if it cannot authenticate the user.
     pub async fn visible_names_at(&self, addr: &str) -> Result<VisibleNames, AskError> {
-        match self
-            .fetch(
-                addr,
-                Command::request(GET_VISIBLE_NAMES),
-                VisibleNames::from_json,
-            )
-            .await
-        {
+        let request = Command::request(GET_VISIBLE_NAMES);
+        match self.fetch(addr, request, VisibleNames::from_json).await {
             Err(error) if error.code() == Some(REQUEST_CODE_NOT_SUPPORTED) => {}
             outcome => return outcome,
         }
@@ -86,23 +71,8 @@ impl AdminClient {
 
     /// The producers that are connected to the broker at `addr` (code 328).
     pub async fn producers_at(&self, addr: &str) -> Result<ProducerTable, AskError> {
-        self.fetch(
-            addr,
-            Command::request(request_code::GET_ALL_PRODUCER_INFO),
-            ProducerTable::from_json,
-        )
-        .await
-    }
-
-    /// Makes a request and reads the body of its response.
-    pub(crate) async fn fetch<T>(
-        &self,
-        addr: &str,
-        request: Command,
-        read: fn(&[u8]) -> Result<T, JsonError>,
-    ) -> Result<T, AskError> {
-        let code = request.code;
-        body(addr, code, &self.ask(addr, request).await?, read)
+        let request = Command::request(request_code::GET_ALL_PRODUCER_INFO);
+        self.fetch(addr, request, ProducerTable::from_json).await
     }
 }
 

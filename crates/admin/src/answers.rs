@@ -3,14 +3,12 @@
 //! **Invariant:** one entry per broker asked, in the order of the targets, whatever came of it; at
 //! most [`IN_FLIGHT_MAX`] requests wait at a time.
 
-use std::future::Future;
+use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 
-use tokio::task::JoinSet;
-
-use crate::{AskError, Gap, Target};
+use crate::{AdminClient, AskError, Gap, Scope, Target, TargetError};
 
 /// Brokers asked at the same time.
-pub(crate) const IN_FLIGHT_MAX: usize = 64;
+const IN_FLIGHT_MAX: usize = 64;
 
 /// What one broker answered.
 #[derive(Debug)]
@@ -58,6 +56,14 @@ impl<T> Answers<T> {
             .collect()
     }
 
+    /// Why brokers failed, a line each.
+    #[must_use]
+    pub fn errors(&self) -> Vec<String> {
+        self.failures()
+            .map(|(_, error)| error.to_string())
+            .collect()
+    }
+
     /// The answers of those that did not fail.
     pub fn successes(&self) -> impl Iterator<Item = (&Target, &T)> {
         self.0
@@ -90,58 +96,79 @@ impl<'a, T> IntoIterator for &'a Answers<T> {
     }
 }
 
+impl AdminClient {
+    /// [`ask_all`] for the brokers of a scope.
+    pub(crate) async fn ask_scope<T: Send, W: Future<Output = Result<T, AskError>> + Send>(
+        &self,
+        scope: &Scope,
+        work: impl Fn(String) -> W + Send,
+    ) -> Result<Answers<T>, TargetError> {
+        let targets = self.targets(scope).await?;
+        Ok(ask_all(targets, work).await)
+    }
+}
+
 /// Asks every target by `work`, which gets the target's address. A group without a master is an
 /// error of its own.
-pub(crate) async fn ask_all<T, F, W>(targets: Vec<Target>, work: F) -> Answers<T>
-where
-    T: Send + 'static,
-    W: Future<Output = Result<T, AskError>> + Send + 'static,
-    F: Fn(Target, String) -> W,
-{
-    let answers = in_parallel(targets, |target| {
-        let asked = target.addr.clone().map(|addr| work(target.clone(), addr));
+pub(crate) fn ask_all<'a, T: Send + 'a, W: Future<Output = Result<T, AskError>> + Send + 'a>(
+    targets: Vec<Target>,
+    work: impl Fn(String) -> W + Send + 'a,
+) -> BoxFuture<'a, Answers<T>> {
+    let answers = in_parallel(targets, move |target: Target| {
+        let asked = target.address().map(|addr| work(addr.to_owned()));
         async move {
             let outcome = match asked {
-                Some(answer) => answer.await,
-                None => Err(AskError::NoMaster {
-                    broker: target.label().to_owned(),
-                }),
+                Ok(answer) => answer.await,
+                Err(error) => Err(error),
             };
             Answer { target, outcome }
         }
     });
-    Answers(answers.await)
+    answers.map(Answers).boxed()
 }
 
 /// Does `work` for every item, at most [`IN_FLIGHT_MAX`] at a time; results in the order of items.
-pub(crate) async fn in_parallel<I, T, F, W>(items: Vec<I>, work: F) -> Vec<T>
-where
-    T: Send + 'static,
-    W: Future<Output = T> + Send + 'static,
-    F: Fn(I) -> W,
-{
-    let mut results: Vec<Option<T>> = items.iter().map(|_| None).collect();
-    let mut running = JoinSet::new();
-    let mut waiting = items.into_iter().enumerate();
-    loop {
-        while running.len() < IN_FLIGHT_MAX
-            && let Some((index, item)) = waiting.next()
-        {
-            let task = work(item);
-            running.spawn(async move { (index, task.await) });
-        }
-        let Some(joined) = running.join_next().await else {
-            break;
-        };
-        match joined {
-            Ok((index, result)) => {
-                if let Some(place) = results.get_mut(index) {
-                    *place = Some(result);
-                }
+/// It spawns no task, so `work` may borrow.
+pub(crate) fn in_parallel<'a, I: Send + 'a, T: Send + 'a, W: Future<Output = T> + Send + 'a>(
+    items: Vec<I>,
+    work: impl Fn(I) -> W + Send + 'a,
+) -> BoxFuture<'a, Vec<T>> {
+    Box::pin(async move {
+        let (mut running, mut done) = (FuturesUnordered::new(), Vec::new());
+        for (index, item) in items.into_iter().enumerate() {
+            if running.len() == IN_FLIGHT_MAX {
+                done.extend(running.next().await);
             }
-            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            Err(_) => {}
+            running.push(work(item).map(move |result| (index, result)));
         }
+        while let Some(result) = running.next().await {
+            done.push(result);
+        }
+        done.sort_by_key(|(index, _)| *index);
+        done.into_iter().map(|(_, result)| result).collect()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn work_is_bounded_a_slow_item_holds_up_no_other_and_results_keep_their_order() {
+        let started = Instant::now();
+        let items: Vec<usize> = (0..=IN_FLIGHT_MAX).collect();
+        let begun = in_parallel(items, |item| async move {
+            let begun = started.elapsed().as_secs();
+            sleep(Duration::from_secs(if item == 0 { 60 } else { 1 })).await;
+            (item, begun)
+        });
+        let wanted = (0..IN_FLIGHT_MAX)
+            .map(|item| (item, 0))
+            .chain([(IN_FLIGHT_MAX, 1)]);
+        assert_eq!(begun.await, wanted.collect::<Vec<_>>());
     }
-    results.into_iter().flatten().collect()
 }

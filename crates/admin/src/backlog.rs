@@ -62,11 +62,8 @@ impl AdminClient {
         group: &GroupName,
         scope: &Scope,
     ) -> Result<Answers<GroupBacklog>, TargetError> {
-        let answers = ask_all(self.targets(scope).await?, |_, addr| {
-            let (admin, group) = (self.clone(), group.clone());
-            async move { admin.backlog_at(&addr, &group).await }
-        });
-        Ok(answers.await)
+        let work = |addr: String| async move { self.backlog_at(&addr, group).await };
+        self.ask_scope(scope, work).await
     }
 
     async fn backlog_at(&self, addr: &str, group: &GroupName) -> Result<GroupBacklog, AskError> {
@@ -183,11 +180,10 @@ impl AdminClient {
         topic: &TopicName,
         to: ResetTo,
     ) -> Result<Answers<Vec<OffsetMove>>, NameServerError> {
-        let answers = ask_all(self.route(topic).await?.masters(), |_, addr| {
-            let (admin, group, topic) = (self.clone(), group.clone(), topic.clone());
-            async move { admin.preview_reset_at(&addr, &group, &topic, to).await }
-        });
-        Ok(answers.await)
+        let masters = self.route(topic).await?.masters();
+        let work =
+            |addr: String| async move { self.preview_reset_at(&addr, group, topic, to).await };
+        Ok(ask_all(masters, work).await)
     }
 
     async fn preview_reset_at(

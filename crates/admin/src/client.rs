@@ -123,6 +123,22 @@ impl AdminClient {
         }
     }
 
+    /// As [`Self::ask`], for a request whose response carries nothing.
+    pub(crate) async fn tell(&self, addr: &str, cmd: Command) -> Result<(), AskError> {
+        self.ask(addr, cmd).await.map(drop)
+    }
+
+    /// As [`Self::ask`], and reads the body of the response.
+    pub(crate) async fn fetch<T>(
+        &self,
+        addr: &str,
+        request: Command,
+        read: fn(&[u8]) -> Result<T, JsonError>,
+    ) -> Result<T, AskError> {
+        let code = request.code;
+        body(addr, code, &self.ask(addr, request).await?, read)
+    }
+
     /// Asks the NameServers in turn until one answers, and says which one did.
     pub(crate) async fn ask_name_servers(
         &self,

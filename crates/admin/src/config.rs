@@ -61,7 +61,7 @@ impl AdminClient {
             broker_id: id,
         };
         let code = request_code::UNREGISTER_BROKER;
-        self.ask(addr, request(code, &header)).await.map(drop)
+        self.tell(addr, request(code, &header)).await
     }
 
     async fn show_config(&self, addr: &str, code: i32) -> Result<ConfigMap, AskError> {
@@ -76,6 +76,6 @@ impl AdminClient {
     async fn set_config(&self, addr: &str, code: i32, keys: &ConfigMap) -> Result<(), AskError> {
         let text = java_properties::write(keys);
         let command = Command::request(code).with_body(text);
-        self.ask(addr, command).await.map(drop)
+        self.tell(addr, command).await
     }
 }

@@ -53,9 +53,8 @@ impl AdminClient {
             .iter()
             .filter_map(|topic| TopicName::parse(topic).ok())
             .collect();
-        let mut queues = in_parallel(topics, |topic: TopicName| {
-            let admin = self.clone();
-            async move { admin.dead_letter_queue(&topic).await }
+        let mut queues = in_parallel(topics, |topic: TopicName| async move {
+            self.dead_letter_queue(&topic).await
         })
         .await;
         // A topic may have been deleted since it was listed.
@@ -74,10 +73,7 @@ impl AdminClient {
             group: topic.as_str()[system::DLQ_PREFIX.len()..].to_owned(),
             messages: sizes.fold(0, u64::saturating_add),
             newest: queues().filter_map(|queue| queue.last_stored_at).max(),
-            gaps: brokers
-                .failures()
-                .map(|(target, error)| Gap::new(target.label(), error))
-                .collect(),
+            gaps: brokers.gaps(),
         })
     }
 }

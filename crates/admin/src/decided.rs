@@ -6,9 +6,7 @@
 use rmq_protocol::body::{LogTrust, ReplicaIdentity, ReplicasInfo};
 use rmq_types::BrokerName;
 
-use crate::{
-    AdminClient, BrokerRuntime, GroupSight, Survey, answers::in_parallel, controller::addresses_in,
-};
+use crate::{AdminClient, BrokerRuntime, GroupSight, Survey};
 
 impl AdminClient {
     /// Asks the `given` controllers, or else those that brokers of the survey name. With `all_groups`,
@@ -55,12 +53,7 @@ impl AdminClient {
     async fn named_controllers(&self, survey: &Survey) -> Vec<String> {
         let asked = survey.groups.iter().filter(|group| group.may_be_ruled());
         let asked: Vec<String> = asked.filter_map(GroupSight::somebody).collect();
-        let configs = in_parallel(asked, |addr| {
-            let admin = self.clone();
-            async move { admin.broker_config(&addr).await }
-        })
-        .await;
-        addresses_in(&configs)
+        self.controllers_of(asked).await
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a state that cannot be established is reported as unknown, with the reason.
 
-use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, time::Duration};
 
 use rmq_protocol::{
     body::{
@@ -135,9 +135,7 @@ impl AdminClient {
         let (_, mut cluster) = self.cluster_info().await?;
         let group = cluster.broker_addr_table.remove(broker);
         let master = group.and_then(|mut group| group.broker_addrs.remove(&0));
-        Ok(master.ok_or_else(|| AskError::NoMaster {
-            broker: broker.to_owned(),
-        })?)
+        Ok(master.ok_or_else(|| AskError::no_master(broker))?)
     }
 
     /// Hands a message to one push consumer of a group, by default the first live one (code 309). The
@@ -225,32 +223,24 @@ impl AdminClient {
             .iter()
             .filter_map(|group| GroupName::parse(group).ok())
             .collect();
-        let message = Arc::new(found.message.clone());
+        let (addr, message) = (addr.as_str(), &found.message);
         // A user may be denied the system topic in which retries wait for their delay.
-        let delayed = match self
-            .copies_in(&addr, system::SCHEDULE_TOPIC, &message)
-            .await
-        {
-            Err(AskError::Refused { .. }) => Arc::default(),
-            delayed => Arc::new(delayed?),
+        let delayed = match self.copies_in(addr, system::SCHEDULE_TOPIC, message).await {
+            Err(AskError::Refused { .. }) => Vec::new(),
+            delayed => delayed?,
         };
-        Ok(in_parallel(groups, |group: GroupName| {
-            let (admin, addr, message) = (self.clone(), addr.clone(), Arc::clone(&message));
-            let delayed: Arc<Vec<Message>> = Arc::clone(&delayed);
-            async move {
-                admin
-                    .delivery(&addr, &group, &message, &delayed)
-                    .await
-                    .unwrap_or_else(|error| Delivery {
-                        group: group.to_string(),
-                        state: DeliveryState::Unknown(error.to_string()),
-                        copies: Vec::new(),
-                        visible_at: None,
-                        ordered: None,
-                    })
-            }
-        })
-        .await)
+        let delayed = &delayed;
+        let deliveries = in_parallel(groups, |group: GroupName| async move {
+            let delivery = self.delivery(addr, &group, message, delayed).await;
+            delivery.unwrap_or_else(|error| Delivery {
+                group: group.to_string(),
+                state: DeliveryState::Unknown(error.to_string()),
+                copies: Vec::new(),
+                visible_at: None,
+                ordered: None,
+            })
+        });
+        Ok(deliveries.await)
     }
 
     /// The first offset of a queue that a group has not finished.
@@ -333,11 +323,10 @@ impl AdminClient {
         group: &GroupName,
         header: &GetDelivery<'_>,
     ) -> Result<Option<QueueDelivery>, AskError> {
-        match self.ask(addr, request(GET_DELIVERY, header)).await {
+        let request = request(GET_DELIVERY, header);
+        match self.fetch(addr, request, QueueDelivery::from_json).await {
             Err(error) if error.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED) => {}
-            response => {
-                return body(addr, GET_DELIVERY, &response?, QueueDelivery::from_json).map(Some);
-            }
+            delivery => return delivery.map(Some),
         }
         let topic = TopicName::parse(&header.topic).ok();
         let queues = self.progress_at(addr, group, topic.as_ref()).await?.queues;

@@ -21,7 +21,7 @@ pub enum AskError {
     #[error(transparent)]
     NoAnswer(#[from] CallError),
     /// The server answered with an error code.
-    #[error("{addr} rejected request {request} with {} ({code}){}", response_code::name(*code), Remark(remark))]
+    #[error("{addr} rejected request {request} with {} ({code}){}", response_code::name(*code), after(": ", remark.trim()))]
     Refused {
         /// Who refused.
         addr: String,
@@ -80,21 +80,32 @@ pub enum AskError {
     },
 }
 
-/// A server's remark with its separator; nothing if it is empty.
-struct Remark<'a>(&'a str);
+/// A part of a message with what introduces it; nothing if the part is empty.
+fn after(intro: &str, part: &str) -> String {
+    if part.is_empty() {
+        String::new()
+    } else {
+        format!("{intro}{part}")
+    }
+}
 
-impl std::fmt::Display for Remark<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let text = self.0.trim();
-        if text.is_empty() {
-            Ok(())
-        } else {
-            write!(f, ": {text}")
-        }
+/// Errors in parentheses, to end a message; nothing if there are none.
+pub(crate) fn in_parentheses(causes: &[AskError]) -> String {
+    let causes: Vec<_> = causes.iter().map(ToString::to_string).collect();
+    if causes.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", causes.join("; "))
     }
 }
 
 impl AskError {
+    pub(crate) fn no_master(broker: &str) -> Self {
+        Self::NoMaster {
+            broker: broker.to_owned(),
+        }
+    }
+
     /// The response code, if a server refused.
     #[must_use]
     pub fn code(&self) -> Option<i32> {
@@ -148,7 +159,7 @@ impl AskError {
 #[derive(Debug, thiserror::Error)]
 pub enum NameServerError {
     /// None of them gave an answer.
-    #[error("no NameServer is reachable at {}{}", addresses.join(", "), Causes(causes))]
+    #[error("no NameServer is reachable at {}{}", addresses.join(", "), in_parentheses(causes))]
     NoneAnswers {
         /// All that were asked.
         addresses: Vec<String>,
@@ -166,22 +177,6 @@ pub enum NameServerError {
         /// Who was asked.
         addr: String,
     },
-}
-
-struct Causes<'a>(&'a [AskError]);
-
-impl std::fmt::Display for Causes<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        for (index, cause) in self.0.iter().enumerate() {
-            f.write_str(if index == 0 { " (" } else { "; " })?;
-            cause.fmt(f)?;
-        }
-        if self.0.is_empty() {
-            Ok(())
-        } else {
-            f.write_str(")")
-        }
-    }
 }
 
 /// The brokers an operation is for could not be found.
@@ -227,7 +222,7 @@ pub enum SendError {
     #[error(transparent)]
     NameServer(#[from] NameServerError),
     /// The topic has no queue that takes messages, or not the one asked for.
-    #[error("topic {topic} has no {wanted}{}", Beside("writable", have))]
+    #[error("topic {topic} has no {wanted}{}", after("; writable queues: ", &have.join(", ")))]
     NoQueue {
         /// The topic.
         topic: TopicName,
@@ -260,19 +255,6 @@ pub enum SendError {
     Unknown(#[source] AskError),
 }
 
-/// The queues there are besides, if there are any.
-struct Beside<'a>(&'static str, &'a [String]);
-
-impl std::fmt::Display for Beside<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if self.1.is_empty() {
-            Ok(())
-        } else {
-            write!(f, "; {} queues: {}", self.0, self.1.join(", "))
-        }
-    }
-}
-
 /// Messages that could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
@@ -288,7 +270,7 @@ pub enum ReadError {
         source: HexError,
     },
     /// The topic has no such queue.
-    #[error("topic {topic} has no {wanted}{}", Beside("readable", have))]
+    #[error("topic {topic} has no {wanted}{}", after("; readable queues: ", &have.join(", ")))]
     NoQueue {
         /// The topic.
         topic: TopicName,
@@ -327,7 +309,7 @@ pub enum FollowError {
     #[error(transparent)]
     NameServer(#[from] NameServerError),
     /// The topic has no readable queue.
-    #[error("topic {topic} has no {wanted}{}", Beside("readable", have))]
+    #[error("topic {topic} has no {wanted}{}", after("; readable queues: ", &have.join(", ")))]
     NoQueue {
         /// The topic.
         topic: TopicName,

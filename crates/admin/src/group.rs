@@ -13,9 +13,8 @@ use rmq_protocol::{
 use rmq_types::{GroupName, TopicName, system};
 
 use crate::{
-    AdminClient, Answers, AskError, Scope, Target, TargetError, TopicDeletion,
-    answers::ask_all,
-    client::{body, request},
+    AdminClient, Answers, AskError, Scope, Target, TargetError, TopicDeletion, answers::ask_all,
+    client::request,
 };
 
 /// Settings to give a group; what is `None` keeps its value, or gets the default in a new group.
@@ -92,12 +91,8 @@ pub type Groups = BTreeMap<String, SubscriptionGroupConfig>;
 impl AdminClient {
     /// All groups of every broker of `scope` (code 201).
     pub async fn groups(&self, scope: &Scope) -> Result<Answers<Groups>, TargetError> {
-        let targets = self.targets(scope).await?;
-        Ok(ask_all(targets, |_, addr| {
-            let admin = self.clone();
-            async move { admin.groups_at(&addr).await }
-        })
-        .await)
+        self.ask_scope(scope, |addr| async move { self.groups_at(&addr).await })
+            .await
     }
 
     /// Whether each broker of `scope` has a group. A user who may not list all groups needs rights on this one only.
@@ -106,11 +101,8 @@ impl AdminClient {
         group: &GroupName,
         scope: &Scope,
     ) -> Result<Answers<bool>, TargetError> {
-        let answers = ask_all(self.targets(scope).await?, |_, addr| {
-            let (admin, group) = (self.clone(), group.clone());
-            async move { admin.has_group_at(&addr, &group).await }
-        });
-        Ok(answers.await)
+        let work = |addr: String| async move { self.has_group_at(&addr, group).await };
+        self.ask_scope(scope, work).await
     }
 
     /// The list comes first, because a Java broker creates a group that is asked for by name.
@@ -122,13 +114,8 @@ impl AdminClient {
         let header = GroupHeader {
             group: group.as_str().into(),
         };
-        match self
-            .ask(
-                addr,
-                request(request_code::GET_SUBSCRIPTIONGROUP_CONFIG, &header),
-            )
-            .await
-        {
+        let request = request(request_code::GET_SUBSCRIPTIONGROUP_CONFIG, &header);
+        match self.ask(addr, request).await {
             Err(error) if error.code() == Some(response_code::SUBSCRIPTION_GROUP_NOT_EXIST) => {
                 Ok(false)
             }
@@ -138,10 +125,9 @@ impl AdminClient {
 
     /// All groups of the broker at `addr` (code 201).
     pub async fn groups_at(&self, addr: &str) -> Result<Groups, AskError> {
-        let code = request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG;
-        let answer = self.ask(addr, Command::request(code)).await?;
-        let wrapper = body(addr, code, &answer, SubscriptionGroupWrapper::from_json)?;
-        Ok(wrapper.subscription_group_table)
+        let request = Command::request(request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG);
+        let wrapper = self.fetch(addr, request, SubscriptionGroupWrapper::from_json);
+        Ok(wrapper.await?.subscription_group_table)
     }
 
     /// Creates a group on every broker of `scope`, or changes it where it is (codes 201 and 200).
@@ -154,13 +140,8 @@ impl AdminClient {
         change: &GroupChange,
         scope: &Scope,
     ) -> Result<Answers<GroupOutcome>, TargetError> {
-        let targets = self.targets(scope).await?;
-        let shared = (self.clone(), group.clone(), change.clone());
-        Ok(ask_all(targets, |_, addr| {
-            let (admin, group, change) = shared.clone();
-            async move { admin.put_group_at(&addr, &group, &change).await }
-        })
-        .await)
+        let work = |addr: String| async move { self.put_group_at(&addr, group, change).await };
+        self.ask_scope(scope, work).await
     }
 
     async fn put_group_at(
@@ -176,9 +157,7 @@ impl AdminClient {
         if after == before && !is_new {
             return Ok(GroupOutcome::Unchanged);
         }
-        let code = request_code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP;
-        self.ask(addr, Command::request(code).with_body(after.to_json()))
-            .await?;
+        self.put_group_config(addr, &after).await?;
         if is_new {
             return Ok(GroupOutcome::Created);
         }
@@ -195,19 +174,13 @@ impl AdminClient {
         scope: &Scope,
     ) -> Result<GroupDeletion, TargetError> {
         let targets = self.targets(scope).await?;
-        let shared = (self.clone(), group.clone());
-        let brokers = ask_all(targets.clone(), |_, addr| {
-            let (admin, group) = shared.clone();
-            async move {
-                let header = DeleteGroup {
-                    group_name: group.as_str().into(),
-                    clean_offset: clean_offsets,
-                };
-                let delete = request(request_code::DELETE_SUBSCRIPTIONGROUP, &header);
-                admin.ask(&addr, delete).await.map(|_| ())
-            }
-        })
-        .await;
+        let header = DeleteGroup {
+            group_name: group.as_str().into(),
+            clean_offset: clean_offsets,
+        };
+        let delete = &request(request_code::DELETE_SUBSCRIPTIONGROUP, &header);
+        let work = |addr: String| async move { self.tell(&addr, delete.clone()).await };
+        let brokers = ask_all(targets.clone(), work).await;
         let mut deletion = GroupDeletion {
             brokers,
             retry_topic: None,

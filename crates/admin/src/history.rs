@@ -33,9 +33,7 @@ impl ResentLetters {
             let (_, mut cluster) = self.admin.cluster_info().await?;
             let members = cluster.broker_addr_table.remove(broker);
             let addr = members.and_then(|it| it.broker_addrs.into_values().next());
-            let addr = addr.ok_or_else(|| AskError::NoMaster {
-                broker: broker.clone(),
-            })?;
+            let addr = addr.ok_or_else(|| AskError::no_master(broker))?;
             let history = self.admin.history_at(&addr, &self.group).await?;
             self.brokers.insert(broker.clone(), history.resent);
         }
@@ -69,9 +67,8 @@ impl AdminClient {
         let addrs = brokers
             .successes()
             .filter_map(|(target, _)| target.addr.clone());
-        let histories = in_parallel(addrs.collect(), |addr: String| {
-            let (admin, group) = (self.clone(), group.clone());
-            async move { admin.history_at(&addr, &group).await.ok() }
+        let histories = in_parallel(addrs.collect(), |addr: String| async move {
+            self.history_at(&addr, group).await.ok()
         });
         let knows = |it: &GroupHistory| {
             (

@@ -11,11 +11,7 @@ use rmq_protocol::{
     remoting::request_code,
 };
 
-use crate::{
-    AdminClient, Answers, AskError, Scope, TargetError,
-    answers::ask_all,
-    client::{body, request},
-};
+use crate::{AdminClient, Answers, AskError, Scope, TargetError, client::request};
 
 /// How far one group is on one broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -52,12 +48,8 @@ pub type TopicLags = BTreeMap<String, BTreeMap<String, i64>>;
 impl AdminClient {
     /// How far every group is on each broker of `scope` (code 317).
     pub async fn group_lags(&self, scope: &Scope) -> Result<Answers<GroupLags>, TargetError> {
-        let targets = self.targets(scope).await?;
-        Ok(ask_all(targets, |_, addr| {
-            let admin = self.clone();
-            async move { admin.group_lags_at(&addr).await }
-        })
-        .await)
+        let work = |addr: String| async move { self.group_lags_at(&addr).await };
+        self.ask_scope(scope, work).await
     }
 
     /// How far every group is on the broker at `addr` (code 317).
@@ -87,10 +79,11 @@ impl AdminClient {
         &self,
         addr: &str,
     ) -> Result<impl Iterator<Item = (String, Vec<ConsumeStats>)>, AskError> {
-        let code = request_code::GET_BROKER_CONSUME_STATS;
         let header = GetBrokerConsumeStats { is_order: false };
-        let answer = self.ask(addr, request(code, &header)).await?;
-        let list = body(addr, code, &answer, ConsumeStatsList::from_json)?;
+        let request = request(request_code::GET_BROKER_CONSUME_STATS, &header);
+        let list = self
+            .fetch(addr, request, ConsumeStatsList::from_json)
+            .await?;
         Ok(list.consume_stats_list.into_iter().flatten())
     }
 }

@@ -64,6 +64,7 @@ pub use client::{AdminClient, AdminOptions};
 pub use config::ConfigMap;
 pub use controller::{
     ControllerBelief, ControllerError, ControllerSight, Controllers, Elect, Elected,
+    split_addresses,
 };
 pub use dead_letter::DeadLetterQueue;
 pub use delivery::{ConsumeError, Consumed, Delivery, DeliveryState};
@@ -90,6 +91,7 @@ pub use route::{Queue, TopicRoute};
 pub use runtime::{BrokerRuntime, ReplicaLag};
 pub use search::{
     Budget, Coverage, Cursor, Found, Gap, MessageFilter, Search, SearchError, SearchPage, Stop,
+    holds_originals,
 };
 pub use send::{Outgoing, SendStatus, SendTo, Sender, Sent};
 pub use skip::SkipError;

@@ -7,16 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_protocol::{
-    body::{PERM_WRITE, SubscriptionGroupConfig, TopicConfig, TopicConfigWrapper, TopicFilterType},
-    header::CreateTopic,
+    body::{PERM_WRITE, SubscriptionGroupConfig, TopicConfig, TopicConfigWrapper},
     remoting::{Command, request_code},
 };
 use rmq_types::{Timestamp, TopicName, system};
 
-use crate::{
-    AdminClient, AskError,
-    client::{body, request},
-};
+use crate::{AdminClient, AskError, client::request, topic::create_header};
 
 /// Topics and consumer groups of one broker, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,6 +68,16 @@ fn fnv(state: u64, bytes: &[u8]) -> u64 {
 }
 
 impl AdminClient {
+    /// Every topic of the broker at `addr`, by name (code 21).
+    pub(crate) async fn topic_configs_at(
+        &self,
+        addr: &str,
+    ) -> Result<BTreeMap<String, TopicConfig>, AskError> {
+        let request = Command::request(request_code::GET_ALL_TOPIC_CONFIG);
+        let wrapper = self.fetch(addr, request, TopicConfigWrapper::from_json);
+        Ok(wrapper.await?.topic_config_table)
+    }
+
     /// Topics and groups of the broker at `addr`, of the group `broker` in `cluster` (codes 21 and
     /// 201).
     pub async fn metadata(
@@ -80,10 +86,7 @@ impl AdminClient {
         cluster: &str,
         broker: &str,
     ) -> Result<Metadata, AskError> {
-        let code = request_code::GET_ALL_TOPIC_CONFIG;
-        let answer = self.ask(addr, Command::request(code)).await?;
-        let wrapper = body(addr, code, &answer, TopicConfigWrapper::from_json)?;
-        let mut topics = wrapper.topic_config_table;
+        let mut topics = self.topic_configs_at(addr).await?;
         topics.retain(|name, _| !is_own_topic(name, cluster, broker));
         let mut groups = self.groups_at(addr).await?;
         groups.retain(|name, _| !system::is_system_group(name));
@@ -93,11 +96,9 @@ impl AdminClient {
     /// When the newest message of the broker at `addr` was stored, over all topics but the
     /// system's own; none without messages (codes 21 and 202).
     pub async fn newest_message_at(&self, addr: &str) -> Result<Option<Timestamp>, AskError> {
-        let code = request_code::GET_ALL_TOPIC_CONFIG;
-        let answer = self.ask(addr, Command::request(code)).await?;
-        let wrapper = body(addr, code, &answer, TopicConfigWrapper::from_json)?;
         let mut newest = None;
-        for name in wrapper.topic_config_table.keys() {
+        let topics = self.topic_configs_at(addr).await?;
+        for name in topics.keys() {
             if system::is_system_topic(name) && name != system::SCHEDULE_TOPIC {
                 continue;
             }
@@ -142,33 +143,16 @@ impl AdminClient {
     ) -> Result<(), AskError> {
         let code = request_code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP;
         let put = Command::request(code).with_body(group.to_json());
-        self.ask(addr, put).await.map(drop)
+        self.tell(addr, put).await
     }
 
     /// Makes a topic of the broker at `addr` exactly so (code 17).
     pub async fn put_topic_config(&self, addr: &str, topic: &TopicConfig) -> Result<(), AskError> {
-        let attributes: Vec<_> = topic
-            .attributes
-            .iter()
-            .map(|(name, value)| format!("+{}={value}", name.trim_start_matches('+')))
-            .collect();
-        let header = CreateTopic {
-            topic: topic.topic_name.as_str().into(),
-            default_topic: system::AUTO_CREATE_TOPIC.into(),
-            read_queue_nums: topic.read_queue_nums,
-            write_queue_nums: topic.write_queue_nums,
-            perm: topic.perm,
-            topic_filter_type: match topic.topic_filter_type {
-                TopicFilterType::SingleTag => "SINGLE_TAG".into(),
-                TopicFilterType::MultiTag => "MULTI_TAG".into(),
-            },
-            topic_sys_flag: Some(topic.topic_sys_flag),
-            order: topic.order,
-            attributes: (!attributes.is_empty()).then(|| attributes.join(",").into()),
-            force: None,
-        };
+        let set = topic.attributes.iter();
+        let set = set.map(|(name, value)| format!("+{}={value}", name.trim_start_matches('+')));
+        let header = create_header(topic, set);
         let code = request_code::UPDATE_AND_CREATE_TOPIC;
-        self.ask(addr, request(code, &header)).await.map(drop)
+        self.tell(addr, request(code, &header)).await
     }
 }
 

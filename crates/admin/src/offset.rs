@@ -139,9 +139,8 @@ impl AdminClient {
             queue_id: queue as i32,
             commit_offset: wire(offset),
         };
-        self.ask(addr, request(request_code::UPDATE_CONSUMER_OFFSET, &header))
-            .await?;
-        Ok(())
+        self.tell(addr, request(request_code::UPDATE_CONSUMER_OFFSET, &header))
+            .await
     }
 
     /// Moves a group to another place of a topic, on one queue or on all (code 222). Brokers apply
@@ -172,15 +171,12 @@ impl AdminClient {
                 });
             }
         }
-        let reset = request(
+        let reset = &request(
             request_code::INVOKE_BROKER_TO_RESET_OFFSET,
             &reset_header(group, topic, queue.map(|queue| queue.id), to),
         );
-        Ok(ask_all(masters, |_, addr| {
-            let (admin, reset) = (self.clone(), reset.clone());
-            async move { admin.reset_at(&addr, reset).await }
-        })
-        .await)
+        let work = |addr: String| async move { self.reset_at(&addr, reset.clone()).await };
+        Ok(ask_all(masters, work).await)
     }
 
     /// As [`Self::reset_offsets`], on the broker at `addr` alone and on all queues that it has.
@@ -203,14 +199,11 @@ impl AdminClient {
             return Ok(ResetOutcome::default());
         }
         let set = body(addr, code, &answer, ResetOffsetBody::from_json)?;
-        let queue = |queue: rmq_protocol::body::MessageQueue| Queue {
-            broker: queue.broker_name,
-            id: u32::try_from(queue.queue_id).unwrap_or(0),
-        };
+
         let mut offsets: Vec<_> = set
             .offset_table
             .into_iter()
-            .map(|(key, offset)| (queue(key), offset))
+            .map(|(key, offset)| (Queue::from(key), offset))
             .collect();
         offsets.sort();
         Ok(ResetOutcome(offsets))

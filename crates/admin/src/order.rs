@@ -71,12 +71,9 @@ impl AdminClient {
 
     /// Asks all NameServers: what is written must be written at each.
     pub(crate) async fn ask_every_name_server(&self, cmd: &Command) -> Vec<NameServerAnswer> {
-        in_parallel(self.name_servers().to_vec(), |addr| {
-            let (admin, cmd) = (self.clone(), cmd.clone());
-            async move {
-                let outcome = admin.ask(&addr, cmd).await.map(|_| ());
-                NameServerAnswer { addr, outcome }
-            }
+        in_parallel(self.name_servers().to_vec(), |addr| async move {
+            let outcome = self.tell(&addr, cmd.clone()).await;
+            NameServerAnswer { addr, outcome }
         })
         .await
     }

@@ -13,7 +13,6 @@ use rmq_types::{GroupName, Timestamp, TopicName};
 
 use crate::{
     AdminClient, Answers, AskError, Queue, Scope, TargetError,
-    answers::ask_all,
     client::{body, refused, request},
     topic::stored_at,
 };
@@ -129,13 +128,8 @@ impl AdminClient {
         topic: Option<&TopicName>,
         scope: &Scope,
     ) -> Result<GroupProgress, TargetError> {
-        let targets = self.targets(scope).await?;
-        let shared = (self.clone(), group.clone(), topic.cloned());
-        let brokers = ask_all(targets, |_, addr| {
-            let (admin, group, topic) = shared.clone();
-            async move { admin.progress_at(&addr, &group, topic.as_ref()).await }
-        })
-        .await;
+        let work = |addr: String| async move { self.progress_at(&addr, group, topic).await };
+        let brokers = self.ask_scope(scope, work).await?;
         Ok(GroupProgress { brokers })
     }
 
@@ -152,24 +146,14 @@ impl AdminClient {
             topic: topic.map(|topic| topic.as_str().into()),
             topic_list: None,
         };
-        let answer = self.ask(addr, request(code, &header)).await?;
-        let stats = body(addr, code, &answer, ConsumeStats::from_json)?;
+        let request = request(code, &header);
+        let stats = self.fetch(addr, request, ConsumeStats::from_json).await?;
         let members = self.members(addr, group).await?;
         let queues = stats
             .offset_table
             .into_iter()
             .filter(|(queue, _)| topic.is_none_or(|topic| topic.as_str() == queue.topic))
-            .map(|(queue, offsets)| {
-                let id = u32::try_from(queue.queue_id).unwrap_or(0);
-                progress(
-                    queue.topic,
-                    Queue {
-                        broker: queue.broker_name,
-                        id,
-                    },
-                    offsets,
-                )
-            })
+            .map(|(queue, offsets)| progress(queue.topic.clone(), queue.into(), offsets))
             .collect();
         Ok(BrokerProgress {
             queues,

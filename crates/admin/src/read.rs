@@ -130,31 +130,17 @@ impl AdminClient {
         kind: KeyKind,
     ) -> Result<Answers<Vec<Message>>, ReadError> {
         let route = self.route(topic).await?;
-        let header = QueryMessage {
-            topic: topic.as_str().into(),
-            key: key.into(),
-            max_num: limits::QUERY_MESSAGES_MAX as i32,
-            begin_timestamp: 0,
-            end_timestamp: i64::MAX,
-        };
-        let mut query = request(request_code::QUERY_MESSAGE, &header);
+        let mut query = query_all(topic.as_str(), key);
         if kind == KeyKind::UniqueId {
             query = query.with_ext("_UNIQUE_KEY_QUERY", "true");
         }
-        let shared = (self.clone(), topic.clone(), key.to_owned());
-        Ok(ask_all(route.masters(), move |_, addr| {
-            let ((admin, topic, key), query) = (shared.clone(), query.clone());
-            async move {
-                let mut found = admin
-                    .query(&addr, query, admin.options.inflated_bytes_max)
-                    .await?;
-                found.retain(|message| {
-                    message.topic == topic.as_str() && has_key(message, &key, kind)
-                });
-                Ok(found)
-            }
-        })
-        .await)
+        let (query, bytes_max) = (&query, self.options.inflated_bytes_max);
+        let answers = ask_all(route.masters(), |addr| async move {
+            let mut found = self.query(&addr, query.clone(), bytes_max).await?;
+            found.retain(|message| message.topic == topic.as_str() && has_key(message, key, kind));
+            Ok(found)
+        });
+        Ok(answers.await)
     }
 
     /// The newest messages with a key or unique ID in a topic that may have no route.
@@ -164,14 +150,7 @@ impl AdminClient {
         topic: &str,
         key: &str,
     ) -> Result<Vec<Message>, AskError> {
-        let header = QueryMessage {
-            topic: topic.into(),
-            key: key.into(),
-            max_num: limits::QUERY_MESSAGES_MAX as i32,
-            begin_timestamp: 0,
-            end_timestamp: i64::MAX,
-        };
-        let query = request(request_code::QUERY_MESSAGE, &header);
+        let query = query_all(topic, key);
         let mut found = self.query(addr, query, INDEXED_INFLATED_BYTES_MAX).await?;
         found.retain(|message| message.topic == topic && has_key(message, key, KeyKind::Key));
         Ok(found)
@@ -215,6 +194,18 @@ fn decode(
     })
 }
 
+/// Asks the key index for its newest entries of any time.
+fn query_all(topic: &str, key: &str) -> Command {
+    let header = QueryMessage {
+        topic: topic.into(),
+        key: key.into(),
+        max_num: limits::QUERY_MESSAGES_MAX as i32,
+        begin_timestamp: 0,
+        end_timestamp: i64::MAX,
+    };
+    request(request_code::QUERY_MESSAGE, &header)
+}
+
 /// Brokers find by a hash of the key, so others come along.
 fn has_key(message: &Message, key: &str, kind: KeyKind) -> bool {
     match kind {
@@ -240,18 +231,12 @@ pub(crate) fn pull_header<'a>(
 
 fn find_queue(route: &TopicRoute, place: &MessagePlace) -> Result<Queue, ReadError> {
     let all = route.read_queues();
-    let fits = |queue: &&Queue| {
-        queue.id == place.queue
-            && place
-                .broker
-                .as_ref()
-                .is_none_or(|broker| *broker == queue.broker)
-    };
+    let (broker, id) = (place.broker.as_deref(), Some(place.queue));
+    let fits = |queue: &&Queue| queue.is_at(broker, id);
     let mut found: Vec<_> = all.iter().filter(fits).cloned().collect();
     // The queue of that number on a missing group may be the one that is meant.
     let mut gaps = route.gaps().into_iter();
-    if let Some(gap) = gaps.find(|gap| place.broker.as_ref().is_none_or(|only| *only == gap.broker))
-    {
+    if let Some(gap) = gaps.find(|gap| broker.is_none_or(|only| only == gap.broker)) {
         return Err(AskError::NoMaster { broker: gap.broker }.into());
     }
     match (found.pop(), found.is_empty()) {
@@ -267,10 +252,7 @@ fn find_queue(route: &TopicRoute, place: &MessagePlace) -> Result<Queue, ReadErr
         }
         (None, _) => Err(ReadError::NoQueue {
             topic: place.topic.clone(),
-            wanted: match &place.broker {
-                Some(broker) => format!("readable queue {} on broker {broker}", place.queue),
-                None => format!("readable queue {}", place.queue),
-            },
+            wanted: Queue::describe("readable", broker, id),
             have: summary(&all),
         }),
     }

@@ -6,11 +6,10 @@
 use std::{fmt, num::NonZeroU32, time::Duration};
 
 use rmq_protocol::{
-    header::{SendMessageResponse, SendMessageV2, ViewMessage},
+    header::{SendMessageResponse, ViewMessage},
     message::{
         OffsetId, Record,
         properties::{self, names},
-        sys_flag,
     },
     remoting::{Command, request_code, response_code},
 };
@@ -20,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::{
     AdminClient, ConsumeError, Found, Queue, SendStatus,
     client::{fields, refused, request},
-    send::PRODUCER_GROUP,
+    send::{as_produced, send_header},
 };
 
 /// Properties that describe earlier deliveries, or that would hold the message back again.
@@ -365,24 +364,10 @@ impl Redriver {
                 message.origin_topic().as_bytes(),
             );
         }
-        let producer_flags =
-            sys_flag::COMPRESSED | sys_flag::COMPRESSION_MASK | sys_flag::MULTI_TAGS;
-        let header = SendMessageV2 {
-            producer_group: PRODUCER_GROUP.into(),
-            topic: destination.topic.as_str().into(),
-            default_topic: system::AUTO_CREATE_TOPIC.into(),
-            default_topic_queue_nums: 1,
-            queue_id: destination.queue.id as i32,
-            sys_flag: record.sys_flag & producer_flags,
-            born_timestamp: record.born_at,
-            flag: record.flag,
-            properties: Some(String::from_utf8(kept)?.into()),
-            reconsume_times: Some(0),
-            unit_mode: false,
-            max_reconsume_times: None,
-            batch: false,
-            broker_name: Some(destination.queue.broker.as_str().into()),
-        };
+        let Destination { topic, queue, .. } = destination;
+        let kept = String::from_utf8(kept)?;
+        let header = send_header(topic.as_str(), (&queue.broker, queue.id as i32), &kept);
+        let header = as_produced(&record, header);
         Ok(request(request_code::SEND_MESSAGE_V2, &header).with_body(record.body.to_vec()))
     }
 }

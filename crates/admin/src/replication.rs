@@ -11,7 +11,7 @@ use rmq_types::BrokerName;
 
 use crate::{
     AdminClient, AskError, ConfigMap,
-    client::{body, fields, request},
+    client::{fields, request},
 };
 
 /// Sends that a Java broker had let in are in its log after this time.
@@ -31,16 +31,14 @@ pub struct Fence {
 impl AdminClient {
     /// Replicas of a master, or the link of a replica (code 907).
     pub async fn ha_status(&self, addr: &str) -> Result<HaRuntimeInfo, AskError> {
-        let code = request_code::GET_BROKER_HA_STATUS;
-        let answer = self.ask(addr, Command::request(code)).await?;
-        body(addr, code, &answer, HaRuntimeInfo::from_json)
+        let request = Command::request(request_code::GET_BROKER_HA_STATUS);
+        self.fetch(addr, request, HaRuntimeInfo::from_json).await
     }
 
     /// Epochs of a broker's log and its end (code 1007).
     pub async fn epochs(&self, addr: &str) -> Result<EpochEntryCache, AskError> {
-        let code = request_code::GET_BROKER_EPOCH_CACHE;
-        let answer = self.ask(addr, Command::request(code)).await?;
-        body(addr, code, &answer, EpochEntryCache::from_json)
+        let request = Command::request(request_code::GET_BROKER_EPOCH_CACHE);
+        self.fetch(addr, request, EpochEntryCache::from_json).await
     }
 
     /// Stops the writes of a master, which goes on by itself when the time is over. Gives the end of

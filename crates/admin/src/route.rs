@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use rmq_protocol::{
-    body::{BrokerData, PERM_READ, PERM_WRITE, QueueData, TopicRouteData},
+    body::{BrokerData, MessageQueue, PERM_READ, PERM_WRITE, QueueData, TopicRouteData},
     header::GetRoute,
     remoting::{Command, request_code, response_code},
 };
@@ -33,6 +33,31 @@ pub struct Queue {
 impl std::fmt::Display for Queue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}/{}", self.broker, self.id)
+    }
+}
+
+impl From<MessageQueue> for Queue {
+    fn from(queue: MessageQueue) -> Self {
+        Self {
+            broker: queue.broker_name,
+            id: u32::try_from(queue.queue_id).unwrap_or(0),
+        }
+    }
+}
+
+impl Queue {
+    /// Whether it is on `broker` and has the number `id`, as far as these are given.
+    pub(crate) fn is_at(&self, broker: Option<&str>, id: Option<u32>) -> bool {
+        broker.is_none_or(|broker| broker == self.broker) && id.is_none_or(|id| id == self.id)
+    }
+
+    /// What [`Self::is_at`] looks for, in words: `readable queue 1 on broker a`.
+    pub(crate) fn describe(kind: &str, broker: Option<&str>, id: Option<u32>) -> String {
+        let id = id.map(|id| format!(" {id}")).unwrap_or_default();
+        let broker = broker
+            .map(|broker| format!(" on broker {broker}"))
+            .unwrap_or_default();
+        format!("{kind} queue{id}{broker}")
     }
 }
 

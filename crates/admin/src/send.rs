@@ -13,8 +13,9 @@ use bytes::Bytes;
 use rmq_protocol::{
     header::{SendMessageResponse, SendMessageV2},
     message::{
-        UniqueIds,
+        Record, UniqueIds,
         properties::{self, ENTRY_SEPARATOR, NAME_VALUE_SEPARATOR, names},
+        sys_flag,
     },
     remoting::{Command, request_code, response_code},
 };
@@ -148,25 +149,15 @@ fn next_maker(now: i64) -> u32 {
 
 fn choose(route: &TopicRoute, to: &SendTo) -> Result<Vec<Queue>, SendError> {
     let all = route.write_queues();
-    let fits = |queue: &&Queue| {
-        to.broker
-            .as_ref()
-            .is_none_or(|broker| *broker == queue.broker)
-            && to.queue.is_none_or(|id| id == queue.id)
-    };
+    let fits = |queue: &&Queue| queue.is_at(to.broker.as_deref(), to.queue);
     let queues: Vec<_> = all.iter().filter(fits).cloned().collect();
     if !queues.is_empty() {
         return Ok(queues);
     }
-    let wanted = match (&to.broker, to.queue) {
-        (Some(broker), Some(queue)) => format!("writable queue {queue} on broker {broker}"),
-        (Some(broker), None) => format!("writable queue on broker {broker}"),
-        (None, Some(queue)) => format!("writable queue {queue}"),
-        (None, None) => "writable queue".to_owned(),
-    };
+
     Err(SendError::NoQueue {
         topic: route.topic.clone(),
-        wanted,
+        wanted: Queue::describe("writable", to.broker.as_deref(), to.queue),
         have: summary(&all),
     })
 }
@@ -194,9 +185,7 @@ impl Sender {
                 Err(error) => return Err(SendError::Broker(error)),
             }
         }
-        let broker = || AskError::NoMaster {
-            broker: self.route.topic.to_string(),
-        };
+        let broker = || AskError::no_master(self.route.topic.as_str());
         Err(SendError::Broker(
             last.map_or_else(broker, |(_, error)| error),
         ))
@@ -236,26 +225,17 @@ impl Sender {
         properties: &str,
     ) -> Result<(Command, String), AskError> {
         let Some(addr) = self.route.master(&queue.broker) else {
-            return Err(AskError::NoMaster {
-                broker: queue.broker.clone(),
-            });
+            return Err(AskError::no_master(&queue.broker));
         };
         let code = request_code::SEND_MESSAGE_V2;
         let header = SendMessageV2 {
-            producer_group: PRODUCER_GROUP.into(),
-            topic: self.route.topic.as_str().into(),
-            default_topic: system::AUTO_CREATE_TOPIC.into(),
             default_topic_queue_nums: 4,
-            queue_id: queue.id as i32,
-            sys_flag: 0,
             born_timestamp: self.admin.options.clock.now().millis(),
-            flag: 0,
-            properties: Some(properties.into()),
-            reconsume_times: Some(0),
-            unit_mode: false,
-            max_reconsume_times: None,
-            batch: false,
-            broker_name: Some(queue.broker.as_str().into()),
+            ..send_header(
+                self.route.topic.as_str(),
+                (&queue.broker, queue.id as i32),
+                properties,
+            )
         };
         let send = request(code, &header).with_body(message.body.clone());
         let answer = self.admin.exchange(addr, send).await?;
@@ -263,6 +243,41 @@ impl Sender {
             return Err(refused(addr, code, answer));
         }
         Ok((answer, addr.to_owned()))
+    }
+}
+
+/// The header of a tool's send to a queue of a broker group.
+pub(crate) fn send_header<'a>(
+    topic: &'a str,
+    (broker, queue_id): (&'a str, i32),
+    properties: &'a str,
+) -> SendMessageV2<'a> {
+    SendMessageV2 {
+        producer_group: PRODUCER_GROUP.into(),
+        topic: topic.into(),
+        default_topic: system::AUTO_CREATE_TOPIC.into(),
+        default_topic_queue_nums: 1,
+        queue_id,
+        sys_flag: 0,
+        born_timestamp: 0,
+        flag: 0,
+        properties: Some(properties.into()),
+        reconsume_times: Some(0),
+        unit_mode: false,
+        max_reconsume_times: None,
+        batch: false,
+        broker_name: Some(broker.into()),
+    }
+}
+
+/// `header` with the flags and the time that the producer of `record` gave it.
+pub(crate) fn as_produced<'a>(record: &Record<'_>, header: SendMessageV2<'a>) -> SendMessageV2<'a> {
+    let of_producer = sys_flag::COMPRESSED | sys_flag::COMPRESSION_MASK | sys_flag::MULTI_TAGS;
+    SendMessageV2 {
+        sys_flag: record.sys_flag & of_producer,
+        born_timestamp: record.born_at,
+        flag: record.flag,
+        ..header
     }
 }
 

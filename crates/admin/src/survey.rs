@@ -8,18 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_protocol::{
     body::{
-        BrokerData, ClusterInfo, EpochEntryCache, HaRuntimeInfo, PERM_READ, PERM_WRITE,
-        ReplicasInfo, Roster, TopicRouteData,
+        BrokerData, ClusterInfo, HaRuntimeInfo, PERM_READ, PERM_WRITE, ReplicasInfo, Roster,
+        TopicRouteData,
     },
     header::GetRoute,
-    remoting::{Command, request_code},
+    remoting::request_code,
 };
 use rmq_types::{BrokerName, ClusterName, system};
 
 use crate::{
     AdminClient, AskError, BrokerRuntime, ControllerSight, NameServerError, TargetError,
-    answers::in_parallel,
-    client::{body, request},
+    answers::in_parallel, client::request,
 };
 
 const MASTER: i64 = 0;
@@ -209,13 +208,7 @@ impl AdminClient {
         controllers: &[String],
         expected: &[BrokerName],
     ) -> Result<Survey, TargetError> {
-        let admin = self.clone();
-        let addresses = self.name_servers().to_vec();
-        let views = in_parallel(addresses, |addr| {
-            let admin = admin.clone();
-            async move { admin.view(addr).await }
-        })
-        .await;
+        let views = in_parallel(self.name_servers().to_vec(), |addr| self.view(addr)).await;
         let (groups, known) = merge(&views, cluster);
         let answering = views.iter().any(|view| view.info.is_ok());
         let unknown = groups.is_empty() && expected.is_empty();
@@ -226,11 +219,7 @@ impl AdminClient {
             });
         }
         let name_servers = sights(views)?;
-        let groups = in_parallel(groups, |group| {
-            let admin = admin.clone();
-            async move { admin.look(group).await }
-        })
-        .await;
+        let groups = in_parallel(groups, |group| self.look(group)).await;
         let mut survey = Survey {
             name_servers,
             groups,
@@ -246,13 +235,8 @@ impl AdminClient {
     }
 
     async fn view(&self, addr: String) -> View {
-        let code = request_code::GET_BROKER_CLUSTER_INFO;
-        let info = match self.ask(&addr, Command::request(code)).await {
-            Ok(answer) => body(&addr, code, &answer, ClusterInfo::from_json),
-            Err(error) => Err(error),
-        };
         let (mut perms, mut roster) = (BTreeMap::new(), None);
-        let info = match info {
+        let info = match self.cluster_info_at(&addr).await {
             Ok(info) => self.roster_at(&addr, None).await.map(|found| {
                 roster = found;
                 info
@@ -265,8 +249,8 @@ impl AdminClient {
                 topic: system::SELF_TEST_TOPIC.into(),
                 accept_standard_json_only: Some(true),
             };
-            let answer = self.ask(&addr, request(code, &header)).await;
-            let route = answer.and_then(|a| body(&addr, code, &a, TopicRouteData::from_json));
+            let request = request(code, &header);
+            let route = self.fetch(&addr, request, TopicRouteData::from_json).await;
             let queues = route.map(|route| route.queue_datas).unwrap_or_default();
             perms.extend(queues.into_iter().map(|data| (data.broker_name, data.perm)));
         }
@@ -279,12 +263,9 @@ impl AdminClient {
     }
 
     async fn look(&self, found: Found) -> GroupSight {
-        let members = in_parallel(found.members, |(id, addr)| {
-            let admin = self.clone();
-            async move {
-                let runtime = admin.runtime(&addr).await;
-                MemberSight { id, addr, runtime }
-            }
+        let members = in_parallel(found.members, |(id, addr)| async move {
+            let runtime = self.runtime(&addr).await;
+            MemberSight { id, addr, runtime }
         })
         .await;
         let mut group = GroupSight {
@@ -300,26 +281,14 @@ impl AdminClient {
         };
         let master = group.master().filter(|master| master.runtime.is_ok());
         if let Some(addr) = master.map(|master| master.addr.clone()) {
-            let code = request_code::GET_BROKER_HA_STATUS;
-            group.replication = self.may_know(&addr, code, HaRuntimeInfo::from_json).await;
-            let code = request_code::GET_BROKER_EPOCH_CACHE;
-            let epochs = self.may_know(&addr, code, EpochEntryCache::from_json).await;
+            // Servers of some versions or modes refuse these requests.
+            group.replication = self.ha_status(&addr).await.ok();
+            let epochs = self.epochs(&addr).await.ok();
             group.epoch = epochs
                 .and_then(|cache| cache.epoch_list.iter().map(|entry| entry.epoch).max())
                 .filter(|epoch| *epoch > 0);
         }
         group
-    }
-
-    /// An answer that servers of some versions or modes refuse.
-    async fn may_know<T>(
-        &self,
-        addr: &str,
-        code: i32,
-        read: impl Fn(&[u8]) -> Result<T, rmq_protocol::json::JsonError>,
-    ) -> Option<T> {
-        let answer = self.ask(addr, Command::request(code)).await.ok()?;
-        read(&answer.body).ok()
     }
 }
 

@@ -11,7 +11,7 @@ use rmq_protocol::{
 };
 use rmq_types::{BrokerId, ClusterName, MASTER_ID, TopicName};
 
-use crate::{AdminClient, AskError, NameServerError, TargetError, client::body};
+use crate::{AdminClient, AskError, NameServerError, TargetError};
 
 /// One broker as NameServers know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +34,26 @@ impl Target {
             .as_deref()
             .or(self.addr.as_deref())
             .unwrap_or("?")
+    }
+
+    /// Its address, or the error that its group has no master.
+    pub fn address(&self) -> Result<&str, AskError> {
+        self.addr
+            .as_deref()
+            .ok_or_else(|| AskError::no_master(self.label()))
+    }
+
+    /// The registered members of a group, or one target without an address if there are none.
+    pub(crate) fn members(data: &BrokerData) -> Vec<Self> {
+        if data.broker_addrs.is_empty() {
+            return vec![Self::master(data)];
+        }
+        let member = |(id, addr): (&i64, &String)| Self {
+            id: BrokerId::new(id.unsigned_abs()),
+            addr: Some(addr.clone()),
+            ..Self::master(data)
+        };
+        data.broker_addrs.iter().map(member).collect()
     }
 
     pub(crate) fn master(data: &BrokerData) -> Self {
@@ -95,9 +115,8 @@ impl AdminClient {
 
     /// All clusters and brokers that the NameServer at `addr` knows (code 106).
     pub async fn cluster_info_at(&self, addr: &str) -> Result<ClusterInfo, AskError> {
-        let code = request_code::GET_BROKER_CLUSTER_INFO;
-        let answer = self.ask(addr, Command::request(code)).await?;
-        body(addr, code, &answer, ClusterInfo::from_json)
+        let request = Command::request(request_code::GET_BROKER_CLUSTER_INFO);
+        self.fetch(addr, request, ClusterInfo::from_json).await
     }
 
     /// The brokers that `scope` means, by name. Brokers given by address are not looked up when
@@ -134,7 +153,11 @@ fn by_address_only(brokers: &[BrokerRef]) -> Option<Vec<Target>> {
     brokers.iter().map(addr).collect()
 }
 
-fn resolve(info: &ClusterInfo, scope: &Scope, addr: &str) -> Result<Vec<Target>, TargetError> {
+pub(crate) fn resolve(
+    info: &ClusterInfo,
+    scope: &Scope,
+    addr: &str,
+) -> Result<Vec<Target>, TargetError> {
     let table = &info.broker_addr_table;
     match scope {
         Scope::Brokers(brokers) => {
@@ -200,19 +223,9 @@ fn one(table: &BTreeMap<String, BrokerData>, broker: &BrokerRef) -> Result<Targe
             }
         }),
         BrokerRef::Addr(addr) => {
-            let member = |data: &BrokerData| {
-                let (id, addr) = data.broker_addrs.iter().find(|(_, known)| *known == addr)?;
-                let id = BrokerId::new(u64::try_from(*id).ok()?);
-                Some(Target {
-                    id,
-                    addr: Some(addr.clone()),
-                    ..Target::master(data)
-                })
-            };
-            Ok(table
-                .values()
-                .find_map(member)
-                .unwrap_or_else(|| unregistered(addr)))
+            let mut members = table.values().flat_map(Target::members);
+            let found = members.find(|member| member.addr.as_ref() == Some(addr));
+            Ok(found.unwrap_or_else(|| unregistered(addr)))
         }
     }
 }

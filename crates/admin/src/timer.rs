@@ -11,9 +11,7 @@ use rmq_protocol::{
 use rmq_types::{Timestamp, TopicName};
 
 use crate::{
-    AdminClient, Answers, AskError, BrokerRef, Scope, TargetError,
-    answers::ask_all,
-    client::{body, request},
+    AdminClient, Answers, AskError, BrokerRef, Scope, TargetError, client::request,
     send::PRODUCER_GROUP,
 };
 
@@ -60,11 +58,8 @@ impl AdminClient {
         scope: &Scope,
         query: &TimerQuery,
     ) -> Result<Answers<PendingTimers>, TargetError> {
-        let answers = ask_all(self.targets(scope).await?, |_, addr| {
-            let (admin, query) = (self.clone(), query.clone());
-            async move { admin.pending_timers_at(&addr, &query).await }
-        });
-        Ok(answers.await)
+        let work = |addr: String| async move { self.pending_timers_at(&addr, query).await };
+        self.ask_scope(scope, work).await
     }
 
     /// The pending timer messages of the broker at `addr`.
@@ -78,8 +73,8 @@ impl AdminClient {
             due_from: query.due_from.map(Timestamp::millis),
             max: query.max.into(),
         };
-        let answer = self.ask(addr, request(LIST_TIMERS, &header)).await?;
-        body(addr, LIST_TIMERS, &answer, PendingTimers::from_json)
+        let request = request(LIST_TIMERS, &header);
+        self.fetch(addr, request, PendingTimers::from_json).await
     }
 
     /// Recalls a timer message by the handle that its send or a listing returned (code 370).

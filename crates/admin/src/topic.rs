@@ -62,22 +62,14 @@ impl TopicSettings {
                 .all(|(name, value)| attributes.get(name) == Some(value))
     }
 
-    fn header<'a>(&self, topic: &'a TopicName) -> CreateTopic<'a> {
-        let set = self
-            .attributes
-            .iter()
-            .map(|(name, value)| format!("+{name}={value}"));
-        CreateTopic {
-            topic: topic.as_str().into(),
-            default_topic: system::AUTO_CREATE_TOPIC.into(),
+    fn config(&self, topic: &TopicName) -> TopicConfig {
+        TopicConfig {
             read_queue_nums: self.read_queues as i32,
             write_queue_nums: self.write_queues as i32,
-            perm: i32::from(self.perm),
-            topic_filter_type: "SINGLE_TAG".into(),
-            topic_sys_flag: Some(0),
+            perm: self.perm.into(),
             order: self.ordered,
-            attributes: attributes_text(set),
-            force: None,
+            attributes: self.attributes.clone(),
+            ..TopicConfig::named(topic.as_str())
         }
     }
 }
@@ -127,27 +119,32 @@ impl TopicChange {
             .iter()
             .map(|(name, value)| format!("+{name}={value}"));
         let removed = self.remove.iter().map(|name| format!("-{name}"));
-        CreateTopic {
-            topic: after.topic_name.as_str().into(),
-            default_topic: system::AUTO_CREATE_TOPIC.into(),
-            read_queue_nums: after.read_queue_nums,
-            write_queue_nums: after.write_queue_nums,
-            perm: after.perm,
-            topic_filter_type: match after.topic_filter_type {
-                TopicFilterType::SingleTag => "SINGLE_TAG".into(),
-                TopicFilterType::MultiTag => "MULTI_TAG".into(),
-            },
-            topic_sys_flag: Some(after.topic_sys_flag),
-            order: after.order,
-            attributes: attributes_text(set.chain(removed)),
-            force: None,
-        }
+        create_header(after, set.chain(removed))
     }
 }
 
-fn attributes_text<'a>(changes: impl Iterator<Item = String>) -> Option<std::borrow::Cow<'a, str>> {
-    let text = changes.collect::<Vec<_>>().join(",");
-    (!text.is_empty()).then(|| text.into())
+/// The request that gives a topic these settings. Brokers take attributes as changes: `+name=value`
+/// or `-name`.
+pub(crate) fn create_header(
+    topic: &TopicConfig,
+    attributes: impl Iterator<Item = String>,
+) -> CreateTopic<'_> {
+    let attributes = attributes.collect::<Vec<_>>().join(",");
+    CreateTopic {
+        topic: topic.topic_name.as_str().into(),
+        default_topic: system::AUTO_CREATE_TOPIC.into(),
+        read_queue_nums: topic.read_queue_nums,
+        write_queue_nums: topic.write_queue_nums,
+        perm: topic.perm,
+        topic_filter_type: match topic.topic_filter_type {
+            TopicFilterType::SingleTag => "SINGLE_TAG".into(),
+            TopicFilterType::MultiTag => "MULTI_TAG".into(),
+        },
+        topic_sys_flag: Some(topic.topic_sys_flag),
+        order: topic.order,
+        attributes: (!attributes.is_empty()).then(|| attributes.into()),
+        force: None,
+    }
 }
 
 /// What creating or altering came to on one broker.
@@ -231,13 +228,8 @@ impl AdminClient {
         settings: &TopicSettings,
         scope: &Scope,
     ) -> Result<Answers<TopicOutcome>, TargetError> {
-        let targets = self.targets(scope).await?;
-        let shared = (self.clone(), topic.clone(), settings.clone());
-        let answers = ask_all(targets, |_, addr| {
-            let (admin, topic, settings) = shared.clone();
-            async move { admin.create_topic_at(&addr, &topic, &settings).await }
-        })
-        .await;
+        let work = |addr: String| async move { self.create_topic_at(&addr, topic, settings).await };
+        let answers = self.ask_scope(scope, work).await?;
         if settings.ordered {
             self.add_order(topic, &answers, settings.write_queues)
                 .await?;
@@ -260,9 +252,7 @@ impl AdminClient {
             Err(error) if is_unsupported(&error) => {}
             Err(error) => return Err(error),
         }
-        let code = request_code::UPDATE_AND_CREATE_TOPIC;
-        self.ask(addr, request(code, &settings.header(topic)))
-            .await?;
+        self.put_topic_config(addr, &settings.config(topic)).await?;
         Ok(TopicOutcome::Created)
     }
 
@@ -273,13 +263,8 @@ impl AdminClient {
         change: &TopicChange,
         scope: &Scope,
     ) -> Result<Answers<TopicOutcome>, TargetError> {
-        let targets = self.targets(scope).await?;
-        let shared = (self.clone(), topic.clone(), change.clone());
-        Ok(ask_all(targets, |_, addr| {
-            let (admin, topic, change) = shared.clone();
-            async move { admin.alter_topic_at(&addr, &topic, &change).await }
-        })
-        .await)
+        let work = |addr: String| async move { self.alter_topic_at(&addr, topic, change).await };
+        self.ask_scope(scope, work).await
     }
 
     async fn alter_topic_at(
@@ -307,12 +292,8 @@ impl AdminClient {
         topic: &TopicName,
     ) -> Result<Answers<Vec<QueueStatus>>, NameServerError> {
         let route = self.route(topic).await?;
-        let shared = (self.clone(), topic.clone());
-        Ok(ask_all(route.masters(), |_, addr| {
-            let (admin, topic) = shared.clone();
-            async move { admin.topic_status_at(&addr, &topic).await }
-        })
-        .await)
+        let work = |addr: String| async move { self.topic_status_at(&addr, topic).await };
+        Ok(ask_all(route.masters(), work).await)
     }
 
     /// Bounds of every queue of a topic on the broker at `addr` (code 202).
@@ -325,16 +306,15 @@ impl AdminClient {
         let header = TopicHeader {
             topic: topic.as_str().into(),
         };
-        let answer = self.ask(addr, request(code, &header)).await?;
-        let table = body(addr, code, &answer, TopicStatsTable::from_json)?;
+        let request = request(code, &header);
+        let table = self
+            .fetch(addr, request, TopicStatsTable::from_json)
+            .await?;
         let mut queues: Vec<_> = table
             .offset_table
             .into_iter()
             .map(|(queue, bounds)| QueueStatus {
-                queue: Queue {
-                    broker: queue.broker_name,
-                    id: u32::try_from(queue.queue_id).unwrap_or(0),
-                },
+                queue: queue.into(),
                 min: bounds.min_offset,
                 max: bounds.max_offset,
                 last_stored_at: stored_at(bounds.last_update_timestamp),

@@ -66,7 +66,7 @@ impl AdminClient {
             topic: topic.as_str().into(),
         };
         let delete = request(request_code::DELETE_TOPIC_IN_BROKER, &header);
-        self.ask(addr, delete).await.map(drop)
+        self.tell(addr, delete).await
     }
 
     pub(crate) async fn delete_topic_at(
@@ -75,12 +75,8 @@ impl AdminClient {
         targets: Vec<Target>,
         cluster: Option<&ClusterName>,
     ) -> TopicDeletion {
-        let shared = (self.clone(), topic.clone());
-        let brokers = ask_all(targets, |_, addr| {
-            let (admin, topic) = shared.clone();
-            async move { admin.delete_topic_of(&addr, &topic).await }
-        })
-        .await;
+        let work = |addr: String| async move { self.delete_topic_of(&addr, topic).await };
+        let brokers = ask_all(targets, work).await;
         if !brokers.is_complete() {
             return TopicDeletion {
                 brokers,

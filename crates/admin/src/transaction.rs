@@ -7,11 +7,7 @@ use rmq_protocol::{
 };
 use rmq_types::TopicName;
 
-use crate::{
-    AdminClient, Answers, AskError, Scope, TargetError,
-    answers::ask_all,
-    client::{body, request},
-};
+use crate::{AdminClient, Answers, AskError, Scope, TargetError, client::request};
 
 /// Which transactions to list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,25 +27,22 @@ impl AdminClient {
         scope: &Scope,
         query: &TransactionQuery,
     ) -> Result<Answers<TransactionList>, TargetError> {
+        let work = |addr: String| async move { self.transactions_at(&addr, query).await };
+        self.ask_scope(scope, work).await
+    }
+
+    pub(crate) async fn transactions_at(
+        &self,
+        addr: &str,
+        query: &TransactionQuery,
+    ) -> Result<TransactionList, AskError> {
         let header = ListTransactions {
             topic: query.topic.as_ref().map(|topic| topic.as_str().into()),
             abandoned: query.abandoned,
             max: query.max.into(),
         };
-        let command = request(LIST_TRANSACTIONS, &header);
-        let answers = ask_all(self.targets(scope).await?, |_, addr| {
-            let (admin, command) = (self.clone(), command.clone());
-            async move {
-                let answer = admin.ask(&addr, command).await?;
-                body(
-                    &addr,
-                    LIST_TRANSACTIONS,
-                    &answer,
-                    TransactionList::from_json,
-                )
-            }
-        });
-        Ok(answers.await)
+        let request = request(LIST_TRANSACTIONS, &header);
+        self.fetch(addr, request, TransactionList::from_json).await
     }
 
     /// Has the master at `addr` check an abandoned transaction again (code 323).
@@ -57,11 +50,7 @@ impl AdminClient {
         let header = ResumeTransaction {
             msg_id: offset_id.into(),
         };
-        self.ask(
-            addr,
-            request(request_code::RESUME_CHECK_HALF_MESSAGE, &header),
-        )
-        .await
-        .map(drop)
+        let code = request_code::RESUME_CHECK_HALF_MESSAGE;
+        self.tell(addr, request(code, &header)).await
     }
 }

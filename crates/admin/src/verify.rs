@@ -9,13 +9,11 @@ use rmq_protocol::{
     body::Verification,
     header::{VERIFY_LOG, VerifyLog},
 };
-use rmq_types::BrokerId;
 use tokio::time::sleep;
 
 use crate::{
-    AdminClient, AskError, BrokerRef, Scope, Target, TargetError,
-    answers::in_parallel,
-    client::{body, request},
+    AdminClient, AskError, BrokerRef, Scope, Target, TargetError, answers::in_parallel,
+    client::request,
 };
 
 const POLL_EVERY: Duration = Duration::from_millis(200);
@@ -98,20 +96,10 @@ impl AdminClient {
         };
         let (addr, info) = self.expected_brokers().await?;
         let groups = &info.broker_addr_table;
-        let mut members = Vec::new();
-        for data in groups.values() {
-            if group.is_some_and(|name| *name != data.broker_name) {
-                continue;
-            }
-            if data.broker_addrs.is_empty() {
-                members.push(Target::master(data));
-            }
-            members.extend(data.broker_addrs.iter().map(|(id, addr)| Target {
-                id: BrokerId::new(id.unsigned_abs()),
-                addr: Some(addr.clone()),
-                ..Target::master(data)
-            }));
-        }
+        let wanted = groups
+            .values()
+            .filter(|data| group.is_none_or(|name| *name == data.broker_name));
+        let members: Vec<_> = wanted.flat_map(Target::members).collect();
         match group {
             _ if !members.is_empty() => Ok(members),
             Some(name) if !groups.is_empty() => Err(TargetError::NoSuchBroker {
@@ -130,39 +118,33 @@ impl AdminClient {
         options: VerifyOptions,
         mut progress: impl FnMut(&[Verified]),
     ) -> Vec<Verified> {
-        let start = VerifyLog {
+        let start = &VerifyLog {
             start: true,
             bytes_per_second: Some(i64::try_from(options.bytes_per_second).unwrap_or(i64::MAX)),
             discard_lost: options.discard_lost,
         };
-        let mut all = in_parallel(targets, |target| {
-            let (admin, start) = (self.clone(), start.clone());
-            async move {
-                let report = admin.verification(&target, &start).await;
-                Verified {
-                    target,
-                    outcome: report.map_err(VerifyError::from).and_then(checked),
-                    failures: 0,
-                }
+        let mut all = in_parallel(targets, |target| async move {
+            let report = self.verification(&target, start).await;
+            Verified {
+                target,
+                outcome: report.map_err(VerifyError::from).and_then(checked),
+                failures: 0,
             }
         })
         .await;
         while all.iter().any(Verified::is_running) {
             progress(&all);
             sleep(POLL_EVERY).await;
-            all = in_parallel(all, |mut one| {
-                let admin = self.clone();
-                async move {
-                    if one.is_running() {
-                        let poll = VerifyLog {
-                            start: false,
-                            bytes_per_second: None,
-                            discard_lost: false,
-                        };
-                        one.update(admin.verification(&one.target, &poll).await);
-                    }
-                    one
+            all = in_parallel(all, |mut one| async move {
+                if one.is_running() {
+                    let poll = VerifyLog {
+                        start: false,
+                        bytes_per_second: None,
+                        discard_lost: false,
+                    };
+                    one.update(self.verification(&one.target, &poll).await);
                 }
+                one
             })
             .await;
         }
@@ -174,11 +156,9 @@ impl AdminClient {
         target: &Target,
         header: &VerifyLog,
     ) -> Result<Verification, AskError> {
-        let addr = target.addr.as_deref().ok_or_else(|| AskError::NoMaster {
-            broker: target.label().to_owned(),
-        })?;
-        let answer = self.ask(addr, request(VERIFY_LOG, header)).await?;
-        body(addr, VERIFY_LOG, &answer, Verification::from_json)
+        let request = request(VERIFY_LOG, header);
+        self.fetch(target.address()?, request, Verification::from_json)
+            .await
     }
 }
 

@@ -21,27 +21,38 @@ impl AdminClient {
         let groups = info.broker_addr_table.into_values();
         let groups = groups.filter(|data| cluster.is_none_or(|name| name.as_str() == data.cluster));
         let members = groups.flat_map(|data| data.broker_addrs.into_values());
-        let configs = in_parallel(members.collect(), |addr: String| {
-            let admin = self.clone();
-            async move { admin.broker_config(&addr).await }
-        })
-        .await;
-        let found = addresses_in(&configs);
+        let found = self.controllers_of(members.collect()).await;
         Ok((!found.is_empty()).then(|| self.controllers_at(&found)))
+    }
+
+    /// The controllers that the brokers at these addresses name, each once.
+    pub(crate) async fn controllers_of(&self, brokers: Vec<String>) -> Vec<String> {
+        let configs = in_parallel(
+            brokers,
+            |addr| async move { self.broker_config(&addr).await },
+        );
+        addresses_in(&configs.await)
     }
 }
 
-/// The controllers that these brokers name, each once.
-pub(crate) fn addresses_in(configs: &[Result<ConfigMap, AskError>]) -> Vec<String> {
+fn addresses_in(configs: &[Result<ConfigMap, AskError>]) -> Vec<String> {
     let ruled = configs
         .iter()
         .flatten()
         .filter(|config| config.get(ENABLED).is_some_and(|value| value == "true"));
     let texts = ruled.filter_map(|config| config.get(ADDRESSES));
-    let parts = texts.flat_map(|text| text.split([';', ',']));
-    let parts = parts.map(str::trim).filter(|part| !part.is_empty());
-    let each: BTreeSet<String> = parts.map(str::to_owned).collect();
+    let each: BTreeSet<String> = texts.flat_map(|text| split_addresses(text)).collect();
     each.into_iter().collect()
+}
+
+/// The addresses in a list of controllers, which `;` or `,` separate.
+#[must_use]
+pub fn split_addresses(text: &str) -> Vec<String> {
+    let parts = text.split([';', ',']).map(str::trim);
+    parts
+        .filter(|part| !part.is_empty())
+        .map(str::to_owned)
+        .collect()
 }
 
 #[cfg(test)]

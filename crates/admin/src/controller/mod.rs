@@ -27,10 +27,11 @@ use crate::{
     AdminClient, AskError,
     answers::in_parallel,
     client::{body, fields, refused, request},
+    error::in_parentheses,
 };
 
 pub use elect::{Elect, Elected};
-pub(crate) use find::addresses_in;
+pub use find::split_addresses;
 
 /// Between two looks for a leader.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -70,7 +71,7 @@ pub struct ControllerBelief {
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
     /// None of them leads, or nobody knows who.
-    #[error("no leader found among the controllers {}{}", addresses.join(", "), First(causes))]
+    #[error("no leader found among the controllers {}{}", addresses.join(", "), in_parentheses(&causes[..causes.len().min(1)]))]
     NoLeader {
         /// All that were asked.
         addresses: Vec<String>,
@@ -80,17 +81,6 @@ pub enum ControllerError {
     /// The leader refused, or did not answer.
     #[error("leading controller: {0}")]
     Leader(#[source] AskError),
-}
-
-struct First<'a>(&'a [AskError]);
-
-impl std::fmt::Display for First<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.0.first() {
-            Some(cause) => write!(f, " ({cause})"),
-            None => Ok(()),
-        }
-    }
 }
 
 impl ControllerError {
@@ -178,12 +168,9 @@ impl Controllers {
     }
 
     async fn look_at(&self, addresses: Vec<String>) -> Vec<ControllerSight> {
-        in_parallel(addresses, |addr| {
-            let admin = self.admin.clone();
-            async move {
-                let belief = admin.controller_belief(&addr).await;
-                ControllerSight { addr, belief }
-            }
+        in_parallel(addresses, |addr| async move {
+            let belief = self.admin.controller_belief(&addr).await;
+            ControllerSight { addr, belief }
         })
         .await
     }

@@ -185,39 +185,24 @@ impl AdminClient {
 }
 
 fn wanted(route: &TopicRoute, options: &FollowOptions) -> Vec<Queue> {
-    let fits = |queue: &Queue| {
-        options
-            .broker
-            .as_ref()
-            .is_none_or(|broker| *broker == queue.broker)
-            && options.queue.is_none_or(|id| id == queue.id)
-    };
+    let fits = |queue: &Queue| queue.is_at(options.broker.as_deref(), options.queue);
     route.read_queues().into_iter().filter(fits).collect()
 }
 
 fn no_queue(route: &TopicRoute, options: &FollowOptions) -> FollowError {
-    let wanted = match (&options.broker, options.queue) {
-        (Some(broker), Some(queue)) => format!("readable queue {queue} on broker {broker}"),
-        (Some(broker), None) => format!("readable queue on broker {broker}"),
-        (None, Some(queue)) => format!("readable queue {queue}"),
-        (None, None) => "readable queue".to_owned(),
-    };
     FollowError::NoQueue {
         topic: options.topic.clone(),
-        wanted,
+        wanted: Queue::describe("readable", options.broker.as_deref(), options.queue),
         have: summary(&route.read_queues()),
     }
 }
 
 impl Follower {
     async fn start(&mut self, queues: Vec<Queue>) -> Result<(), FollowError> {
-        let (shared, start) = (Arc::clone(&self.shared), self.options.start);
-        let spans = in_parallel(queues, |queue| {
-            let shared = Arc::clone(&shared);
-            async move {
-                let span = shared.span(&queue, start).await;
-                (queue, span)
-            }
+        let (shared, start) = (&*self.shared, self.options.start);
+        let spans = in_parallel(queues, |queue| async move {
+            let span = shared.span(&queue, start).await;
+            (queue, span)
         })
         .await;
         let mut failed = None;
@@ -326,33 +311,27 @@ impl Follower {
         };
         // Queues of one broker one after the other: a Java broker loses all but one of a group's first
         // commits if they come at once.
-        let mut by_broker: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut by_broker: BTreeMap<String, Vec<(Queue, QueueOffset)>> = BTreeMap::new();
         for (queue, next) in std::mem::take(&mut self.done) {
             let broker = queue.broker.clone();
             by_broker.entry(broker).or_default().push((queue, next));
         }
-        let shared = Arc::clone(&self.shared);
-        let stored = in_parallel(by_broker.into_iter().collect(), |(broker, queues)| {
-            let (shared, group) = (Arc::clone(&shared), group.clone());
-            async move {
-                let route = shared.routes.current();
-                let mut stored = Vec::with_capacity(queues.len());
-                for (queue, next) in queues {
-                    let outcome = match route.master(&broker) {
-                        Some(addr) => {
-                            let admin = shared.routes.admin();
-                            admin
-                                .commit(addr, &group, &shared.topic, queue.id, next)
-                                .await
-                        }
-                        None => Err(AskError::NoMaster {
-                            broker: queue.broker.clone(),
-                        }),
-                    };
-                    stored.push((queue, next, outcome));
-                }
-                stored
+        let (shared, group) = (&*self.shared, &group);
+        let stored = in_parallel(Vec::from_iter(by_broker), |(broker, queues)| async move {
+            let (admin, route) = (shared.routes.admin(), shared.routes.current());
+            let mut stored = Vec::with_capacity(queues.len());
+            for (queue, next) in queues {
+                let outcome = match route.master(&broker) {
+                    Some(addr) => {
+                        admin
+                            .commit(addr, group, &shared.topic, queue.id, next)
+                            .await
+                    }
+                    None => Err(AskError::no_master(&broker)),
+                };
+                stored.push((queue, next, outcome));
             }
+            stored
         })
         .await;
         let mut failed = None;

@@ -78,9 +78,7 @@ impl Shared {
     pub(super) async fn span(&self, queue: &Queue, start: StartAt) -> Result<Span, AskError> {
         let route = self.routes.current();
         let addr = route.reader(&queue.broker);
-        let addr = addr.ok_or_else(|| AskError::NoMaster {
-            broker: queue.broker.clone(),
-        })?;
+        let addr = addr.ok_or_else(|| AskError::no_master(&queue.broker))?;
         let (admin, topic) = (self.routes.admin(), &self.topic);
         let end = if self.stop_at_end {
             Some(admin.max_offset(addr, topic, queue.id).await?)
@@ -200,8 +198,7 @@ impl Puller {
         let shared = &self.shared;
         let route = shared.routes.current();
         let Some(addr) = route.reader(&self.queue.broker) else {
-            let broker = self.queue.broker.clone();
-            return Err(Failure::Passing(AskError::NoMaster { broker }));
+            return Err(Failure::Passing(AskError::no_master(&self.queue.broker)));
         };
         let admin = shared.routes.admin();
         let header = self.header(from, admin.options.clock.now().millis());

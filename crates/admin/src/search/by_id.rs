@@ -22,7 +22,7 @@ impl AdminClient {
             return Ok(None);
         };
         let (_, cluster) = self.expected_brokers().await?;
-        let host = id.host.to_string();
+        let (host, offset) = (id.host.to_string(), id.offset);
         let (named, others): (Vec<_>, Vec<_>) = cluster
             .broker_addr_table
             .into_values()
@@ -38,9 +38,8 @@ impl AdminClient {
                     ..Target::master(group)
                 });
             }
-            let answers = ask_all(targets, |_, addr| {
-                let admin = self.clone();
-                async move { admin.message_in_log(&addr, id.offset).await }
+            let answers = ask_all(targets, |addr| async move {
+                self.message_in_log(&addr, offset).await
             });
             for answer in answers.await {
                 let broker = answer.target.label();

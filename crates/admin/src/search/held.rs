@@ -3,8 +3,6 @@
 use std::{cmp::Reverse, collections::BTreeSet};
 
 use rmq_protocol::{
-    body::TransactionList,
-    header::{LIST_TRANSACTIONS, ListTransactions},
     message::{OffsetId, properties::names},
     remoting::response_code,
 };
@@ -12,9 +10,8 @@ use rmq_types::{TopicName, system};
 
 use super::{Found, Search, SearchError, SearchPage};
 use crate::{
-    AdminClient, AskError, Message, NameServerError, Scope, Target, TimerQuery,
+    AdminClient, AskError, Message, NameServerError, Scope, Target, TimerQuery, TransactionQuery,
     answers::{ask_all, in_parallel},
-    client::request,
 };
 
 /// The most timers or transactions that a broker lists.
@@ -60,6 +57,17 @@ impl AdminClient {
         self.held_on(masters, None, key).await
     }
 
+    /// The held records that a search by key selects. They come before its first page.
+    pub async fn held_matches(&self, search: &Search) -> Vec<Found> {
+        let Some(key) = &search.key else {
+            return Vec::new();
+        };
+        let mut held = self.find_held(&search.topic, key).await.unwrap_or_default();
+        let broker = search.broker.as_deref();
+        held.retain(|found| found.queue.is_at(broker, None) && search.selects(&found.message));
+        held
+    }
+
     /// The messages to which a producer gave this ID, oldest first, in one topic or in all but the system's.
     pub async fn find_by_unique_id(
         &self,
@@ -73,19 +81,10 @@ impl AdminClient {
             let own = names.iter().filter(|name| holds_originals(name));
             own.filter_map(|name| name.parse().ok()).collect()
         };
-        let pages = in_parallel(topics, |topic: TopicName| {
-            let (admin, key) = (self.clone(), Some(id.to_owned()));
-            async move {
-                admin
-                    .search(
-                        &Search {
-                            key,
-                            ..Search::new(topic)
-                        },
-                        None,
-                    )
-                    .await
-            }
+        let pages = in_parallel(topics, |topic: TopicName| async move {
+            let mut search = Search::new(topic);
+            search.key = Some(id.to_owned());
+            self.search(&search, None).await
         });
         let mut all = SearchPage::default();
         for page in pages.await {
@@ -118,9 +117,8 @@ impl AdminClient {
         topic: Option<&TopicName>,
         key: &str,
     ) -> Vec<Found> {
-        let answers = ask_all(masters, |_, addr| {
-            let (admin, topic, key) = (self.clone(), topic.cloned(), key.to_owned());
-            async move { admin.held_at(&addr, topic.as_ref(), &key).await }
+        let answers = ask_all(masters, |addr| async move {
+            self.held_at(&addr, topic, key).await
         });
         let mut found = Vec::new();
         for answer in answers.await {
@@ -188,17 +186,16 @@ impl AdminClient {
             .map(|it| (it.offset_id, it.unique_id, it.keys))
             .collect();
         for abandoned in [false, true] {
-            let header = ListTransactions {
-                topic: topic.map(|topic| topic.as_str().into()),
+            let query = TransactionQuery {
+                topic: topic.cloned(),
                 abandoned,
-                max: LISTED_MAX.into(),
+                max: LISTED_MAX,
             };
-            let list = self.fetch(
-                addr,
-                request(LIST_TRANSACTIONS, &header),
-                TransactionList::from_json,
-            );
-            let transactions = list.await?.transactions.into_iter();
+            let transactions = self
+                .transactions_at(addr, &query)
+                .await?
+                .transactions
+                .into_iter();
             listed.extend(transactions.map(|it| (it.offset_id, it.transaction_id, it.keys)));
         }
         listed.retain(|(_, id, keys)| {
@@ -214,8 +211,9 @@ impl AdminClient {
     }
 }
 
-/// Retries and dead letters are copies of a message in another topic.
-fn holds_originals(topic: &str) -> bool {
+/// Whether producers send to a topic. Retries and dead letters are copies of a message in another one.
+#[must_use]
+pub fn holds_originals(topic: &str) -> bool {
     let is_copy = topic.starts_with(system::RETRY_PREFIX) || topic.starts_with(system::DLQ_PREFIX);
     !is_copy && !system::is_system_topic(topic)
 }

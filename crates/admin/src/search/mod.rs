@@ -18,7 +18,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use rmq_types::{Timestamp, TopicName, system};
 
-pub use self::{cursor::Cursor, filter::MessageFilter};
+pub use self::{cursor::Cursor, filter::MessageFilter, held::holds_originals};
 use self::{cursor::Position, merge::Merge};
 use crate::{AdminClient, AskError, Message, NameServerError, Queue, TopicRoute};
 
@@ -223,7 +223,7 @@ pub enum Stop {
 }
 
 /// A broker group whose messages may be missing from a result.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 pub struct Gap {
     /// The broker group.
     pub broker: String,
@@ -240,10 +240,7 @@ impl Gap {
     }
 
     pub(crate) fn no_master(broker: &str) -> Self {
-        let error = AskError::NoMaster {
-            broker: broker.to_owned(),
-        };
-        Self::new(broker, &error)
+        Self::new(broker, &AskError::no_master(broker))
     }
 }
 

@@ -119,9 +119,7 @@ impl Source {
         context
             .route
             .reader(&self.broker)
-            .ok_or_else(|| AskError::NoMaster {
-                broker: self.broker.clone(),
-            })
+            .ok_or_else(|| AskError::no_master(&self.broker))
     }
 
     async fn open(&self, context: &Context, id: u32) -> Result<Position, AskError> {

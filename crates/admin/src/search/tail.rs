@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Cursor, Gap, Search, SearchError, SearchPage, cursor::Position, merge::Merge};
+use super::{Cursor, Search, SearchError, SearchPage, cursor::Position, merge::Merge};
 use crate::AdminClient;
 
 /// An offset for each broker group and queue ID.
@@ -60,11 +60,7 @@ impl AdminClient {
         if !gaps.is_empty() {
             page.coverage.remaining = None;
         }
-        gaps.extend(
-            status
-                .failures()
-                .map(|(target, error)| Gap::new(target.label(), error)),
-        );
+        gaps.extend(status.gaps());
         // A broker that failed is read again from the same offsets by the next poll.
         let responded = |broker: &str| gaps.iter().all(|gap| gap.broker != broker);
         page.found.retain(|found| responded(&found.queue.broker));

@@ -21,6 +21,7 @@ use crate::{
     AdminClient, AdminOptions, AskError, Controllers, Elect, Fence,
     answers::in_parallel,
     client::{refused, request},
+    send::send_header,
 };
 
 /// Longest fence that a broker sets.
@@ -29,7 +30,6 @@ const FENCE_MILLIS: u32 = 10_000;
 const ASK_EVERY: Duration = Duration::from_millis(3);
 /// Between two comparisons of whole tables.
 const COMPARE_EVERY: Duration = Duration::from_millis(100);
-const PRODUCER_GROUP: &str = "CLIENT_INNER_PRODUCER";
 
 impl AdminClient {
     /// Moves the master of a group to the broker with the id `to`, or to the best one.
@@ -81,20 +81,17 @@ impl AdminClient {
         let info = groups
             .remove(group.as_str())
             .ok_or_else(|| format!("the controllers have no broker group {group}"))?;
-        let members = in_parallel(members(&info), |mut member| {
-            let admin = self.clone();
-            async move {
-                if member.alive {
-                    match admin.epochs(&member.addr).await {
-                        // Without its log end, the member would be reported as not responding.
-                        Err(error) if error.code() == Some(response_code::NO_PERMISSION) => {
-                            return Err(error.to_string());
-                        }
-                        epochs => member.log_end = epochs.ok().map(|epochs| epochs.max_offset),
+        let members = in_parallel(members(&info), |mut member| async move {
+            if member.alive {
+                match self.epochs(&member.addr).await {
+                    // Without its log end, the member would be reported as not responding.
+                    Err(error) if error.code() == Some(response_code::NO_PERMISSION) => {
+                        return Err(error.to_string());
                     }
+                    epochs => member.log_end = epochs.ok().map(|epochs| epochs.max_offset),
                 }
-                Ok(member)
             }
+            Ok(member)
         })
         .await;
         let members = members.into_iter().collect::<Result<_, String>>()?;
@@ -136,20 +133,10 @@ impl AdminClient {
     pub(crate) async fn try_write(&self, group: &BrokerName, addr: &str) -> Result<(), String> {
         let code = request_code::SEND_MESSAGE_V2;
         let header = SendMessageV2 {
-            producer_group: PRODUCER_GROUP.into(),
-            topic: group.as_str().into(),
+            // No broker may create the topic for this send.
             default_topic: "".into(),
-            default_topic_queue_nums: 1,
-            queue_id: 0,
-            sys_flag: 0,
             born_timestamp: self.options.clock.now().millis(),
-            flag: 0,
-            properties: Some("".into()),
-            reconsume_times: Some(0),
-            unit_mode: false,
-            max_reconsume_times: None,
-            batch: false,
-            broker_name: Some(group.as_str().into()),
+            ..send_header(group.as_str(), (group.as_str(), 0), "")
         };
         let send = request(code, &header).with_body("switchover");
         let answer = self.exchange(addr, send).await;

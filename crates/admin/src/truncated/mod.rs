@@ -24,7 +24,7 @@ use tokio::time::sleep;
 use crate::{
     AdminClient, Answers, AskError, BrokerRef, Scope, Target,
     answers::ask_all,
-    client::{body, fields, request},
+    client::{fields, request},
 };
 use plan::{Plan, Resend};
 
@@ -103,12 +103,9 @@ impl ResendError {
 impl AdminClient {
     /// The saved tails of each broker.
     pub async fn saved_tails(&self, targets: Vec<Target>) -> Answers<SavedTails> {
-        ask_all(targets, |_, addr| {
-            let admin = self.clone();
-            async move {
-                let answer = admin.ask(&addr, Command::request(LIST_SAVED_TAILS)).await?;
-                body(&addr, LIST_SAVED_TAILS, &answer, SavedTails::from_json)
-            }
+        ask_all(targets, |addr| async move {
+            let request = Command::request(LIST_SAVED_TAILS);
+            self.fetch(&addr, request, SavedTails::from_json).await
         })
         .await
     }
@@ -116,9 +113,7 @@ impl AdminClient {
     /// Deletes a saved tail for good.
     pub async fn delete_saved_tail(&self, addr: &str, id: u64) -> Result<(), AskError> {
         let header = DeleteSavedTail { id: id as i64 };
-        self.ask(addr, request(DELETE_SAVED_TAIL, &header))
-            .await
-            .map(drop)
+        self.tell(addr, request(DELETE_SAVED_TAIL, &header)).await
     }
 
     /// Sends the users' messages of a saved tail to the group's present master, one at a time and in order.
@@ -224,9 +219,7 @@ impl Run<'_> {
         let mut attempts = 1;
         loop {
             let error = match self.master().await.map_err(ResendError::at(offset))? {
-                None => AskError::NoMaster {
-                    broker: self.job.group.clone(),
-                },
+                None => AskError::no_master(&self.job.group),
                 Some(addr) => match self.admin.ask(&addr, send.clone()).await {
                     Ok(answer) => {
                         let sent = fields::<SendMessageResponse<'_>>(&addr, code, &answer.ext);

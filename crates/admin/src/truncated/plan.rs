@@ -14,7 +14,8 @@ use rmq_protocol::{
 };
 use rmq_types::system;
 
-const PRODUCER_GROUP: &str = "CLIENT_INNER_PRODUCER";
+use crate::send::{as_produced, send_header};
+
 /// Queues of a topic that a stock producer's send creates.
 const DEFAULT_QUEUES: i32 = 4;
 /// What brokers add, or what would make the master treat the message as a half message again.
@@ -115,23 +116,11 @@ pub(super) fn plan<'a>(record: &Record<'a>) -> Plan<'a> {
 impl Resend<'_> {
     /// The header of its send to `group`.
     pub(super) fn header<'a>(&'a self, record: &Record<'_>, group: &'a str) -> SendMessageV2<'a> {
-        let of_producer = sys_flag::COMPRESSED | sys_flag::COMPRESSION_MASK | sys_flag::MULTI_TAGS;
+        let header = send_header(self.topic, (group, self.queue), &self.properties);
         SendMessageV2 {
-            producer_group: PRODUCER_GROUP.into(),
-            topic: self.topic.into(),
             // The topic may have been created in the truncated part of the log.
-            default_topic: system::AUTO_CREATE_TOPIC.into(),
             default_topic_queue_nums: DEFAULT_QUEUES.max(self.queue.saturating_add(1)),
-            queue_id: self.queue,
-            sys_flag: record.sys_flag & of_producer,
-            born_timestamp: record.born_at,
-            flag: record.flag,
-            properties: Some(self.properties.as_str().into()),
-            reconsume_times: Some(0),
-            unit_mode: false,
-            max_reconsume_times: None,
-            batch: false,
-            broker_name: Some(group.into()),
+            ..as_produced(record, header)
         }
     }
 }

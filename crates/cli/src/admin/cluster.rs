@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::{
     advice::advise,
-    outcome::{ChangeView, Row, require_all},
+    outcome::{ChangeView, Row},
     output::{Output, cell, table},
 };
 
@@ -65,8 +65,7 @@ pub(super) async fn run(
         return forget(admin, group, out).await;
     }
     let brokers = admin.brokers(args.cluster.as_ref()).await.map_err(advise)?;
-    out.answer_with_gaps(&view(&brokers), &brokers.gaps(), text)?;
-    require_all(&brokers)
+    out.report(&view(&brokers), &brokers, text)
 }
 
 async fn forget(admin: &AdminClient, group: &BrokerName, out: Output) -> anyhow::Result<()> {

@@ -5,7 +5,7 @@
 
 use anyhow::Context as _;
 use clap::Subcommand;
-use rmq_admin::{AdminClient, ConfigMap, ControllerSight, Controllers};
+use rmq_admin::{AdminClient, ConfigMap, ControllerSight, Controllers, split_addresses};
 use rmq_types::{BrokerName, ClusterName};
 use serde::Serialize;
 use std::time::Duration;
@@ -28,13 +28,6 @@ pub(super) struct ControllersArgs {
     /// Use the controllers of this cluster's brokers
     #[arg(short = 'c', long, value_name = "NAME")]
     cluster: Option<ClusterName>,
-}
-
-/// The addresses in the value of `--controllers`.
-pub(super) fn split_addresses(text: &str) -> Vec<String> {
-    let parts = text.split([';', ',']).map(str::trim);
-    let parts = parts.filter(|part| !part.is_empty());
-    parts.map(str::to_owned).collect()
 }
 
 impl ControllersArgs {

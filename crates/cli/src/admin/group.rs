@@ -11,11 +11,11 @@ use serde::Serialize;
 
 use super::{
     advice::advise,
-    outcome::{ChangeView, Row, require_all},
+    outcome::{ChangeView, require_all},
     output::{Output, table},
     progress::{self, ProgressArgs, is_known},
     scope::ScopeArgs,
-    topic::{deletion_rows, require_deleted},
+    topic::report_deletion,
 };
 
 #[derive(Debug, Subcommand)]
@@ -115,8 +115,7 @@ async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Resu
         .await
         .map_err(advise)?;
     let view = list_view(&answers, args.all);
-    out.answer_with_gaps(&view, &answers.gaps(), list_text)?;
-    require_all(&answers)?;
+    out.report(&view, &answers, list_text)?;
     if view.groups.is_empty() {
         out.remark(
             "there are no consumer groups yet: start a consumer, or create one with `rocketmq \
@@ -156,10 +155,7 @@ fn list_view(answers: &Answers<Groups>, all: bool) -> ListView {
     };
     ListView {
         groups: found.into_iter().filter_map(view).collect(),
-        failures: answers
-            .failures()
-            .map(|(_, error)| error.to_string())
-            .collect(),
+        failures: answers.errors(),
     }
 }
 
@@ -202,19 +198,13 @@ async fn create(admin: &AdminClient, args: &CreateArgs, out: Output) -> anyhow::
         .put_group(&args.group, &change, &scope)
         .await
         .map_err(advise)?;
-    let row = |answer| {
-        Row::of(answer, |outcome| match outcome {
-            GroupOutcome::Created => ("created", None),
-            GroupOutcome::Unchanged => ("unchanged", None),
-            GroupOutcome::Changed(_) => ("changed", None),
-        })
-    };
-    let servers = answers.iter().map(row).collect();
-    ChangeView {
-        subject: format!("group {}", args.group),
-        servers,
-    }
-    .print(out)?;
+    let subject = format!("group {}", args.group);
+    let view = ChangeView::of(subject, &answers, |outcome| match outcome {
+        GroupOutcome::Created => ("created", None),
+        GroupOutcome::Unchanged => ("unchanged", None),
+        GroupOutcome::Changed(_) => ("changed", None),
+    });
+    view.print(out)?;
     require_all(&answers)
 }
 
@@ -232,15 +222,8 @@ async fn delete(admin: &AdminClient, args: &DeleteArgs, out: Output) -> anyhow::
         .delete_group(group, args.clean_offsets, keep, &scope)
         .await
         .map_err(advise)?;
-    let own = deletion
-        .brokers
-        .iter()
-        .map(|answer| Row::of(answer, |()| ("deleted", None)));
-    ChangeView {
-        subject: format!("group {group}"),
-        servers: own.collect(),
-    }
-    .print(out)?;
+    let subject = format!("group {group}");
+    ChangeView::of(subject, &deletion.brokers, |()| ("deleted", None)).print(out)?;
     require_all(&deletion.brokers)?;
     let topics = [
         (system::retry_topic(group.as_str()), &deletion.retry_topic),
@@ -248,13 +231,7 @@ async fn delete(admin: &AdminClient, args: &DeleteArgs, out: Output) -> anyhow::
     ];
     for (name, deletion) in topics {
         if let Some(deletion) = deletion {
-            let subject = format!("topic {name}");
-            ChangeView {
-                subject,
-                servers: deletion_rows(deletion),
-            }
-            .print(out)?;
-            require_deleted(&TopicName::parse(&name)?, deletion)?;
+            report_deletion(&TopicName::parse(&name)?, deletion, out)?;
         }
     }
     Ok(())

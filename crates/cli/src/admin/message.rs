@@ -6,7 +6,6 @@ use anyhow::{Context as _, bail, ensure};
 use clap::ArgGroup;
 use rmq_admin::{AdminClient, Answers, Found, KeyKind, Message, MessagePlace, Queue, Search};
 use rmq_types::{GroupName, QueueOffset, TopicName};
-use serde::Serialize;
 
 use super::{
     advice::advise,
@@ -73,10 +72,6 @@ pub(super) struct MessageArgs {
     #[command(flatten)]
     options: SearchArgs,
 }
-
-#[derive(Debug, Serialize)]
-#[serde(transparent)]
-struct OneView(MessageView);
 
 pub(super) async fn run(
     admin: &AdminClient,
@@ -185,7 +180,7 @@ async fn by_search(
 
 fn print(message: &Message, queue: Option<&Queue>, out: Output) -> anyhow::Result<()> {
     let text = view::page(message, queue);
-    out.answer(&OneView(MessageView::new(message, queue)), |_| text)
+    out.answer(&MessageView::new(message, queue), |_| text)
 }
 
 async fn by_key(

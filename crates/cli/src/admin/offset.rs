@@ -273,8 +273,7 @@ async fn dry_run(
     if only.is_some() {
         return out.answer(&view, DryRunView::text);
     }
-    out.answer_with_gaps(&view, &answers.gaps(), DryRunView::text)?;
-    require_all(&answers)
+    out.report(&view, &answers, DryRunView::text)
 }
 
 #[derive(Debug, Serialize)]

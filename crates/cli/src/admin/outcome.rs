@@ -61,6 +61,16 @@ pub(super) struct ChangeView {
 }
 
 impl ChangeView {
+    /// A row for each broker; `said` gives the outcome and the detail of one that made the change.
+    pub(super) fn of<T>(
+        subject: String,
+        answers: &Answers<T>,
+        said: impl Fn(&T) -> (&str, Option<String>),
+    ) -> Self {
+        let servers = answers.iter().map(|it| Row::of(it, &said)).collect();
+        Self { subject, servers }
+    }
+
     pub(super) fn print(&self, out: Output) -> anyhow::Result<()> {
         out.answer(self, Self::text)
     }

@@ -4,40 +4,30 @@
 
 use std::collections::BTreeSet;
 
-use rmq_admin::Gap;
+use rmq_admin::{Answers, Gap};
 use serde::Serialize;
 
-use super::output::Output;
+use super::{outcome::require_all, output::Output};
 
 #[derive(Serialize)]
 struct Partial<'a, V> {
     #[serde(flatten)]
     view: V,
     partial: bool,
-    gaps: BTreeSet<GapView<'a>>,
-}
-
-#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
-struct GapView<'a> {
-    broker: &'a str,
-    reason: &'a str,
+    gaps: BTreeSet<&'a Gap>,
 }
 
 impl<'a, V> Partial<'a, V> {
     fn new(view: V, gaps: &'a [Gap]) -> Self {
-        let gaps = gaps.iter().map(|gap| GapView {
-            broker: &gap.broker,
-            reason: &gap.reason,
-        });
         Self {
             view,
             partial: true,
-            gaps: gaps.collect(),
+            gaps: gaps.iter().collect(),
         }
     }
 
     fn notice(&self) -> String {
-        let names: BTreeSet<_> = self.gaps.iter().map(|gap| gap.broker).collect();
+        let names: BTreeSet<_> = self.gaps.iter().map(|gap| gap.broker.as_str()).collect();
         let names = Vec::from_iter(names).join(", ");
         format!("partial result: the data of {names} is missing")
     }
@@ -72,6 +62,17 @@ impl Output {
         self.answer(&Partial::new(view, gaps), |partial| {
             format!("{}\n\n{}", text(view), partial.notice())
         })
+    }
+
+    /// Prints a view of what brokers answered, and fails if one of them did not.
+    pub(super) fn report<V: Serialize, T>(
+        self,
+        view: &V,
+        answers: &Answers<T>,
+        text: impl FnOnce(&V) -> String,
+    ) -> anyhow::Result<()> {
+        self.answer_with_gaps(view, &answers.gaps(), text)?;
+        require_all(answers)
     }
 
     /// Ends a list that was printed line by line. If it is [`Incomplete`], a last line says so.

@@ -97,8 +97,7 @@ pub(super) async fn run(
              `rocketmq admin group create {group}`"
         );
     }
-    out.answer_with_gaps(&view, &progress.brokers.gaps(), text)?;
-    require_all(&progress.brokers)
+    out.report(&view, &progress.brokers, text)
 }
 
 /// Whether a broker has the group; an error if one of them does not say.
@@ -153,11 +152,7 @@ fn view(group: &GroupName, progress: &GroupProgress, history: GroupHistory) -> P
         tps: progress.tps(),
         members: members.collect(),
         queues: queues.collect(),
-        failures: progress
-            .brokers
-            .failures()
-            .map(|(_, error)| error.to_string())
-            .collect(),
+        failures: progress.brokers.errors(),
     }
 }
 

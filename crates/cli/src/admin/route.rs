@@ -8,7 +8,6 @@ use serde::Serialize;
 
 use super::{
     advice::advise,
-    outcome::require_all,
     output::{Output, cell, table},
     time,
     topic::show_perm,
@@ -144,12 +143,7 @@ pub(super) async fn status(
     out: Output,
 ) -> anyhow::Result<()> {
     let answers = admin.topic_status(&args.topic).await.map_err(advise)?;
-    out.answer_with_gaps(
-        &status_view(&args.topic, &answers),
-        &answers.gaps(),
-        status_text,
-    )?;
-    require_all(&answers)
+    out.report(&status_view(&args.topic, &answers), &answers, status_text)
 }
 
 fn status_view(topic: &TopicName, answers: &Answers<Vec<QueueStatus>>) -> StatusView {
@@ -168,10 +162,7 @@ fn status_view(topic: &TopicName, answers: &Answers<Vec<QueueStatus>>) -> Status
         topic: topic.to_string(),
         messages: queues.iter().map(held).fold(0, i64::saturating_add),
         queues,
-        failures: answers
-            .failures()
-            .map(|(_, error)| error.to_string())
-            .collect(),
+        failures: answers.errors(),
     }
 }
 

@@ -77,16 +77,8 @@ impl SearchArgs {
         let (mut scanned, mut matched) = (0, 0);
         let mut gaps: Vec<Gap> = Vec::new();
         let mut reported = Instant::now();
-        if let Some(key) = search.key.as_deref().filter(|_| cursor.is_none()) {
-            // The search itself reports a topic or a broker that cannot be reached.
-            let mut held = admin
-                .find_held(&search.topic, key)
-                .await
-                .unwrap_or_default();
-            held.retain(|found| {
-                let broker = search.broker.as_ref();
-                broker.is_none_or(|it| *it == found.queue.broker) && search.selects(&found.message)
-            });
+        if cursor.is_none() {
+            let held = admin.held_matches(&search).await;
             // One place is left, so that the search still says where to continue.
             for found in held.iter().take((max - 1) as usize) {
                 if !visit(found).await? {

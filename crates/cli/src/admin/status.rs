@@ -9,7 +9,7 @@ use anyhow::bail;
 use jiff::Timestamp;
 use rmq_admin::{
     AdminClient, Answers, Availability, ClusterView, ControllerOutage, GroupLag, GroupLags,
-    GroupSight, GroupView, MemberView, Presence, Scope, Survey, TOOLS_GROUP,
+    GroupSight, GroupView, MemberView, Presence, Scope, Survey, TOOLS_GROUP, split_addresses,
 };
 use rmq_operator::local::{Columns, group_columns, group_status};
 use rmq_operator_api::{BrokerGroupStatus, LogStatus, WaitingStatus};
@@ -18,7 +18,6 @@ use serde::Serialize;
 
 use super::{
     advice::{Advice, advise},
-    controller::split_addresses,
     output::{Output, cell, table, visible},
     replication::{self, ControllerView, ReplicationView},
 };

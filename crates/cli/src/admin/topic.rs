@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, str::FromStr};
 use anyhow::{anyhow, bail, ensure};
 use clap::{Subcommand, builder::RangedU64ValueParser};
 use rmq_admin::{
-    AdminClient, Answer, Answers, NameServerError, Scope, TargetError, TopicChange, TopicDeletion,
+    AdminClient, Answers, NameServerError, Scope, TargetError, TopicChange, TopicDeletion,
     TopicOutcome, TopicSettings,
 };
 use rmq_protocol::body::{ClusterInfo, TopicConfig};
@@ -306,23 +306,13 @@ fn nothing_to(verb: &str, error: TargetError) -> anyhow::Error {
 }
 
 fn change(topic: &TopicName, answers: &Answers<TopicOutcome>) -> ChangeView {
-    let row = |answer: &Answer<TopicOutcome>| {
-        Row::of(answer, |outcome| match outcome {
-            TopicOutcome::Created => ("created", None),
-            TopicOutcome::Unchanged => ("unchanged", None),
-            TopicOutcome::Changed(before) => {
-                ("changed", Some(format!("previously {}", brief(before))))
-            }
-            TopicOutcome::Differs(found) => {
-                ("differs", Some(format!("currently {}", brief(found))))
-            }
-            TopicOutcome::Absent => ("absent", None),
-        })
-    };
-    ChangeView {
-        subject: format!("topic {topic}"),
-        servers: answers.iter().map(row).collect(),
-    }
+    ChangeView::of(format!("topic {topic}"), answers, |outcome| match outcome {
+        TopicOutcome::Created => ("created", None),
+        TopicOutcome::Unchanged => ("unchanged", None),
+        TopicOutcome::Changed(before) => ("changed", Some(format!("previously {}", brief(before)))),
+        TopicOutcome::Differs(found) => ("differs", Some(format!("currently {}", brief(found)))),
+        TopicOutcome::Absent => ("absent", None),
+    })
 }
 
 /// Settings in one line.
@@ -348,27 +338,20 @@ async fn delete(admin: &AdminClient, args: &DeleteArgs, out: Output) -> anyhow::
         .delete_topic(topic, args.cluster.as_ref())
         .await
         .map_err(|error| nothing_to("delete", error))?;
-    let servers = deletion_rows(&deletion);
-    ChangeView {
-        subject: format!("topic {topic}"),
-        servers,
-    }
-    .print(out)?;
-    require_deleted(topic, &deletion)
+    report_deletion(topic, &deletion, out)
 }
 
-pub(super) fn deletion_rows(deletion: &TopicDeletion) -> Vec<Row> {
-    let brokers = deletion
-        .brokers
-        .iter()
-        .map(|answer| Row::of(answer, |()| ("deleted", None)));
-    let names = deletion.name_servers.iter();
-    brokers
-        .chain(names.map(|answer| Row::of_name_server(answer, "route removed")))
-        .collect()
-}
-
-pub(super) fn require_deleted(topic: &TopicName, deletion: &TopicDeletion) -> anyhow::Result<()> {
+/// Prints what each server did, and fails unless the topic is gone everywhere.
+pub(super) fn report_deletion(
+    topic: &TopicName,
+    deletion: &TopicDeletion,
+    out: Output,
+) -> anyhow::Result<()> {
+    let subject = format!("topic {topic}");
+    let mut view = ChangeView::of(subject, &deletion.brokers, |()| ("deleted", None));
+    let row = |answer| Row::of_name_server(answer, "route removed");
+    view.servers.extend(deletion.name_servers.iter().map(row));
+    view.print(out)?;
     if let Err(error) = require_all(&deletion.brokers) {
         return Err(error.context(format!(
             "topic {topic} still exists on a broker, so its route was not removed"

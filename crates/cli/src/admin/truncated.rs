@@ -120,8 +120,7 @@ pub(super) async fn run(
     match verb {
         TruncatedVerb::List(members) => {
             let answers = admin.saved_tails(members.find(admin).await?).await;
-            out.answer_with_gaps(&ListView::of(&answers), &answers.gaps(), ListView::text)?;
-            require_all(&answers)
+            out.report(&ListView::of(&answers), &answers, ListView::text)
         }
         TruncatedVerb::Resend(args) => resend(admin, args, out).await,
         TruncatedVerb::Delete(args) => {

@@ -1,9 +1,9 @@
-//! Why a request failed, and which brokers are missing from a partial result.
+//! Why a request failed.
 
 use std::fmt::Display;
 
 use axum::http::StatusCode;
-use rmq_admin::{Answers, AskError, NameServerError, ReadError, TargetError};
+use rmq_admin::{Answers, AskError, Gap, NameServerError, ReadError, TargetError};
 use rmq_protocol::remoting::response_code;
 use serde::Serialize;
 
@@ -147,34 +147,6 @@ impl From<ReadError> for Error {
             ReadError::Broker(error) => error.into(),
             ReadError::NoMessage { .. } | ReadError::NoQueue { .. } => Self::not_found(error),
             ReadError::Id { .. } | ReadError::SeveralBrokers { .. } => Self::invalid(error),
-        }
-    }
-}
-
-/// A broker whose part of a result is missing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Gap {
-    pub(crate) broker: String,
-    pub(crate) reason: String,
-}
-
-impl Gap {
-    pub(crate) fn of<T>(answers: &Answers<T>) -> Vec<Self> {
-        answers
-            .failures()
-            .map(|(target, error)| Self {
-                broker: target.label().to_owned(),
-                reason: error.to_string(),
-            })
-            .collect()
-    }
-}
-
-impl From<rmq_admin::Gap> for Gap {
-    fn from(gap: rmq_admin::Gap) -> Self {
-        Self {
-            broker: gap.broker,
-            reason: gap.reason,
         }
     }
 }

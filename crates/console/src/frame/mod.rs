@@ -22,7 +22,7 @@ use tokio::{sync::Semaphore, task::JoinSet};
 
 pub(crate) use action::{CommandLine, Outcome, Plan};
 pub(crate) use context::Context;
-pub(crate) use error::{Error, Gap, Result};
+pub(crate) use error::{Error, Result};
 pub(crate) use routes::Routes;
 pub(crate) use view::View;
 

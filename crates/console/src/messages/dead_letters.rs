@@ -1,11 +1,11 @@
 //! The groups that have dead letters, and the dead letters of one group.
 
-use rmq_admin::{Cursor, Search};
+use rmq_admin::{Cursor, Gap, Search};
 use serde::Serialize;
 
 use super::{export, query, results::Results};
 use crate::{
-    frame::{CommandLine, Context, Error, Gap, Result, View},
+    frame::{CommandLine, Context, Error, Result, View},
     monitor::Row as _,
 };
 

@@ -57,7 +57,7 @@ pub(super) async fn csv(cx: &Context, file_name: &str, mut search: Search) -> Re
 async fn read(admin: &AdminClient, search: &Search, cursor: Option<&Cursor>) -> Result<Chunk> {
     let page = admin.search(search, cursor).await?;
     if let Some(gap) = page.coverage.gaps.first() {
-        Error::unless_permitted(&[gap.clone().into()])?;
+        Error::unless_permitted(std::slice::from_ref(gap))?;
         return Err(Error::unavailable(format!(
             "the export would lack messages of {gap}; try again when it responds"
         )));

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use rmq_admin::{
-    BodyForm, Delivery, DeliveryState, Found, NameServerError, SearchError, TraceEvent,
+    BodyForm, Delivery, DeliveryState, Found, Gap, NameServerError, SearchError, TraceEvent,
 };
 use rmq_protocol::body::OrderedHead;
 use rmq_types::{Timestamp, TopicName, system};
@@ -17,7 +17,7 @@ use super::{
     results::MessageRow,
     story::{self, Event},
 };
-use crate::frame::{CommandLine, Context, Error, Gap, Result, View};
+use crate::frame::{CommandLine, Context, Error, Result, View};
 
 const UNPACKED_BYTES_MAX: usize = 8 << 20;
 
@@ -134,7 +134,7 @@ async fn trace(cx: &Context, topic: TopicName, unique_id: Option<&str>) -> Trace
         Ok(trace) => {
             summary.found = !trace.events.is_empty();
             summary.truncated = trace.truncated;
-            summary.gaps = trace.gaps.into_iter().map(Gap::from).collect();
+            summary.gaps = trace.gaps;
             summary.events = trace.events;
         }
         // Tracing is off by default.

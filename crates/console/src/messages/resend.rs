@@ -10,12 +10,12 @@ use std::{
 
 use bytes::Bytes;
 use rmq_admin::{
-    Cursor, Found, RedriveOptions, RedriveOutcome, RedriveTo, Redriver, ResentLetters, Search,
+    Cursor, Found, Gap, RedriveOptions, RedriveOutcome, RedriveTo, Redriver, ResentLetters, Search,
 };
 use serde::Serialize;
 
 use super::{dead_letters, query};
-use crate::frame::{CommandLine, Context, Error, Gap, Outcome, Plan, Result};
+use crate::frame::{CommandLine, Context, Error, Outcome, Plan, Result};
 
 const RATE_DEFAULT: u32 = 100;
 const BATCH_MAX: u32 = 1000;
@@ -222,7 +222,7 @@ async fn in_range(cx: &Context, mut search: Search, size: usize) -> Result<Batch
         }
         batch.next = page.next;
         // A broker that failed stays in the cursor, so only the last page's gaps remain open.
-        batch.gaps = page.coverage.gaps.into_iter().map(Gap::from).collect();
+        batch.gaps = page.coverage.gaps;
         if batch.next.is_none()
             || batch.letters.len() >= size
             || started.elapsed() >= PREVIEW_TIME_MAX

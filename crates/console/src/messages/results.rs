@@ -1,11 +1,11 @@
 //! Messages as rows of a list, and a page of them with what the search covered.
 
-use rmq_admin::{Found, SearchPage, Stop};
+use rmq_admin::{Found, Gap, SearchPage, Stop};
 use rmq_types::Timestamp;
 use serde::Serialize;
 
 use super::body;
-use crate::frame::{Error, Gap, Result};
+use crate::frame::{Error, Result};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -91,7 +91,7 @@ impl From<SearchPage> for Results {
                 Stop::Limit => "limit",
                 Stop::Budget => "budget",
             },
-            gaps: coverage.gaps.into_iter().map(Gap::from).collect(),
+            gaps: coverage.gaps,
             topics_left: None,
             more_in: Vec::new(),
         }

@@ -3,12 +3,14 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use rmq_admin::{Budget, Cursor, NameServerError, Search, SearchError, SearchPage};
-use rmq_types::{TopicName, system};
+use rmq_admin::{
+    Budget, Cursor, NameServerError, Search, SearchError, SearchPage, holds_originals,
+};
+use rmq_types::TopicName;
 use serde::Serialize;
 
 use super::{export, query, results::Results};
-use crate::frame::{CommandLine, Context, Gap, Result, View};
+use crate::frame::{CommandLine, Context, Result, View};
 
 /// What one poll of a tail may cost the brokers.
 const TAIL_BUDGET: Budget = Budget {
@@ -86,19 +88,10 @@ fn command(cx: &Context, search: &Search) -> CommandLine {
 async fn in_topic(cx: &Context, search: &Search) -> Result<Results> {
     let cursor = cx.parse::<Cursor>("cursor")?;
     let mut page = cx.admin().search(search, cursor.as_ref()).await?;
-    if let Some(key) = search.key.as_deref().filter(|_| cursor.is_none()) {
-        let mut held = cx
-            .admin()
-            .find_held(&search.topic, key)
-            .await
-            .unwrap_or_default();
+    if cursor.is_none() {
+        let held = cx.admin().held_matches(search).await;
         page.coverage.scanned += held.len() as u64;
-        held.retain(|found| {
-            let broker = search.broker.as_ref();
-            broker.is_none_or(|it| *it == found.queue.broker) && search.selects(&found.message)
-        });
-        held.append(&mut page.found);
-        page.found = held;
+        page.found.splice(..0, held);
     }
     Results::from(page).permitted()
 }
@@ -119,7 +112,7 @@ async fn in_all_topics(cx: &Context) -> Result<Results> {
     let mut all = Results::from(SearchPage::default());
     // The topics that only a missing group has are not among the names.
     let unlisted = cx.admin().unlisted_groups(cx.cluster()).await?;
-    all.add_gaps(unlisted.into_iter().map(Gap::from).collect());
+    all.add_gaps(unlisted);
     let mut left = &topics[..];
     while !left.is_empty() && all.messages.len() < limit && started.elapsed() < TOPICS_STEP {
         let (chunk, rest) = left.split_at(left.len().min(TOPICS_AT_ONCE));
@@ -154,12 +147,6 @@ async fn in_all_topics(cx: &Context) -> Result<Results> {
     }
     all.topics_left = Some(left.len());
     Ok(all)
-}
-
-/// Retries, dead letters and trace records are reached from the page of their original.
-fn holds_originals(topic: &str) -> bool {
-    let is_copy = topic.starts_with(system::RETRY_PREFIX) || topic.starts_with(system::DLQ_PREFIX);
-    !is_copy && !system::is_system_topic(topic)
 }
 
 async fn first_page(cx: &Context, topic: &TopicName) -> Result<Results> {

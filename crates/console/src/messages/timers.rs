@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rmq_admin::{RecallError, TimerQuery};
+use rmq_admin::{Gap, RecallError, TimerQuery};
 use rmq_protocol::{
     body::{PendingTimer, PendingTimers, TimerBucket},
     timer::RecallHandle,
@@ -11,7 +11,7 @@ use rmq_types::Timestamp;
 use serde::Serialize;
 
 use super::query;
-use crate::frame::{CommandLine, Context, Error, Gap, Outcome, Plan, Result, View};
+use crate::frame::{CommandLine, Context, Error, Outcome, Plan, Result, View};
 
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -46,14 +46,14 @@ pub(super) async fn show(cx: Context) -> Result<View> {
     };
     let answers = cx.admin().pending_timers(&cx.scope(), &query).await?;
     if answers.successes().next().is_none() {
-        Error::unless_permitted(&Gap::of(&answers))?;
+        Error::unless_permitted(&answers.gaps())?;
     }
     let command = query
         .topic
         .iter()
         .fold(CommandLine::new("timer list"), CommandLine::arg);
     let mut view = Timers {
-        gaps: Gap::of(&answers),
+        gaps: answers.gaps(),
         command: Some(command.optional("--from", query.due_from.map(Timestamp::millis))),
         ..Timers::default()
     };

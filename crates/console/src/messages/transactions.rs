@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use rmq_admin::TransactionQuery;
+use rmq_admin::{Gap, TransactionQuery};
 use rmq_protocol::body::TransactionInfo;
 use rmq_types::system;
 use serde::Serialize;
 
 use super::{query, results::MessageRow};
-use crate::frame::{CommandLine, Context, Error, Gap, Outcome, Plan, Result, View};
+use crate::frame::{CommandLine, Context, Error, Outcome, Plan, Result, View};
 
 #[derive(Serialize)]
 struct Transactions<'a> {
@@ -37,7 +37,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
     };
     let answers = cx.admin().transactions(&cx.scope(), &query).await?;
     if answers.successes().next().is_none() {
-        Error::unless_permitted(&Gap::of(&answers))?;
+        Error::unless_permitted(&answers.gaps())?;
     }
     let (mut topics, mut transactions) = (BTreeMap::<&str, u64>::new(), Vec::new());
     for (target, list) in answers.successes() {
@@ -65,7 +65,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         topics,
         transactions,
         truncated,
-        gaps: Gap::of(&answers),
+        gaps: answers.gaps(),
         command: command.flag("--abandoned", query.abandoned),
     };
     Ok(View::new("waiting/transactions.html", &view))

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, stream};
-use rmq_admin::{AdminClient, AskError, Scope, Target};
+use rmq_admin::{AdminClient, AskError, Gap, Scope, Target};
 use rmq_protocol::{
     body::{Activity, GroupActivity, ProducerTable, TopicActivity, TopicBacklog},
     remoting::response_code,
@@ -14,7 +14,7 @@ use rmq_types::{Clock as _, SystemClock, system};
 use serde::Serialize;
 
 use super::{Row, Table, table::contains_ignoring_case};
-use crate::frame::{Error, Gap, Result};
+use crate::frame::{Error, Result};
 
 /// A response holds every topic of its broker, so only a few are in memory at a time.
 const BROKERS_AT_ONCE: usize = 4;
@@ -125,9 +125,7 @@ async fn read_broker(
     admin: &AdminClient,
     target: &Target,
 ) -> Result<(Activity, ProducerTable), AskError> {
-    let addr = target.addr.as_deref().ok_or_else(|| AskError::NoMaster {
-        broker: target.label().to_owned(),
-    })?;
+    let addr = target.address()?;
     Ok((
         admin.activity_at(addr).await?,
         admin.producers_at(addr).await?,

@@ -18,7 +18,7 @@ use tokio::{
 
 use super::topic::ROWS_MAX;
 use crate::{
-    frame::{Context, Error, Gap, Result, View},
+    frame::{Context, Error, Result, View},
     monitor::{Backlog, Metric},
 };
 
@@ -220,7 +220,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         "queues": queue_rows(&group, &clients),
         "clients": clients,
         "history": { "times": history.times(), "lag": history.values(Metric::Lag, name), "rate": history.values(Metric::RateOut, name) },
-        "gaps": Gap::of(&group.brokers),
+        "gaps": group.brokers.gaps(),
     });
     Ok(View::new("groups/show.html", &data))
 }

@@ -12,7 +12,7 @@ use super::{
     group::Group,
     topic::ROWS_MAX,
 };
-use crate::frame::{CommandLine, Context, Error, Gap, Plan, Result};
+use crate::frame::{CommandLine, Context, Error, Plan, Result};
 
 pub(super) async fn create(cx: Context) -> Result<Plan> {
     let defaults = SubscriptionGroupConfig::default();
@@ -128,7 +128,7 @@ pub(super) async fn delete(cx: Context) -> Result<Plan> {
         "keepDeadLetters": keep_dead_letters,
         "clients": group.connections().len(),
         "owner": owner,
-        "gaps": Gap::of(&group.brokers),
+        "gaps": group.brokers.gaps(),
     });
     let name = group.name;
     let plan = Plan::new("group.delete", "groups/delete.html", &preview)
@@ -194,7 +194,7 @@ pub(super) async fn reset(cx: Context) -> Result<Plan> {
     preview["broadcasting"] = counts.broadcasting.into();
     preview["queueCount"] = moves.len().into();
     preview["queues"] = moves.iter().take(ROWS_MAX).map(|it| json!({ "broker": it.queue.broker, "queue": it.queue.id, "from": it.from, "to": it.to })).collect();
-    preview["gaps"] = json!(Gap::of(&brokers));
+    preview["gaps"] = json!(brokers.gaps());
     Ok(plan(&preview).command(command).apply(async move {
         let answers = cx
             .admin()

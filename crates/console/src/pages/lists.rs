@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use rmq_admin::Gap;
 use serde::Serialize;
 
 use crate::{
     Owner,
-    frame::{Context, Error, Gap, Result, View},
+    frame::{Context, Error, Result, View},
     monitor::{Inventory, Page, Row},
 };
 

@@ -6,7 +6,7 @@ use rmq_types::{Timestamp, TopicName};
 use serde_json::{Value, json};
 
 use crate::{
-    frame::{Context, Error, Gap, Result, View},
+    frame::{Context, Error, Result, View},
     monitor::{Metric, Row as _, is_system_topic},
 };
 
@@ -118,7 +118,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         "queues": queues.collect::<Vec<_>>(),
         "groups": groups,
         "history": { "times": history.times(), "rate": history.values(Metric::RateIn, name) },
-        "gaps": Gap::of(&topic.brokers),
+        "gaps": topic.brokers.gaps(),
     });
     Ok(View::new("topics/show.html", &data))
 }

@@ -8,7 +8,7 @@ use super::{
     change::{Applied, Differences, command, refuse_owned},
     topic::{Topic, consumers},
 };
-use crate::frame::{Context, Error, Gap, Plan, Result};
+use crate::frame::{Context, Error, Plan, Result};
 
 pub(super) async fn create(cx: Context) -> Result<Plan> {
     let queues = queue_count(&cx, "queues")?.unwrap_or(8);
@@ -94,7 +94,7 @@ pub(super) async fn edit(cx: Context) -> Result<Plan> {
         "writesUnreadableQueues": change.write_queues.unwrap_or(topic.config.write_queue_nums as u32)
             > change.read_queues.unwrap_or(topic.config.read_queue_nums as u32),
         "owner": owner,
-        "gaps": Gap::of(&topic.brokers),
+        "gaps": topic.brokers.gaps(),
     });
     let name = topic.name;
     let plan = Plan::new("topic.edit", "topics/edit.html", &preview).subject(&name);
@@ -121,7 +121,7 @@ pub(super) async fn delete(cx: Context) -> Result<Plan> {
     let topic = Topic::read(&cx).await?;
     let groups = consumers(&cx, topic.name.as_str()).await;
     let owner = cx.owner(|owners| owners.topics.get(topic.name.as_str()));
-    let preview = json!({ "messages": topic.messages_from(0), "groups": groups, "owner": owner, "gaps": Gap::of(&topic.brokers) });
+    let preview = json!({ "messages": topic.messages_from(0), "groups": groups, "owner": owner, "gaps": topic.brokers.gaps() });
     let name = topic.name;
     let plan = Plan::new("topic.delete", "topics/delete.html", &preview)
         .subject(&name)

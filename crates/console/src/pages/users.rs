@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use rmq_admin::AccessChange;
+use rmq_admin::{AccessChange, Gap};
 use rmq_protocol::body::{PolicyEntryInfo, PolicyInfo, UserInfo};
 use serde::Serialize;
 use serde_json::json;
@@ -12,7 +12,7 @@ use serde_json::json;
 use super::change::{Applied, Differences, command, refuse_owned};
 use crate::{
     Owner,
-    frame::{CommandLine, Context, Error, Gap, Outcome, Plan, Result, View},
+    frame::{CommandLine, Context, Error, Outcome, Plan, Result, View},
     monitor::{Row, Table},
 };
 
@@ -74,7 +74,7 @@ async fn read_all(cx: &Context) -> Result<(Table<User>, Vec<Gap>)> {
             addr: master.addr.clone()?,
         })
     });
-    Ok((Table::new(users.collect()), Gap::of(&masters)))
+    Ok((Table::new(users.collect()), masters.gaps()))
 }
 
 impl User {

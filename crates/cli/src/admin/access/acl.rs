@@ -13,7 +13,6 @@ use super::{
 };
 use crate::admin::{
     advice::advise,
-    outcome::require_all,
     output::{Output, table},
     scope::ScopeArgs,
 };
@@ -235,7 +234,7 @@ async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Resu
         .await
         .map_err(advise)?;
     let entries = merged(&answers, |acls| entries_of(acls, args.user.as_deref()));
-    out.answer_with_gaps(&ListView { entries }, &answers.gaps(), |view| {
+    out.report(&ListView { entries }, &answers, |view| {
         let rows = view.entries.iter().map(|OnBrokers { item, brokers }| {
             [
                 item.user.clone(),
@@ -253,6 +252,5 @@ async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Resu
             ],
             rows,
         )
-    })?;
-    require_all(&answers)
+    })
 }

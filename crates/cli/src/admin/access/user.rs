@@ -12,7 +12,6 @@ use serde::Serialize;
 use super::{OnBrokers, apply, check_password, merged, read_text};
 use crate::admin::{
     advice::advise,
-    outcome::require_all,
     output::{Output, cell, table},
     scope::ScopeArgs,
     time,
@@ -203,7 +202,7 @@ async fn list(admin: &AdminClient, scope: &ScopeArgs, out: Output) -> anyhow::Re
         .await
         .map_err(advise)?;
     let users = merged(&answers, |users| users.iter().map(UserView::of).collect());
-    out.answer_with_gaps(&ListView { users }, &answers.gaps(), |view| {
+    out.report(&ListView { users }, &answers, |view| {
         let rows = view.users.iter().map(|OnBrokers { item, brokers }| {
             [
                 item.user.clone(),
@@ -217,8 +216,7 @@ async fn list(admin: &AdminClient, scope: &ScopeArgs, out: Output) -> anyhow::Re
             ["USER", "TYPE", "ENABLED", "OLD PASSWORD UNTIL", "BROKERS"],
             rows,
         )
-    })?;
-    require_all(&answers)
+    })
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 //!
 //! **Invariant:** both get the same texts; only names and commands differ, and come from [`Remedies`].
 
-use rmq_admin::{BrokerRuntime, Controllers};
+use rmq_admin::{BrokerRuntime, Controllers, Fault, ends_by_itself};
 use rmq_operator_api::{ConditionReason, LogStatus, Trust, WaitingStatus};
-use rmq_protocol::body::{LogTrust, MemberLog, ReplicasInfo, WaitCause, Waiting};
+use rmq_protocol::body::{LogTrust, MemberLog, ReplicasInfo, Waiting};
 
 /// Most characters of a broker's description of a storage fault.
 const FAULT_MAX: usize = 256;
@@ -65,6 +65,26 @@ pub(crate) fn merged(mut own: LogStatus, reported: Option<MemberLog>) -> LogStat
     own
 }
 
+/// The most serious fault of a log.
+pub(crate) fn fault(log: &LogStatus) -> Option<Fault> {
+    let trust = match log.trust {
+        Some(Trust::Diverged) => Some(LogTrust::Diverged),
+        Some(Trust::Foreign) => Some(LogTrust::Foreign),
+        _ => None,
+    };
+    Fault::of(trust, log.storage_fault.as_deref(), log.damaged_ranges)
+}
+
+/// A fault as a reason of the condition `Degraded`.
+pub(crate) fn reason(fault: &Fault) -> ConditionReason {
+    match fault {
+        Fault::Diverged => ConditionReason::MemberDiverged,
+        Fault::Foreign => ConditionReason::ForeignLog,
+        Fault::Storage(_) => ConditionReason::StorageFault,
+        Fault::Damaged(_) => ConditionReason::LogDamaged,
+    }
+}
+
 /// What is wrong with the log of member `id`, and what to do. The text follows the member's name.
 pub(crate) fn problem(
     log: &LogStatus,
@@ -72,12 +92,12 @@ pub(crate) fn problem(
     master: Option<i64>,
     remedies: &dyn Remedies,
 ) -> Option<String> {
-    let Some(fault) = log.fault() else {
+    let Some(fault) = fault(log) else {
         // A short log is worth a note but is no fault, because members expire their files independently.
         return log.problem.clone();
     };
     Some(match fault {
-        ConditionReason::MemberDiverged => {
+        Fault::Diverged => {
             let keep = master.map(|master| {
                 let (name, command) = (remedies.name(master), remedies.elect(master));
                 format!(" To keep {name} as master: {command}.")
@@ -89,20 +109,18 @@ pub(crate) fn problem(
                 remedies.elect(id)
             )
         }
-        ConditionReason::ForeignLog => format!(
+        Fault::Foreign => format!(
             "holds a log from another history, so it cannot rejoin the group and its log is \
                  left untouched. Restore its original volume, or discard this one: {}",
             remedies.replace(id)
         ),
-        ConditionReason::StorageFault => format!(
-            "cannot use its volume ({}). Free space on it, repair it, or discard it: {}",
-            log.storage_fault.as_deref().unwrap_or_default(),
+        Fault::Storage(why) => format!(
+            "cannot use its volume ({why}). Free space on it, repair it, or discard it: {}",
             remedies.replace(id)
         ),
-        _ => format!(
-            "has damaged records that no member has repaired yet (ranges: {}); `rocketmq admin verify` \
-             lists them",
-            log.damaged_ranges
+        Fault::Damaged(ranges) => format!(
+            "has damaged records that no member has repaired yet (ranges: {ranges}); `rocketmq admin verify` \
+             lists them"
         ),
     })
 }
@@ -114,7 +132,7 @@ pub(crate) fn waiting(waiting: &Waiting, remedies: &dyn Remedies) -> WaitingStat
     WaitingStatus {
         cause: format!("{:?}", waiting.cause),
         message,
-        ends_by_itself: waiting.cause == WaitCause::Electing || waiting.remaining_millis.is_some(),
+        ends_by_itself: ends_by_itself(waiting),
         command,
     }
 }
@@ -148,7 +166,10 @@ mod tests {
         let counts = (log.damaged_ranges, log.damage_found, log.damage_repaired);
         assert_eq!((log.end, counts), (Some(900), (1, 3, 2)));
         assert_eq!(log.storage_fault.as_deref(), Some("read-only  "));
-        assert_eq!(log.fault(), Some(ConditionReason::StorageFault));
+        assert_eq!(
+            fault(&log).as_ref().map(reason),
+            Some(ConditionReason::StorageFault)
+        );
     }
 
     #[test]
@@ -172,7 +193,7 @@ mod tests {
                 ..MemberLog::default()
             };
             let log = merged(LogStatus::default(), Some(reported));
-            assert_eq!(log.fault(), None);
+            assert_eq!(fault(&log), None);
             problem(&log, 2, Some(1), &Unused)
         };
         assert_eq!(told(0), None);
@@ -193,6 +214,9 @@ mod tests {
         };
         let log = merged(LogStatus::default(), Some(reported));
         assert_eq!((log.end, log.trust), (Some(70), Some(Trust::LostBytes)));
-        assert_eq!(log.fault(), Some(ConditionReason::LogDamaged));
+        assert_eq!(
+            fault(&log).as_ref().map(reason),
+            Some(ConditionReason::LogDamaged)
+        );
     }
 }

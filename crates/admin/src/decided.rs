@@ -3,7 +3,7 @@
 //! **Invariant:** only groups that can have controllers cost a question more, and silent controllers
 //! leave the survey as it is.
 
-use rmq_protocol::body::{LogTrust, ReplicaIdentity, ReplicasInfo};
+use rmq_protocol::body::{LogTrust, PastElection, ReplicaIdentity, ReplicasInfo};
 use rmq_types::BrokerName;
 
 use crate::{AdminClient, BrokerRuntime, GroupSight, Survey};
@@ -112,6 +112,19 @@ impl GroupSight {
         };
         all.sort_by_key(|(member, _)| member.broker_id);
         all
+    }
+
+    /// The elections that another member won than the one before, oldest first, with the ids of both.
+    #[must_use]
+    pub fn master_changes(&self) -> Vec<(i64, i64, &PastElection)> {
+        let elections = self.decided.iter().flat_map(|decided| &decided.elections);
+        let mut last: Option<i64> = None;
+        let changes = elections.filter_map(|election| {
+            let to = election.master_broker_id?;
+            let from = last.replace(to).filter(|from| *from != to)?;
+            Some((from, to, election))
+        });
+        changes.collect()
     }
 
     /// What the registered member at an address reports.

@@ -5,9 +5,9 @@
 //!
 //! **Invariant:** pure. An expected group or member is listed whether or not it responds.
 
-use rmq_types::MASTER_ID;
+use rmq_protocol::body::{LogTrust, Waiting};
 
-use crate::{GroupSight, MemberSight, Survey};
+use crate::{Fault, GroupSight, MemberSight, Survey};
 
 /// How a group or a cluster is doing, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,6 +80,8 @@ pub struct GroupView {
     pub readable: Option<bool>,
     /// Whether it accepts sends; `None` if its permissions are unknown.
     pub writable: Option<bool>,
+    /// Why the controllers elect no master, while it has none.
+    pub waiting: Option<Waiting>,
     /// How many members it should have.
     pub expected_members: usize,
     /// The members that anybody knows of.
@@ -99,8 +101,8 @@ pub struct MemberView {
     pub presence: Presence,
     /// Whether it is in the in-sync set; `None` without controllers.
     pub in_sync: Option<bool>,
-    /// Why it cannot use its volume.
-    pub fault: Option<String>,
+    /// What is wrong with its log.
+    pub fault: Option<Fault>,
 }
 
 /// Whether a broker responds.
@@ -201,9 +203,12 @@ impl GroupView {
         let ruled = group.replicas().into_iter();
         let ruled = ruled.filter(|(replica, _)| !replica.replaced);
         let mut members: Vec<_> = ruled
-            .map(|(replica, in_sync)| MemberView {
-                in_sync: Some(in_sync),
-                ..MemberView::of(group, replica.broker_id, &replica.broker_address)
+            .map(|(replica, in_sync)| {
+                let trust = replica.log.map(|log| log.trust);
+                MemberView {
+                    in_sync: Some(in_sync),
+                    ..MemberView::of(group, replica.broker_id, &replica.broker_address, trust)
+                }
             })
             .collect();
         let registered = group.members.iter().map(|one| (one.id, &one.addr));
@@ -211,13 +216,14 @@ impl GroupView {
         let absent = group.absent.iter().filter(|_| group.decided.is_none());
         for (id, addr) in registered.chain(absent.map(|(id, addr)| (*id, addr))) {
             if members.iter().all(|member| member.addr != *addr) {
-                members.push(MemberView::of(group, id, addr));
+                members.push(MemberView::of(group, id, addr, None));
             }
         }
-        let is_master = |member: &MemberSight| member.id == MASTER_ID.get() as i64;
+        let decided = group.decided.as_ref().filter(|_| group.master().is_none());
         Self {
             name: group.broker.clone(),
-            master_works: (group.members.iter()).any(|one| is_master(one) && one.takes_writes()),
+            master_works: group.master().is_some_and(MemberSight::takes_writes),
+            waiting: decided.and_then(|decided| decided.waiting.clone()),
             readable: group.is_readable(),
             writable: group.is_writable(),
             expected_members: members.len(),
@@ -248,7 +254,7 @@ impl GroupView {
     /// Whether it accepts sends and all its members serve. They may still be catching up.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        self.is_writable() && self.is_whole()
+        self.is_writable() && self.absences().is_empty()
     }
 
     /// How the group is doing.
@@ -258,28 +264,16 @@ impl GroupView {
         let is_impaired = members.any(|one| one.in_sync == Some(false) || one.fault.is_some());
         if !self.master_works {
             Health::Unavailable
-        } else if is_impaired || self.writable == Some(false) || !self.is_whole() {
+        } else if is_impaired || self.writable == Some(false) || !self.absences().is_empty() {
             Health::Degraded
         } else {
             Health::Healthy
         }
     }
-
-    fn is_whole(&self) -> bool {
-        let mut responding = 0;
-        for member in &self.members {
-            match member.presence {
-                Presence::Responding => responding += 1,
-                Presence::Unregistered => {}
-                Presence::Stopping | Presence::Silent(_) => return false,
-            }
-        }
-        responding >= self.expected_members && self.missing_on.is_empty()
-    }
 }
 
 impl MemberView {
-    fn of(group: &GroupSight, id: i64, addr: &str) -> Self {
+    fn of(group: &GroupSight, id: i64, addr: &str, trust: Option<LogTrust>) -> Self {
         let sight = group.members.iter().find(|member| member.addr == addr);
         let presence = match sight.map(|sight| (&sight.runtime, sight.is_active())) {
             None => Presence::Unregistered,
@@ -288,12 +282,14 @@ impl MemberView {
             Some((Ok(_), true)) => Presence::Responding,
         };
         let runtime = group.runtime_at(addr);
+        let storage_fault = runtime.and_then(|it| it.storage_fault.as_deref());
+        let damaged_ranges = runtime.map_or(0, |it| it.damaged_ranges);
         Self {
             id,
             addr: addr.to_owned(),
             presence,
             in_sync: None,
-            fault: runtime.and_then(|runtime| runtime.storage_fault.clone()),
+            fault: Fault::of(trust, storage_fault, damaged_ranges),
         }
     }
 }
@@ -301,7 +297,7 @@ impl MemberView {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{BrokerRuntime, NameServerSight};
+    use crate::{BrokerRuntime, NameServerSight, Problem};
 
     fn survey() -> Survey {
         let mut survey = Survey {
@@ -346,6 +342,35 @@ mod tests {
         assert_eq!(group.members[1].presence, Presence::Unregistered);
         assert_eq!(group.health(), Health::Degraded);
         assert!(group.is_writable() && !group.is_ready());
+    }
+
+    #[test]
+    fn problems_come_in_the_order_of_their_weight() {
+        let mut survey = survey();
+        assert_eq!(ClusterView::of(&survey).problems(), []);
+        survey.groups[0].absent.push((1, "a:2".to_owned()));
+        survey.add_unregistered("c", "b");
+        let mut view = ClusterView::of(&survey);
+        view.controllers.push(ServerView::default());
+        let wanted = [
+            Problem::Controllers(ControllerOutage::NoLeader),
+            Problem::Unwritable(&view.groups[1]),
+            Problem::MembersMissing(&view.groups[0], 1),
+        ];
+        assert_eq!(view.problems(), wanted);
+    }
+
+    #[test]
+    fn a_damaged_log_degrades_a_group_that_stays_ready() {
+        let mut survey = survey();
+        survey.groups[0].members[0]
+            .runtime
+            .as_mut()
+            .unwrap()
+            .damaged_ranges = 2;
+        let group = GroupView::of(&survey.groups[0]);
+        assert_eq!(group.fault().unwrap().1, &Fault::Damaged(2));
+        assert_eq!((group.health(), group.is_ready()), (Health::Degraded, true));
     }
 
     #[test]

@@ -3,7 +3,6 @@
 //! **Invariant:** its spec is written by the operator alone, from the `RocketMQCluster` that owns it;
 //! its status has what brokers report, rounded so that a healthy group at rest is never written.
 
-use crate::condition::ConditionReason;
 use crate::quantity::ByteQuantity;
 use crate::words::words;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -363,20 +362,6 @@ pub struct LogStatus {
     /// What is wrong, and what to do about it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-}
-
-impl LogStatus {
-    /// The most serious thing that is wrong, as a reason of the condition `Degraded`.
-    #[must_use]
-    pub const fn fault(&self) -> Option<ConditionReason> {
-        match self.trust {
-            Some(Trust::Diverged) => Some(ConditionReason::MemberDiverged),
-            Some(Trust::Foreign) => Some(ConditionReason::ForeignLog),
-            _ if self.storage_fault.is_some() => Some(ConditionReason::StorageFault),
-            _ if self.damaged_ranges > 0 => Some(ConditionReason::LogDamaged),
-            _ => None,
-        }
-    }
 }
 
 /// Why the controllers elect no master.

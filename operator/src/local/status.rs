@@ -7,14 +7,13 @@ mod group;
 
 use crate::local::columns::{Columns, Extra, columns};
 use crate::local::plan::LocalPlan;
-use crate::status::group_counts;
+use crate::status::{Conditions, Truth, count, group_counts, phase, view};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
-use rmq_admin::{Availability, ClusterView, GroupSight, GroupView, Survey};
+use rmq_admin::{ClusterView, GroupSight, GroupView, Survey};
 use rmq_operator_api::{
     BrokerGroup, ConditionReason as Reason, ConditionType, ControllersStatus, Endpoints,
-    GroupCounts, NameServerStatus, NameServersStatus, Phase, RocketMQCluster,
-    RocketMQClusterStatus, VersionStatus,
+    NameServerStatus, NameServersStatus, RocketMQCluster, RocketMQClusterStatus, VersionStatus,
 };
 use serde_json::json;
 use std::time::Duration;
@@ -39,10 +38,10 @@ pub fn cluster_status(
     facts: &Facts<'_>,
     called: &dyn Fn(&str) -> Option<String>,
 ) -> RocketMQClusterStatus {
-    let view = planned_view(survey, facts.plan);
-    let groups = group_counts(&view, view.groups.iter().filter(|group| !group.is_ready()));
-    let name_servers = name_servers(survey);
-    let conditions = conditions(&view, facts, &groups, &name_servers);
+    let cluster = planned_view(survey, facts.plan);
+    let degraded = cluster.groups.iter().filter(|group| !group.is_ready());
+    let groups = group_counts(&cluster, degraded);
+    let conditions = conditions(&cluster, facts);
     let addresses = survey.name_servers.iter().map(|server| server.addr.clone());
     let masters = survey.groups.iter().filter_map(|group| {
         let master = group.master()?;
@@ -59,7 +58,7 @@ pub fn cluster_status(
             brokers: masters.collect(),
             ..Endpoints::default()
         }),
-        name_servers: Some(name_servers),
+        name_servers: Some(name_servers(survey)),
         groups: Some(groups),
         controllers: controllers(survey, facts, called),
         last_failover: own_groups(survey, facts.plan)
@@ -119,10 +118,6 @@ fn own_groups<'a>(survey: &'a Survey, plan: &LocalPlan) -> impl Iterator<Item = 
         .filter(move |group| own.contains(&group.broker))
 }
 
-fn count(number: usize) -> i32 {
-    i32::try_from(number).unwrap_or(i32::MAX)
-}
-
 fn name_servers(survey: &Survey) -> NameServersStatus {
     let servers = &survey.name_servers;
     let skew: usize = survey.groups.iter().map(|g| g.missing_on.len()).sum();
@@ -141,87 +136,33 @@ fn name_servers(survey: &Survey) -> NameServersStatus {
     }
 }
 
-fn conditions(
-    view: &ClusterView,
-    facts: &Facts<'_>,
-    groups: &GroupCounts,
-    name_servers: &NameServersStatus,
-) -> Vec<Condition> {
-    let condition = |kind: ConditionType, holds: bool, reason: Reason, message: String| Condition {
-        type_: kind.to_string(),
-        status: if holds { "True" } else { "False" }.to_owned(),
-        reason: reason.to_string(),
-        message,
-        last_transition_time: Time(facts.now),
-        observed_generation: None,
-    };
-    let (ready, why) = if name_servers.ready < name_servers.desired {
-        (
-            Reason::NameServersUnavailable,
-            "a NameServer is not responding".to_owned(),
-        )
-    } else if groups.writable < groups.desired {
-        let names = groups.degraded.join(", ");
-        (
-            Reason::GroupNotWritable,
-            format!("groups that do not accept sends: {names}"),
-        )
-    } else if !facts.not_ready.is_empty() || groups.ready < groups.desired {
+fn conditions(cluster: &ClusterView, facts: &Facts<'_>) -> Vec<Condition> {
+    let mut all = Conditions::new(&[], 0, Time(facts.now));
+    let problem = cluster
+        .problems()
+        .first()
+        .map(|it| view::not_ready(cluster, *it));
+    let processes = (!facts.not_ready.is_empty()).then(|| {
         (
             Reason::NotReady,
             format!("not ready: {}", facts.not_ready.join(", ")),
         )
-    } else {
-        (Reason::AllComponentsReady, String::new())
-    };
-    let available = match view.availability() {
-        Availability::NoNameServer => Reason::NoNameServer,
-        Availability::NoWritableGroup => Reason::AllGroupsDown,
-        Availability::Serving => Reason::WritesServed,
-    };
-    let routes = if name_servers.route_skew > 0 {
-        Reason::BrokerMissingOnNameServer
-    } else {
+    });
+    view::set_ready(&mut all, problem.or(processes));
+    view::set_available(&mut all, cluster);
+    let agreed = cluster.count(|group| !group.missing_on.is_empty()) == 0;
+    let reason = if agreed {
         Reason::Agreed
-    };
-    let holds = |reason: Reason, good: Reason| reason == good;
-    vec![
-        condition(
-            ConditionType::Ready,
-            holds(ready, Reason::AllComponentsReady),
-            ready,
-            why,
-        ),
-        condition(
-            ConditionType::Available,
-            holds(available, Reason::WritesServed),
-            available,
-            String::new(),
-        ),
-        condition(
-            ConditionType::RoutesConsistent,
-            holds(routes, Reason::Agreed),
-            routes,
-            String::new(),
-        ),
-    ]
-}
-
-fn phase(conditions: &[Condition]) -> Phase {
-    let holds = |kind: ConditionType| {
-        let named = |condition: &&Condition| condition.type_ == kind.as_str();
-        conditions
-            .iter()
-            .find(named)
-            .is_some_and(|condition| condition.status == "True")
-    };
-    if !holds(ConditionType::Available) {
-        Phase::Unavailable
-    } else if holds(ConditionType::Ready) {
-        Phase::Ready
     } else {
-        Phase::Degraded
-    }
+        Reason::BrokerMissingOnNameServer
+    };
+    all.set(
+        ConditionType::RoutesConsistent,
+        Truth::of(agreed),
+        reason,
+        "",
+    );
+    all.finish()
 }
 
 /// What `kubectl get rmq` would show.

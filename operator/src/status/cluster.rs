@@ -441,6 +441,6 @@ fn waiting_on(facts: &Facts<'_>, wait: &Wait, before: Option<&WaitingOn>) -> Wai
     }
 }
 
-pub(super) fn count(number: usize) -> i32 {
+pub(crate) fn count(number: usize) -> i32 {
     i32::try_from(number).unwrap_or(i32::MAX)
 }

@@ -3,9 +3,10 @@
 //! **Invariant:** every command in it runs as written, without a shell in a pod. Log ends move with
 //! traffic, so they alone cause a status write only after an interval.
 
-use super::{Facts, time, timestamp};
+use super::{Facts, time, timestamp, view};
 use crate::logs::{self, Remedies};
 use crate::observe::{DISK_FULL_PERMILLE, GroupSeen, PodSeen, StuckReason};
+use rmq_admin::Fault;
 use rmq_operator_api::{BrokerGroupStatus, ConditionReason, LogStatus, Trust, WaitingStatus};
 use rmq_types::Timestamp;
 
@@ -110,24 +111,26 @@ pub(super) fn fault(
     if stuck.any(|stuck| stuck.reason != StuckReason::NotReady) {
         return None;
     }
-    let blocked = waiting(facts, index, seen).filter(|waiting| !waiting.ends_by_itself);
-    if let Some(waiting) = blocked.filter(|_| seen.has_served() && seen.master().is_none()) {
-        let message = format!("{} has no master: {waiting}", seen.broker_name);
+    let group = view::group(facts, index, seen);
+    if group.is_blocked() && seen.has_served() {
+        let message = format!(
+            "{} has no master: {}",
+            group.name,
+            waiting(facts, index, seen)?
+        );
         return Some((ConditionReason::GroupWaiting, message));
     }
-    let faults = seen.pods.iter().filter_map(|pod| {
-        let log = log(facts, index, seen, pod)?;
-        let fault = log.fault()?;
-        let used = seen.broker(pod.ordinal).map(|one| one.disk_used_permille);
-        // A full volume needs room, not a repair, and alerts know it by its own reason.
-        if fault == ConditionReason::StorageFault
-            && let Some(used) = used.filter(|used| *used >= DISK_FULL_PERMILLE)
-        {
-            return Some(disk_pressure(seen, pod.ordinal, used));
-        }
-        Some((fault, format!("pod {} {}", pod.name, log.problem?)))
-    });
-    faults.min_by_key(|(reason, _)| *reason)
+    let (member, fault) = group.fault()?;
+    let pod = seen.pod(member.id as i32)?;
+    let used = seen
+        .broker(pod.ordinal)
+        .map_or(0, |it| it.disk_used_permille);
+    // A full volume needs room, not a repair, and alerts know it by its own reason.
+    if matches!(fault, Fault::Storage(_)) && used >= DISK_FULL_PERMILLE {
+        return Some(disk_pressure(seen, pod.ordinal, used));
+    }
+    let problem = log(facts, index, seen, pod)?.problem?;
+    Some((logs::reason(fault), format!("pod {} {problem}", pod.name)))
 }
 
 /// The reason and message of `Degraded` for a member whose volume is full.

@@ -5,6 +5,7 @@
 use super::conditions::find;
 use super::group::is_being_made;
 use super::texts::shortened;
+use crate::logs;
 use crate::plan::Step;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use rmq_operator_api::{
@@ -297,9 +298,8 @@ fn of_logs(
         let Some(log) = &member.log else { continue };
         let earlier = before.members.iter().find(|one| one.pod == member.pod);
         let earlier = earlier.and_then(|earlier| earlier.log.as_ref());
-        let new = log
-            .fault()
-            .filter(|fault| earlier.and_then(LogStatus::fault) != Some(*fault));
+        let fault = |log: &LogStatus| logs::fault(log).as_ref().map(logs::reason);
+        let new = fault(log).filter(|now| earlier.and_then(fault) != Some(*now));
         let reason = new.and_then(|fault| EventReason::from_word(fault.as_str()));
         if let Some((reason, problem)) = reason.zip(log.problem.as_ref()) {
             add(reason, &format!("pod {} {problem}", member.pod));

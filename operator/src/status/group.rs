@@ -9,7 +9,7 @@ use super::health::{missing_on, name_server_name};
 use super::history::{EVICTION, history};
 use super::replication::{is_writable, lacking, read_routing, said};
 use super::texts::{rounded, rounded_bytes, rounded_millis, shortened, sized};
-use super::{Facts, durability, time};
+use super::{Facts, durability, time, view};
 use crate::observe::{Answer, GroupSeen, NO_ID, PodSeen};
 use crate::plan::{Component, GroupWanted, Step, WaitKind, held, member_role, unsafe_to_restart};
 use rmq_operator_api::{
@@ -208,7 +208,11 @@ fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
         Some(broker) if broker.store_closed => {
             "its master's volume is full, or a write to it failed".to_owned()
         }
-        _ => "the cause is unknown".to_owned(),
+        // The master works, so another member keeps the group from being ready.
+        _ => match view::group(facts, index, seen).absences().first() {
+            Some(problem) => view::not_ready(&view::wanted(facts), *problem).1,
+            None => "the cause is unknown".to_owned(),
+        },
     }
 }
 
@@ -493,37 +497,32 @@ fn conditions(
 ) -> Vec<k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition> {
     let generation = generation.unwrap_or_default();
     let mut all = Conditions::new(&previous.conditions, generation, time(facts.now));
-    let members = facts
-        .desired
-        .groups
-        .get(&index)
-        .map_or(0, |w| w.members.max(0) as usize);
-    let healthy = seen.pods.iter().filter(|pod| pod.is_healthy()).count();
-    if facts.desired.hibernated {
-        all.set(
-            T::Ready,
+    let (truth, reason, message) = if facts.desired.hibernated {
+        (
             Truth::False,
             R::Stopped,
-            "operation.hibernated is true",
-        );
-    } else if is_writable(facts, index, seen) && healthy >= members {
-        all.set(
-            T::Ready,
+            "operation.hibernated is true".to_owned(),
+        )
+    } else if view::group(facts, index, seen).is_ready() {
+        (
             Truth::True,
             R::AllComponentsReady,
-            "all members are running",
-        );
+            "all members are running".to_owned(),
+        )
     } else if seen.has_served() {
-        all.set(
-            T::Ready,
+        (
             Truth::False,
             R::GroupNotWritable,
-            &unwritable(facts, index, seen),
-        );
+            unwritable(facts, index, seen),
+        )
     } else {
-        let message = unwritable(facts, index, seen);
-        all.set(T::Ready, Truth::False, R::Provisioning, &message);
-    }
+        (
+            Truth::False,
+            R::Provisioning,
+            unwritable(facts, index, seen),
+        )
+    };
+    all.set(T::Ready, truth, reason, &message);
     let stuck = seen.pods.iter().find_map(|pod| {
         let stuck = pod.stuck.as_ref()?;
         let message = format!("pod {}: {}", pod.name, stuck.message);

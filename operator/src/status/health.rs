@@ -3,13 +3,13 @@
 //! **Invariant:** each function sets one condition, whatever is there.
 
 use super::conditions::{Conditions, Truth, find};
-use super::replication::{failing_over, is_writable, switching_over};
-use super::{Facts, texts::sized};
+use super::replication::{failing_over, switching_over};
+use super::{Facts, texts::sized, view};
 use crate::observe::{
     Answer, DISK_FULL_PERMILLE, GroupSeen, ObjectsState, PodSeen, SetSeen, VolumePhase,
 };
 use crate::plan::{WaitKind, held, roll};
-use rmq_admin::{Availability, GroupView};
+use rmq_admin::Problem;
 use rmq_operator_api::{ConditionReason as R, ConditionType as T};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,75 +45,64 @@ pub(super) fn wanted<'a>(facts: &Facts<'a>) -> impl Iterator<Item = (i32, Option
 }
 
 pub(super) fn ready(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
-    let mut set = |truth, reason, message: &str| conditions.set(T::Ready, truth, reason, message);
-    if !facts.problems.is_empty() {
-        let all: Vec<String> = facts.problems.iter().map(ToString::to_string).collect();
-        return set(Truth::False, R::InvalidSpec, &all.join("; "));
-    }
-    if facts.desired.hibernated {
-        return set(Truth::False, R::Stopped, "operation.hibernated is true");
-    }
-    let servers = facts.desired.name_servers.replicas.max(0) as usize;
-    let up = facts.observed.name_servers.responding().count();
-    if servers > 0 && up == 0 {
-        let reason = if facts.observed.opened_once() {
-            R::NameServersUnavailable
-        } else {
-            R::Provisioning
-        };
-        return set(Truth::False, reason, "no NameServer is ready");
-    }
-    let controllers = facts.desired.controllers.replicas;
-    let led = controllers == 0 || facts.observed.controllers.leader(controllers).is_some();
-    if !led && facts.observed.opened_once() {
-        let serves = |(index, group): &(i32, Option<&GroupSeen>)| {
-            group.is_some_and(|group| is_writable(facts, *index, group))
-        };
-        let message = format!(
-            "the controllers have no leader: {} of {} groups still accept sends, but a lost \
-                 master is not replaced",
-            wanted(facts).filter(serves).count(),
-            facts.desired.groups.len()
-        );
-        return set(Truth::False, R::ControllerQuorumLost, &message);
-    }
-    for (index, group) in wanted(facts) {
-        let name = &facts.desired.groups[&index].broker_name;
-        match group {
-            Some(group) if is_writable(facts, index, group) => {}
-            Some(group) if group.has_served() => {
-                let why = super::group::unwritable(facts, index, group);
-                let message = format!("{name} does not accept sends: {why}");
-                return set(Truth::False, R::GroupNotWritable, &message);
-            }
-            _ => {
-                let message = format!("{name} is being created");
-                return set(Truth::False, R::Provisioning, &message);
-            }
-        }
-    }
-    if up < servers {
-        let message = format!("{up} of {servers} NameServers are ready");
-        return set(Truth::False, R::NameServersUnavailable, &message);
-    }
-    if let Some(message) = unready(facts) {
-        return set(Truth::False, R::NotReady, &message);
-    }
-    set(
-        Truth::True,
-        R::AllComponentsReady,
-        "all components are running",
-    );
+    view::set_ready(conditions, not_ready(facts));
 }
 
-/// What is not ready, or not there, although clients may not notice yet.
+/// The first problem of the cluster's view, with what only the manifest and Kubernetes know about it.
+fn not_ready(facts: &Facts<'_>) -> Option<(R, String)> {
+    if !facts.problems.is_empty() {
+        let all: Vec<String> = facts.problems.iter().map(ToString::to_string).collect();
+        return Some((R::InvalidSpec, all.join("; ")));
+    }
+    if facts.desired.hibernated {
+        return Some((R::Stopped, "operation.hibernated is true".to_owned()));
+    }
+    let (cluster, is_new) = (view::running(facts), !facts.observed.opened_once());
+    let problem = cluster
+        .problems()
+        .into_iter()
+        .find(|problem| match problem {
+            Problem::Controllers(_) => !is_new,
+            // A group that is being removed is closed on purpose.
+            Problem::Unwritable(group) => facts
+                .desired
+                .groups
+                .values()
+                .any(|it| it.broker_name == group.name),
+            // One of somebody else's NameServers may be away; `RoutesConsistent` reports it.
+            Problem::SilentNameServer(_) => facts.desired.name_servers.replicas > 0,
+            _ => true,
+        });
+    let of_kubernetes = || unready(facts).map(|message| (R::NotReady, message));
+    let Some(problem) = problem else {
+        return of_kubernetes();
+    };
+    let (reason, message) = view::not_ready(&cluster, problem);
+    match problem {
+        Problem::NoNameServer if is_new => Some((R::Provisioning, message)),
+        Problem::Unwritable(group) => Some(match why_unwritable(facts, &group.name) {
+            Some(why) => (reason, format!("{message}: {why}")),
+            None => (R::Provisioning, format!("{} is being created", group.name)),
+        }),
+        // A pod's state says more than its server's silence.
+        _ if reason == R::NotReady => of_kubernetes().or(Some((reason, message))),
+        _ => Some((reason, message)),
+    }
+}
+
+/// None for a group that has never accepted sends.
+fn why_unwritable(facts: &Facts<'_>, name: &str) -> Option<String> {
+    let mut groups = facts.observed.groups.iter();
+    let (index, seen) = groups.find(|(_, seen)| seen.broker_name == name && seen.has_served())?;
+    Some(super::group::unwritable(facts, *index, seen))
+}
+
+/// The pods that are not ready or do not exist, although clients may not notice yet.
 fn unready(facts: &Facts<'_>) -> Option<String> {
     if let Some(pod) = pods(facts).find(|pod| !pod.is_healthy()) {
         return Some(format!("pod {} is not ready", pod.name));
     }
-    if let Some(pod) = silent(facts) {
-        return Some(format!("pod {} does not respond", pod.name));
-    }
+
     if let Some((name, set, has)) = sets(facts).find(|(_, set, has)| set.lacks_pods(has)) {
         let (has, wanted) = (has.len(), set.replicas);
         return Some(format!("{has} of {wanted} pods of {name} exist"));
@@ -123,37 +112,12 @@ fn unready(facts: &Facts<'_>) -> Option<String> {
     (ready < wanted).then(|| format!("{ready} of {wanted} proxies are ready"))
 }
 
-/// A controller or broker that does not respond. Pods stay ready for almost a minute after their node has died.
-fn silent<'a>(facts: &Facts<'a>) -> Option<&'a PodSeen> {
-    let controllers = &facts.observed.controllers;
-    let controller = controllers
-        .pods
-        .iter()
-        .find(|pod| !controllers.responds(pod));
-    let mut groups = facts.observed.groups.values();
-    controller.or_else(|| {
-        groups.find_map(|group| {
-            group
-                .pods
-                .iter()
-                .find(|pod| group.broker(pod.ordinal).is_none())
-        })
-    })
-}
-
 pub(super) fn available(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
-    let view = super::view::running(facts);
-    let no = |reason, message: &str| (Truth::False, reason, message.to_owned());
-    let (truth, reason, message) = match view.availability() {
-        _ if facts.desired.hibernated => no(R::Stopped, "operation.hibernated is true"),
-        Availability::NoNameServer => no(R::NoNameServer, "no NameServer responds"),
-        Availability::NoWritableGroup => no(R::AllGroupsDown, "no group accepts sends"),
-        Availability::Serving => {
-            let message = format!("{} groups accept sends", view.count(GroupView::is_writable));
-            (Truth::True, R::WritesServed, message)
-        }
-    };
-    conditions.set(T::Available, truth, reason, &message);
+    if facts.desired.hibernated {
+        let message = "operation.hibernated is true";
+        return conditions.set(T::Available, Truth::False, R::Stopped, message);
+    }
+    view::set_available(conditions, &view::running(facts));
 }
 
 /// NameServers that lack a group, or a member in service that another one has: who asks any one of them,

@@ -14,7 +14,7 @@ mod nodes;
 mod replication;
 mod security;
 mod texts;
-mod view;
+pub(crate) mod view;
 mod zones;
 
 use crate::observe::Observed;
@@ -25,11 +25,12 @@ use rmq_operator_api::{Problem, RocketMQClusterStatus};
 use rmq_types::Timestamp;
 
 pub use cluster::cluster;
-pub(crate) use cluster::group_counts;
+pub(crate) use cluster::{count, group_counts};
 pub use conditions::{Conditions, Truth, phase};
 pub use events::{About, Note, of_change, of_group_change, of_step};
 pub use group::group;
 pub(crate) use group::is_being_made;
+pub(crate) use texts::sized;
 pub use texts::{rounded, rounded_bytes};
 
 /// Everything a status is made from.

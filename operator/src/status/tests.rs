@@ -1,5 +1,6 @@
 //! Statuses of the world of the plan's tests: what they say, and that they rest.
 
+mod agreement;
 mod disruptions;
 mod durability;
 mod lacks;

@@ -1,32 +1,25 @@
-//! The operator's observations as the [`ClusterView`] that every tool judges a cluster by.
+//! The operator's observations as the [`ClusterView`] that every tool judges a cluster by, and that
+//! judgement as reasons and messages of conditions, which `rocketmq up` shares.
 
-use super::{Facts, health, replication};
-use crate::observe::{Answer, GroupSeen};
-use rmq_admin::{ClusterView, GroupView, MemberView, Presence, ServerView};
+use super::conditions::{Conditions, Truth};
+use super::{Facts, durability, health, replication};
+use crate::logs;
+use crate::observe::{Answer, GroupSeen, PodSeen};
+use rmq_admin::{Availability, ClusterView, GroupView, MemberView, Presence, Problem, ServerView};
+use rmq_operator_api::{ConditionReason as R, ConditionType as T};
 
-/// The NameServers, and the groups that the manifest asks for, in the order of their indexes.
+const NOT_SERVING: &str = "its pod is not ready, or it does not respond";
+
+/// The servers, and the groups that the manifest asks for, in the order of their indexes.
 pub(super) fn wanted(facts: &Facts<'_>) -> ClusterView {
-    let name_servers = facts.observed.name_servers.views.iter();
-    let name_servers = name_servers.map(|(addr, view)| ServerView {
-        addr: addr.clone(),
-        leads: false,
-        error: match view {
-            Answer::Known(_) => None,
-            Answer::Unknown(why) => Some(why.clone()),
-        },
-    });
-    let groups = health::wanted(facts).map(|(index, seen)| {
-        let desired = &facts.desired.groups[&index];
-        GroupView {
-            name: desired.broker_name.clone(),
-            expected_members: desired.members.max(0) as usize,
-            ..seen.map_or_else(GroupView::default, |seen| group(facts, index, seen))
-        }
-    });
+    let absent = GroupSeen::default();
+    let groups = health::wanted(facts);
+    let groups = groups.map(|(index, seen)| group(facts, index, seen.unwrap_or(&absent)));
     ClusterView {
-        name_servers: name_servers.collect(),
+        name_servers: name_servers(facts),
+        controllers: controllers(facts),
+        brokers_reach_controllers: false,
         groups: groups.collect(),
-        ..ClusterView::default()
     }
 }
 
@@ -40,26 +33,154 @@ pub(super) fn running(facts: &Facts<'_>) -> ClusterView {
     view
 }
 
-/// A member's presence is its pod's readiness. Routes and in-sync sets have conditions of their own.
-fn group(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> GroupView {
+/// The cluster's own NameServers, or else those that somebody else runs.
+fn name_servers(facts: &Facts<'_>) -> Vec<ServerView> {
+    let (seen, replicas) = (
+        &facts.observed.name_servers,
+        facts.desired.name_servers.replicas,
+    );
+    if replicas > 0 {
+        let own = |ordinal| server(&seen.pods, ordinal, |pod| seen.responds(pod));
+        return (0..replicas).map(own).collect();
+    }
+    let external = seen.views.iter().map(|(addr, view)| ServerView {
+        addr: addr.clone(),
+        leads: false,
+        error: match view {
+            Answer::Known(_) => None,
+            Answer::Unknown(why) => Some(why.clone()),
+        },
+    });
+    external.collect()
+}
+
+fn controllers(facts: &Facts<'_>) -> Vec<ServerView> {
+    let (seen, replicas) = (
+        &facts.observed.controllers,
+        facts.desired.controllers.replicas,
+    );
+    let leader = seen.leader(replicas);
+    // A controller that is being removed may still lead.
+    let ordinals = (0..replicas).chain(leader.filter(|leader| *leader >= replicas));
+    let controller = |ordinal| ServerView {
+        leads: leader == Some(ordinal),
+        ..server(&seen.pods, ordinal, |pod| seen.responds(pod))
+    };
+    ordinals.map(controller).collect()
+}
+
+fn server(pods: &[PodSeen], ordinal: i32, responds: impl Fn(&PodSeen) -> bool) -> ServerView {
+    let pod = pods.iter().find(|pod| pod.ordinal == ordinal);
+    ServerView {
+        addr: pod.map_or_else(|| format!("the pod with ordinal {ordinal}"), place),
+        leads: false,
+        error: (!pod.is_some_and(responds)).then(|| NOT_SERVING.to_owned()),
+    }
+}
+
+/// A member's id is its pod's ordinal. Routes and in-sync sets have conditions of their own.
+pub(super) fn group(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> GroupView {
     let members = seen.pods.iter().map(|pod| MemberView {
         id: pod.ordinal.into(),
-        addr: pod.name.clone(),
-        presence: if pod.is_healthy() {
+        addr: place(pod),
+        // Pods stay ready for almost a minute after their node has died.
+        presence: if pod.is_healthy() && seen.broker(pod.ordinal).is_some() {
             Presence::Responding
         } else {
-            Presence::Silent("its pod is not ready".to_owned())
+            Presence::Silent(NOT_SERVING.to_owned())
         },
         in_sync: None,
-        fault: None,
+        fault: durability::log(facts, index, seen, pod)
+            .as_ref()
+            .and_then(logs::fault),
     });
+    let wanted = facts.desired.groups.get(&index);
+    let sync = seen.sync.as_ref().filter(|_| seen.master().is_none());
     GroupView {
-        name: seen.broker_name.clone(),
+        name: wanted
+            .map_or(&seen.broker_name, |it| &it.broker_name)
+            .clone(),
         master_works: seen.is_writable(),
         readable: Some(seen.is_readable()),
         writable: Some(replication::is_writable(facts, index, seen)),
-        expected_members: seen.pods.len(),
+        waiting: sync.and_then(|sync| sync.waiting.clone()),
+        expected_members: wanted.map_or(0, |it| it.members.max(0) as usize),
         members: members.collect(),
         missing_on: Vec::new(),
     }
+}
+
+fn place(pod: &PodSeen) -> String {
+    format!("pod {}", pod.name)
+}
+
+/// A problem as the reason and the message of `Ready`.
+pub(crate) fn not_ready(view: &ClusterView, problem: Problem<'_>) -> (R, String) {
+    match problem {
+        Problem::NoNameServer => (
+            R::NameServersUnavailable,
+            "no NameServer is ready".to_owned(),
+        ),
+        Problem::Controllers(_) => {
+            let message = format!(
+                "the controllers have no leader: {} of {} groups still accept sends, but a lost \
+                 master is not replaced",
+                view.count(GroupView::is_writable),
+                view.groups.len()
+            );
+            (R::ControllerQuorumLost, message)
+        }
+        Problem::NoGroup => (R::Provisioning, "there is no broker group".to_owned()),
+        Problem::Unwritable(group) => (
+            R::GroupNotWritable,
+            format!("{} does not accept sends", group.name),
+        ),
+        Problem::SilentNameServer(_) => {
+            let up = view.name_servers.iter().filter(|it| it.responds()).count();
+            let message = format!("{up} of {} NameServers are ready", view.name_servers.len());
+            (R::NameServersUnavailable, message)
+        }
+        Problem::SilentController(ServerView { addr, .. })
+        | Problem::MemberDown(_, MemberView { addr, .. }) => {
+            (R::NotReady, format!("{addr} does not respond"))
+        }
+        Problem::MembersMissing(group, has) => {
+            let (name, all) = (&group.name, group.expected_members);
+            (
+                R::NotReady,
+                format!("{has} of {all} members of {name} exist"),
+            )
+        }
+        Problem::Unrouted(group) => {
+            let (name, servers) = (&group.name, group.missing_on.join(", "));
+            (
+                R::NotReady,
+                format!("a broker of {name} is not registered with {servers}"),
+            )
+        }
+    }
+}
+
+/// Sets `Ready` from why the cluster is not ready, if it is not.
+pub(crate) fn set_ready(conditions: &mut Conditions<'_>, why_not: Option<(R, String)>) {
+    let truth = Truth::of(why_not.is_none());
+    let ready = || {
+        (
+            R::AllComponentsReady,
+            "all components are running".to_owned(),
+        )
+    };
+    let (reason, message) = why_not.unwrap_or_else(ready);
+    conditions.set(T::Ready, truth, reason, &message);
+}
+
+/// Sets `Available` from a view.
+pub(crate) fn set_available(conditions: &mut Conditions<'_>, view: &ClusterView) {
+    let serving = format!("{} groups accept sends", view.count(GroupView::is_writable));
+    let (truth, reason, message) = match view.availability() {
+        Availability::NoNameServer => (Truth::False, R::NoNameServer, "no NameServer responds"),
+        Availability::NoWritableGroup => (Truth::False, R::AllGroupsDown, "no group accepts sends"),
+        Availability::Serving => (Truth::True, R::WritesServed, serving.as_str()),
+    };
+    conditions.set(T::Available, truth, reason, message);
 }

@@ -5,7 +5,7 @@
 
 use jiff::Timestamp;
 use rmq_admin::{ControllerSight, GroupSight};
-use rmq_protocol::body::{LogTrust, PastElection, ReplicaIdentity};
+use rmq_protocol::body::{LogTrust, ReplicaIdentity};
 use serde::Serialize;
 
 use super::{
@@ -97,24 +97,15 @@ struct ChangeView {
     unclean: bool,
 }
 
-/// The last election that another broker won than the one before it.
-fn last_change(elections: &[PastElection]) -> Option<ChangeView> {
-    let held = elections
-        .iter()
-        .filter_map(|election| Some((election.master_broker_id?, election)));
-    let held: Vec<(i64, &PastElection)> = held.collect();
-    let mut pairs = held.windows(2).rev();
-    pairs.find_map(|pair| match pair {
-        [(from, _), (to, election)] if from != to => Some(ChangeView {
-            at: Timestamp::from_millisecond(election.at)
-                .ok()
-                .map(|at| at.to_string()),
-            epoch: election.epoch,
-            from: *from,
-            to: *to,
-            unclean: election.unclean,
-        }),
-        _ => None,
+fn last_change(group: &GroupSight) -> Option<ChangeView> {
+    let (from, to, election) = group.master_changes().pop()?;
+    let at = Timestamp::from_millisecond(election.at).ok();
+    Some(ChangeView {
+        at: at.map(|at| at.to_string()),
+        epoch: election.epoch,
+        from,
+        to,
+        unclean: election.unclean,
     })
 }
 
@@ -135,8 +126,7 @@ impl ReplicationView {
             replicas.map(|(member, in_sync)| ReplicaView::of(group, member, *in_sync, master));
         Some(Self {
             read_routing: ReadRoutingView::of(group),
-            last_change: (group.decided.as_ref())
-                .and_then(|decided| last_change(&decided.elections)),
+            last_change: last_change(group),
             replicas: replicas.collect(),
         })
     }
@@ -295,7 +285,7 @@ fn change(broker: &str, last: &ChangeView) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rmq_protocol::body::{ReplicaIdentity, ReplicasInfo};
+    use rmq_protocol::body::{PastElection, ReplicaIdentity, ReplicasInfo};
 
     fn group() -> GroupSight {
         let member = |id: i64, alive: bool| ReplicaIdentity {

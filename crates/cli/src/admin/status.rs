@@ -9,7 +9,8 @@ use anyhow::bail;
 use jiff::Timestamp;
 use rmq_admin::{
     AdminClient, Answers, Availability, ClusterView, ControllerOutage, GroupLag, GroupLags,
-    GroupSight, GroupView, MemberView, Presence, Scope, Survey, TOOLS_GROUP, split_addresses,
+    GroupSight, GroupView, MemberView, Presence, Problem, Scope, Survey, TOOLS_GROUP,
+    split_addresses,
 };
 use rmq_operator::local::{Columns, group_columns, group_status};
 use rmq_operator_api::{BrokerGroupStatus, LogStatus, WaitingStatus};
@@ -187,42 +188,45 @@ fn view(survey: &Survey, lags: Option<&Answers<GroupLags>>) -> StatusView {
 
 fn failures(survey: &Survey) -> Vec<String> {
     let cluster = ClusterView::of(survey);
-    let servers = cluster.name_servers.iter();
-    let mut failures: Vec<_> = servers
-        .filter_map(|server| server.error.as_ref())
-        .map(|error| format!("a NameServer is not responding: {error}"))
-        .collect();
-    if cluster.groups.is_empty() {
-        failures.push(NO_BROKER.to_owned());
-    }
     // A network policy may hide working controllers from this tool.
     let outage = cluster.controller_outage();
     let outage = outage.filter(|outage| *outage != ControllerOutage::OutOfSight);
-    for (group, sight) in cluster.groups.iter().zip(&survey.groups) {
-        let name = &group.name;
-        if group.writable == Some(false) {
-            failures.push(takes_no_sends(group, sight, outage));
+    let mut problems = cluster.problems();
+    // The line of a group that takes no sends names an outage too, so the outage comes last.
+    problems.sort_by_key(|problem| matches!(problem, Problem::Controllers(_)));
+    let failure = |problem: Problem<'_>| match problem {
+        Problem::Controllers(_) => Some(format!("{}: start the controllers", outage?)),
+        Problem::NoGroup => Some(NO_BROKER.to_owned()),
+        Problem::Unwritable(group) => {
+            let sight = survey.groups.iter().find(|it| it.broker == group.name)?;
+            // Java's NameServers may not report permissions.
+            group.writable.map(|_| takes_no_sends(group, sight, outage))
         }
-        for member in &group.members {
-            if let Presence::Silent(error) = &member.presence {
-                let id = member.id;
-                let what = if rmq_admin::is_denial(error) {
-                    "denied the request"
-                } else {
-                    "is not responding"
-                };
-                failures.push(format!("broker {name} (id {id}) {what}: {error}"));
-            }
+        Problem::SilentNameServer(server) => {
+            let error = server.error.as_ref()?;
+            Some(format!("a NameServer is not responding: {error}"))
         }
-        if !group.missing_on.is_empty() {
-            let servers = group.missing_on.join(", ");
-            failures.push(format!(
-                "broker group {name} is not fully registered with NameServer {servers}"
-            ));
+        Problem::MemberDown(group, member) => {
+            let (name, id) = (&group.name, member.id);
+            let Presence::Silent(error) = &member.presence else {
+                return None;
+            };
+            let what = if rmq_admin::is_denial(error) {
+                "denied the request"
+            } else {
+                "is not responding"
+            };
+            Some(format!("broker {name} (id {id}) {what}: {error}"))
         }
-    }
-    failures.extend(outage.map(|outage| format!("{outage}: start the controllers")));
-    failures
+        Problem::Unrouted(group) => Some(format!(
+            "broker group {} is not fully registered with NameServer {}",
+            group.name,
+            group.missing_on.join(", ")
+        )),
+        // The survey itself fails without a NameServer. The tables and warnings show the others.
+        Problem::NoNameServer | Problem::SilentController(_) | Problem::MembersMissing(..) => None,
+    };
+    problems.into_iter().filter_map(failure).collect()
 }
 
 fn status_of(group: &GroupSight) -> BrokerGroupStatus {

@@ -47,8 +47,28 @@ fn admin(name_server: &str, line: &str) -> (bool, String, String) {
     (output.status.success(), out, err)
 }
 
+/// The status and the body of the response to a request.
+fn http(address: &str, line: &str, body: &str) -> (String, String) {
+    let mut stream = TcpStream::connect(address).unwrap();
+    let request = format!(
+        "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
+    (head.split(' ').nth(1).unwrap().to_owned(), body.to_owned())
+}
+
 impl Cluster {
     fn with_a_lost_group() -> Self {
+        Self::losing_a_group_after(&[])
+    }
+
+    /// Runs these commands while both groups are there.
+    fn losing_a_group_after(commands: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let (name_server, address) = start_name_server(&dir);
         let lost = start_broker(&dir, "lost", &address);
@@ -67,7 +87,10 @@ impl Cluster {
             "topic create onlyLost -q 1 -b lost",
             "group create readers",
             "send both hello -k order-1 -b lost -q 0",
-        ] {
+        ]
+        .iter()
+        .chain(commands)
+        {
             cluster.succeeds(line);
         }
         lost.kill();
@@ -188,19 +211,7 @@ fn the_console_marks_reads_as_partial_refuses_exports_and_audits_what_a_change_l
     let cluster = Cluster::with_a_lost_group();
     let args = ["console", "-n", &cluster.address, "--allow-changes"];
     let (mut console, address) = start(&args, "127.0.0.1:0");
-    let request = |line: &str, body: &str| {
-        let mut stream = TcpStream::connect(&address).unwrap();
-        let request = format!(
-            "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
-             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        let (head, body) = response.split_once("\r\n\r\n").unwrap();
-        (head.split(' ').nth(1).unwrap().to_owned(), body.to_owned())
-    };
+    let request = |line: &str, body: &str| http(&address, line, body);
     eventually("the console lists topics", || {
         request("GET /api/v1/topics", "").0 == "200"
     });
@@ -239,4 +250,64 @@ fn the_console_marks_reads_as_partial_refuses_exports_and_audits_what_a_change_l
         let audit = console.said("console change");
         assert!(audit.contains("1 failed; left out: lost"), "{audit}");
     }
+}
+
+#[test]
+fn the_status_and_the_console_agree_about_every_group() {
+    let cluster = Cluster::with_a_lost_group();
+    let (_console, address) = start(&["console", "-n", &cluster.address], "127.0.0.1:0");
+    let mut map = Value::Null;
+    eventually("the console has a map", || {
+        let overview = http(&address, "GET /api/v1/overview", "").1;
+        map = serde_json::from_str::<Value>(&overview).unwrap()["cluster"].take();
+        map.is_object()
+    });
+    let status: Value = serde_json::from_str(&cluster.fails("status -o json")).unwrap();
+    assert_eq!(map["health"], "unavailable");
+    for (index, (name, works)) in [("alive", true), ("lost", false)].into_iter().enumerate() {
+        let (row, tile) = (&status["brokerGroups"][index], &map["brokers"][index]);
+        assert!(
+            row["broker"] == name && tile["name"] == name,
+            "{row} {tile}"
+        );
+        for group in [row, tile] {
+            assert_eq!(group["writable"], works, "{group}");
+            assert_eq!(group["missing"] == true, !works, "{group}");
+        }
+    }
+}
+
+#[test]
+fn a_resend_names_the_group_whose_dead_letters_it_left_out_and_a_second_one_sends_only_those() {
+    let cluster = Cluster::losing_a_group_after(&[
+        "topic create %DLQ%readers -q 1",
+        "send %DLQ%readers near -b alive -p RETRY_TOPIC=onlyAlive",
+        "send %DLQ%readers far -b lost -p RETRY_TOPIC=onlyAlive",
+    ]);
+    let resend = "dlq resend readers --all --skip-resent --destination topic -o json";
+    let lines = cluster.fails(resend);
+    let lines: Vec<Value> = lines.lines().map(|it| it.parse().unwrap()).collect();
+    let [sent, last] = &lines[..] else {
+        panic!("expected one outcome and the gaps: {lines:?}");
+    };
+    assert_eq!(sent["outcome"], "sent", "{sent}");
+    assert_eq!(last["partial"], true, "{last}");
+    assert_eq!(last["gaps"][0]["broker"], "lost", "{last}");
+    // Finding nothing more to resend is no success while the group is away.
+    assert_eq!(cluster.fails(resend).lines().count(), 1);
+
+    let args = ["console", "-n", &cluster.address, "--allow-changes"];
+    let (mut console, address) = start(&args, "127.0.0.1:0");
+    let line = "POST /api/v1/dead-letters/readers/resend?all=true&destination=topic";
+    let (status, text) = http(&address, line, r#"{"confirm":"yes"}"#);
+    assert!(status == "207" && text.contains("lost"), "{status}: {text}");
+    let audit = console.said("console change");
+    assert!(audit.contains("left out: lost"), "{audit}");
+
+    let _lost = start_broker(&cluster.dir, "lost", &cluster.address);
+    eventually("the group is back", || cluster.admin("status").0);
+    assert_eq!(cluster.succeeds(resend).lines().count(), 1);
+    let bodies = cluster.succeeds("consume onlyAlive --from first --no-follow --body-only");
+    // The console was not asked to skip what had been resent.
+    assert_eq!(bodies, "near\nnear\nfar\n");
 }

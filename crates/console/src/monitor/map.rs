@@ -192,7 +192,9 @@ impl Member {
         let problem = match &member.presence {
             Presence::Unregistered => Some("Not registered with a NameServer".to_owned()),
             Presence::Silent(error) => Some(error.clone()),
-            Presence::Responding | Presence::Stopping => member.fault.clone(),
+            Presence::Responding | Presence::Stopping => {
+                member.fault.as_ref().map(ToString::to_string)
+            }
         };
         let master = group.master_runtime().filter(|_| role == Role::Replica);
         // The master's own figure is exact; two log ends were read at different times.

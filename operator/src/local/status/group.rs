@@ -4,6 +4,7 @@
 //! decided wins over what a broker says of itself.
 
 use crate::logs::{self, Remedies};
+use crate::status::sized;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use rmq_admin::{GroupSight, MemberSight};
@@ -11,7 +12,7 @@ use rmq_operator_api::{
     BrokerGroupStatus, FailoverRecord, GroupSummary, LogStatus, MasterStatus, MemberRole,
     MemberStatus, ReadCandidate, ReadRouting, RoutesStatus, SafetyStatus, Trust,
 };
-use rmq_protocol::body::{PastElection, ReplicaIdentity};
+use rmq_protocol::body::ReplicaIdentity;
 
 /// Elections in `history`.
 const HISTORY_MAX: usize = 10;
@@ -101,7 +102,7 @@ pub fn group_status(
                 .unwrap_or_default(),
             readable: format!("{}/{all}", if is_readable { readable } else { 0 }),
             lag: match group.lag_bytes() {
-                Some(lag) => bytes(lag),
+                Some(lag) => sized(lag),
                 None if all <= 1 => "0".to_owned(),
                 None => String::new(),
             },
@@ -143,55 +144,31 @@ pub(super) fn history(
     group: &GroupSight,
     called: &dyn Fn(&str) -> Option<String>,
 ) -> Vec<FailoverRecord> {
-    let Some(decided) = &group.decided else {
-        return Vec::new();
-    };
-    let name = |id: i64| {
-        let mut members = decided
-            .in_sync_replicas
-            .iter()
-            .chain(&decided.not_in_sync_replicas);
-        let addr = members
-            .find(|member| member.broker_id == id)
-            .map(|member| member.broker_address.clone());
-        let named = addr.as_deref().and_then(called).or(addr);
-        named.unwrap_or_else(|| format!("broker {id}"))
-    };
-    let mut last: Option<i64> = None;
-    let mut records = Vec::new();
-    for election in &decided.elections {
-        let Some(id) = election.master_broker_id else {
-            continue;
-        };
-        if let Some(from) = last.replace(id).filter(|from| *from != id) {
-            records.push(record(group, election, (name(from), name(id))));
+    let members = group.replicas();
+    let name = |id: i64| match members.iter().find(|(member, _)| member.broker_id == id) {
+        Some((member, _)) => {
+            called(&member.broker_address).unwrap_or_else(|| member.broker_address.clone())
         }
-    }
-    records.reverse();
-    records.truncate(HISTORY_MAX);
-    records
-}
-
-fn record(group: &GroupSight, election: &PastElection, pair: (String, String)) -> FailoverRecord {
-    let (from, to) = pair;
-    let reason = if election.unclean {
-        "Unclean"
-    } else {
-        "Elected"
+        None => format!("broker {id}"),
     };
-    FailoverRecord {
+    let changes = group.master_changes().into_iter().rev().take(HISTORY_MAX);
+    let records = changes.map(|(from, to, election)| FailoverRecord {
         group: group.broker.clone(),
-        from: Some(from),
-        to,
+        from: Some(name(from)),
+        to: name(to),
         epoch: election.epoch.into(),
-        reason: reason.to_owned(),
-        detected_at: Time(
-            Timestamp::from_millisecond(election.at).unwrap_or(Timestamp::UNIX_EPOCH),
-        ),
+        reason: if election.unclean {
+            "Unclean"
+        } else {
+            "Elected"
+        }
+        .to_owned(),
+        detected_at: Time(Timestamp::from_millisecond(election.at).unwrap_or_default()),
         writable_at: None,
         rto_millis: None,
         planned: election.planned,
-    }
+    });
+    records.collect()
 }
 
 /// The registered members, then those that only the controllers know: they have no role yet, or stay out.
@@ -271,8 +248,8 @@ fn member_status(
 }
 
 fn unwritable(group: &GroupSight) -> String {
-    let runtime = group.master_runtime();
-    if let Some(fault) = runtime.and_then(|runtime| logs::of_runtime(runtime).storage_fault) {
+    let master = group.master_runtime().map(logs::of_runtime);
+    if let Some(fault) = master.and_then(|log| log.storage_fault) {
         return format!("its master cannot use its volume: {fault}");
     }
     match (group.master(), group.perm) {
@@ -300,16 +277,4 @@ fn unwritable(group: &GroupSight) -> String {
 fn started(member: &MemberSight) -> Option<Timestamp> {
     let millis = member.runtime.as_ref().ok()?.started_at?;
     Timestamp::from_millisecond(millis).ok()
-}
-
-/// `0`, `512`, `12Ki`, as quantities are written.
-fn bytes(count: i64) -> String {
-    let units = ["", "Ki", "Mi", "Gi", "Ti", "Pi"];
-    let mut value = count;
-    let mut unit = 0;
-    while value >= 1024 && unit + 1 < units.len() {
-        value /= 1024;
-        unit += 1;
-    }
-    format!("{value}{}", units.get(unit).copied().unwrap_or_default())
 }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::local::plan::{Placement, PortChoice, plan};
 use rmq_admin::{AskError, BrokerRuntime, MemberSight, NameServerSight};
+use rmq_operator_api::Phase;
 
 fn local_plan(groups: i32) -> LocalPlan {
     let text = format!(

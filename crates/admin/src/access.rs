@@ -80,21 +80,21 @@ impl AdminClient {
 
     async fn change_access_at(&self, addr: &str, change: &AccessChange) -> Result<(), AskError> {
         match change {
-            AccessChange::CreateUser(user) => self.create_user_at(addr, user).await,
-            AccessChange::UpdateUser(user) => self.update_user_at(addr, user).await,
+            AccessChange::CreateUser(user) => self.tell(addr, user_change(true, user)).await,
+            AccessChange::UpdateUser(user) => self.tell(addr, user_change(false, user)).await,
             AccessChange::DeleteUser { user } => self.delete_user_at(addr, user).await,
             AccessChange::MergeAcl { user, policies } => {
-                self.merge_acl_at(addr, user, policies).await
+                self.tell(addr, acl_update(user, policies, None)).await
             }
-            AccessChange::DeleteAcl { user } => self.delete_acl_at(addr, user).await,
+            AccessChange::DeleteAcl { user } => self.tell(addr, acl_deletion(user, None)).await,
             AccessChange::DeleteAclEntries {
                 user,
                 policy_type,
                 resources,
             } => {
                 for resource in resources {
-                    self.delete_acl_entry_at(addr, user, policy_type, resource)
-                        .await?;
+                    let entry = Some((policy_type.as_str(), resource.as_str()));
+                    self.tell(addr, acl_deletion(user, entry)).await?;
                 }
                 Ok(())
             }
@@ -122,26 +122,10 @@ impl AdminClient {
         body(addr, code, &answer, UserInfo::from_json).map(|user| Some(without_passwords(user)))
     }
 
-    /// Creates a user; the broker refuses one that exists (code 3001).
-    pub async fn create_user_at(&self, addr: &str, user: &UserInfo) -> Result<(), AskError> {
-        let command = user_request(request_code::AUTH_CREATE_USER, &user.username);
-        self.tell(addr, command.with_body(user.to_json())).await
-    }
-
-    /// Changes the fields of an existing user that are set in `user` (code 3002).
-    pub async fn update_user_at(&self, addr: &str, user: &UserInfo) -> Result<(), AskError> {
-        let command = user_request(request_code::AUTH_UPDATE_USER, &user.username);
-        self.tell(addr, command.with_body(user.to_json())).await
-    }
-
     /// Creates or updates a user, and returns whether it was created.
     pub async fn put_user_at(&self, addr: &str, user: &UserInfo) -> Result<bool, AskError> {
         let is_new = self.user_at(addr, &user.username).await?.is_none();
-        if is_new {
-            self.create_user_at(addr, user).await?;
-        } else {
-            self.update_user_at(addr, user).await?;
-        }
+        self.tell(addr, user_change(is_new, user)).await?;
         Ok(is_new)
     }
 
@@ -171,16 +155,6 @@ impl AdminClient {
         Ok(body(addr, code, &answer, AclInfo::from_json)?.policies)
     }
 
-    /// Replaces the entries of the resources that `policies` name, and keeps the others (code 3007).
-    pub async fn merge_acl_at(
-        &self,
-        addr: &str,
-        user: &str,
-        policies: &[PolicyInfo],
-    ) -> Result<(), AskError> {
-        self.tell(addr, acl_update(user, policies, None)).await
-    }
-
     /// Replaces a user's whole ACL atomically (code 3007). A Java broker merges instead.
     pub async fn replace_acl_at(
         &self,
@@ -190,34 +164,6 @@ impl AdminClient {
     ) -> Result<(), AskError> {
         self.tell(addr, acl_update(user, policies, Some(true)))
             .await
-    }
-
-    /// Deletes a user's whole ACL (code 3008).
-    pub async fn delete_acl_at(&self, addr: &str, user: &str) -> Result<(), AskError> {
-        let header = DeleteAcl {
-            subject: subject(user).into(),
-            policy_type: None,
-            resource: None,
-        };
-        let command = request(request_code::AUTH_DELETE_ACL, &header);
-        self.tell(addr, command).await
-    }
-
-    /// Deletes the entries of one resource from the `Custom` or the `Default` policy (code 3008).
-    pub async fn delete_acl_entry_at(
-        &self,
-        addr: &str,
-        user: &str,
-        policy_type: &str,
-        resource: &str,
-    ) -> Result<(), AskError> {
-        let header = DeleteAcl {
-            subject: subject(user).into(),
-            policy_type: Some(policy_type.into()),
-            resource: Some(resource.into()),
-        };
-        let command = request(request_code::AUTH_DELETE_ACL, &header);
-        self.tell(addr, command).await
     }
 }
 
@@ -232,6 +178,27 @@ fn user_request(code: i32, user: &str) -> Command {
             username: user.into(),
         },
     )
+}
+
+/// Creates a user, which the broker refuses if it exists (code 3001), or changes the fields of an
+/// existing one that are set in `user` (code 3002).
+fn user_change(is_new: bool, user: &UserInfo) -> Command {
+    let code = if is_new {
+        request_code::AUTH_CREATE_USER
+    } else {
+        request_code::AUTH_UPDATE_USER
+    };
+    user_request(code, &user.username).with_body(user.to_json())
+}
+
+/// Deletes the entries of one policy type and resource, or else the whole ACL (code 3008).
+fn acl_deletion(user: &str, entry: Option<(&str, &str)>) -> Command {
+    let header = DeleteAcl {
+        subject: subject(user).into(),
+        policy_type: entry.map(|(policy_type, _)| policy_type.into()),
+        resource: entry.map(|(_, resource)| resource.into()),
+    };
+    request(request_code::AUTH_DELETE_ACL, &header)
 }
 
 fn acl_update(user: &str, policies: &[PolicyInfo], replace: Option<bool>) -> Command {

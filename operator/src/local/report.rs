@@ -65,9 +65,9 @@ pub struct Report {
     /// The brokers.
     pub brokers: Vec<BrokerReport>,
     /// The controllers.
-    pub controllers: Vec<ControllerReport>,
-    /// The gateways of 5.x clients.
-    pub proxies: Vec<ProxyReport>,
+    pub controllers: Vec<ServerReport>,
+    /// The proxies of 5.x clients.
+    pub proxies: Vec<ServerReport>,
 }
 
 /// A NameServer. Of one that somebody else runs only the address is known; it stands for its name.
@@ -85,29 +85,13 @@ pub struct NameServerReport {
     pub health: Option<String>,
 }
 
-/// A controller.
+/// A controller or a proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ControllerReport {
+pub struct ServerReport {
     /// Its name in the cluster.
     pub name: String,
-    /// Where brokers and tools connect.
-    pub address: String,
-    /// The process.
-    pub pid: u32,
-    /// Where `/metrics` is.
-    pub metrics: String,
-    /// Where `/livez`, `/readyz` and `/startupz` are.
-    pub health: String,
-}
-
-/// A gateway.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ProxyReport {
-    /// Its name in the cluster.
-    pub name: String,
-    /// Where clients connect, over gRPC.
+    /// Where its clients connect; those of a proxy use gRPC.
     pub address: String,
     /// The process.
     pub pid: u32,
@@ -168,14 +152,14 @@ impl Report {
                         health: Some(health),
                     });
                 }
-                Role::Controller => report.controllers.push(ControllerReport {
+                Role::Controller => report.controllers.push(ServerReport {
                     name,
                     address,
                     pid,
                     metrics,
                     health,
                 }),
-                Role::Proxy => report.proxies.push(ProxyReport {
+                Role::Proxy => report.proxies.push(ServerReport {
                     name,
                     address,
                     pid,

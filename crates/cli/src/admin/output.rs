@@ -60,10 +60,7 @@ pub(super) fn table<const N: usize>(
     head: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
 ) -> String {
-    text_table::render(
-        &head,
-        rows.into_iter().map(|row| row.map(|cell| visible(&cell))),
-    )
+    text_table::render(&head, rows)
 }
 
 /// Bytes as text for a terminal: bytes that are no UTF-8 are written as `\xNN`.

@@ -59,6 +59,7 @@ mod membership;
 mod replica;
 mod routing;
 mod set;
+mod shortage;
 #[cfg(test)]
 mod tests;
 mod vouchers;
@@ -75,6 +76,7 @@ pub use membership::{Membership, Record};
 pub use replica::{FollowError, Replica, ReplicaAction, ReplicaOptions, Terms};
 pub use routing::{Candidate, Choice, Nearby, Reader, Reason, RoutingOptions, suggest_at_replica};
 pub use set::MasterAction;
+pub use shortage::{PeerLog, Shortage};
 
 /// A connection between a replica and a master, numbered by the shell and never used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -2,12 +2,13 @@
 //!
 //! **Invariant:** asks only for the runtime info and the settings, which Java and every release give.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use rmq_protocol::{
     body::KvTable,
     remoting::{Command, request_code},
 };
+use rmq_replica::PeerLog;
 use rmq_types::CommitLogOffset;
 use tokio::task::JoinSet;
 
@@ -15,23 +16,15 @@ use crate::shared::Shared;
 
 const ASK_MAX: Duration = Duration::from_secs(3);
 
-/// What a member says of its store.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Peer {
-    pub(super) log: Range<CommitLogOffset>,
-    /// Percent of its volume that it can fill before it deletes unexpired files.
-    pub(super) room: u8,
-}
-
 /// `None` if the member does not answer.
-pub(super) async fn ask(shared: &Shared, address: &str) -> Option<Peer> {
+pub(super) async fn ask(shared: &Shared, address: &str) -> Option<PeerLog> {
     let request = Command::request(request_code::GET_BROKER_RUNTIME_INFO);
     let answer = shared.peers.call(address, request, ASK_MAX).await.ok()?;
     let info = KvTable::from_json(&answer.body).ok()?.table;
     let offset = |key: &str| Some(CommitLogOffset::new(info.get(key)?.parse().ok()?));
     let ratio: Option<f64> = info.get("commitLogDiskRatio").and_then(|r| r.parse().ok());
     let used = (ratio.unwrap_or(1.0) * 100.0).round() as u8;
-    Some(Peer {
+    Some(PeerLog {
         log: offset("commitLogMinOffset")?..offset("commitLogMaxOffset")?,
         room: limit_of(shared, address).await?.saturating_sub(used),
     })
@@ -48,7 +41,7 @@ async fn limit_of(shared: &Shared, address: &str) -> Option<u8> {
 }
 
 /// Asks all of these members at once; the answers are in the order of the addresses.
-pub(super) async fn ask_all(shared: &Arc<Shared>, addresses: &[String]) -> Vec<Option<Peer>> {
+pub(super) async fn ask_all(shared: &Arc<Shared>, addresses: &[String]) -> Vec<Option<PeerLog>> {
     let asks = addresses.iter().cloned().enumerate().map(|(at, address)| {
         let shared = Arc::clone(shared);
         async move { (at, ask(&shared, &address).await) }

@@ -7,10 +7,12 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use rmq_controller_fsm::{
-    CleanBrokerData, Command, Election, Outcome, RESTART_WAIT_KEY, Settle, detector::Action,
+    Command, Election, Outcome, RESTART_WAIT_KEY,
+    detector::{Action, Detector},
     settings_of,
 };
 use rmq_raft::{Leadership, ProposeError};
+use rmq_types::BrokerName;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::{core::Core, notice};
@@ -56,8 +58,19 @@ fn look(core: &Arc<Core>) {
                 round,
             } => notice::ask_reports(core, &group, &brokers, round),
             Action::Elect(election) => begin_election(core, leadership, election),
-            Action::Settle(settle) => begin_settling(core, leadership, settle),
-            Action::Rebuild(clean) => begin_rebuild(core, leadership, clean),
+            Action::Settle(settle) => {
+                let command = (settle.group.clone(), Command::Settle(settle));
+                begin(core, leadership, command, Detector::settle_decided);
+            }
+            Action::Rebuild(clean) => {
+                tracing::warn!(
+                    group = %clean.group,
+                    "the members know a later state of their group than the controllers do, as \
+                     after a restore from a backup; rebuilding it from the members"
+                );
+                let command = (clean.group.clone(), Command::CleanBrokerData(clean));
+                begin(core, leadership, command, Detector::rebuild_decided);
+            }
             Action::Record(progress) => {
                 let task = Arc::clone(core);
                 core.tasks.run(async move {
@@ -116,40 +129,25 @@ pub(crate) async fn elect(
     result
 }
 
-fn begin_settling(core: &Arc<Core>, leadership: Leadership, settle: Settle) {
-    let (task, group) = (Arc::clone(core), settle.group.clone());
-    let of_task = group.clone();
+/// Proposes a command about `group`, and calls `decided` once its fate is known.
+fn begin(
+    core: &Arc<Core>,
+    leadership: Leadership,
+    (group, command): (BrokerName, Command),
+    decided: fn(&mut Detector, &BrokerName),
+) {
+    let task = Arc::clone(core);
+    let report = move |core: &Core| {
+        let _ = core.still_leading(leadership, |detector, _| decided(detector, &group));
+    };
+    let report_later = report.clone();
     let begun = core.tasks.run(async move {
-        let result = task.node.propose(Command::Settle(settle)).await;
-        if result != Err(ProposeError::Unknown) {
-            let _ = task.still_leading(leadership, |detector, _| {
-                detector.settle_decided(&of_task);
-            });
+        if task.node.propose(command).await != Err(ProposeError::Unknown) {
+            report_later(&task);
         }
     });
     if !begun {
-        let _ = core.still_leading(leadership, |detector, _| detector.settle_decided(&group));
-    }
-}
-
-fn begin_rebuild(core: &Arc<Core>, leadership: Leadership, clean: CleanBrokerData) {
-    let (task, group) = (Arc::clone(core), clean.group.clone());
-    tracing::warn!(
-        %group,
-        "the members know a later state of their group than the controllers do, as after a restore \
-         from a backup; rebuilding it from the members"
-    );
-    let of_task = group.clone();
-    let begun = core.tasks.run(async move {
-        let result = task.node.propose(Command::CleanBrokerData(clean)).await;
-        if result != Err(ProposeError::Unknown) {
-            let _ = task.still_leading(leadership, |detector, _| {
-                detector.rebuild_decided(&of_task);
-            });
-        }
-    });
-    if !begun {
-        let _ = core.still_leading(leadership, |detector, _| detector.rebuild_decided(&group));
+        report(core);
     }
 }
 

@@ -42,6 +42,16 @@ pub struct Record {
     /// The newest decision of the controllers; kept for controllers that are restored from a backup.
     #[serde(default)]
     pub known: GroupVersion,
+    /// Where the log ended when a broker without controllers first ran on this volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_at: Option<u64>,
+}
+
+impl Record {
+    /// A broker without controllers starts on this volume, whose log ends at `end`.
+    pub fn leave_at(&mut self, end: CommitLogOffset) {
+        self.left_at = Some(self.left_at.unwrap_or(u64::MAX).min(end.get()));
+    }
 }
 
 /// The machine. It lives as long as the process.
@@ -80,6 +90,7 @@ impl Membership {
             address: address.to_owned(),
             members: BTreeMap::new(),
             known: GroupVersion::default(),
+            left_at: None,
         });
         Self {
             continuity: if record.address == address {
@@ -144,6 +155,10 @@ impl Membership {
             self.record.history = None;
         }
         if log_is_empty {
+            if directive.history.is_none() && !directive.rebuilding {
+                // It will copy a log that has no id yet, and may get another one than this volume remembers.
+                self.record.history = None;
+            }
             self.adopt_history();
         }
         if !self.is_foreign() {
@@ -262,6 +277,7 @@ impl Membership {
 
     /// This member has caught up with its master.
     pub fn caught_up(&mut self) {
+        self.record.left_at = None;
         self.continuity = Continuity::Unbroken;
         self.record.address.clone_from(&self.address);
         self.adopt_history();
@@ -311,6 +327,13 @@ impl Membership {
     /// The process is shutting down and takes no more writes.
     pub fn leave(&mut self) {
         self.leaving = true;
+    }
+
+    /// The end that elections may weigh. Records that were taken outside the group say nothing about the
+    /// messages that the group acknowledged at their offsets.
+    #[must_use]
+    pub fn end_in_group(&self, end: CommitLogOffset) -> CommitLogOffset {
+        end.min(self.record.left_at.map_or(end, CommitLogOffset::new))
     }
 
     /// What a heartbeat says while the log ends at `end`; the shell adds the state of its storage.

@@ -6,7 +6,7 @@
 use std::{path::Path, sync::Arc};
 
 use rmq_replica::{Membership, Record};
-use rmq_types::member::VolumeId;
+use rmq_types::{CommitLogOffset, member::VolumeId};
 
 use super::role;
 use crate::{
@@ -32,6 +32,24 @@ pub(super) fn load(path: &Path, address: &str) -> Result<Membership, LoadError> 
         other => other?,
     };
     Ok(Membership::new(stored, VolumeId(random_id()), address))
+}
+
+/// Records where the group's part of the log ends, if this store was a member of one.
+pub(super) fn note_start_alone(path: &Path, end: CommitLogOffset) {
+    let Ok(Some(mut record)) = read_json(path, |text| serde_json::from_slice::<Record>(text))
+    else {
+        return;
+    };
+    tracing::warn!(
+        file = %path.display(),
+        "this store was a member of a group, but enableControllerMode is false: if it takes \
+         messages now, it can rejoin the group only as a diverged member. Delete this file and its \
+         .bak if it has left the group for good"
+    );
+    record.leave_at(end);
+    if let Err(error) = write_json(path, serde_json::json!(record).to_string().as_bytes()) {
+        tracing::warn!(%error, "cannot record where this store left its group");
+    }
 }
 
 /// The addresses of the other members when this broker last ran in a group. An unreadable file is reported when

@@ -62,14 +62,7 @@ pub(crate) fn open(
 ) -> Result<Option<Arc<Replication>>, LoadError> {
     let options = Options::of(settings);
     if !settings.enable_controller_mode {
-        if options.membership_file.exists() {
-            tracing::warn!(
-                file = %options.membership_file.display(),
-                "this store was a member of a group, but enableControllerMode is false: if it takes \
-                 messages now, it can rejoin the group only as a diverged member. Delete this file \
-                 if it has left the group for good"
-            );
-        }
+        membership::note_start_alone(&options.membership_file, store.max_offset());
         return Ok(None);
     }
     store.take_appends(false);

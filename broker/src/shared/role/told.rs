@@ -101,7 +101,7 @@ impl Replication {
             ..state.membership.report(now, end)
         };
         Some(Report {
-            end,
+            end: state.membership.end_in_group(end),
             member,
             id,
             sequence,

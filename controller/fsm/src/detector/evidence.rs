@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use rmq_types::{BrokerId, MasterEpoch, member::GroupVersion};
+use rmq_types::{BrokerId, MasterEpoch, member::{Continuity, GroupVersion, HistoryId}};
 
 use super::watch::{Member, Watch};
 use crate::{
@@ -43,6 +43,23 @@ pub(super) fn weigh(group: &BrokerGroup, members: &mut Members) {
         report.fenced = report.fenced.max(report.known.epoch);
     }
     rank_by_start(group, members);
+    name_unrelated_logs(group, members);
+}
+
+/// Controllers without a record take a log that has lost its history id for a part of the other logs. If all of
+/// those come from other addresses, they may be another cluster's. The log then counts under the id that it would
+/// get as the winner, and the election waits for a person.
+fn name_unrelated_logs(group: &BrokerGroup, members: &mut Members) {
+    let filled = members.values_mut().filter(|facts| facts.max_offset > 0);
+    let (named, nameless): (Vec<_>, Vec<_>) = filled
+        .filter_map(|facts| facts.member.as_mut())
+        .partition(|report| report.history.is_some());
+    let moved = named.iter().all(|one| one.continuity == Continuity::Moved);
+    if group.log().rebuilding && group.log().history.is_none() && moved && !named.is_empty() {
+        for report in nameless {
+            report.history = Some(HistoryId::from(report.volume));
+        }
+    }
 }
 
 /// An election takes an absent id for a former one once the expected number of members runs. Returns whether

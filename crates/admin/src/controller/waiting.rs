@@ -45,7 +45,7 @@ impl Controllers {
         if !waiting.missing.is_empty() {
             let names: Vec<String> = waiting.missing.iter().map(|id| name(*id)).collect();
             parts.push(format!("start {}", names.join(", ")));
-            if waiting.cause == WaitCause::Rebuilding {
+            if [WaitCause::Rebuilding, WaitCause::UntrustedMembers].contains(&waiting.cause) {
                 let forget =
                     "remove one whose volume is gone with `rocketmq admin controller forget`";
                 parts.push(forget.to_owned());
@@ -105,9 +105,12 @@ mod tests {
     }
 
     #[test]
-    fn a_rebuild_names_the_command_for_a_member_that_cannot_return() {
-        let (text, _) = explained(&waiting(WaitCause::Rebuilding, &[1]));
-        assert!(text.contains("start broker 1; remove one") && text.contains("controller forget"));
+    fn a_wait_for_all_members_names_the_command_for_one_that_cannot_return() {
+        for cause in [WaitCause::Rebuilding, WaitCause::UntrustedMembers] {
+            let (text, _) = explained(&waiting(cause, &[1]));
+            assert!(text.contains("start broker 1; remove one"), "{text}");
+            assert!(text.contains("controller forget"), "{text}");
+        }
     }
 
     #[test]

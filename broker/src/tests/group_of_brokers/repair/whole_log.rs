@@ -245,6 +245,24 @@ async fn a_member_that_took_sends_alone_has_diverged_and_saves_exactly_those_whe
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn sends_that_a_member_took_alone_do_not_win_it_an_election() {
+    let (mut group, _) = pair().await;
+    group.brokers[1].stop().await;
+    group.in_sync(0).await;
+    group.send_all("T", 5..7).await;
+    group.brokers[0].stop().await;
+    send_alone(group.brokers[1].folder(), &["own"; 200]).await;
+    // Controllers without a record can only compare the logs.
+    group.stop_controller().await;
+    group.wipe_controller();
+    group.start_controller().await;
+    group.brokers[1].start_again().await;
+    group.brokers[0].start_again().await;
+    assert_eq!(group.master().await, 0);
+    group.has_all(0, "T", 0..7).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn verification_finds_a_sound_record_that_differs_from_the_masters() {
     let (mut group, _) = pair().await;
     group.send("T", "the-marked-one").await;

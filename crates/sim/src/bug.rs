@@ -5,7 +5,7 @@
 /// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// A broker does not read the history id of its volume.
+    /// A broker does not read the history id of its volume, and its master is too old to compare records.
     IgnoreHistory,
     /// The first election does not wait for the expected members.
     FirstElectionDoesNotWait,
@@ -45,4 +45,10 @@ pub enum Bug {
     IgnoreLogStart,
     /// A master whose volume refused its epoch takes writes later without storing it.
     EpochStaysUnstored,
+    /// A master without room deletes its oldest files at once.
+    DeleteBeforeHandOver,
+    /// A replica compares only its epochs with the master's, not its last common record.
+    CompareEpochsOnly,
+    /// An election counts the records that a member took while it ran alone.
+    OwnRecordsCount,
 }

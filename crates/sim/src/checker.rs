@@ -39,6 +39,8 @@ pub enum Violation {
     },
     /// An election chose a log that begins later than an otherwise equal one.
     ShortLogElected,
+    /// A master deleted unexpired records although a healthy member could have served them in its place.
+    DeletedAsMaster,
     /// A log holds records that no master wrote one after the other.
     Forked {
         /// The member.

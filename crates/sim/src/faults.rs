@@ -104,6 +104,10 @@ pub enum Fault {
     ReadOnly(Target),
     /// A record on a broker's volume is damaged.
     FlipBit(Target),
+    /// Another file fills a broker's volume, until the broker has deleted the oldest files of its log.
+    Fill(Target),
+    /// A broker runs on its volume without controllers, takes some sends, and stops.
+    RunAlone(Target),
 
     /// Somebody wants this broker to be master.
     Switchover(Target),
@@ -194,7 +198,7 @@ fn harmless(rng: &mut Rng, mut at: u64, faults: &mut Vec<(u64, Fault)>) -> u64 {
     at + millis(rng, 8000)
 }
 
-const KINDS: u64 = 30;
+const KINDS: u64 = 32;
 /// No fault follows a restore of the controllers before they have had the time to hear the master.
 const RESTORE_MILLIS: u64 = 5000;
 
@@ -249,6 +253,8 @@ fn draw(rng: &mut Rng, kind: u64, mut at: u64, faults: &mut Vec<(u64, Fault)>) -
             faults.push((at + RESTORE_MILLIS, Fault::RestoreControllers));
             return at + 2 * RESTORE_MILLIS;
         }
+        30 => Fault::Fill(one),
+        31 => Fault::RunAlone(one),
         _ => Fault::Switchover(one),
     };
     faults.push((at, fault));
@@ -257,6 +263,7 @@ fn draw(rng: &mut Rng, kind: u64, mut at: u64, faults: &mut Vec<(u64, Fault)>) -
         | Fault::Delete(target, _)
         | Fault::RollBack(target)
         | Fault::Clone(_, target)
+        | Fault::RunAlone(target)
         | Fault::Foreign(target) => Some(Fault::Start(target)),
         Fault::WipeControllers => Some(Fault::StartControllers),
         _ => None,

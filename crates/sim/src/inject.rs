@@ -6,12 +6,14 @@
 use rmq_controller_fsm::{Trigger, Unclean};
 
 use crate::{
+    Bug,
     broker::Broker,
     controller::Controller,
     env::Env,
-    faults::{Fault, Target},
+    faults::{Fault, Part, Target},
     message::Event,
     net::{CONTROLLERS, NODES, Node},
+    tables::Kind,
     volume::Volume,
     world::World,
 };
@@ -125,6 +127,7 @@ impl World {
                         self.replace_volume(member, own);
                     }
                     self.brokers[member].volume.read_only = false;
+                    self.brokers[member].volume.filled = false;
                 }
                 (0..nodes).for_each(|node| self.start(node));
             }
@@ -176,6 +179,7 @@ impl World {
         Volume {
             restored: true,
             read_only: false,
+            filled: false,
             ..self.brokers[self.member(target)].volume.clone()
         }
     }
@@ -222,6 +226,28 @@ impl World {
         }
     }
 
+    fn run_alone(&mut self, member: usize) {
+        self.kill(CONTROLLERS + member);
+        let (env, volume) = (&mut self.env, &mut self.brokers[member].volume);
+        if volume.read_only || volume.is_foreign() || volume.epochs.last().is_none() {
+            return;
+        }
+        volume.recover();
+        let end = volume.end();
+        let Some(record) = &mut volume.membership else {
+            return;
+        };
+        if !env.has(Bug::OwnRecordsCount) {
+            record.leave_at(end);
+        }
+        for _ in 0..env.rng.between(1, 100) {
+            volume.write(env.number(), Kind::Message);
+        }
+        volume.flush(volume.confirmed, volume.tables);
+        volume.in_use = false;
+        self.checker.may_diverge = true;
+    }
+
     fn hit_volumes(&mut self, fault: Fault) {
         match fault {
             Fault::PowerCut(target) => self.cut_power(self.member(target)),
@@ -249,7 +275,9 @@ impl World {
             Fault::Delete(target, part) => {
                 let member = self.member(target);
                 // Without its files, nothing could tell the volume of another cluster from one of this.
-                if !self.brokers[member].volume.is_foreign() {
+                // Nor would anything show that a broker has run alone.
+                let volume = &self.brokers[member].volume;
+                if !(volume.is_foreign() || part == Part::Membership && volume.has_run_alone()) {
                     self.kill(CONTROLLERS + member);
                     self.brokers[member].volume.delete(part, &mut self.env.rng);
                 }
@@ -287,6 +315,11 @@ impl World {
                 let member = self.member(target);
                 self.brokers[member].volume.flip_bit(&mut self.env.rng);
             }
+            Fault::Fill(target) => {
+                let member = self.member(target);
+                self.brokers[member].volume.filled = true;
+            }
+            Fault::RunAlone(target) => self.run_alone(self.member(target)),
             _ => {}
         }
     }

@@ -21,6 +21,7 @@ mod message;
 mod net;
 mod quorum;
 mod rng;
+mod room;
 mod runbook;
 mod tables;
 mod timers;

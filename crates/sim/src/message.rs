@@ -110,7 +110,8 @@ pub(crate) enum Port {
 pub(crate) enum Frame {
     Hello(ReplicaHandshake, Option<HistoryId>),
     Ack(CommitLogOffset),
-    Epochs(Epochs, CommitLogOffset),
+    /// With the master's log, which stands for the checksums that the replica may ask for.
+    Epochs(Epochs, Vec<Entry>),
     Transfer(Transfer, Vec<Entry>),
     Closed,
 }

@@ -40,7 +40,7 @@ impl World {
         acted
     }
 
-    /// Forgets the ids that rebuilt controllers took from a volume of another cluster. The controllers cannot
+    /// Forgets the ids that rebuilding controllers took from a volume of another cluster. The controllers cannot
     /// tell them from members that are away, and a member with an empty log does not stand in for one.
     fn forget_strangers(&mut self) -> Option<()> {
         let leads = |one: &Controller| one.detector().is_some();
@@ -52,8 +52,8 @@ impl World {
         let mut strangers = waiting.missing;
         strangers.retain(|id| node_at(&registered[id].address).is_none());
         let has_empty = self.brokers.iter().any(|one| one.volume.log.is_empty());
-        (waiting.cause == WaitCause::Rebuilding && has_empty && !strangers.is_empty())
-            .then_some(())?;
+        let needs_all = [WaitCause::Rebuilding, WaitCause::UntrustedMembers];
+        (needs_all.contains(&waiting.cause) && has_empty && !strangers.is_empty()).then_some(())?;
         self.env
             .narrate(format_args!("PERSON forgets {strangers:?}"));
         self.controllers[node].forget(&self.env, &strangers);
@@ -80,7 +80,10 @@ impl World {
             with_trust(LogTrust::Foreign),
         );
         let unmarked = |broker: &Broker| broker.volume.lost_epochs;
+        let nameless = |broker: &Broker| broker.membership.history().is_none();
+        let rebuilding = self.group().is_some_and(|group| group.log().rebuilding);
         let explained = self.checker.may_diverge
+            || (rebuilding && self.brokers.iter().any(nameless))
             || (self.lost_history && foreign.is_some())
             || self.brokers.iter().any(unmarked);
         explained.then_some(())?;

@@ -71,6 +71,8 @@ pub(crate) struct Volume {
     /// How many records the tables had applied, kept in a file of its own.
     pub(crate) tables_mark: usize,
     pub(crate) read_only: bool,
+    /// It has no room for the whole log.
+    pub(crate) filled: bool,
     /// For the checker: the volume went back in time, and nothing on it says so.
     pub(crate) restored: bool,
     /// For the checker: its list of epochs was deleted, so its log may be beyond comparison.
@@ -107,12 +109,18 @@ impl Volume {
             address: address(id.get()),
             members,
             known: GroupVersion::default(),
+            left_at: None,
         });
         volume
     }
 
     pub(crate) fn is_foreign(&self) -> bool {
         self.log.first().is_some_and(Entry::is_foreign)
+    }
+
+    pub(crate) fn has_run_alone(&self) -> bool {
+        let record = self.membership.as_ref();
+        record.is_some_and(|record| record.left_at.is_some())
     }
 
     /// How many records lie before the beginning of the log.

@@ -119,6 +119,7 @@ impl World {
                 self.check_seen();
             } else if self.env.now >= self.check_at {
                 self.check_at = self.env.now + CHECK_MILLIS;
+                self.make_room();
                 self.check_service();
             }
         }
@@ -177,7 +178,7 @@ impl World {
     }
 
     /// Whether a broker is in the set, has its role in the present epoch, and has no damage.
-    fn is_healthy(&self, broker: &Broker) -> bool {
+    pub(crate) fn is_healthy(&self, broker: &Broker) -> bool {
         let (Some(group), Some(id)) = (self.group(), broker.id) else {
             return false;
         };

@@ -242,3 +242,28 @@ fn a_master_that_writes_in_an_epoch_which_it_never_stored_is_found() {
         loses(violation) || matches!(violation, Violation::NotRecovered { .. })
     });
 }
+
+#[test]
+fn a_master_that_deletes_unexpired_files_instead_of_handing_over_is_found() {
+    let faults = [(8000, Fault::Fill(Master))];
+    is_found_after(Bug::DeleteBeforeHandOver, 3, &faults, |violation| {
+        *violation == Violation::DeletedAsMaster
+    });
+}
+
+#[test]
+fn a_replica_that_follows_with_records_of_its_own_is_found() {
+    let faults = [(8000, Fault::RunAlone(Replica(0))), (30_000, Fault::Heal)];
+    is_found_after(Bug::CompareEpochsOnly, 3, &faults, |violation| {
+        matches!(violation, Violation::Forked { .. })
+    });
+}
+
+#[test]
+fn an_election_that_counts_records_taken_outside_the_group_is_found() {
+    let faults = [
+        (8000, Fault::RunAlone(Replica(0))),
+        (12_000, Fault::Kill(Master)),
+    ];
+    is_found_after(Bug::OwnRecordsCount, 2, &faults, loses);
+}

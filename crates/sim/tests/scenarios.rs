@@ -193,3 +193,41 @@ fn a_master_of_format_1_that_lost_its_log_does_not_lead_its_epoch_again() {
     ];
     assert_eq!(run(&Plan::scripted(1, setup, faults)).violation, None);
 }
+
+#[test]
+fn a_master_without_room_hands_over_before_it_deletes() {
+    for counts in recovers(3, &[(8000, Fault::Fill(Master)), (16_000, Fault::Heal)]) {
+        assert_eq!(counts.promotions, 2);
+    }
+}
+
+#[test]
+fn a_log_without_a_history_is_not_given_up_for_a_volume_from_elsewhere() {
+    let faults = [
+        (8000, Fault::KillBrokers),
+        (8000, Fault::WipeControllers),
+        (8000, Fault::Delete(Master, Part::Epochs)),
+        (8000, Fault::Delete(Master, Part::Membership)),
+        (8000, Fault::Foreign(Replica(0))),
+        (9000, Fault::StartControllers),
+        (9000, Fault::Start(Master)),
+        (9000, Fault::Start(Replica(0))),
+        (40_000, Fault::Heal),
+    ];
+    outcomes(2, &faults);
+}
+
+#[test]
+fn an_emptied_log_follows_a_master_that_has_lost_the_id_of_their_history() {
+    let faults = [
+        (8000, Fault::KillBrokers),
+        (8000, Fault::WipeControllers),
+        (8000, Fault::Delete(Master, Part::Membership)),
+        (8000, Fault::Delete(Replica(0), Part::Log)),
+    ];
+    for seed in 0..20 {
+        let plan = Plan::scripted(seed, Setup::new(2, AckPolicy::Async), faults.to_vec());
+        let report = run(&plan);
+        assert_eq!((report.violation, report.counts.interventions), (None, 0));
+    }
+}

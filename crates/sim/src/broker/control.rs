@@ -60,10 +60,11 @@ impl Broker {
             }
             Role::Nobody | Role::Replica(_) => None,
         };
-        let (start, mut end) = (self.volume.start(), self.volume.end().get() as i64);
+        let start = self.volume.start();
+        let mut end = self.membership.end_in_group(self.volume.end()).get() as i64;
         let mut settled = stamp.and_then(|stamp| stamp.settled);
         let mut report = MemberReport {
-            storage_failed: self.membership_failed || self.volume.read_only,
+            storage_failed: self.membership_failed || self.volume.read_only || self.hands_over,
             damaged: self.damage.range(start..).next().is_some(),
             start: (end > 0).then_some(offset_of(start).get()),
             expected: env.setup.members as u32,

@@ -17,7 +17,7 @@ use crate::{
     message::{Event, Frame, Peer, Port},
     net::{Node, node_at},
     tables::Tables,
-    volume::{Entry, RECORD_BYTES, index_of},
+    volume::{Entry, RECORD_BYTES, index_of, offset_of},
 };
 
 const DIAL_MILLIS: u64 = 100;
@@ -50,6 +50,13 @@ impl End {
             env.deliver_at(at, Delivery { from, to, event });
         }
     }
+}
+
+/// Where two logs part, if their last records differ.
+fn fork(own: &[Entry], master: &[Entry]) -> Option<CommitLogOffset> {
+    (own.last()?.id != master.last()?.id).then_some(())?;
+    let first = own.iter().zip(master).position(|(a, b)| a.id != b.id);
+    first.map(offset_of)
 }
 
 impl Broker {
@@ -102,7 +109,7 @@ impl Broker {
                 self.send_log(env);
                 acked
             }
-            Frame::Epochs(epochs, end) => self.compare(env, link, epochs, end),
+            Frame::Epochs(epochs, log) => self.compare(env, link, epochs, &log),
             Frame::Transfer(transfer, entries) => {
                 let action = self
                     .replica()
@@ -138,8 +145,11 @@ impl Broker {
             return None;
         }
         let now = env.moment(self.node);
-        let master = self.master()?;
-        let frame = Frame::Epochs(master.epochs().clone(), master.log_end());
+        let Role::Master(master) = &mut self.role else {
+            return None;
+        };
+        let log = self.volume.log[..index_of(master.log_end())].to_vec();
+        let frame = Frame::Epochs(master.epochs().clone(), log);
         match master.linked(now, link, handshake) {
             Ok(Some(earlier)) => self.close_link(env, earlier),
             Ok(None) => {}
@@ -263,16 +273,22 @@ impl Broker {
         env: &mut Env,
         link: LinkId,
         epochs: Epochs,
-        end: CommitLogOffset,
+        log: &[Entry],
     ) -> Option<()> {
         let (now, epoch) = (env.moment(self.node), self.known_epoch());
         let mut terms = self
             .membership
             .terms(self.stored_epoch().unwrap_or_default());
         terms.keeps_confirmed &= !env.has(Bug::TruncateConfirmed);
-        let replica = self.replica()?;
+        let Role::Replica(replica) = &mut self.role else {
+            return None;
+        };
         replica.set_terms(terms);
-        let compared = replica.handshake(now, link, epochs, end);
+        let end = offset_of(log.len());
+        let common = index_of(replica.common_end(&epochs, end).unwrap_or_default());
+        let fork = fork(&self.volume.log[..common], &log[..common])
+            .filter(|_| !env.has(Bug::CompareEpochsOnly) && !env.has(Bug::IgnoreHistory));
+        let compared = replica.handshake_after_check(now, link, (epochs, end), fork);
         let outcome = compared.as_ref().map(|_| ()).map_err(|error| *error);
         self.membership.compared(epoch, outcome);
         self.membership.set_contact(Contact::Linked);

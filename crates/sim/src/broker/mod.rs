@@ -54,6 +54,8 @@ pub(crate) struct Broker {
     pub(crate) role: Role,
     pub(crate) membership: Membership,
     pub(crate) tables: Tables,
+    /// Its volume has no room, and another member should be master.
+    pub(crate) hands_over: bool,
     incarnation: u64,
     started_at: u64,
     /// The epochs and the confirm offset while no machine has them.
@@ -128,6 +130,7 @@ impl Broker {
             role: Role::Nobody,
             membership,
             tables,
+            hands_over: false,
             incarnation: env.number(),
             started_at: env.now,
             epochs,

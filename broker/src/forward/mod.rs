@@ -107,9 +107,8 @@ pub(crate) struct Counters {
 /// A request in a relay. It counts against the limit until it is dropped.
 #[derive(Debug)]
 struct Pending {
+    /// Its `since` is the earliest time at which it may have reached this host.
     call: KeptCall,
-    /// The earliest time at which it may have reached this host.
-    arrival: Instant,
     class: Class,
     /// It came on the port that serves no pulls.
     fast: bool,
@@ -288,9 +287,9 @@ fn enqueue(
         return Err(Failure::new(response_code::SYSTEM_BUSY, remark));
     }
     forwarding.pending_bytes.fetch_add(bytes, Ordering::Relaxed);
+    let since = forwarding.pauses.arrival(call.since);
     let pending = Pending {
-        call: call.kept(),
-        arrival: forwarding.pauses.arrival(call.since),
+        call: Call { since, ..*call }.kept(),
         class,
         fast,
         bytes,
@@ -355,10 +354,10 @@ fn destination(forwarding: &Forwarding) -> Destination {
     master.map_or(Destination::Unknown, Destination::Master)
 }
 
-/// Whether a request that came at `since` may go on waiting for a master that cannot be reached now.
-fn may_wait(forwarding: &Forwarding, since: Instant) -> bool {
-    let (limit, now) = (hold_limit(forwarding), Instant::now());
-    forwarding.patience.lock().failed(now) < limit && now.duration_since(since) < limit
+/// Whether a request of this age may go on waiting for a master that cannot be reached now.
+fn may_wait(forwarding: &Forwarding, age: Duration) -> bool {
+    let outage = forwarding.patience.lock().failed(Instant::now());
+    outage.max(age) < hold_limit(forwarding)
 }
 
 fn hold_limit(forwarding: &Forwarding) -> Duration {

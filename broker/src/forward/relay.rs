@@ -24,7 +24,7 @@ use super::{
     link::Link,
     may_wait,
 };
-use crate::shared::Failure;
+use crate::shared::{Call, Failure};
 
 /// Held requests are tried again after this time at first, then at twice the interval up to the limit.
 const RETRY_FIRST: Duration = Duration::from_millis(4);
@@ -149,31 +149,34 @@ impl Relay {
             Destination::Here => self.serve_held(),
             Destination::Master(address) => {
                 self.connect(address).await;
-                self.drop_abandoned();
                 self.send_held();
             }
             Destination::Unknown => self.back_off(),
         }
-        while let Some(first) = self.held.first_entry()
-            && !may_wait(&self.forwarding, first.get().call.call().since)
-        {
+        while let Some((number, pending)) = self.next_held() {
+            if may_wait(&self.forwarding, pending.age()) {
+                self.held.insert(number, pending);
+                return;
+            }
             count(&self.forwarding.counters.expired);
-            let pending = first.remove();
             let _admission = self.forwarding.gate.enter();
             self.serve_here(&pending);
         }
     }
 
-    /// Refuses the held requests whose client has gone on without them. They would land behind its later ones.
+    /// Takes the oldest held request that its client still waits for. Every request leaves through here.
+    fn next_held(&mut self) -> Option<(u64, Pending)> {
+        self.drop_abandoned();
+        self.held.pop_first()
+    }
+
+    /// Refuses requests whose client has gone on without them, because they would land behind its later ones.
+    /// It stops at the first that is still awaited: those behind it cannot leave before it does.
     fn drop_abandoned(&mut self) {
-        let (is_connected, hold) = (self.client.is_open(), hold_limit(&self.forwarding));
-        let is_abandoned = |_: &u64, pending: &mut Pending| {
-            let request = pending.call.call().header;
-            let age = pending.arrival.elapsed();
-            class::is_abandoned((request.code, request.is_oneway()), is_connected, age, hold)
-        };
-        let abandoned: Vec<_> = self.held.extract_if(.., is_abandoned).collect();
-        for (_, pending) in abandoned {
+        while let Some(first) = self.held.first_entry()
+            && first.get().is_abandoned(hold_limit(&self.forwarding))
+        {
+            let pending = first.remove();
             count(&self.forwarding.counters.expired);
             let remark =
                 "the request waited too long at a broker that is not the master. Try again";
@@ -188,7 +191,7 @@ impl Relay {
             .sent
             .extract_if(.., |_, pending| pending.class.is_poll());
         self.held.extend(polls);
-        for pending in std::mem::take(&mut self.held).into_values() {
+        while let Some((_, pending)) = self.next_held() {
             self.serve_here(&pending);
         }
     }
@@ -233,17 +236,19 @@ impl Relay {
     }
 
     fn send_held(&mut self) {
-        let Some(link) = &self.link else { return };
-        while let Some((number, pending)) = self.held.pop_first() {
-            let mut command = link.relayed(&pending.call);
-            // Only a response shows whether the master executed it.
-            command.flag &= !FLAG_ONEWAY;
+        while let Some((number, pending)) = self.next_held() {
             let limit = if pending.class.is_poll() {
                 POLL_RESPONSE_MAX
             } else {
                 RESPONSE_MAX
             };
-            let Ok(call) = link.conn.start_call(command, limit) else {
+            let call = self.link.as_ref().and_then(|link| {
+                let mut command = link.relayed(&pending.call);
+                // Only a response shows whether the master executed it.
+                command.flag &= !FLAG_ONEWAY;
+                link.conn.start_call(command, limit).ok()
+            });
+            let Some(call) = call else {
                 self.held.insert(number, pending);
                 return;
             };
@@ -301,7 +306,7 @@ impl Relay {
             if destination(&forwarding) != Destination::Here {
                 return;
             }
-            let Some((_, pending)) = self.held.pop_first() else {
+            let Some((_, pending)) = self.next_held() else {
                 forwarding.patience.lock().delivered();
                 return;
             };
@@ -326,7 +331,7 @@ impl Relay {
     }
 
     fn return_held(&mut self) {
-        for pending in std::mem::take(&mut self.held).into_values() {
+        while let Some((_, pending)) = self.next_held() {
             let response = Command::response(0, response_code::SERVICE_NOT_AVAILABLE)
                 .with_remark("this broker is not the master")
                 .with_ext(NOT_EXECUTED_FIELD, "true");
@@ -345,6 +350,16 @@ impl Relay {
 }
 
 impl Pending {
+    fn age(&self) -> Duration {
+        self.call.call().since.elapsed()
+    }
+
+    fn is_abandoned(&self, hold: Duration) -> bool {
+        let Call { conn, header, .. } = self.call.call();
+        let request = (header.code, header.is_oneway());
+        class::is_abandoned(request, conn.is_open(), self.age(), hold)
+    }
+
     /// The time that a long poll spent at a master was no wait for one.
     fn restart_if_poll(&mut self) {
         if self.class.is_poll() {

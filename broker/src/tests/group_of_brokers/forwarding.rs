@@ -214,6 +214,29 @@ async fn held_requests_of_a_closed_connection_are_dropped_unless_they_are_one_wa
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_abandoned_send_is_dropped_even_behind_one_that_must_arrive() {
+    let (group, master) = running(2, FORWARDS).await;
+    let broker = &group.brokers[master];
+    let (client, conn) = connect(broker).await;
+    fence(broker, 10_000).await;
+    for (body, flag) in [("0", FLAG_ONEWAY), ("given up", 0), ("1", FLAG_ONEWAY)] {
+        conn.send(&Command { flag, ..send(body) }).unwrap();
+    }
+    // Its response shows that the broker has read the requests before it.
+    let status = Command::request(code::GET_BROKER_HA_STATUS);
+    ok(conn.call(status, WITHIN).await.unwrap());
+    drop(client);
+    let is_forgotten = || metric(broker, "rocketmq_forward_connections", "") == 0;
+    group.until(async || is_forgotten().then_some(())).await;
+    fence(broker, 0).await;
+    let is_empty = || metric(broker, "rocketmq_forward_pending_bytes", "") == 0;
+    group.until(async || is_empty().then_some(())).await;
+    group.send("T", "2").await;
+    assert_eq!(group.read(master, "T").await, numbers(0..3));
+    assert_eq!(requests(broker, "expired"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn without_a_master_a_send_gets_the_retryable_code_after_the_hold() {
     let (mut group, master) = running(2, "forwardToMaster=true\nforwardHoldMillis=50\n").await;
     group.stop_controller().await;

@@ -7,9 +7,10 @@
 
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::proto::v2::Code;
@@ -46,13 +47,9 @@ impl<V: Clone> Slot<V> {
         })
     }
 
-    fn held(&self) -> MutexGuard<'_, Option<Held<V>>> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The answer, if it need not be asked for anew.
     fn fresh(&self, now: Instant, cache: &Cache<V>) -> Option<Result<V, Refusal>> {
-        let held = self.held();
+        let held = self.held.lock();
         let held = held.as_ref().filter(|held| !held.doubted)?;
         let fresh = match &held.value {
             Ok(value) if (cache.is_passing)(value) => PASSING,
@@ -64,7 +61,7 @@ impl<V: Clone> Slot<V> {
 
     /// The value, if it is better than none.
     fn old(&self, now: Instant, stale: Duration) -> Option<V> {
-        let held = self.held();
+        let held = self.held.lock();
         let serves = |held: &&Held<V>| now.saturating_duration_since(held.at) < stale;
         held.as_ref().filter(serves)?.value.as_ref().ok().cloned()
     }
@@ -72,7 +69,7 @@ impl<V: Clone> Slot<V> {
     /// Keeps an answer; the want of one is no reason to forget what was.
     fn learn(&self, at: Instant, value: &Result<V, Refusal>) {
         if is_answer(value) {
-            *self.held() = Some(Held {
+            *self.held.lock() = Some(Held {
                 at,
                 value: value.clone(),
                 doubted: false,
@@ -111,13 +108,9 @@ impl<V: Clone + Send + 'static> Cache<V> {
         Self { is_passing, ..self }
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, Arc<Slot<V>>>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The slot of a key; a key for which there is no room gets one that nobody keeps.
     fn slot(&self, key: &str, now: Instant) -> Arc<Slot<V>> {
-        let mut slots = self.lock();
+        let mut slots = self.slots.lock();
         if let Some(slot) = slots.get(key) {
             return Arc::clone(slot);
         }
@@ -188,8 +181,8 @@ impl<V: Clone + Send + 'static> Cache<V> {
 
     /// Has a key asked anew next time; its value still serves if nobody answers.
     pub(super) fn doubt(&self, key: &str) {
-        if let Some(slot) = self.lock().get(key)
-            && let Some(held) = slot.held().as_mut()
+        if let Some(slot) = self.slots.lock().get(key)
+            && let Some(held) = slot.held.lock().as_mut()
         {
             held.doubted = true;
         }
@@ -286,7 +279,7 @@ mod tests {
         assert_eq!(cache.get("d", now, || async { Ok(3) }).await, Ok(3));
         assert_eq!(cache.get("d", now, || async { Ok(4) }).await, Ok(4));
         assert_eq!(cache.get("b", now, || async { Ok(9) }).await, Ok(1));
-        assert_eq!(cache.lock().len(), 2);
+        assert_eq!(cache.slots.lock().len(), 2);
         cache.doubt("b");
         assert_eq!(cache.get("b", now, || async { Ok(9) }).await, Ok(9));
     }

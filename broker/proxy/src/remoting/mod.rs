@@ -9,10 +9,11 @@ mod tunnel;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rmq_net::{
     BindError, CLIENT_TIMEOUT, Connection, ConnectionId, IoThreads, ListenOptions, Listener,
     Outbox, Pauses, Request, Service,
@@ -107,10 +108,6 @@ struct Front {
 }
 
 impl Front {
-    fn lock(&self) -> MutexGuard<'_, HashMap<ConnectionId, mpsc::Sender<Admitted>>> {
-        self.tunnels.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Copies a request, if there is room for it.
     fn admit(&self, request: &Request<'_>) -> Option<Admitted> {
         let header = &request.header;
@@ -130,13 +127,13 @@ impl Front {
 impl Service for Front {
     fn opened(&self, conn: &Arc<Connection>) {
         let (sender, requests) = mpsc::channel(QUEUE);
-        self.lock().insert(conn.id(), sender);
+        self.tunnels.lock().insert(conn.id(), sender);
         let tunnel = tunnel::run(Arc::clone(&self.gateway), Arc::clone(conn), requests);
         self.tasks.spawn(tunnel);
     }
 
     fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
-        let tunnel = self.lock().get(&conn.id()).cloned();
+        let tunnel = self.tunnels.lock().get(&conn.id()).cloned();
         let now = Instant::now();
         let is_stale = now.duration_since(self.pauses.arrival(now)) >= CLIENT_TIMEOUT;
         for request in requests {
@@ -162,6 +159,6 @@ impl Service for Front {
     }
 
     fn closed(&self, conn: &Arc<Connection>) {
-        self.lock().remove(&conn.id());
+        self.tunnels.lock().remove(&conn.id());
     }
 }

@@ -7,11 +7,12 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rmq_types::{Moment, Timestamp};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_stream::Stream;
@@ -52,12 +53,6 @@ struct Shared {
     state: Mutex<State>,
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// All streams with messages.
 #[derive(Debug)]
 pub(crate) struct Deliveries {
@@ -87,10 +82,6 @@ impl Deliveries {
         self.bytes() < self.bytes_max
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Arc<Shared>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn begin(&self, owner: Owner, parcels: Vec<Parcel>, now: Moment) -> (u64, Arc<Shared>) {
         let bytes = parcels.iter().map(Parcel::bytes).sum();
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -102,7 +93,7 @@ impl Deliveries {
             }),
         });
         let id = self.next.fetch_add(1, Ordering::Relaxed);
-        self.lock().insert(id, Arc::clone(&shared));
+        self.open.lock().insert(id, Arc::clone(&shared));
         (id, shared)
     }
 
@@ -114,8 +105,8 @@ impl Deliveries {
     /// Takes the messages of streams that do not move.
     pub(crate) fn stalled(&self, now: Moment) -> Vec<(Owner, Vec<Parcel>)> {
         let mut stalled = Vec::new();
-        for shared in self.lock().values() {
-            let mut state = shared.lock();
+        for shared in self.open.lock().values() {
+            let mut state = shared.state.lock();
             if now.since(state.moved_at) >= STALL_MILLIS && !state.parcels.is_empty() {
                 let parcels: Vec<_> = state.parcels.drain(..).collect();
                 self.left(&parcels);
@@ -211,7 +202,7 @@ impl Delivery {
             return None;
         }
         let (_, shared) = self.open.as_ref()?;
-        let mut state = shared.lock();
+        let mut state = shared.state.lock();
         state.moved_at = self.gateway.steady();
         let Some(parcel) = state.parcels.pop_front() else {
             self.due = 0;
@@ -266,8 +257,8 @@ impl Drop for Delivery {
         let Some((id, shared)) = self.open.take() else {
             return;
         };
-        self.gateway.deliveries.lock().remove(&id);
-        let parcels: Vec<_> = shared.lock().parcels.drain(..).collect();
+        self.gateway.deliveries.open.lock().remove(&id);
+        let parcels: Vec<_> = shared.state.lock().parcels.drain(..).collect();
         if !parcels.is_empty() {
             self.gateway.deliveries.left(&parcels);
             self.gateway.give_back(shared.owner.clone(), parcels);

@@ -6,9 +6,10 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rmq_protocol::message::Record;
 use rmq_protocol::remoting::{Command, request_code, response_code};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -57,10 +58,6 @@ pub(crate) struct Questions {
 }
 
 impl Questions {
-    fn lock(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn number(&self) -> String {
         self.next.fetch_add(1, Ordering::Relaxed).to_string()
     }
@@ -68,7 +65,7 @@ impl Questions {
     /// A client answers; what nobody asked is dropped.
     pub(super) fn answered(&self, client: &str, nonce: &str, answer: TelemetryCommand) {
         let key = (client.to_owned(), nonce.to_owned());
-        if let Some(waiting) = self.lock().remove(&key) {
+        if let Some(waiting) = self.open.lock().remove(&key) {
             // Who asked may have given up.
             let _ = waiting.send(answer);
         }
@@ -158,14 +155,14 @@ impl Gateway {
         let nonce = self.questions.number();
         let key = (client.to_owned(), nonce.clone());
         let (sender, receiver) = oneshot::channel();
-        self.questions.lock().insert(key.clone(), sender);
+        self.questions.open.lock().insert(key.clone(), sender);
         let answer = if self.sessions.tell(client, telling(command(nonce))) {
             let answer = tokio::time::timeout(ANSWER_WITHIN, receiver).await;
             answer.ok().and_then(Result::ok).ok_or(NoResponse::TimedOut)
         } else {
             Err(NoResponse::NotSent)
         };
-        self.questions.lock().remove(&key);
+        self.questions.open.lock().remove(&key);
         answer
     }
 

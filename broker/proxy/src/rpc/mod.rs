@@ -19,9 +19,10 @@ mod transaction;
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use rmq_types::{Moment, Timestamp};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_stream::Stream;
@@ -132,26 +133,22 @@ impl Gateway {
     }
 
     pub(crate) fn renewals(&self) -> MutexGuard<'_, Renewals> {
-        self.renewals.lock().unwrap_or_else(PoisonError::into_inner)
+        self.renewals.lock()
     }
 
     pub(crate) fn attempts(&self) -> MutexGuard<'_, Attempts> {
-        self.attempts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.attempts.lock()
     }
 
     /// Looks whether brokers can be found.
     pub(crate) async fn look(&self) {
         let found = self.cluster.is_reachable().await;
-        *self
-            .reachable
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = found;
+        *self.reachable.lock() = found;
     }
 
     /// What the last look found.
     pub(crate) fn reachable(&self) -> Result<(), String> {
-        let found = self.reachable.lock();
-        found.unwrap_or_else(PoisonError::into_inner).clone()
+        self.reachable.lock().clone()
     }
 
     pub(crate) fn gauges(&self) -> Gauges {

@@ -4,8 +4,9 @@
 //! [`STREAM_SILENCE`] while its stream of telemetry is open; then it counts as gone.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rmq_protocol::remoting::Language;
 use rmq_types::{Moment, Timestamp};
 use tokio::sync::mpsc::error::TrySendError;
@@ -107,12 +108,8 @@ impl Sessions {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, Session>> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn len(&self) -> usize {
-        self.lock().len()
+        self.table.lock().len()
     }
 
     /// Takes a client's settings, told on a stream for the first time or again.
@@ -123,7 +120,7 @@ impl Sessions {
         channel: &Channel,
         (wall, now): (Timestamp, Moment),
     ) -> Result<(), Refusal> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         if !table.contains_key(client) && table.len() >= self.max {
             return Err(Refusal::new(
                 Code::TooManyRequests,
@@ -166,14 +163,15 @@ impl Sessions {
         if user.is_none() {
             return Ok(());
         }
-        self.lock()
+        self.table
+            .lock()
             .get(client)
             .map_or(Ok(()), |session| session.check_owner(user))
     }
 
     /// A stream has ended.
     pub(crate) fn stream_ended(&self, client: &str, channel: u64, now: Moment) {
-        if let Some(session) = self.lock().get_mut(client) {
+        if let Some(session) = self.table.lock().get_mut(client) {
             session.channels.retain(|known| known.id != channel);
             session.seen = now;
             if session.is_unreachable_producer() {
@@ -184,7 +182,7 @@ impl Sessions {
 
     /// The client's settings, if it told them; it is heard of now.
     pub(crate) fn seen(&self, client: &str, now: Moment) -> Option<Arc<Settings>> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let session = table.get_mut(client)?;
         session.seen = now;
         Some(Arc::clone(&session.client.settings))
@@ -192,14 +190,15 @@ impl Sessions {
 
     /// What is known of a client.
     pub(crate) fn get(&self, client: &str) -> Option<Client> {
-        self.lock()
+        self.table
+            .lock()
             .get(client)
             .map(|session| session.client.clone())
     }
 
     /// Gives a client its connections to brokers; what it has already stays. `None`: it is gone.
     pub(crate) fn connect(&self, client: &str, line: Arc<Line>) -> Option<Arc<Line>> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let session = table.get_mut(client)?;
         if session.is_unreachable_producer() {
             return None;
@@ -210,6 +209,7 @@ impl Sessions {
     /// Sends a command to a client, by its newest stream that takes it.
     pub(crate) fn tell(&self, client: &str, command: TelemetryCommand) -> bool {
         let channels = self
+            .table
             .lock()
             .get(client)
             .map(|session| session.channels.clone());
@@ -225,7 +225,7 @@ impl Sessions {
 
     /// Clients of which brokers should hear again; the next time is a beat away.
     pub(crate) fn due(&self, now: Moment) -> Vec<String> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let due = table
             .iter_mut()
             .filter(|(_, session)| now.since(session.beaten) >= BEAT);
@@ -238,12 +238,12 @@ impl Sessions {
 
     /// Takes a client out that says it ends.
     pub(crate) fn leave(&self, client: &str) -> bool {
-        self.lock().remove(client).is_some()
+        self.table.lock().remove(client).is_some()
     }
 
     /// Takes out the clients that are gone, and ends their streams.
     pub(crate) fn gone(&self, now: Moment) -> Vec<String> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let is_gone = |session: &Session| {
             let patience = if session.channels.is_empty() {
                 SILENCE

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::StreamExt as _;
+use futures::stream::{StreamExt as _, iter};
 
 use crate::access::Caller;
 use crate::rpc::Gateway;
@@ -73,25 +73,17 @@ pub(crate) fn beat(gateway: &Arc<Gateway>) {
     if !members.is_empty() {
         let beating = Arc::clone(gateway);
         gateway.tasks.spawn(async move {
-            let beats = members.into_iter().map(|client| {
-                let beating = &beating;
-                async move { beating.beat(&client).await }
-            });
-            futures::stream::iter(beats)
-                .buffer_unordered(AT_A_TIME)
-                .collect::<()>()
-                .await;
+            let beating = &beating;
+            let beat = |client: String| async move { beating.beat(&client).await };
+            iter(members).for_each_concurrent(AT_A_TIME, beat).await;
         });
     }
     let due = gateway.renewals().due(gateway.now());
     if !due.is_empty() {
         let renewing = Arc::clone(gateway);
         gateway.tasks.spawn(async move {
-            let renewals = due.into_iter().map(|due| renew(&renewing, due));
-            futures::stream::iter(renewals)
-                .buffer_unordered(AT_A_TIME)
-                .collect::<()>()
-                .await;
+            let renewal = |due| renew(&renewing, due);
+            iter(due).for_each_concurrent(AT_A_TIME, renewal).await;
         });
     }
 }

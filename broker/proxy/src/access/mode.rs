@@ -8,7 +8,7 @@ use std::sync::Arc;
 use rmq_protocol::java_properties;
 use rmq_protocol::remoting::{Command, request_code};
 
-use crate::backend::{Cluster, REQUEST_TIMEOUT};
+use crate::backend::Cluster;
 use crate::config::AccessOptions;
 use crate::rules::refusal::Refusal;
 
@@ -89,7 +89,7 @@ impl Survey {
 
 async fn mode_of(cluster: &Cluster, addr: &str) -> Result<Mode, Refusal> {
     let request = Command::request(request_code::GET_BROKER_CONFIG);
-    let response = cluster.ask(addr, request, REQUEST_TIMEOUT).await?;
+    let response = cluster.ask(addr, request).await?;
     let entries = java_properties::parse(&response.body)
         .map_err(|_| Refusal::internal("a broker's configuration is malformed"))?;
     let is_on = |key: &str| entries.iter().any(|it| it.key == key && it.value == "true");

@@ -98,13 +98,8 @@ impl Cluster {
     }
 
     /// Asks `addr`; only success is an answer.
-    pub(crate) async fn ask(
-        &self,
-        addr: &str,
-        cmd: Command,
-        within: Duration,
-    ) -> Result<Command, Refusal> {
-        succeeded(self.exchange(addr, cmd, within).await)
+    pub(crate) async fn ask(&self, addr: &str, cmd: Command) -> Result<Command, Refusal> {
+        succeeded(self.exchange(addr, cmd, REQUEST_TIMEOUT).await)
     }
 
     /// Asks a master of the topic's route; only success is an answer.
@@ -240,7 +235,7 @@ impl Cluster {
         let mut last = Refusal::internal("no broker group of the topic has a master; try again");
         for (_, addr) in route.masters() {
             let cmd = request(request_code::GET_TOPIC_CONFIG, &header);
-            match self.ask(addr, cmd, REQUEST_TIMEOUT).await {
+            match self.ask(addr, cmd).await {
                 Ok(answer) => {
                     let config = TopicConfig::from_json(&answer.body).map_err(broken)?;
                     let kind = config.attributes.get(ATTRIBUTE);
@@ -285,7 +280,7 @@ impl Cluster {
         let masters = self.masters().await?;
         for addr in masters.iter().take(GROUP_ASKS_MAX) {
             let cmd = request(request_code::GET_SUBSCRIPTIONGROUP_CONFIG, &header);
-            match self.ask(addr, cmd, REQUEST_TIMEOUT).await {
+            match self.ask(addr, cmd).await {
                 Ok(answer) => {
                     let config =
                         SubscriptionGroupConfig::from_json(&answer.body).map_err(broken)?;

@@ -23,7 +23,7 @@ use crate::backend::{REQUEST_TIMEOUT, fields, request};
 use crate::proto::v2::{
     AckMessageEntry, AckMessageRequest, AckMessageResponse, AckMessageResultEntry,
     ChangeInvisibleDurationRequest, ChangeInvisibleDurationResponse, Code,
-    ForwardMessageToDeadLetterQueueRequest, ForwardMessageToDeadLetterQueueResponse,
+    ForwardMessageToDeadLetterQueueRequest, ForwardMessageToDeadLetterQueueResponse, Resource,
 };
 use crate::rpc::{Context, Gateway};
 use crate::rules::handle;
@@ -47,16 +47,17 @@ enum Attempt {
     Unused,
 }
 
+fn owner(client: String, group: Option<&Resource>) -> Result<Owner, Refusal> {
+    validate::group(group).map(|group| Owner { client, group })
+}
+
 pub(super) async fn ack(
     gateway: Arc<Gateway>,
     context: Context,
     asked: AckMessageRequest,
 ) -> Result<AckMessageResponse, Refusal> {
     let topic = validate::topic(asked.topic.as_ref())?;
-    let owner = Owner {
-        client: context.client,
-        group: validate::group(asked.group.as_ref())?,
-    };
+    let owner = owner(context.client, asked.group.as_ref())?;
     let count = asked.entries.len();
     if count == 0 || count > ENTRIES_MAX {
         let text =
@@ -107,10 +108,7 @@ pub(super) async fn change(
     asked: ChangeInvisibleDurationRequest,
 ) -> Result<ChangeInvisibleDurationResponse, Refusal> {
     let topic = validate::topic(asked.topic.as_ref())?;
-    let owner = Owner {
-        client: context.client,
-        group: validate::group(asked.group.as_ref())?,
-    };
+    let owner = owner(context.client, asked.group.as_ref())?;
     let invisible = asked
         .invisible_duration
         .as_ref()
@@ -153,10 +151,7 @@ pub(super) async fn dead_letter(
     asked: ForwardMessageToDeadLetterQueueRequest,
 ) -> Result<ForwardMessageToDeadLetterQueueResponse, Refusal> {
     let topic = validate::topic(asked.topic.as_ref())?;
-    let owner = Owner {
-        client: context.client,
-        group: validate::group(asked.group.as_ref())?,
-    };
+    let owner = owner(context.client, asked.group.as_ref())?;
     let claim = gateway.claim(&owner, &asked.receipt_handle).await?;
     gateway
         .to_dead_letters(

@@ -117,6 +117,20 @@ async fn an_old_client_that_names_no_broker_can_use_a_gateway_before_one() {
 }
 
 #[tokio::test]
+async fn a_request_that_waited_through_a_long_pause_reaches_no_broker() {
+    let front = Front::new(&[("a", "h:1")]).await;
+    for (seconds, code, stored) in [
+        (4, resp::SYSTEM_BUSY, 0),
+        (2, resp::SUCCESS, 1),
+        (0, resp::SUCCESS, 2),
+    ] {
+        front.stage.clock.pause(Duration::from_secs(seconds));
+        assert_eq!(front.call(send(Some("a"))).await.code, code, "{seconds}");
+        assert_eq!(front.stage.fake.state().sent.len(), stored, "{seconds}");
+    }
+}
+
+#[tokio::test]
 async fn messages_of_a_client_keep_their_order() {
     let front = Front::new(&[("a", "h:1")]).await;
     let calls = (0..200).map(|number: u32| {

@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod common;
 
+use std::time::Duration;
+
 use common::{Stage, call, connect, endpoints, message, named};
 use rmq_protocol::remoting::request_code as req;
 use rmq_proxy::proto::v2::{self, Code, MessageType, Permission};
@@ -43,6 +45,25 @@ async fn calls_are_served_with_and_without_a_proxy_protocol_header() {
     tokio::select! {
         code = relayed => assert_eq!(code, Code::Ok),
         ended = relay => panic!("the connection ended: {ended:?}"),
+    }
+}
+
+#[tokio::test]
+async fn a_call_whose_deadline_passed_during_a_pause_reaches_no_broker() {
+    let mut stage = Stage::new().await;
+    stage.clock.pause(Duration::from_mins(2));
+    for (minutes, code, stored) in [
+        (Some(1), Code::TooManyRequests, 0),
+        (Some(3), Code::Ok, 1),
+        (None, Code::Ok, 2),
+    ] {
+        let mut request = send(vec![message("t", "id")]);
+        if let Some(minutes) = minutes {
+            request.set_timeout(Duration::from_mins(minutes));
+        }
+        let answer = stage.client.send_message(request).await.unwrap();
+        assert_eq!(answer.into_inner().status.unwrap().code(), code);
+        assert_eq!(stage.fake.state().sent.len(), stored, "{minutes:?}");
     }
 }
 

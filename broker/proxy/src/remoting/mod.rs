@@ -10,13 +10,12 @@ mod tunnel;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use rmq_net::{
     BindError, CLIENT_TIMEOUT, Connection, ConnectionId, IoThreads, ListenOptions, Listener,
-    Outbox, Pauses, Request, Service,
+    Outbox, Request, Service,
 };
 use rmq_protocol::remoting::{Command, response_code};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -61,7 +60,6 @@ impl Port {
             tunnels: Mutex::default(),
             room: Arc::new(Semaphore::new(gateway.options.limits.remoting_bytes_max)),
             tasks: Tasks::default(),
-            pauses: Pauses::watch(),
         });
         let options = ListenOptions {
             connections_max: gateway.options.limits.connections_max,
@@ -104,7 +102,6 @@ struct Front {
     /// One permit for each byte.
     room: Arc<Semaphore>,
     tasks: Tasks,
-    pauses: Pauses,
 }
 
 impl Front {
@@ -134,14 +131,14 @@ impl Service for Front {
 
     fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
         let tunnel = self.tunnels.lock().get(&conn.id()).cloned();
-        let now = Instant::now();
-        let is_stale = now.duration_since(self.pauses.arrival(now)) >= CLIENT_TIMEOUT;
+        let in_time = self.gateway.check_in_time(CLIENT_TIMEOUT);
         for request in requests {
-            let why = match self.admit(request) {
-                // Its client may have repeated it through another proxy, and gone on.
-                _ if is_stale => "the proxy was paused for longer than clients wait; try again",
-                None => "the proxy's memory limit for pending requests is reached; try again later",
-                Some(admitted) => {
+            let why = match (&in_time, self.admit(request)) {
+                (Err(refusal), _) => refusal.message.as_str(),
+                (_, None) => {
+                    "the proxy's memory limit for pending requests is reached; try again later"
+                }
+                (_, Some(admitted)) => {
                     if tunnel
                         .as_ref()
                         .is_some_and(|it| it.try_send(admitted).is_ok())

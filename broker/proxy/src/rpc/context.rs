@@ -60,11 +60,16 @@ impl Context {
             ));
         }
         gateway.sessions.check_owner(&client, caller.name())?;
+        let left = text(headers, "grpc-timeout").and_then(polling::grpc_timeout);
+        // The deadline counts from the read, and the client's cancellation may still be unread behind the call.
+        if let Some(left) = left {
+            gateway.check_in_time(left)?;
+        }
         Ok(Self {
             client,
             namespace,
             language: Language::from_name(text(headers, "x-mq-language").unwrap_or_default()),
-            left: text(headers, "grpc-timeout").and_then(polling::grpc_timeout),
+            left,
             caller,
             claim,
         })

@@ -21,6 +21,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use rmq_types::{Moment, Timestamp};
@@ -130,6 +131,16 @@ impl Gateway {
 
     pub(crate) fn steady(&self) -> Moment {
         self.clock.0.steady()
+    }
+
+    /// Refuses a request that may have waited through a pause for longer than its client's `timeout`. The client may
+    /// have repeated it through another proxy and gone on, so it would land behind that client's later requests.
+    pub(crate) fn check_in_time(&self, timeout: Duration) -> Result<(), Refusal> {
+        if self.clock.0.unread_for() > timeout {
+            let text = "the proxy was paused for longer than clients wait; try again";
+            return Err(Refusal::new(Code::TooManyRequests, text));
+        }
+        Ok(())
     }
 
     pub(crate) fn renewals(&self) -> MutexGuard<'_, Renewals> {

@@ -38,11 +38,17 @@ pub struct TestClock {
     passed: AtomicI64,
     /// By how much the wall clock was set.
     stepped: AtomicI64,
+    unread: Mutex<Duration>,
 }
 
 impl TestClock {
     pub fn advance(&self, millis: i64) {
         self.passed.fetch_add(millis, Ordering::SeqCst);
+    }
+
+    /// Requests count as having waited this long in a paused process.
+    pub fn pause(&self, length: Duration) {
+        *self.unread.lock().unwrap() = length;
     }
 
     /// Sets the wall clock; no time passes.
@@ -61,6 +67,10 @@ impl Clock for TestClock {
 impl Clocks for TestClock {
     fn steady(&self) -> Moment {
         Moment::from_millis(self.passed.load(Ordering::SeqCst).unsigned_abs())
+    }
+
+    fn unread_for(&self) -> Duration {
+        *self.unread.lock().unwrap()
     }
 }
 

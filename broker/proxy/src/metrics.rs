@@ -1,13 +1,14 @@
-//! What the gateway counts.
+//! The metrics of the proxy.
 //!
-//! **Invariant:** as many series as there are calls and codes; nothing of a client's makes a label.
+//! **Invariant:** there is one series for each call and code; nothing that a client sends becomes a label.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::AtomicU64;
 
-/// See the module.
+use parking_lot::Mutex;
+use rmq_metrics::{Page, counter};
+
+/// Counters since the start.
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
     calls: Mutex<BTreeMap<(&'static str, i32), u64>>,
@@ -36,52 +37,71 @@ pub(crate) struct Gauges {
 impl Metrics {
     /// Counts a call that ended with this code.
     pub(crate) fn count(&self, call: &'static str, code: i32) {
-        let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
-        *calls.entry((call, code)).or_default() += 1;
+        *self.calls.lock().entry((call, code)).or_default() += 1;
     }
 
-    /// The page's part of the gateway.
-    pub(crate) fn write(&self, gauges: Gauges, out: &mut String) {
-        let mut number = |kind: &str, name: &str, value: u64| {
-            // Writing into a String cannot fail.
-            let _ = writeln!(out, "# TYPE {name} {kind}\n{name} {value}");
-        };
-        number("gauge", "rocketmq_proxy_up", 1);
-        number(
-            "gauge",
+    /// Adds the proxy's metrics to a scrape.
+    pub(crate) fn write(&self, gauges: Gauges, page: &mut Page<'_>) {
+        page.gauge("rocketmq_proxy_up", "Always 1.", 1);
+        page.gauge(
             "rocketmq_proxy_connections",
-            gauges.connections as u64,
+            "Number of open connections.",
+            gauges.connections,
         );
-        number("gauge", "rocketmq_proxy_clients", gauges.clients as u64);
-        number(
-            "gauge",
+        page.gauge(
+            "rocketmq_proxy_clients",
+            "Number of gRPC clients with a session.",
+            gauges.clients,
+        );
+        page.gauge(
             "rocketmq_proxy_receives_waiting",
-            gauges.waiting as u64,
+            "Number of receive calls waiting for messages.",
+            gauges.waiting,
         );
-        number(
-            "gauge",
+        page.gauge(
             "rocketmq_proxy_renewed_messages",
-            gauges.kept as u64,
+            "Number of messages that are currently kept invisible for push consumers.",
+            gauges.kept,
         );
-        number(
-            "gauge",
+        page.gauge(
             "rocketmq_proxy_delivery_bytes",
-            gauges.delivery_bytes as u64,
+            "Bytes of messages that clients have not read yet.",
+            gauges.delivery_bytes,
         );
-        for (name, counter) in [
-            ("rocketmq_proxy_messages_delivered_total", &self.delivered),
-            ("rocketmq_proxy_messages_given_back_total", &self.given_back),
-            ("rocketmq_proxy_renewals_total", &self.renewed),
-            ("rocketmq_proxy_messages_not_kept_total", &self.not_kept),
-            ("rocketmq_proxy_messages_dead_total", &self.dead),
-        ] {
-            number("counter", name, counter.load(Ordering::Relaxed));
-        }
-        let name = "rocketmq_proxy_requests_total";
-        let _ = writeln!(out, "# TYPE {name} counter");
-        let calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
-        for ((call, code), count) in calls.iter() {
-            let _ = writeln!(out, "{name}{{rpc=\"{call}\",code=\"{code}\"}} {count}");
-        }
+        page.counter(
+            "rocketmq_proxy_messages_delivered_total",
+            "Number of messages delivered to clients.",
+            &self.delivered,
+        );
+        page.counter(
+            "rocketmq_proxy_messages_given_back_total",
+            "Number of messages made visible again because no client took them.",
+            &self.given_back,
+        );
+        page.counter(
+            "rocketmq_proxy_renewals_total",
+            "Number of times that the invisible time of a message was renewed.",
+            &self.renewed,
+        );
+        page.counter(
+            "rocketmq_proxy_messages_not_kept_total",
+            "Number of messages whose invisible time is not renewed because the renewal table \
+             was full.",
+            &self.not_kept,
+        );
+        page.counter(
+            "rocketmq_proxy_messages_dead_total",
+            "Number of messages moved to a dead-letter queue.",
+            &self.dead,
+        );
+        let about = counter(
+            "rocketmq_proxy_requests_total",
+            "Number of gRPC calls, by method and status code.",
+        );
+        page.family(about, |family| {
+            for ((call, code), count) in self.calls.lock().iter() {
+                family.sample(&[("rpc", call), ("code", &code.to_string())], count);
+            }
+        });
     }
 }

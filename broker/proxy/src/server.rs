@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rmq_metrics::Page;
 use rmq_net::tls::Tls;
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::remoting::Serializer;
@@ -236,11 +237,11 @@ impl Probe {
         self.0.reachable()
     }
 
-    /// Its figures in the Prometheus text form.
+    /// Appends its metrics in the Prometheus text form.
     pub fn metrics(&self, out: &mut String) {
-        let denied = "rocketmq_proxy_auth_denied_total";
-        rmq_net::admission::write_denials(denied, &self.0.access.audit, out);
-        self.0.metrics.write(self.0.gauges(), out);
+        let (mut page, denied) = (Page::new(out), "rocketmq_proxy_auth_denied_total");
+        rmq_net::admission::write_denials(denied, &self.0.access.audit, &mut page);
+        self.0.metrics.write(self.0.gauges(), &mut page);
         self.1.write(out);
     }
 }

@@ -3,9 +3,9 @@
 //! **Invariant:** there always is one, because official clients use TLS by default. Without any file it is
 //! self-signed, as in Java; official clients do not verify it.
 
-use std::fmt::Write as _;
 use std::path::PathBuf;
 
+use rmq_metrics::Page;
 use rmq_net::tls::{Acceptor, ClientAuth, Protocol, Tls, TlsSettings};
 pub use rmq_net::tls::{TlsError, TlsMode};
 
@@ -80,12 +80,17 @@ impl GrpcTls {
     /// Appends the metrics of expiry and lifetime, unless the certificate is self-signed.
     pub(crate) fn write(&self, out: &mut String) {
         if let Some(validity) = self.tls.validity() {
-            let end = validity.not_after;
-            let name = "rocketmq_proxy_certificate_end_timestamp_seconds";
-            let _ = writeln!(out, "# TYPE {name} gauge\n{name} {end}");
-            let seconds = end.saturating_sub(validity.not_before);
-            let name = "rocketmq_proxy_certificate_lifetime_seconds";
-            let _ = writeln!(out, "# TYPE {name} gauge\n{name} {seconds}");
+            let (mut page, end) = (Page::new(out), validity.not_after);
+            page.gauge(
+                "rocketmq_proxy_certificate_end_timestamp_seconds",
+                "Expiry of the TLS certificate as a Unix time in seconds.",
+                end,
+            );
+            page.gauge(
+                "rocketmq_proxy_certificate_lifetime_seconds",
+                "Time from the start of the TLS certificate's validity to its expiry, in seconds.",
+                end.saturating_sub(validity.not_before),
+            );
         }
     }
 }

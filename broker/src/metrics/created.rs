@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Histogram, histogram::Snapshot};
+use super::{Histogram, Snapshot};
 
 /// Bounds of the buckets, in milliseconds, as in Java.
 static BOUNDS: [u64; 5] = [10, 100, 1000, 3000, 5000];

@@ -1,8 +1,6 @@
-//! Counters, histograms and the text format of the metrics endpoint, which `admin::metrics` assembles.
+//! The broker's counters and histograms, which `admin::metrics` reads at each scrape.
 
 mod created;
-mod histogram;
-mod page;
 pub(crate) mod rpc;
 mod stats;
 pub(crate) mod traffic;
@@ -10,8 +8,7 @@ pub(crate) mod traffic;
 use rmq_types::system;
 
 pub(crate) use created::CreateTimes;
-pub(crate) use histogram::Histogram;
-pub(crate) use page::{Page, counter, gauge, histogram};
+pub(crate) use rmq_metrics::{Histogram, Page, Snapshot, counter, gauge, histogram};
 pub(crate) use rpc::{Answered, Outcome, RpcLatency, Tally};
 pub(crate) use stats::{Counter, SAMPLE_SECONDS, Stat, Stats};
 pub(crate) use traffic::{Intake, MessageType, TopicTraffic};
@@ -29,7 +26,7 @@ pub(crate) fn is_system(topic: &str, group: &str) -> bool {
     system::is_system_topic(topic) || is_system_group(group)
 }
 
-/// As Java's page has it: groups of tools are users' groups there.
+/// As in Java's metrics, the groups of tools count as users' groups.
 pub(crate) fn is_system_group(group: &str) -> bool {
     group.starts_with(system::SYSTEM_GROUP_PREFIX)
 }

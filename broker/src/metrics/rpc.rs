@@ -8,7 +8,7 @@ use std::{sync::OnceLock, time::Duration};
 
 use rmq_protocol::remoting::{request_code, response_code};
 
-use super::{Histogram, histogram::Snapshot};
+use super::{Histogram, Snapshot};
 
 /// Bounds of the buckets, in milliseconds, as in Java.
 static BOUNDS: [u64; 9] = [1, 3, 5, 7, 10, 100, 1000, 2000, 3000];

@@ -8,7 +8,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use super::{Counter, Histogram, histogram::Snapshot};
+use super::{Counter, Histogram, Snapshot};
 
 /// Bounds of the buckets, in bytes, as in Java.
 static SIZES: [u64; 6] = [1 << 10, 4 << 10, 512 << 10, 1 << 20, 2 << 20, 4 << 20];

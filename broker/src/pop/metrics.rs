@@ -1,6 +1,6 @@
-//! Pop consumption on the metrics page, by Java's names.
+//! The metrics of pop consumption, under Java's names.
 //!
-//! **Invariant:** figures of single groups are bounded by the groups that popped; those of deleted
+//! **Invariant:** the series of single groups are bounded by the groups that popped; those of deleted
 //! ones go with them.
 
 use super::Pops;
@@ -29,45 +29,36 @@ impl ReviveLatency {
 /// All of them.
 pub(super) fn figures(page: &mut Page, pops: &Pops) {
     let (in_flight, buffered, bytes) = pops.totals();
-    for (name, help, value) in [
-        (
-            "rocketmq_pop_checkpoint_buffer_size",
-            "Number of pop checkpoints held only in memory.",
-            buffered,
-        ),
-        (
-            "rocketmq_pop_inflight_messages",
-            "Number of popped messages that are neither acknowledged nor redelivered.",
-            in_flight,
-        ),
-        (
-            "rocketmq_held_pops",
-            "Number of pop and notification requests waiting for a message.",
-            pops.waits.count(),
-        ),
-        (
-            "rocketmq_pop_state_bytes",
-            "Bytes of memory used to track in-flight messages.",
-            bytes,
-        ),
-    ] {
-        page.family(gauge(name, help), |family| family.sample(&[], value));
-    }
+    page.gauge(
+        "rocketmq_pop_checkpoint_buffer_size",
+        "Number of pop checkpoints held only in memory.",
+        buffered,
+    );
+    page.gauge(
+        "rocketmq_pop_inflight_messages",
+        "Number of popped messages that are neither acknowledged nor redelivered.",
+        in_flight,
+    );
+    page.gauge(
+        "rocketmq_held_pops",
+        "Number of pop and notification requests waiting for a message.",
+        pops.waits.count(),
+    );
+    page.gauge(
+        "rocketmq_pop_state_bytes",
+        "Bytes of memory used to track in-flight messages.",
+        bytes,
+    );
     revived(page, pops);
 }
 
 /// Records of the revive topic, and messages that were sent again.
 fn revived(page: &mut Page, pops: &Pops) {
-    let lags = pops.revive_lags();
     let about = gauge(
         "rocketmq_pop_revive_lag",
         "Number of unfinished checkpoints in the revive topic.",
     );
-    page.family(about, |family| {
-        for (queue, lag) in &lags {
-            family.sample(&[("queue_id", &queue.to_string())], lag);
-        }
-    });
+    page.by(about, "queue_id", pops.revive_lags());
     let counters = &pops.counters;
     let latency = counters.revive_latency.0.snapshot();
     let about = histogram(
@@ -82,14 +73,11 @@ fn revived(page: &mut Page, pops: &Pops) {
         "rocketmq_pop_revive_in_message_total",
         "Number of records written to the revive topic.",
     );
-    page.family(about, |family| {
-        for (kind, total) in [
-            ("CK", counters.checkpoints_written.get()),
-            ("ACK", counters.acks_written.get()),
-        ] {
-            family.sample(&[("revive_message_type", kind)], total);
-        }
-    });
+    let written = [
+        ("CK", counters.checkpoints_written.get()),
+        ("ACK", counters.acks_written.get()),
+    ];
+    page.by(about, "revive_message_type", written);
     let retries = counters.retries();
     let about = counter(
         "rocketmq_pop_revive_retry_messages_total",

@@ -169,48 +169,36 @@ pub(super) fn metrics(timers: &Timers, page: &mut Page) {
     let oldest_unindexed = shared
         .store
         .store_time_of(TIMER_TOPIC, 0, state.position(shared));
-    for (about, value) in [
-        (
-            gauge(
-                "rocketmq_timer_enqueue_lag",
-                "Timer records that are not indexed yet.",
-            ),
-            state.unindexed(shared) as i64,
-        ),
-        (
-            gauge(
-                "rocketmq_timer_enqueue_latency",
-                "Age of the oldest timer record that is not indexed yet.",
-            )
-            .unit("milliseconds"),
-            oldest_unindexed.map_or(0, |stored| now.since(stored).max(0)),
-        ),
-        (
-            gauge(
-                "rocketmq_timer_dequeue_lag",
-                "Timer messages that are due and not delivered yet.",
-            ),
-            buckets.first().map_or(0, |overdue| overdue.count as i64),
-        ),
-        (
-            gauge(
-                "rocketmq_timer_dequeue_latency",
-                "How long the first undelivered timer message has been due.",
-            )
-            .unit("milliseconds"),
-            state.overdue_millis(now.millis()),
-        ),
-    ] {
-        page.family(about, |family| family.sample(&[], value));
-    }
-    page.family(
-        gauge("rocketmq_timing_messages", "Pending timer messages."),
-        |family| {
-            for (topic, count) in state.by_topic(shared) {
-                family.sample(&[("topic", &topic)], count);
-            }
-        },
+    page.gauge(
+        "rocketmq_timer_enqueue_lag",
+        "Timer records that are not indexed yet.",
+        state.unindexed(shared),
     );
+    page.series(
+        gauge(
+            "rocketmq_timer_enqueue_latency",
+            "Age of the oldest timer record that is not indexed yet.",
+        )
+        .unit("milliseconds"),
+        &[],
+        oldest_unindexed.map_or(0, |stored| now.since(stored).max(0)),
+    );
+    page.gauge(
+        "rocketmq_timer_dequeue_lag",
+        "Timer messages that are due and not delivered yet.",
+        buckets.first().map_or(0, |overdue| overdue.count),
+    );
+    page.series(
+        gauge(
+            "rocketmq_timer_dequeue_latency",
+            "How long the first undelivered timer message has been due.",
+        )
+        .unit("milliseconds"),
+        &[],
+        state.overdue_millis(now.millis()),
+    );
+    let about = gauge("rocketmq_timing_messages", "Pending timer messages.");
+    page.by(about, "topic", state.by_topic(shared));
     let help =
         "Timer messages that are due within this many seconds, and after the previous bound.";
     page.family(gauge("rocketmq_timer_message_snapshot", help), |family| {
@@ -220,20 +208,11 @@ pub(super) fn metrics(timers: &Timers, page: &mut Page) {
             }
         }
     });
-    page.family(
-        counter("rocketmq_timer_enqueue_total", "Timer messages indexed."),
-        |family| {
-            for (topic, totals) in &state.reader.totals {
-                family.sample(&[("topic", topic)], totals.scheduled);
-            }
-        },
-    );
-    page.family(
-        counter("rocketmq_timer_dequeue_total", "Timer messages delivered."),
-        |family| {
-            for (topic, totals) in &state.reader.totals {
-                family.sample(&[("topic", topic)], totals.delivered);
-            }
-        },
-    );
+    let totals = state.reader.totals.iter();
+    let about = counter("rocketmq_timer_enqueue_total", "Timer messages indexed.");
+    let indexed = totals.clone().map(|(topic, it)| (topic, it.scheduled));
+    page.by(about, "topic", indexed);
+    let about = counter("rocketmq_timer_dequeue_total", "Timer messages delivered.");
+    let delivered = totals.map(|(topic, it)| (topic, it.delivered));
+    page.by(about, "topic", delivered);
 }

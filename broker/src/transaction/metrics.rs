@@ -82,20 +82,11 @@ impl Counters {
                 open.entry(topic.clone()).or_default();
             }
         }
-        page.family(
-            gauge("rocketmq_half_messages", "Number of open transactions."),
-            |family| {
-                for (topic, count) in open.iter().flatten() {
-                    family.sample(&[("topic", topic)], count);
-                }
-            },
-        );
+        let about = gauge("rocketmq_half_messages", "Number of open transactions.");
+        page.by(about, "topic", open.iter().flatten());
         let mut total = |name, help, value: fn(&OfTopic) -> u64| {
-            page.family(counter(name, help), |family| {
-                for (topic, counts) in topics.iter() {
-                    family.sample(&[("topic", topic)], value(counts));
-                }
-            });
+            let rows = topics.iter().map(|(topic, counts)| (topic, value(counts)));
+            page.by(counter(name, help), "topic", rows);
         };
         total(
             "rocketmq_commit_messages_total",

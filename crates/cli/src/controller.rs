@@ -7,9 +7,9 @@ use crate::observe::HealthSource;
 use crate::role::{self, Place, RoleArgs, Running, UnusedNameServers};
 use anyhow::Context as _;
 use rmq_controller::{Controller, ControllerOptions, Probe};
+use rmq_metrics::Page;
 use rmq_net::IoThreads;
 use rmq_types::SystemClock;
-use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -124,19 +124,33 @@ impl HealthSource for Health {
     }
 
     fn metrics(&self, out: &mut String) {
-        let figures = self.0.figures();
+        let (mut page, figures) = (Page::new(out), self.0.figures());
         let denied = "rocketmq_controller_auth_denied_total";
-        rmq_net::admission::write_denials(denied, self.0.admission().audit(), out);
-        let mut gauge = |name: &str, value: u64| {
-            let _ = writeln!(out, "# TYPE {name} gauge\n{name} {value}");
-        };
-        gauge("rocketmq_controller_leads", u64::from(figures.leads));
-        gauge("rocketmq_controller_votes", u64::from(figures.votes));
-        gauge("rocketmq_controller_broker_groups", figures.groups as u64);
-        gauge(
-            "rocketmq_controller_groups_waiting",
-            figures.groups_waiting as u64,
+        rmq_net::admission::write_denials(denied, self.0.admission().audit(), &mut page);
+        page.gauge(
+            "rocketmq_controller_leads",
+            "1 if this controller is the leader, otherwise 0.",
+            figures.leads,
         );
-        gauge("rocketmq_controller_applied_index", figures.applied);
+        page.gauge(
+            "rocketmq_controller_votes",
+            "1 if this controller votes; 0 while it catches up after losing its data.",
+            figures.votes,
+        );
+        page.gauge(
+            "rocketmq_controller_broker_groups",
+            "Number of known broker groups.",
+            figures.groups,
+        );
+        page.gauge(
+            "rocketmq_controller_groups_waiting",
+            "Number of broker groups without a master.",
+            figures.groups_waiting,
+        );
+        page.gauge(
+            "rocketmq_controller_applied_index",
+            "Index of the last applied Raft log entry.",
+            figures.applied,
+        );
     }
 }

@@ -5,11 +5,11 @@
 use crate::observe::HealthSource;
 use crate::role::{self, Place, RoleArgs, Running, UnusedNameServers};
 use anyhow::Context as _;
+use rmq_metrics::{Page, counter};
 use rmq_namesrv::NameServer;
 use rmq_namesrv::config::NamesrvOptions;
 use rmq_net::IoThreads;
 use rmq_types::SystemClock;
-use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -134,41 +134,72 @@ impl HealthSource for Shared {
     }
 
     fn metrics(&self, out: &mut String) {
-        let Ok((figures, port)) = self.ask(|server| (server.metrics(), server.listener_stats()))
-        else {
-            return;
-        };
-        let denied = "rocketmq_namesrv_auth_denied_total";
-        let _ = self.ask(|server| {
-            rmq_net::admission::write_denials(denied, server.admission().audit(), out);
-        });
-        let mut gauge = |name: &str, value: usize| {
-            let _ = writeln!(out, "# TYPE {name} gauge\n{name} {value}");
-        };
-        gauge("rocketmq_namesrv_clusters", figures.clusters);
-        gauge("rocketmq_namesrv_broker_groups", figures.broker_groups);
-        gauge("rocketmq_namesrv_brokers", figures.brokers);
-        gauge("rocketmq_namesrv_topics", figures.topics);
-        gauge("rocketmq_namesrv_connections", port.open);
-        let mut counter = |name: &str, value: u64| {
-            let _ = writeln!(out, "# TYPE {name} counter\n{name} {value}");
-        };
-        counter(
-            "rocketmq_namesrv_route_queries_total",
-            figures.route_queries,
-        );
-        counter("rocketmq_namesrv_route_misses_total", figures.route_misses);
-        counter(
-            "rocketmq_namesrv_requests_unsupported_total",
-            figures.requests_unsupported,
-        );
-        counter("rocketmq_namesrv_connections_accepted_total", port.accepted);
-        counter("rocketmq_namesrv_connections_refused_total", port.refused);
-        counter("rocketmq_namesrv_connections_broken_total", port.broken);
-        let name = "rocketmq_namesrv_requests_total";
-        let _ = writeln!(out, "# TYPE {name} counter");
-        for (code, count) in figures.requests {
-            let _ = writeln!(out, "{name}{{request_code=\"{code}\"}} {count}");
-        }
+        let _ = self.ask(|server| write_metrics(server, &mut Page::new(out)));
     }
+}
+
+fn write_metrics(server: &NameServer, page: &mut Page<'_>) {
+    let (figures, port) = (server.metrics(), server.listener_stats());
+    let denied = "rocketmq_namesrv_auth_denied_total";
+    rmq_net::admission::write_denials(denied, server.admission().audit(), page);
+    page.gauge(
+        "rocketmq_namesrv_clusters",
+        "Number of clusters with a registered broker.",
+        figures.clusters,
+    );
+    page.gauge(
+        "rocketmq_namesrv_broker_groups",
+        "Number of registered broker groups.",
+        figures.broker_groups,
+    );
+    page.gauge(
+        "rocketmq_namesrv_brokers",
+        "Number of registered brokers, including replicas.",
+        figures.brokers,
+    );
+    page.gauge(
+        "rocketmq_namesrv_topics",
+        "Number of topics that have a route.",
+        figures.topics,
+    );
+    page.gauge(
+        "rocketmq_namesrv_connections",
+        "Number of open connections.",
+        port.open,
+    );
+    page.counter(
+        "rocketmq_namesrv_route_queries_total",
+        "Number of route queries.",
+        figures.route_queries,
+    );
+    page.counter(
+        "rocketmq_namesrv_route_misses_total",
+        "Number of route queries for topics that have no route.",
+        figures.route_misses,
+    );
+    page.counter(
+        "rocketmq_namesrv_requests_unsupported_total",
+        "Number of requests with an unsupported request code.",
+        figures.requests_unsupported,
+    );
+    page.counter(
+        "rocketmq_namesrv_connections_accepted_total",
+        "Number of connections accepted.",
+        port.accepted,
+    );
+    page.counter(
+        "rocketmq_namesrv_connections_refused_total",
+        "Number of connections refused because of the connection limit.",
+        port.refused,
+    );
+    page.counter(
+        "rocketmq_namesrv_connections_broken_total",
+        "Number of connections closed because they sent invalid remoting data.",
+        port.broken,
+    );
+    let about = counter(
+        "rocketmq_namesrv_requests_total",
+        "Number of requests with a supported request code.",
+    );
+    page.by(about, "request_code", figures.requests);
 }

@@ -4,7 +4,6 @@
 //! **Invariant:** a signature admits only the request that carries it, never its connection. A file that cannot
 //! be used changes nothing.
 
-use std::fmt::Write as _;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -14,6 +13,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use rmq_auth::{ACCESS_KEY, AuditEvent, AuditLog, Credentials, Denial, Signed};
+use rmq_metrics::{Page, counter};
 use rmq_protocol::remoting::{Command, response_code};
 use rmq_types::{Clock as _, SystemClock};
 
@@ -158,14 +158,10 @@ impl Admission {
     }
 }
 
-/// Appends the denials of an audit log to Prometheus text, as the counter `name`.
-pub fn write_denials(name: &str, audit: &AuditLog, out: &mut String) {
+/// Adds the denials of an audit log as the counter `name`.
+pub fn write_denials(name: &'static str, audit: &AuditLog, page: &mut Page<'_>) {
     let help = "Number of requests that were denied, or would have been without authAuditOnly.";
-    // Writing into a String cannot fail.
-    let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} counter");
-    for (reason, count) in audit.denials() {
-        let _ = writeln!(out, "{name}{{reason=\"{reason}\"}} {count}");
-    }
+    page.by(counter(name, help), "reason", audit.denials());
 }
 
 /// The last usable content of the administrators' file.

@@ -1,7 +1,7 @@
-//! The metrics page, with the names and labels of the Java broker where it measures the same.
+//! The broker's metrics, with the names and labels of the Java broker where it measures the same.
 //!
-//! **Invariant:** a figure that this broker does not have is left
-//! out, never 0. Reading the page takes no lock that a send or a pull waits for longer than a look-up.
+//! **Invariant:** a value that this broker does not have is left out, never reported as 0. A scrape takes no lock that
+//! a send or a pull waits for longer than a look-up.
 
 mod forward;
 mod group;
@@ -37,7 +37,7 @@ const PROCESSORS: [&str; 10] = [
     "send",
 ];
 
-/// Renders the page in Prometheus' text form.
+/// Renders all metrics in Prometheus' text form.
 #[must_use]
 pub(crate) fn render(features: &Features) -> String {
     let identity = &features.shared.identity;
@@ -47,9 +47,10 @@ pub(crate) fn render(features: &Features) -> String {
         ("node_type", "broker"),
         ("node_id", identity.name.as_str()),
     ];
-    // Looked at when the broker started.
+    // Validated when the broker started.
     common.extend(parse_labels(&settings.metrics_label).unwrap_or_default());
-    let mut page = Page::new(&common);
+    let mut text = String::with_capacity(32 * 1024);
+    let mut page = Page::with_labels(&mut text, &common);
     sizes(&mut page, features);
     requests(&mut page, &features.shared);
     incoming(&mut page, &features.shared.stats);
@@ -61,58 +62,43 @@ pub(crate) fn render(features: &Features) -> String {
     features.shared.each_subsystem(|it| it.metrics(&mut page));
     group::figures(&mut page, &features.shared);
     forward::render(&mut page, features);
-    page.into_text()
+    text
 }
 
-/// How many of what there are.
+/// Counts of topics, groups and waiting requests.
 fn sizes(page: &mut Page, features: &Features) {
-    let plain = |page: &mut Page, name, help, value: usize| {
-        page.family(gauge(name, help), |family| family.sample(&[], value));
-    };
-    let permission = features.shared.settings.get().broker_permission.get();
-    page.family(
-        gauge(
-            "rocketmq_broker_permission",
-            "Permission bits of the broker: 4 allows reads, 2 allows writes.",
-        ),
-        |family| family.sample(&[], permission),
+    let shared = &features.shared;
+    page.gauge(
+        "rocketmq_broker_permission",
+        "Permission bits of the broker: 4 allows reads, 2 allows writes.",
+        shared.settings.get().broker_permission.get(),
     );
-    plain(
-        page,
+    page.gauge(
         "rocketmq_topic_number",
         "Number of topics.",
-        features.shared.topics.len(),
+        shared.topics.len(),
     );
-    plain(
-        page,
+    page.gauge(
         "rocketmq_consumer_group_number",
         "Number of subscription groups.",
-        features.shared.groups.len(),
+        shared.groups.len(),
     );
-    let queued = features.shared.workers.queued();
-    page.family(
-        gauge(
-            "rocketmq_processor_watermark",
-            "Number of requests waiting for a worker thread.",
-        ),
-        |family| {
-            for processor in PROCESSORS {
-                let waiting = if processor == "admin" { queued } else { 0 };
-                family.sample(&[("processor", processor)], waiting);
-            }
-        },
+    let about = gauge(
+        "rocketmq_processor_watermark",
+        "Number of requests waiting for a worker thread.",
     );
-    plain(
-        page,
+    let queued = shared.workers.queued();
+    let waiting = PROCESSORS.map(|name| (name, if name == "admin" { queued } else { 0 }));
+    page.by(about, "processor", waiting);
+    page.gauge(
         "rocketmq_held_pulls",
         "Number of long-polling pulls waiting for a message.",
         features.pulls.waiting(),
     );
-    plain(
-        page,
+    page.gauge(
         "rocketmq_parked_sends",
         "Number of stored requests whose response is waiting for a flush or for replicas.",
-        features.shared.parked.len(),
+        shared.parked.len(),
     );
 }
 
@@ -288,9 +274,7 @@ fn connections(page: &mut Page, shared: &Shared) {
 fn storage(page: &mut Page, shared: &Shared) {
     let state = shared.store.state();
     let labels = [("storage_type", "local"), ("storage_medium", "disk")];
-    let mut bytes = |about, value: u64| {
-        page.family(about, |family| family.sample(&labels, value));
-    };
+    let mut bytes = |about, value: u64| page.series(about, &labels, value);
     let size = gauge("rocketmq_storage_size", "Size of the commit log in bytes.");
     bytes(size.unit("bytes"), state.log_end - state.log_min);
     bytes(
@@ -307,12 +291,11 @@ fn storage(page: &mut Page, shared: &Shared) {
         ),
         state.index_behind,
     );
-    let locked = counter(
+    page.counter(
         "rocketmq_store_append_lock_seconds_total",
         "Time for which appends have held the commit log's lock. Its rate cannot exceed 1.",
+        shared.store.append_lock_time().as_secs_f64(),
     );
-    let seconds = shared.store.append_lock_time().as_secs_f64();
-    page.family(locked, |family| family.sample(&[], seconds));
     let age = shared
         .store
         .earliest_time()
@@ -321,16 +304,12 @@ fn storage(page: &mut Page, shared: &Shared) {
         "rocketmq_storage_message_reserve_time",
         "Age of the oldest stored message, in milliseconds.",
     );
-    page.family(about.unit("milliseconds"), |family| {
-        family.sample(&labels, age);
-    });
+    page.series(about.unit("milliseconds"), &labels, age);
     let about = gauge(
         "rocketmq_storage_disk_used_percent",
         "Usage of the store's volume in percent.",
     );
-    page.family(about, |family| {
-        family.sample(&labels, state.disk_used_percent);
-    });
+    page.series(about, &labels, state.disk_used_percent);
 }
 
 /// What groups have not consumed.

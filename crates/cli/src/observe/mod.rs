@@ -33,6 +33,6 @@ pub(crate) trait HealthSource: Send + Sync + 'static {
     fn recovery(&self) -> Result<String, String> {
         Ok("{\"percent\":100}".to_owned())
     }
-    /// Adds its figures in the Prometheus text form.
+    /// Appends its metrics in the Prometheus text form.
     fn metrics(&self, out: &mut String);
 }

@@ -4,7 +4,7 @@
 
 use super::{HealthSource, process};
 use rmq_http::StatusCode;
-use std::fmt::Write as _;
+use rmq_metrics::{Page, gauge};
 
 /// What is running.
 #[derive(Clone, Copy)]
@@ -87,11 +87,8 @@ fn verdict(result: Result<(), String>) -> (StatusCode, String) {
 pub(super) fn metrics(role: &str, part: Part<'_>) -> String {
     let mut out = String::new();
     process::metrics(role, &mut out);
-    let up = u8::from(ready(part).is_ok());
-    let _ = writeln!(
-        out,
-        "# TYPE rocketmq_ready gauge\nrocketmq_ready{{role=\"{role}\"}} {up}"
-    );
+    let about = gauge("rocketmq_ready", "1 if `/readyz` succeeds, otherwise 0.");
+    Page::new(&mut out).series(about, &[("role", role)], ready(part).is_ok());
     if let Part::Running(source) | Part::Stopping(source) = part {
         source.metrics(&mut out);
     }

@@ -1,34 +1,44 @@
-//! Figures of the process itself, read from `/proc/self`.
+//! Metrics of the process itself, which every role serves.
 //!
-//! **Invariant:** a figure that cannot be read is left out, never made up.
+//! **Invariant:** a value that cannot be read is left out, never made up.
 
-use std::fmt::Write as _;
+use rmq_metrics::{Page, gauge};
 
-/// Adds version, memory, processor time, threads and open files. `role` is a label.
+/// Adds the build, memory, CPU time, threads and open files. `role` is a label.
 pub(crate) fn metrics(role: &str, out: &mut String) {
-    let version = env!("CARGO_PKG_VERSION");
-    let _ = writeln!(
-        out,
-        "# TYPE rocketmq_build_info gauge\n\
-         rocketmq_build_info{{version=\"{version}\",role=\"{role}\"}} 1"
+    let mut page = Page::new(out);
+    let about = gauge(
+        "rocketmq_build_info",
+        "Always 1; the labels give the version, the role and, where it is known, the commit.",
     );
+    let labels = [
+        ("version", env!("CARGO_PKG_VERSION")),
+        ("role", role),
+        // Prometheus treats an empty label as absent.
+        ("commit", rmq_types::build::commit().unwrap_or_default()),
+    ];
+    page.series(about, &labels, 1);
     if let Some(usage) = status() {
-        gauge(out, "process_resident_memory_bytes", usage.resident_bytes);
-        gauge(out, "process_threads", usage.threads);
+        page.gauge(
+            "process_resident_memory_bytes",
+            "Resident memory in bytes, including mapped files.",
+            usage.resident_bytes,
+        );
+        page.gauge("process_threads", "Number of threads.", usage.threads);
     }
-    let seconds = cpu_seconds();
-    let _ = writeln!(
-        out,
-        "# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total {seconds}"
+    page.counter(
+        "process_cpu_seconds_total",
+        "CPU time used by the process, in seconds.",
+        cpu_seconds(),
     );
     if let Ok(files) = std::fs::read_dir("/proc/self/fd").or_else(|_| std::fs::read_dir("/dev/fd"))
     {
-        gauge(out, "process_open_fds", files.count() as u64);
+        page.gauge(
+            "process_open_fds",
+            "Number of open file descriptors.",
+            files.count(),
+        );
     }
-}
-
-fn gauge(out: &mut String, name: &str, value: u64) {
-    let _ = writeln!(out, "# TYPE {name} gauge\n{name} {value}");
 }
 
 struct Usage {

@@ -117,52 +117,6 @@ const DECLARED: &[(&str, &str, &str)] = &[
     ("rocketmq_topic_create_execution_time", "histogram", CREATE_LABELS),
 ];
 
-/// Descriptions of the metrics that are served without a `# HELP` line.
-#[rustfmt::skip]
-const DESCRIPTIONS: &[(&str, &str)] = &[
-    ("process_cpu_seconds_total", "CPU time used by the process, in seconds."),
-    ("process_open_fds", "Number of open file descriptors."),
-    ("process_resident_memory_bytes", "Resident memory in bytes, including mapped files."),
-    ("process_threads", "Number of threads."),
-    ("rocketmq_build_info", "Always 1; the labels give the version and the role."),
-    ("rocketmq_ready", "1 if `/readyz` succeeds, otherwise 0."),
-    ("rocketmq_controller_applied_index", "Index of the last applied Raft log entry."),
-    ("rocketmq_controller_broker_groups", "Number of known broker groups."),
-    ("rocketmq_controller_groups_waiting", "Number of broker groups without a master."),
-    ("rocketmq_controller_leads", "1 if this controller is the leader, otherwise 0."),
-    ("rocketmq_controller_votes", "1 if this controller votes; 0 while it catches up after losing its data."),
-    ("rocketmq_namesrv_broker_groups", "Number of registered broker groups."),
-    ("rocketmq_namesrv_brokers", "Number of registered brokers, including replicas."),
-    ("rocketmq_namesrv_clusters", "Number of clusters with a registered broker."),
-    ("rocketmq_namesrv_connections", "Number of open connections."),
-    ("rocketmq_namesrv_connections_accepted_total", "Number of connections accepted."),
-    ("rocketmq_namesrv_connections_broken_total", "Number of connections closed because they sent invalid remoting data."),
-    ("rocketmq_namesrv_connections_refused_total", "Number of connections refused because of the connection limit."),
-    ("rocketmq_namesrv_requests_total", "Number of requests with a supported request code."),
-    ("rocketmq_namesrv_requests_unsupported_total", "Number of requests with an unsupported request code."),
-    ("rocketmq_namesrv_route_misses_total", "Number of route queries for topics that have no route."),
-    ("rocketmq_namesrv_route_queries_total", "Number of route queries."),
-    ("rocketmq_namesrv_topics", "Number of topics that have a route."),
-    ("rocketmq_proxy_certificate_end_timestamp_seconds", "Expiry of the TLS certificate as a Unix time in seconds."),
-    ("rocketmq_proxy_certificate_lifetime_seconds", "Time from the start of the TLS certificate's validity to its expiry, in seconds."),
-    ("rocketmq_tls_certificate_lifetime_seconds", "Time from the start of a certificate's validity to its expiry, in seconds."),
-    ("rocketmq_tls_certificate_expiry_timestamp_seconds", "Expiry of a certificate in use, or of the last CA of a bundle, as a Unix time in seconds."),
-    ("rocketmq_tls_handshake_failures_total", "Number of connections closed for a failed or stalled TLS handshake, or for plaintext where TLS is enforced."),
-    ("rocketmq_tls_reload_failing", "1 while the certificate files are unusable and the previous certificates stay in use."),
-    ("rocketmq_proxy_clients", "Number of gRPC clients with a session."),
-    ("rocketmq_proxy_connections", "Number of open connections."),
-    ("rocketmq_proxy_delivery_bytes", "Bytes of messages that clients have not read yet."),
-    ("rocketmq_proxy_messages_dead_total", "Number of messages moved to a dead-letter queue."),
-    ("rocketmq_proxy_messages_delivered_total", "Number of messages delivered to clients."),
-    ("rocketmq_proxy_messages_given_back_total", "Number of messages made visible again because no client took them."),
-    ("rocketmq_proxy_messages_not_kept_total", "Number of messages whose invisible time is not renewed because the renewal table was full."),
-    ("rocketmq_proxy_receives_waiting", "Number of receive calls waiting for messages."),
-    ("rocketmq_proxy_renewals_total", "Number of times that the invisible time of a message was renewed."),
-    ("rocketmq_proxy_renewed_messages", "Number of messages that are currently kept invisible for push consumers."),
-    ("rocketmq_proxy_requests_total", "Number of gRPC calls, by method and status code."),
-    ("rocketmq_proxy_up", "Always 1."),
-];
-
 #[derive(Debug, Default)]
 struct Metric {
     kind: String,
@@ -265,20 +219,23 @@ fn add_declared(metrics: &mut Metrics) {
     }
 }
 
+/// Takes the help texts of the metrics that were not scraped from the sources, where each follows its name.
 fn add_descriptions(metrics: &mut Metrics) {
-    for &(name, help) in DESCRIPTIONS {
-        let metric = metrics.get_mut(name).filter(|metric| metric.help.is_none());
-        let metric = metric.unwrap_or_else(|| panic!("remove {name} from DESCRIPTIONS"));
-        metric.help = Some(help.to_owned());
-    }
-    // In the operator's source, the help text is the string literal that follows the name.
-    let source = production_code(&Path::new(ROOT).join("operator/src/run/runtime/metrics.rs"));
-    let literals: Vec<&str> = source.split('"').skip(1).step_by(2).collect();
-    for pair in literals.windows(2) {
-        if let Some(metric) = metrics.get_mut(pair[0]) {
-            let words = pair[1].split_whitespace().filter(|word| *word != "\\");
-            let help = words.collect::<Vec<_>>().join(" ");
-            metric.help = Some(format!("{}.", help.trim_end_matches('.')));
+    for file in [
+        "broker/proxy/src/tls.rs",
+        "crates/cli/src/observe/process.rs",
+        "crates/net/src/tls/server.rs",
+        "operator/src/run/runtime/metrics.rs",
+    ] {
+        let source = production_code(&Path::new(ROOT).join(file));
+        let literals: Vec<&str> = source.split('"').skip(1).step_by(2).collect();
+        for pair in literals.windows(2) {
+            if let Some(metric) = metrics.get_mut(pair[0]) {
+                let words = pair[1].split_whitespace().filter(|word| *word != "\\");
+                let help = words.collect::<Vec<_>>().join(" ");
+                let help = format!("{}.", help.trim_end_matches('.'));
+                metric.help.get_or_insert(help);
+            }
         }
     }
 }
@@ -290,7 +247,7 @@ fn production_code(file: &Path) -> String {
     text
 }
 
-/// Collects the metric names that start a string literal or follow `# TYPE`, outside tests.
+/// Collects the metric names that start a string literal, outside tests.
 fn names_in_sources(path: &Path, names: &mut BTreeSet<String>) {
     let stem = path.file_stem().unwrap().to_str().unwrap();
     if stem.ends_with("tests") || stem == "benches" {
@@ -301,7 +258,7 @@ fn names_in_sources(path: &Path, names: &mut BTreeSet<String>) {
             names_in_sources(&entry.unwrap().path(), names);
         }
     } else if path.extension().is_some_and(|extension| extension == "rs") {
-        let code = production_code(path).replace("# TYPE ", "\"");
+        let code = production_code(path);
         let is_name = |letter: &char| letter.is_ascii_alphanumeric() || *letter == '_';
         for rest in code.split('"').skip(1) {
             if rest.starts_with("rocketmq_") || rest.starts_with("process_") {
@@ -355,7 +312,7 @@ fn render(metrics: &Metrics) -> String {
                 panic!("{name} has no series: add its labels to DECLARED");
             };
             let Some(help) = &metric.help else {
-                panic!("{name} has no help text: add it to DESCRIPTIONS");
+                panic!("{name} has no help text: add its file to add_descriptions");
             };
             let labels = labels.split_whitespace().map(|label| format!("`{label}`"));
             let labels = labels.collect::<Vec<_>>().join(", ");

@@ -3,12 +3,12 @@
 //! Invariant: the peer certificate in use passes the checks that this server applies to its peers, except
 //! that it may have expired.
 
-use std::fmt::Write as _;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rmq_metrics::{Page, gauge};
 use rustls::pki_types::{DnsName, ServerName, UnixTime};
 use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::ClientCertVerifier;
@@ -199,26 +199,35 @@ impl Tls {
         let Some(state) = self.0.as_ref().filter(|_| in_use) else {
             return;
         };
-        let name = "rocketmq_tls_certificate_expiry_timestamp_seconds";
-        let _ = writeln!(out, "# TYPE {name} gauge");
-        let current = state.configs.current();
-        for lifetime in &current.files.lifetimes {
-            let (label, end) = (lifetime.label, lifetime.validity.not_after);
-            let _ = writeln!(out, "{name}{{certificate=\"{label}\"}} {end}");
-        }
-        let name = "rocketmq_tls_certificate_lifetime_seconds";
-        let _ = writeln!(out, "# TYPE {name} gauge");
-        for lifetime in &current.files.lifetimes {
-            let (label, validity) = (lifetime.label, lifetime.validity);
-            let seconds = validity.not_after.saturating_sub(validity.not_before);
-            let _ = writeln!(out, "{name}{{certificate=\"{label}\"}} {seconds}");
-        }
-        let name = "rocketmq_tls_reload_failing";
-        let failing = u8::from(state.configs.is_failing());
-        let _ = writeln!(out, "# TYPE {name} gauge\n{name} {failing}");
-        let name = "rocketmq_tls_handshake_failures_total";
-        let failures = state.handshake_failures.load(Ordering::Relaxed);
-        let _ = writeln!(out, "# TYPE {name} counter\n{name} {failures}");
+        let (mut page, current) = (Page::new(out), state.configs.current());
+        let certificates = current.files.lifetimes.iter();
+        let about = gauge(
+            "rocketmq_tls_certificate_expiry_timestamp_seconds",
+            "Expiry of a certificate in use, or of the last CA of a bundle, as a Unix time in \
+             seconds.",
+        );
+        let ends = certificates
+            .clone()
+            .map(|it| (it.label, it.validity.not_after));
+        page.by(about, "certificate", ends);
+        let about = gauge(
+            "rocketmq_tls_certificate_lifetime_seconds",
+            "Time from the start of a certificate's validity to its expiry, in seconds.",
+        );
+        let seconds = |of: Validity| of.not_after.saturating_sub(of.not_before);
+        let lifetimes = certificates.map(|it| (it.label, seconds(it.validity)));
+        page.by(about, "certificate", lifetimes);
+        page.gauge(
+            "rocketmq_tls_reload_failing",
+            "1 while the certificate files are unusable and the previous certificates stay in use.",
+            state.configs.is_failing(),
+        );
+        page.counter(
+            "rocketmq_tls_handshake_failures_total",
+            "Number of connections closed for a failed or stalled TLS handshake, or for \
+             plaintext where TLS is enforced.",
+            &state.handshake_failures,
+        );
     }
 
     fn current(&self) -> Option<Arc<Loaded<Configs>>> {

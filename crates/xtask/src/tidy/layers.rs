@@ -17,6 +17,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("rmq-auth", 1),
     ("rmq-selector", 1),
     ("rmq-config", 1),
+    ("rmq-metrics", 1),
     ("rmq-pop", 1),
     ("rmq-replica", 1),
     ("rmq-timer", 1),

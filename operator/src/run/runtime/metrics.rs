@@ -1,15 +1,14 @@
-//! Figures of the operator in the Prometheus text form.
+//! The metrics of the operator.
 //!
 //! **Invariant:** labels have few values: kinds and words of the code, never names of objects.
 
 use prometheus::{
-    Encoder as _, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts,
-    Registry, TextEncoder,
+    HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
 };
 use rmq_operator_api::EventReason;
 use std::time::Duration;
 
-/// Figures.
+/// The registry and its metrics.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     registry: Registry,
@@ -24,7 +23,7 @@ pub(crate) struct Metrics {
     leader: IntGauge,
 }
 
-/// Seconds: a look at objects in memory, an answer of the API server, a deadline of a broker.
+/// Seconds: a read of objects in memory, a response of the API server, a deadline of a broker.
 const BUCKETS: [f64; 10] = [0.001, 0.005, 0.02, 0.05, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0];
 
 impl Metrics {
@@ -133,15 +132,9 @@ impl Metrics {
         self.leader.set(i64::from(leads));
     }
 
-    /// All of them as text.
+    /// Appends all metrics in the Prometheus text form.
     pub(crate) fn text(&self, out: &mut String) {
-        let mut bytes = Vec::new();
-        if TextEncoder::new()
-            .encode(&self.registry.gather(), &mut bytes)
-            .is_ok()
-        {
-            out.push_str(&String::from_utf8_lossy(&bytes));
-        }
+        rmq_metrics::Page::new(out).registry(&self.registry);
     }
 }
 

@@ -1,13 +1,13 @@
 //! A distribution over fixed bounds that any thread may add to.
 //!
 //! **Invariant:** adding takes two atomic adds and no lock; the count is the sum of the buckets, so a
-//! page never shows one without the other. It knows no names, labels or units.
+//! scrape never shows one without the other. It knows no names, labels or units.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Counts of values at most each of `N` bounds, and beyond the last.
 #[derive(Debug)]
-pub(crate) struct Histogram<const N: usize> {
+pub struct Histogram<const N: usize> {
     /// Each bound belongs to its bucket, as Prometheus' `le` says.
     bounds: &'static [u64; N],
     buckets: [AtomicU64; N],
@@ -17,18 +17,18 @@ pub(crate) struct Histogram<const N: usize> {
 
 /// A histogram at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Snapshot {
+pub struct Snapshot {
     /// Each bound with the count of values up to it.
-    pub(crate) upto: Vec<(u64, u64)>,
+    pub upto: Vec<(u64, u64)>,
     /// Count of all values.
-    pub(crate) count: u64,
+    pub count: u64,
     /// Sum of all values.
-    pub(crate) sum: u64,
+    pub sum: u64,
 }
 
 impl<const N: usize> Histogram<N> {
-    /// An empty one; `bounds` rise.
-    pub(crate) fn new(bounds: &'static [u64; N]) -> Self {
+    /// An empty histogram with ascending `bounds`.
+    pub fn new(bounds: &'static [u64; N]) -> Self {
         Self {
             bounds,
             buckets: std::array::from_fn(|_| AtomicU64::new(0)),
@@ -38,12 +38,12 @@ impl<const N: usize> Histogram<N> {
     }
 
     /// Adds `value`, `times` times.
-    pub(crate) fn record(&self, value: u64, times: u64) {
+    pub fn record(&self, value: u64, times: u64) {
         self.record_like(value, times, value.wrapping_mul(times));
     }
 
     /// Adds `times` values of the bucket of `value`, which make `sum` together.
-    pub(crate) fn record_like(&self, value: u64, times: u64, sum: u64) {
+    pub fn record_like(&self, value: u64, times: u64, sum: u64) {
         let found = self.bounds.iter().position(|bound| value <= *bound);
         let bucket = found.and_then(|index| self.buckets.get(index));
         bucket
@@ -54,7 +54,7 @@ impl<const N: usize> Histogram<N> {
 
     /// What is in it now.
     #[must_use]
-    pub(crate) fn snapshot(&self) -> Snapshot {
+    pub fn snapshot(&self) -> Snapshot {
         let mut count = 0;
         let counts = self.bounds.iter().zip(&self.buckets);
         let upto = counts

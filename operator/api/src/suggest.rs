@@ -16,36 +16,12 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
 /// A beginning of the known word (`replica` for `replicasPerGroup`) is as near as one edit.
 fn rank(word: &str, candidate: &str) -> usize {
     let (lower, known) = (word.to_lowercase(), candidate.to_lowercase());
-    let edits = distance(&lower, &known);
+    let edits = strsim::levenshtein(&lower, &known);
     if lower.len() >= 4 && known.starts_with(&lower) {
         edits.min(1)
     } else {
         edits
     }
-}
-
-/// Edits from `a` to `b`.
-fn distance(a: &str, b: &str) -> usize {
-    let a: Vec<char> = a.chars().collect();
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.iter().enumerate() {
-        let mut diagonal = i;
-        let mut left = i + 1;
-        for (slot, y) in row.iter_mut().skip(1).zip(&b) {
-            let above = *slot;
-            let best = (diagonal + usize::from(x != y))
-                .min(above + 1)
-                .min(left + 1);
-            diagonal = above;
-            *slot = best;
-            left = best;
-        }
-        if let Some(first) = row.first_mut() {
-            *first = i + 1;
-        }
-    }
-    row.last().copied().unwrap_or_default()
 }
 
 #[cfg(test)]

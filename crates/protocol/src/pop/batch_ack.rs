@@ -12,16 +12,22 @@
 //! **Invariant:** a body of any content costs memory in proportion to its own bytes: entries and
 //! bits are bounded, and an offset that leaves 63 bits is skipped.
 
+use base64::engine::{GeneralPurpose, general_purpose::PAD};
+use base64::{Engine as _, alphabet};
 use rmq_types::pop::PopTopic;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
-use super::base64;
 use crate::json::{self, JsonError};
 
 /// Most entries of one request that are read; a proxy sends one for each checkpoint.
 pub const ACKS_MAX: usize = 4096;
 /// Most bytes of one bit set: half a million offsets behind the start of a checkpoint.
 const BIT_BYTES_MAX: usize = 64 * 1024;
+/// Like `java.util.Base64`, it ignores the unused bits of the last character.
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::STANDARD,
+    PAD.with_decode_allow_trailing_bits(true),
+);
 
 /// `BatchAckMessageRequestBody`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,7 +139,7 @@ impl BitSet {
         if text.len() > BIT_BYTES_MAX / 3 * 4 {
             return Err(BitSetError::TooLong);
         }
-        let mut bytes = base64::decode(text).ok_or(BitSetError::Base64)?;
+        let mut bytes = BASE64.decode(text).map_err(|_| BitSetError::Base64)?;
         while bytes.last() == Some(&0) {
             bytes.pop();
         }
@@ -143,7 +149,7 @@ impl BitSet {
     /// The Base64 form.
     #[must_use]
     pub fn to_base64(&self) -> String {
-        base64::encode(&self.0)
+        BASE64.encode(&self.0)
     }
 }
 

@@ -15,7 +15,6 @@
 //!
 //! `t` is a [`PopTopic`](rmq_types::pop::PopTopic).
 
-mod base64;
 mod batch_ack;
 mod handle;
 mod offset_info;

@@ -107,10 +107,16 @@ proptest! {
     }
 
     #[test]
-    fn base64_reads_back_and_refuses_other_text(bytes in vec(any::<u8>(), 0..60), text in "[A-Za-z0-9+/=]{0,20}") {
-        prop_assert_eq!(base64::decode(&base64::encode(&bytes)), Some(bytes));
-        if let Some(read) = base64::decode(&text) {
-            prop_assert!(read.len() <= text.len() / 4 * 3);
+    fn base64_reads_back_and_refuses_other_text(text in "[A-Za-z0-9+/]{0,13}[-_ =]{0,3}[A=]?") {
+        let digits = text.trim_end_matches('=');
+        let is_base64 = text.len().is_multiple_of(4)
+            && text.len() - digits.len() <= 2
+            && !digits.contains(['-', '_', ' ', '=']);
+        let read = BitSet::parse(&text);
+        prop_assert_eq!(read.is_ok(), is_base64);
+        if let Ok(set) = read {
+            prop_assert!(set.iter().all(|bit| (bit as usize) < digits.len() * 6));
+            prop_assert_eq!(BitSet::parse(&set.to_base64()).unwrap(), set);
         }
     }
 

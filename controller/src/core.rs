@@ -4,12 +4,9 @@
 //! looked at, and neither is held while something is waited for. A lead is used only while the node still
 //! has the leadership it was made for.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Instant,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rmq_controller_fsm::{
     Detector, State,
     detector::{Heartbeat, LastHeard},
@@ -95,11 +92,11 @@ impl Core {
     }
 
     fn lead(&self) -> MutexGuard<'_, Option<Lead>> {
-        self.lead.lock().unwrap_or_else(PoisonError::into_inner)
+        self.lead.lock()
     }
 
     fn heard(&self) -> MutexGuard<'_, LastHeard> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+        self.heard.lock()
     }
 
     /// A heartbeat came, which counts when this controller comes to lead.

@@ -4,12 +4,9 @@
 //! that it reads format 2: an older one could not apply what follows. It also waits for the brokers, which are
 //! updated after the controllers: until the last one runs, a failed rollout can be rolled back.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use rmq_controller_fsm::{Command, SNAPSHOT_VERSION, State, detector::Heartbeat};
 use rmq_types::{BrokerId, BrokerName, Moment};
 use tokio::time::{sleep, timeout};
@@ -40,7 +37,7 @@ impl Releases {
         let is_registered = group.is_some_and(|one| one.replicas().contains_key(&heartbeat.broker));
         if is_registered && !state.is_fencing() {
             let is_older = heartbeat.ours.is_some_and(|ours| ours.member.is_none());
-            let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = self.0.lock();
             all.insert(
                 (heartbeat.group.clone(), heartbeat.broker),
                 Heard { at, is_older },
@@ -50,7 +47,7 @@ impl Releases {
 
     /// Whether every registered broker has been updated, is Java's, or is gone.
     fn are_current(&self, now: Moment, state: &State) -> bool {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         let unheard = Heard {
             at: Moment::from_millis(0),
             is_older: true,

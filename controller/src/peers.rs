@@ -6,10 +6,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use rmq_protocol::{
     header::{
         APPLIED_FIELD, DecodeHeader as _, FORMAT_FIELD, GetControllerMetadataResponse, VOTES_FIELD,
@@ -45,20 +46,20 @@ pub(crate) struct Others(Mutex<BTreeMap<u64, Seen>>);
 
 impl Others {
     fn note(&self, id: u64, seen: Seen) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.insert(id, seen);
     }
 
     /// The newest format that a controller reads, if it answered lately.
     pub(crate) fn format_of(&self, id: u64) -> Option<u32> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         let seen = all.get(&id).filter(|seen| seen.at.elapsed() <= FRESH);
         seen.map(|seen| seen.format)
     }
 
     /// Those that could go on alone.
     fn sound(&self, now: Instant, leader: &str, applied: u64) -> BTreeSet<u64> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         let sound = all.iter().filter(|(_, seen)| {
             now.duration_since(seen.at) <= FRESH
                 && seen.votes

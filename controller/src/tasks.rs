@@ -3,11 +3,9 @@
 //! **Invariant:** at most [`TASKS_MAX`] run; more are refused, and the caller says "busy". All of them
 //! end when this is dropped.
 
-use std::{
-    future::Future,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{future::Future, sync::Arc};
 
+use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::Semaphore, task::JoinSet};
 
 const TASKS_MAX: usize = 8192;
@@ -34,7 +32,7 @@ impl Tasks {
         let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             return false;
         };
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.running.lock();
         while running.try_join_next().is_some() {}
         let work = async move {
             work.await;
@@ -46,7 +44,7 @@ impl Tasks {
 
     /// Ends everything.
     pub(crate) fn abort(&self) {
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.running.lock();
         running.abort_all();
     }
 }

@@ -8,12 +8,13 @@
 use std::{
     io,
     sync::{
-        Arc, Mutex, OnceLock,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering, fence},
     },
     thread::Thread,
 };
 
+use parking_lot::Mutex;
 use rmq_types::{Clock, CommitLogOffset};
 
 use crate::{
@@ -24,7 +25,6 @@ use crate::{
     held::{self, Held},
     index::Index,
     integrity::Integrity,
-    lock::lock,
     log::{Chain, Segment},
     mmap::Writer,
     options::{Arrival, FlushMode, StoreListener, StoreOptions},
@@ -63,8 +63,7 @@ pub(crate) struct Core {
     pub(crate) disk: Disk,
     pub(crate) chain: Chain,
     pub(crate) table: Table,
-    /// Not the standard lock, for which nobody can wait with a limit.
-    pub(crate) appender: parking_lot::Mutex<Appender>,
+    pub(crate) appender: Mutex<Appender>,
     pub(crate) index: Index,
     pub(crate) integrity: Integrity,
     pub(crate) health: Health,
@@ -153,7 +152,7 @@ impl Core {
             last_stored_at: AtomicI64::new(parts.appender.last_stored_at),
             appending_since: AtomicI64::new(NOT_APPENDING),
             append_nanos: AtomicU64::new(0),
-            appender: parking_lot::Mutex::new(parts.appender),
+            appender: Mutex::new(parts.appender),
             index: parts.index,
             integrity: parts.integrity,
             health: Health::default(),
@@ -207,7 +206,7 @@ impl Core {
         if self.bound.load(Ordering::Acquire) == UNBOUND {
             return confirmed;
         }
-        lock(&self.held).upto.min(confirmed)
+        self.held.lock().upto.min(confirmed)
     }
 
     /// Why an append would be refused now.
@@ -299,7 +298,7 @@ impl Core {
     /// Adds the file that follows the last one, made ahead or made now, to the chain. The lock is held
     /// throughout, so that the preparer cannot make the same file at the same time.
     pub(crate) fn next_segment(&self, base: u64) -> io::Result<(Arc<Segment>, Writer)> {
-        let mut next = lock(&self.next);
+        let mut next = self.next.lock();
         let segment = match next.take().filter(|next| next.base == base) {
             Some(segment) => segment,
             None => Arc::new(Segment::create(
@@ -323,7 +322,7 @@ impl Core {
 
     /// The same for what lies below `limit`, which may be inside a record with async flush.
     pub(crate) fn flush_below(&self, limit: u64) -> io::Result<()> {
-        let mut spare = lock(&self.flushing);
+        let mut spare = self.flushing.lock();
         let from = self.durable.load(Ordering::Acquire);
         if limit <= from {
             return Ok(());
@@ -379,7 +378,7 @@ impl Core {
 
     /// Keeps the log from being flushed while the guard lives; waits for a flush that is under way.
     pub(crate) fn hold_flushes(&self) -> impl Drop + '_ {
-        lock(&self.flushing)
+        self.flushing.lock()
     }
 
     /// Forces a range of the log to the disk.

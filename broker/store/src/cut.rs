@@ -24,7 +24,6 @@ use crate::{
     error::{AppendPartError, CutError},
     health::Source,
     integrity,
-    lock::lock,
     log::{self, Found, Segment, walk},
     storage::DiskAction,
     store::MessageStore,
@@ -99,7 +98,7 @@ pub(crate) fn nearest_start(core: &Core, segment: &Segment, to: u64) -> io::Resu
 
 /// Cuts the log to `to`.
 pub(crate) fn cut(core: &Core, to: u64) -> Result<(), CutError> {
-    let mut rounds = lock(&core.rounds);
+    let mut rounds = core.rounds.lock();
     let flushes = core.hold_flushes();
     if let Some(refusal) = core.refusal_but(OVER_LIMIT | NO_SPACE | CLOSED) {
         return Err(refusal.into());
@@ -199,7 +198,7 @@ fn take_away(
     checkpoint.cut_to = Some(end);
     save(core, checkpoint)?;
     // A topic that is deleted now must not be noted with an offset that no longer is.
-    let mut tombstones = lock(&core.tombstones);
+    let mut tombstones = core.tombstones.lock();
     tombstones.cut(end)?;
     integrity::truncate(core, end)?;
     cut_queues(core, end)?;
@@ -229,7 +228,7 @@ fn cut_queues(core: &Core, end: u64) -> io::Result<()> {
 /// Readers see nothing behind `end` from here on.
 fn hide(core: &Core, end: u64) {
     let appender = core.appender.lock();
-    let mut held = lock(&core.held);
+    let mut held = core.held.lock();
     held.upto = held.upto.min(end);
     if core.bound.load(Ordering::Relaxed) != UNBOUND {
         core.bound.fetch_min(end, Ordering::AcqRel);
@@ -247,7 +246,7 @@ fn save(core: &Core, checkpoint: &mut Checkpoint) -> io::Result<()> {
 /// Deletes the files behind `end`, zeroes the rest of the one that holds it, and maps that one anew.
 fn cut_files(core: &Core, end: u64, spare: &fs::File) -> io::Result<Segment> {
     let gone = core.chain.split_off(end);
-    let next = lock(&core.next).take();
+    let next = core.next.lock().take();
     for segment in next.iter().chain(gone.iter().rev()) {
         segment.retire();
         core.disk.before(DiskAction::CutLog)?;
@@ -291,7 +290,7 @@ fn go_on(
 
 /// Lets an empty log begin at `start`, where a master's begins.
 pub(crate) fn begin_at(core: &Core, start: u64) -> Result<(), AppendPartError> {
-    let mut rounds = lock(&core.rounds);
+    let mut rounds = core.rounds.lock();
     let _flushes = core.hold_flushes();
     let _refusing = Refusing::begin(core);
     let begun = begin_file(core, &mut rounds.checkpoint, start);
@@ -305,7 +304,7 @@ pub(crate) fn begin_at(core: &Core, start: u64) -> Result<(), AppendPartError> {
 fn begin_file(core: &Core, checkpoint: &mut Checkpoint, start: u64) -> io::Result<()> {
     let segment = {
         // Held throughout, so that nobody makes the file that would have followed the old one.
-        let mut next = lock(&core.next);
+        let mut next = core.next.lock();
         for segment in next.take().iter().chain(core.chain.last().iter()) {
             segment.retire();
             core.disk.before(DiskAction::CutLog)?;
@@ -318,14 +317,14 @@ fn begin_file(core: &Core, checkpoint: &mut Checkpoint, start: u64) -> io::Resul
         segment
     };
     integrity::truncate(core, 0)?;
-    lock(&core.tombstones).cut(start)?;
+    core.tombstones.lock().cut(start)?;
     checkpoint.queues_below = Some(start);
     checkpoint.index_below = Some(start);
     checkpoint.confirm = checkpoint.confirm.min(start as i64);
     save(core, checkpoint)?;
     go_on(core, segment, None, Vec::new())?;
     core.index.begin_at(start);
-    let mut held = lock(&core.held);
+    let mut held = core.held.lock();
     held.upto = start;
     drop(held);
     core.queues_durable.store(start, Ordering::Release);
@@ -343,7 +342,7 @@ pub(crate) fn clear(core: &Core) -> Result<(), CutError> {
         fs::File::open(core.chain.dir())?.sync_all()?;
     }
     cut(core, core.chain.min())?;
-    let mut rounds = lock(&core.rounds);
+    let mut rounds = core.rounds.lock();
     let _flushes = core.hold_flushes();
     let _refusing = Refusing::begin(core);
     forget_all(core, &mut rounds.checkpoint)

@@ -14,7 +14,6 @@ use crate::{
     core::{Core, NO_SPACE},
     health::Source,
     integrity,
-    lock::lock,
     queue::unit::UNIT,
     storage::is_full,
     store::MessageStore,
@@ -107,7 +106,7 @@ pub(crate) fn run(core: &Core, manual: bool) -> Cleaned {
     {
         return cleaned;
     }
-    let mut rounds = lock(&core.rounds);
+    let mut rounds = core.rounds.lock();
     while cleaned.log_files < FILES_MAX {
         let Some((path, end)) = oldest(core) else {
             break;
@@ -182,7 +181,7 @@ fn trim_to_log(core: &Core, rounds: &mut Rounds, cleaned: &mut Cleaned) {
     }
     // The next start must not miss the files that are gone now. A failure is an I/O fault.
     let _ = upkeep::write_queues_in(core, rounds);
-    if let Err(error) = lock(&core.tombstones).forget_below(min) {
+    if let Err(error) = core.tombstones.lock().forget_below(min) {
         tracing::warn!(%error, "cannot prune the list of deleted topics");
     }
     upkeep::check_disk(core);

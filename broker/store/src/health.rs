@@ -8,17 +8,14 @@ use std::{
     collections::BTreeMap,
     fs, io,
     os::unix::fs::{FileExt, MetadataExt},
-    sync::{
-        Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
 };
 
+use parking_lot::Mutex;
 use rustix::fs::Access;
 
 use crate::{
     core::{CLOSED, CUTTING, Core, POISONED, SHUT_DOWN, UNUSABLE},
-    lock::lock,
     storage::DiskAction,
 };
 
@@ -62,7 +59,7 @@ pub(crate) struct Health {
 impl Health {
     pub(crate) fn fail(&self, source: Source, error: &io::Error) {
         let reason = format!("cannot {}: {error}", source.action());
-        let mut faults = lock(&self.faults);
+        let mut faults = self.faults.lock();
         if !faults.contains_key(&source) {
             tracing::error!(reason, "store I/O fault: check the volume");
         }
@@ -74,7 +71,7 @@ impl Health {
         if !self.any.load(Ordering::Acquire) {
             return;
         }
-        let mut faults = lock(&self.faults);
+        let mut faults = self.faults.lock();
         if faults.remove(&source).is_some() {
             tracing::info!("the store can {} again", source.action());
         }
@@ -90,13 +87,13 @@ impl Health {
     }
 
     pub(crate) fn has(&self, source: Source) -> bool {
-        self.any.load(Ordering::Acquire) && lock(&self.faults).contains_key(&source)
+        self.any.load(Ordering::Acquire) && self.faults.lock().contains_key(&source)
     }
 
     /// The most basic fault.
     pub(crate) fn first(&self) -> Option<String> {
         let any = self.any.load(Ordering::Acquire);
-        any.then(|| lock(&self.faults).values().next().cloned())?
+        any.then(|| self.faults.lock().values().next().cloned())?
     }
 }
 
@@ -114,7 +111,7 @@ pub(crate) fn fault(core: &Core) -> Option<String> {
 /// forces a write to the disk.
 pub(crate) fn probe(core: &Core, write: bool) {
     // A truncation replaces the last log file under this lock.
-    let rounds = lock(&core.rounds);
+    let rounds = core.rounds.lock();
     if core.refuses(SHUT_DOWN) {
         return;
     }

@@ -19,7 +19,6 @@ use smallvec::SmallVec;
 use crate::{
     core::{Core, UNBOUND},
     cut, dispatch,
-    lock::lock,
     log::walk,
     options::Arrival,
     queue::Queue,
@@ -48,7 +47,7 @@ pub(crate) fn bound(core: &Core, to: Option<u64>) {
         let appender = core.appender.lock();
         if core.bound.load(Ordering::Relaxed) != UNBOUND {
             core.bound.store(UNBOUND, Ordering::Release);
-            lock(&core.held).until = appender.at();
+            core.held.lock().until = appender.at();
         }
         drop(appender);
         release(core);
@@ -75,7 +74,7 @@ fn begin(core: &Core, to: u64) {
         }
     };
     let mut appender = core.appender.lock();
-    let mut held = lock(&core.held);
+    let mut held = core.held.lock();
     let told = core.confirmed();
     // Those that wait for a flush are told from the log now.
     appender.pending.clear();
@@ -106,7 +105,7 @@ pub(crate) fn release(core: &Core) {
 
 /// Takes some of them; `false` if there are none.
 fn next(core: &Core, arrived: &mut Arrived) -> bool {
-    let mut held = lock(&core.held);
+    let mut held = core.held.lock();
     if held.upto >= held.until {
         return false;
     }

@@ -20,7 +20,6 @@ mod health;
 mod held;
 mod index;
 mod integrity;
-mod lock;
 mod log;
 mod mmap;
 mod options;

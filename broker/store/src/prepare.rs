@@ -16,7 +16,6 @@ use std::{
 use crate::{
     core::{Core, NO_SPACE},
     health::Source,
-    lock::lock,
     log::Segment,
     options::FlushMode,
     reuse::Reuse,
@@ -120,7 +119,7 @@ fn prepare(core: &Core, reuse: &mut Reuse, ahead: u64) -> io::Result<()> {
 /// The file that will follow `segment`, made now if there is none; `None` if `segment` is not the last
 /// one any more.
 fn next_of(core: &Core, segment: &Segment) -> io::Result<Option<Arc<Segment>>> {
-    let mut next = lock(&core.next);
+    let mut next = core.next.lock();
     if let Some(made) = next.as_ref().filter(|next| next.base == segment.end()) {
         return Ok(Some(Arc::clone(made)));
     }

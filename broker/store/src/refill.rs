@@ -21,7 +21,6 @@ use rustc_hash::FxHashMap;
 use crate::{
     core::{Core, POISONED, SHUT_DOWN, UNUSABLE},
     dispatch,
-    lock::lock,
     log::{Segment, file_name, walk},
     queue::{Queue, unit::Unit},
     storage::DiskAction,
@@ -218,7 +217,7 @@ fn adopt(core: &Core, path: &Path, base: u64, end_of: impl Fn(&str, u32) -> u64)
     let copy = Segment::open_read_only(path, base, len)?;
     let mut runs = find_runs(core, &copy)?;
     // Keeps truncation, expiry and repairs out.
-    let mut rounds = lock(&core.rounds);
+    let mut rounds = core.rounds.lock();
     if let Some(refusal) = core.refusal_but(!(POISONED | SHUT_DOWN | UNUSABLE)) {
         return Err(io::Error::other(refusal.to_string()));
     }
@@ -253,7 +252,7 @@ fn queue_of(
     run: &Run,
     end: u64,
 ) -> io::Result<Option<Arc<Queue>>> {
-    let (table, deleted_below) = (&core.table, lock(&core.tombstones).below(topic));
+    let (table, deleted_below) = (&core.table, core.tombstones.lock().below(topic));
     if run.last_index >= end || run.first.1.offset < deleted_below {
         return Ok(None);
     }
@@ -282,7 +281,7 @@ fn note_deletions(core: &Core, runs: &Runs<'_>) -> io::Result<()> {
             *deleted = run.end.max(*deleted);
         }
     }
-    let mut tombstones = lock(&core.tombstones);
+    let mut tombstones = core.tombstones.lock();
     for (topic, (deleted, living)) in topics {
         let is_new = tombstones.below(topic) < deleted && deleted <= living;
         if is_new && rmq_types::TopicName::check(topic).is_ok() {

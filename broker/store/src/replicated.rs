@@ -10,7 +10,6 @@ use crate::{
     cut,
     error::{AppendPartError, CutError, ReadAtError},
     held,
-    lock::lock,
     part::{self, LogBounds, LogPart},
     queue::table::QUEUES_MAX,
     store::MessageStore,
@@ -136,7 +135,7 @@ impl MessageStore {
     pub fn delete_topic_below(&self, topic: &str, at: CommitLogOffset) -> std::io::Result<bool> {
         let core = self.core();
         let table = &core.table;
-        let mut tombstones = lock(&core.tombstones);
+        let mut tombstones = core.tombstones.lock();
         // No message may come between the look at a queue and its end.
         let _appender = core.appender.lock();
         let ids = table.ids(topic).into_iter();

@@ -19,7 +19,6 @@ use crate::{
     cut,
     health::Source,
     integrity::scan::{Scan, Step},
-    lock::lock,
     log::{file_name, parse_name},
     storage::DiskAction,
     store::MessageStore,
@@ -189,7 +188,7 @@ fn each_record(
 
 fn save(core: &Core, from: u64, confirmed: u64) -> io::Result<Option<SavedTail>> {
     // Keeps truncation, expiry and other saves out.
-    let _rounds = lock(&core.rounds);
+    let _rounds = core.rounds.lock();
     let (from, end) = (from.max(core.chain.min()), core.end());
     if from >= end {
         return Ok(None);

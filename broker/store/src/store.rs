@@ -5,10 +5,11 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use rmq_protocol::message::Record;
 use rmq_types::{Clock, CommitLogOffset, Timestamp};
 
@@ -21,7 +22,6 @@ use crate::{
     health::Source,
     index::Found,
     integrity::{self, scan},
-    lock::lock,
     mmap::RecordSlice,
     options::{StoreListener, StoreOptions},
     read::{self, Boundary, Patience, ReadOutcome, ReadRequest, RecordFilter},
@@ -356,7 +356,7 @@ impl MessageStore {
         }
         // Noted before the files go: a crash in between must not bring the topic back. Also without
         // queues, because messages for the topic may be waiting elsewhere in the log.
-        let mut tombstones = lock(&core.tombstones);
+        let mut tombstones = core.tombstones.lock();
         let end = core.appender.lock().at();
         match tombstones.add(topic, end) {
             // A full volume must not prevent the deletion of what takes no space.
@@ -371,12 +371,12 @@ impl MessageStore {
 
     /// Records for `topic` that start below this offset belong to a deleted topic of that name.
     pub fn deleted_below(&self, topic: &str) -> CommitLogOffset {
-        CommitLogOffset::new(lock(&self.core().tombstones).below(topic))
+        CommitLogOffset::new(self.core().tombstones.lock().below(topic))
     }
 
     /// A number that grows whenever [`Self::deleted_below`] does for some topic.
     pub fn deletions(&self) -> u64 {
-        lock(&self.core().tombstones).added
+        self.core().tombstones.lock().added
     }
 
     /// Deletes every topic that `keep` does not want; gives their names.
@@ -440,7 +440,7 @@ impl MessageStore {
 
     /// The same for one of several holders. The lowest of their offsets counts.
     pub fn pin_log_for(&self, holder: &'static str, offset: Option<CommitLogOffset>) {
-        let mut pins = lock(&self.owner.pins);
+        let mut pins = self.owner.pins.lock();
         pins.insert(holder, offset.map_or(u64::MAX, CommitLogOffset::get));
         let lowest = pins.values().copied().fold(u64::MAX, u64::min);
         self.core().pinned_from.store(lowest, Ordering::Release);
@@ -535,7 +535,7 @@ impl MessageStore {
     /// marker away. Later calls do nothing.
     pub fn shutdown(&self) -> std::io::Result<()> {
         let core = self.core();
-        let Some(mut threads) = lock(&self.owner.threads).take() else {
+        let Some(mut threads) = self.owner.threads.lock().take() else {
             return Ok(());
         };
         core.set_refusal(SHUT_DOWN, true);
@@ -549,8 +549,8 @@ impl MessageStore {
         core.index.close()?;
         upkeep::write_queues(core, true)?;
         // A probe that is under way would write the marker again.
-        let _rounds = lock(&core.rounds);
-        if let Some(next) = lock(&core.next).take() {
+        let _rounds = core.rounds.lock();
+        if let Some(next) = core.next.lock().take() {
             std::fs::remove_file(&next.path)?;
         }
         self.owner.folder.mark_closed()
@@ -559,7 +559,7 @@ impl MessageStore {
 
 impl Drop for Owner {
     fn drop(&mut self) {
-        if let Some(mut threads) = lock(&self.threads).take() {
+        if let Some(mut threads) = self.threads.lock().take() {
             self.core.set_refusal(SHUT_DOWN, true);
             threads.stop();
         }

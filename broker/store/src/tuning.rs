@@ -2,10 +2,9 @@
 //!
 //! **Invariant:** a round of clean-up and a read see one set of them, never a mixture.
 
-use std::{
-    sync::{Arc, PoisonError, RwLock},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
+
+use parking_lot::RwLock;
 
 use crate::options::{FlushMode, ReadLimits, StoreOptions};
 
@@ -72,11 +71,11 @@ impl Tuned {
     }
 
     pub(crate) fn get(&self) -> Arc<Tuning> {
-        Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.current.read())
     }
 
     pub(crate) fn set(&self, tuning: Tuning) {
-        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.write();
         *current = Arc::new(tuning);
     }
 }

@@ -7,17 +7,18 @@ use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
     path::Path,
-    sync::{Arc, Condvar, Mutex, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
+
+use parking_lot::{Condvar, Mutex};
 
 use crate::{
     checkpoint::Checkpoint,
     core::{Core, OVER_LIMIT, UNBOUND},
     health::{self, Source},
     integrity,
-    lock::lock,
     options::FlushMode,
     prepare,
     storage::DiskAction,
@@ -92,11 +93,9 @@ pub(crate) struct Stop {
 impl Stop {
     /// Waits; `true` once stopped.
     pub(crate) fn wait(&self, time: Duration) -> bool {
-        let stopped = lock(&self.stopped);
-        let (stopped, _) = self
-            .changed
-            .wait_timeout_while(stopped, time, |stopped| !*stopped)
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut stopped = self.stopped.lock();
+        self.changed
+            .wait_while_for(&mut stopped, |stopped| !*stopped, time);
         *stopped
     }
 
@@ -108,11 +107,11 @@ impl Stop {
     }
 
     pub(crate) fn is_set(&self) -> bool {
-        *lock(&self.stopped)
+        *self.stopped.lock()
     }
 
     fn set(&self) {
-        *lock(&self.stopped) = true;
+        *self.stopped.lock() = true;
         self.changed.notify_all();
     }
 }
@@ -308,7 +307,7 @@ pub(crate) fn write_queues(core: &Core, always: bool) -> io::Result<()> {
 }
 
 fn write_paced(core: &Core, always: bool, pace: &Stop) -> io::Result<()> {
-    write_round(core, &mut lock(&core.rounds), always, pace)
+    write_round(core, &mut core.rounds.lock(), always, pace)
 }
 
 /// [`write_queues`] for a caller that holds the lock of the rounds.

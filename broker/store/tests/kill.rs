@@ -7,10 +7,11 @@ mod common;
 use std::{
     io::{BufRead, BufReader, Write},
     process::{Command, Stdio},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use common::*;
+use parking_lot::Mutex;
 use rmq_store::*;
 
 const FOLDER: &str = "RMQ_STORE_KILL_TEST_FOLDER";
@@ -59,7 +60,7 @@ fn child_appends_until_it_is_killed() {
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 fn kill_rounds(sync: bool) {
-    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = ONE_AT_A_TIME.lock();
     let dir = tempfile::tempdir().unwrap();
     let mut acknowledged: Vec<(u32, usize, u32)> = Vec::new();
     for round in 0..6u32 {

@@ -6,7 +6,7 @@
 use std::{
     io::Cursor,
     sync::{
-        Arc, PoisonError, RwLock, RwLockReadGuard,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -14,6 +14,7 @@ use std::{
 use openraft::{
     EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageIOError, storage::RaftStateMachine,
 };
+use parking_lot::{RwLock, RwLockReadGuard};
 use rmq_controller_fsm::{Snapshot, State, StoredSnapshot, apply};
 
 use crate::{
@@ -39,11 +40,11 @@ pub(crate) struct SharedState(Arc<RwLock<State>>);
 
 impl SharedState {
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, State> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read()
     }
 
     fn replace(&self, state: State) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = state;
+        *self.0.write() = state;
     }
 }
 
@@ -94,7 +95,7 @@ impl RaftStateMachine<Types> for Machine {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let mut state = self.state.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.0.write();
         let mut results = Vec::new();
         for entry in entries {
             self.last_applied = Some(entry.log_id);

@@ -8,7 +8,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -19,6 +19,7 @@ use openraft::{
     error::{ClientWriteError, Fatal, RaftError},
     raft::VoteRequest,
 };
+use parking_lot::Mutex;
 use rmq_controller_fsm::{Command, Outcome, State};
 use rmq_net::Client;
 use rmq_protocol::remoting::ExtFields;
@@ -256,11 +257,7 @@ impl Node {
     /// end.
     pub async fn run(&self) -> Result<(), StartError> {
         let (rights, founds) = self.join().await?;
-        let machine = self
-            .machine
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let machine = self.machine.lock().take();
         let machine = machine.ok_or(StartError::Twice)?;
         self.stand_anew()?;
         let log = Log::new(Arc::clone(&self.disk));

@@ -3,11 +3,9 @@
 //! **Invariant:** whoever waits is answered by a round that began after it asked. At most
 //! [`WAITING_MAX`] wait; more are refused at once.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, oneshot},
     time::timeout,
@@ -41,15 +39,11 @@ pub(crate) struct Rounds {
 }
 
 impl Rounds {
-    fn waiting(&self) -> MutexGuard<'_, Vec<oneshot::Sender<Result<(), NotConfirmed>>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits for a round that begins from now on.
     pub(crate) async fn next(&self) -> Result<(), NotConfirmed> {
         let (sender, receiver) = oneshot::channel();
         {
-            let mut waiting = self.waiting();
+            let mut waiting = self.waiting.lock();
             if waiting.len() >= WAITING_MAX {
                 return Err(NotConfirmed::Busy);
             }
@@ -63,7 +57,7 @@ impl Rounds {
     pub(crate) async fn hold(&self, raft: &Raft) {
         loop {
             self.wake.notified().await;
-            let waiting = std::mem::take(&mut *self.waiting());
+            let waiting = std::mem::take(&mut *self.waiting.lock());
             if waiting.is_empty() {
                 continue;
             }

@@ -4,9 +4,10 @@
 
 use std::io::{Write, stdout};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 
 use bytes::BytesMut;
+use parking_lot::Mutex;
 use rmq_net::{Connection, IoThreads, ListenOptions, Listener, Outbox, Request, Service};
 use rmq_protocol::remoting::ResponseWriter;
 
@@ -33,7 +34,7 @@ impl Service for Floor {
         let mut checksum = 0;
         for request in requests {
             checksum ^= crc32fast::hash(request.body);
-            let mut guard = self.area.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut guard = self.area.lock();
             let (area, at) = &mut *guard;
             if *at + request.body.len() > area.len() {
                 *at = 0;

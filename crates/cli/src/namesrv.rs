@@ -5,13 +5,14 @@
 use crate::observe::HealthSource;
 use crate::role::{self, Place, RoleArgs, Running, UnusedNameServers};
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use rmq_metrics::{Page, counter};
 use rmq_namesrv::NameServer;
 use rmq_namesrv::config::NamesrvOptions;
 use rmq_net::IoThreads;
 use rmq_types::SystemClock;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 9976);
 /// Route queries are short: more threads than this only wait for the table.
@@ -77,7 +78,7 @@ impl Shared {
     }
 
     fn ask<T>(&self, question: impl FnOnce(&NameServer) -> T) -> Result<T, String> {
-        let server = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let server = self.0.lock();
         server
             .as_ref()
             .map(question)
@@ -102,12 +103,7 @@ impl Running for Server {
     }
 
     async fn shutdown(self) -> anyhow::Result<()> {
-        let server = self
-            .server
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let server = self.server.0.lock().take();
         if let Some(server) = server {
             server.shutdown().await;
         }

@@ -7,9 +7,10 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rmq_auth::Credentials;
 use rmq_protocol::remoting::{Command, FLAG_ONEWAY, Serializer};
 use rmq_types::limits::FRAME_BYTES_MAX;
@@ -233,7 +234,7 @@ impl Client {
 
     /// Closes the connection to `addr` if there is one; its waiting calls fail.
     pub fn close(&self, addr: &str) {
-        let slot = lock(&self.shared.slots).get(addr).cloned();
+        let slot = self.shared.slots.lock().get(addr).cloned();
         let held = slot.as_ref().and_then(|slot| slot.try_lock().ok());
         if let Some(conn) = held.and_then(|mut place| place.conn.take()) {
             conn.close();
@@ -241,7 +242,7 @@ impl Client {
     }
 
     fn slot(&self, addr: &str) -> Slot {
-        let mut slots = lock(&self.shared.slots);
+        let mut slots = self.shared.slots.lock();
         if let Some(slot) = slots.get(addr) {
             return Arc::clone(slot);
         }
@@ -281,15 +282,11 @@ impl Client {
         let conn = endpoint.enter_with(peer, local, None, protection);
         let socket = Socket::new(stream, tls, Arc::clone(&conn));
         let driver = Driver::new(socket, Arc::clone(endpoint), Side::Client);
-        let mut tasks = lock(&self.shared.tasks);
+        let mut tasks = self.shared.tasks.lock();
         while tasks.try_join_next().is_some() {}
         tasks.spawn(driver);
         Ok(conn)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A slot that cannot be looked into is connecting.

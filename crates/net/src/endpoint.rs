@@ -7,9 +7,10 @@ use std::collections::HashMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use rmq_protocol::remoting::Serializer;
 
 use crate::connection::Protection;
@@ -75,12 +76,6 @@ impl Endpoint {
         }
     }
 
-    fn table(&self) -> MutexGuard<'_, HashMap<ConnectionId, Arc<Connection>>> {
-        self.connections
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Enters a new plaintext connection.
     #[cfg(test)]
     pub(crate) fn enter(
@@ -112,22 +107,22 @@ impl Endpoint {
             .protected(protection),
         );
         conn.touch(self.tick());
-        self.table().insert(conn.id(), Arc::clone(&conn));
+        self.connections.lock().insert(conn.id(), Arc::clone(&conn));
         conn
     }
 
     /// Takes a connection out when its task ends.
     pub(crate) fn leave(&self, id: ConnectionId) {
-        self.table().remove(&id);
+        self.connections.lock().remove(&id);
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.table().len()
+        self.connections.lock().len()
     }
 
     /// Moves every connection on to `phase`.
     pub(crate) fn advance_all(&self, phase: Phase) {
-        let all: Vec<_> = self.table().values().cloned().collect();
+        let all: Vec<_> = self.connections.lock().values().cloned().collect();
         for conn in all {
             conn.outbound.advance(phase);
         }
@@ -142,7 +137,8 @@ impl Endpoint {
     pub(crate) fn reap(&self, ticks_max: u32) {
         let now = self.tick.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
         let silent: Vec<_> = self
-            .table()
+            .connections
+            .lock()
             .values()
             .filter(|conn| conn.idle_ticks(now) > ticks_max)
             .cloned()

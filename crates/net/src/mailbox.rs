@@ -6,9 +6,11 @@
 //! the thread has connections, as a connection leaves its waker once until it runs again.
 
 use std::future::poll_fn;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::task::{Poll, Waker};
 use std::thread::{self, ThreadId};
+
+use parking_lot::Mutex;
 
 #[derive(Debug, Default)]
 struct State {
@@ -26,17 +28,13 @@ pub(crate) struct Mailbox {
 }
 
 impl Mailbox {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Wakes a task of the thread, sooner or later.
     pub(crate) fn wake(&self, waker: Waker) {
         if self.owner.get() == Some(&thread::current().id()) {
             waker.wake();
             return;
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let bell = if state.list.is_empty() {
             state.bell.take()
         } else {
@@ -54,7 +52,7 @@ impl Mailbox {
         self.owner.get_or_init(|| thread::current().id());
         let mut list = Vec::new();
         poll_fn(|cx| {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             std::mem::swap(&mut state.list, &mut list);
             state.bell = Some(cx.waker().clone());
             drop(state);

@@ -4,10 +4,11 @@
 //! exceed the bound; the sender that would pass it closes the connection instead. It does no IO.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Waker};
 
 use bytes::BytesMut;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::mailbox::Mailbox;
 use crate::{SendError, buffers};
@@ -50,7 +51,7 @@ pub(crate) struct Outbound {
 
 impl fmt::Debug for Outbound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = self.lock();
+        let state = self.state.lock();
         f.debug_struct("Outbound")
             .field("waiting", &(state.bytes.len() + state.taken))
             .field("phase", &state.phase)
@@ -88,19 +89,15 @@ impl Outbound {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Appends what `write` writes, and wakes the task if it sleeps.
     pub(crate) fn push(&self, write: impl FnOnce(&mut BytesMut)) -> Result<(), SendError> {
-        self.push_to(self.lock(), write)
+        self.push_to(self.state.lock(), write)
     }
 
     /// Appends `frame` unless others wait and it would fill more than half of the bound with them: the
     /// rest is kept for what cannot be put off. Says whether it did.
     pub(crate) fn offer(&self, frame: &[u8]) -> Result<bool, SendError> {
-        let state = self.lock();
+        let state = self.state.lock();
         let waiting = state.bytes.len() + state.taken;
         if waiting > 0 && waiting + frame.len() > self.bytes_max / 2 {
             return Ok(false);
@@ -116,7 +113,7 @@ impl Outbound {
         body_bytes: usize,
         write: impl FnOnce(&mut BytesMut),
     ) -> Result<(), SendError> {
-        let state = self.lock();
+        let state = self.state.lock();
         let waiting = state.bytes.len() + state.taken;
         let is_short = waiting + body_bytes > self.bytes_max - self.bytes_max / 8;
         if is_short && waiting > 0 && body_bytes > 0 && state.phase < Phase::Draining {
@@ -128,7 +125,7 @@ impl Outbound {
     /// Whether no more than a quarter of the bound waits: several threads may ask at once, and each
     /// then adds a frame.
     pub(crate) fn has_room(&self) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         state.bytes.len() + state.taken <= self.bytes_max / 4
     }
 
@@ -164,7 +161,7 @@ impl Outbound {
 
     /// Moves on to `phase` unless it is there already, and wakes the task.
     pub(crate) fn advance(&self, phase: Phase) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.phase >= phase {
             return;
         }
@@ -176,18 +173,18 @@ impl Outbound {
 
     /// Wakes the task, unless that was done since it last collected.
     pub(crate) fn wake_task(&self) {
-        let waker = self.lock().waker.take();
+        let waker = self.state.lock().waker.take();
         self.wake(waker);
     }
 
     pub(crate) fn phase(&self) -> Phase {
-        self.lock().phase
+        self.state.lock().phase
     }
 
     /// Of the task: `unsent` is what it has taken and not written yet. An empty `unsent` is filled
     /// with what waits; otherwise the task is taken to be blocked on its socket.
     pub(crate) fn collect(&self, cx: &Context<'_>, unsent: &mut BytesMut) -> Phase {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.blocked = !unsent.is_empty();
         if unsent.is_empty() && !state.bytes.is_empty() {
             take(&mut state.bytes, unsent, self.kept_max);
@@ -285,7 +282,7 @@ mod tests {
 
     /// Bytes of memory that the buffer itself holds.
     fn held(outbound: &Outbound) -> usize {
-        outbound.lock().bytes.capacity()
+        outbound.state.lock().bytes.capacity()
     }
 
     #[test]

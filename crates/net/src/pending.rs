@@ -3,8 +3,7 @@
 //! Invariant: at most `max` entries; every entry leaves by its answer, by its caller giving up, or
 //! by the connection's end. It sends nothing itself.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::Mutex;
 use rmq_protocol::remoting::Command;
 use rustc_hash::FxHashMap;
 use tokio::sync::oneshot;
@@ -68,13 +67,9 @@ impl Pending {
         self.max
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Takes a call under an opaque that no waiting call has.
     pub(crate) fn begin(&self) -> Result<Ticket<'_>, Refused> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.closed {
             return Err(Refused::Closed);
         }
@@ -97,17 +92,17 @@ impl Pending {
 
     /// Nobody waits for the answer to this call any more.
     pub(crate) fn forget(&self, opaque: i32) {
-        self.lock().calls.remove(&opaque);
+        self.state.lock().calls.remove(&opaque);
     }
 
     /// True if a call waits under this opaque.
     pub(crate) fn waits(&self, opaque: i32) -> bool {
-        self.lock().calls.contains_key(&opaque)
+        self.state.lock().calls.contains_key(&opaque)
     }
 
     /// Hands an answer to its call; an answer nobody waits for is dropped.
     pub(crate) fn complete(&self, answer: Command) {
-        let sender = self.lock().calls.remove(&answer.opaque);
+        let sender = self.state.lock().calls.remove(&answer.opaque);
         if let Some(sender) = sender {
             // The caller may have given up this moment: then nobody needs the answer.
             let _ = sender.send(answer);
@@ -116,7 +111,7 @@ impl Pending {
 
     /// Fails every waiting call, and all later ones.
     pub(crate) fn close(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.closed = true;
         let calls = std::mem::take(&mut state.calls);
         drop(state);
@@ -153,7 +148,7 @@ mod tests {
         let pending = Pending::new(8);
         let zero = pending.begin().unwrap();
         assert_eq!(zero.opaque, 0);
-        pending.lock().next_opaque = i32::MAX;
+        pending.state.lock().next_opaque = i32::MAX;
         let last = pending.begin().unwrap();
         assert_eq!(last.opaque, i32::MAX);
         let wrapped = pending.begin().unwrap();

@@ -2,9 +2,9 @@
 //!
 //! Invariant: at most `LINES_MAX` lines per window; what was held back is told with the next line.
 
-use std::sync::Mutex;
-use std::sync::PoisonError;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 const LINES_MAX: u32 = 10;
 const WINDOW: Duration = Duration::from_secs(10);
@@ -41,7 +41,7 @@ impl QuietLog {
     }
 
     fn allow_at(&self, now: Instant) -> Option<u64> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         if now.saturating_duration_since(state.since) >= WINDOW {
             state.since = now;
             state.lines = 0;

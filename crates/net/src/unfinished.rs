@@ -5,8 +5,10 @@
 //! connection; one that only waits does not. Connections without a large frame never wait. It does no IO.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
+
+use parking_lot::Mutex;
 
 use crate::Connection;
 
@@ -54,18 +56,14 @@ impl Unfinished {
         })))
     }
 
-    fn line(&self) -> MutexGuard<'_, Line> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Bytes that are held now.
     pub(crate) fn bytes(&self) -> usize {
-        self.line().bytes
+        self.0.lock().bytes
     }
 
     /// Puts a frame of `conn` at the end of the line.
     pub(crate) fn enter(&self, conn: &Arc<Connection>) -> Ticket {
-        let mut line = self.line();
+        let mut line = self.0.lock();
         let (number, conn) = (line.next, Arc::clone(conn));
         line.next += 1;
         let frame = Frame {
@@ -85,7 +83,7 @@ impl Unfinished {
     /// To be asked every few seconds: the connections whose frames have hardly grown since the last time
     /// although they could, if others wait.
     pub(crate) fn in_the_way(&self) -> Vec<Arc<Connection>> {
-        let mut line = self.line();
+        let mut line = self.0.lock();
         let others_wait = line.frames.values().any(|frame| frame.waker.is_some());
         let mut stalled = Vec::new();
         for frame in line.frames.values_mut() {
@@ -120,7 +118,7 @@ impl Ticket {
     pub(crate) fn grow_to(&mut self, bytes: usize) {
         let more = bytes.saturating_sub(self.bytes);
         self.bytes += more;
-        let mut line = self.of.line();
+        let mut line = self.of.0.lock();
         line.bytes += more;
         if let Some(frame) = line.frames.get_mut(&self.number) {
             frame.bytes = self.bytes;
@@ -134,11 +132,11 @@ impl Ticket {
         cx: &mut Context<'_>,
         poll_sent: impl FnOnce(&mut Context<'_>) -> Poll<()>,
     ) -> Poll<()> {
-        if self.of.line().has_room(self.number) {
+        if self.of.0.lock().has_room(self.number) {
             return Poll::Ready(());
         }
         ready!(poll_sent(cx));
-        let mut line = self.of.line();
+        let mut line = self.of.0.lock();
         if line.has_room(self.number) {
             return Poll::Ready(());
         }
@@ -151,7 +149,7 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        let mut line = self.of.line();
+        let mut line = self.of.0.lock();
         line.frames.remove(&self.number);
         line.bytes -= self.bytes;
         let going_on = if line.is_full() { 1 } else { usize::MAX };

@@ -11,10 +11,10 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions, PropagationPolicy};
 use kube::core::DynamicObject;
 use kube::{Api, Client};
+use parking_lot::Mutex;
 use rmq_operator_api::keys::{MANAGER_OBJECTS, MANAGER_ROUTING};
 use serde_json::{Value, json};
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Longest wait for one answer of the API server.
@@ -129,17 +129,14 @@ impl Writer {
             wanted,
             live: part_hash(&object.value, &done),
         };
-        self.made
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(key, entry);
+        self.made.lock().insert(key, entry);
         let applied = outcome(object, live);
         tracing::info!(kind = %object.kind, name = object.name, ?applied, "applied");
         Ok(applied)
     }
 
     fn is_as_made(&self, key: &Key, wanted: u64, object: &Object, live: &Value) -> bool {
-        let made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let made = self.made.lock();
         made.get(key).is_some_and(|made| {
             made.wanted == wanted && made.live == part_hash(&object.value, live)
         })
@@ -257,7 +254,6 @@ impl Writer {
         let prefix = format!("{cluster}-");
         self.made
             .lock()
-            .unwrap_or_else(PoisonError::into_inner)
             .retain(|key, _| key.namespace != namespace || !key.name.starts_with(&prefix));
     }
 
@@ -267,10 +263,7 @@ impl Writer {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
         };
-        self.made
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&key);
+        self.made.lock().remove(&key);
     }
 
     /// Changes a few fields of an object that somebody else made, as `manager`; the body is an

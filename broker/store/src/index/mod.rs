@@ -10,26 +10,17 @@ mod verify;
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::{
-        Mutex, RwLock,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::{Duration, Instant},
 };
 
 use file::{IndexFile, Shape};
+use parking_lot::{Mutex, RwLock};
 use rmq_protocol::message::{Record, properties, sys_flag};
 use rmq_types::{Timestamp, java_hash, java_hash_behind};
 use smallvec::SmallVec;
 
-use crate::{
-    checkpoint::Checkpoint,
-    core::Core,
-    lock::{lock, read_lock, write_lock},
-    log::walk,
-    options::StoreOptions,
-    storage::Disk,
-};
+use crate::{checkpoint::Checkpoint, core::Core, log::walk, options::StoreOptions, storage::Disk};
 pub use query::Found;
 
 /// Records indexed under one hold of the lock.
@@ -134,7 +125,7 @@ impl Index {
 
     /// Notes in `checkpoint` what is on the disk; forces the newest file there now and then.
     pub(crate) fn checkpoint(&self, checkpoint: &mut Checkpoint) {
-        let mut synced = lock(&self.synced);
+        let mut synced = self.synced.lock();
         if synced.at.elapsed() >= SYNC_EVERY
             && let Err(error) = self.sync(&mut synced)
         {
@@ -146,7 +137,7 @@ impl Index {
 
     /// Entries that are on the disk.
     pub(crate) fn synced_entries(&self) -> u64 {
-        lock(&self.synced).entries
+        self.synced.lock().entries
     }
 
     /// Indexes the log again from the first of these repaired records that has a key missing. Entries
@@ -155,7 +146,7 @@ impl Index {
         &self,
         mut records: impl Iterator<Item = &'a Record<'a>>,
     ) -> io::Result<()> {
-        let files = read_lock(&self.files);
+        let files = self.files.read();
         let missing = records.find(|record| {
             let offset = record.physical_offset as u64;
             let has = |hash| {
@@ -176,7 +167,7 @@ impl Index {
     }
 
     fn sync(&self, synced: &mut Synced) -> io::Result<()> {
-        let files = read_lock(&self.files);
+        let files = self.files.read();
         let seen = self.seen();
         if let Some(newest) = files.last() {
             newest.sync()?;
@@ -190,14 +181,14 @@ impl Index {
 
     /// Forces everything to the disk.
     pub(crate) fn close(&self) -> io::Result<()> {
-        self.sync(&mut lock(&self.synced))
+        self.sync(&mut self.synced.lock())
     }
 
     /// The log was cut to `end`. Records behind it are not shown to the index any more, so a batch that
     /// is under way is the last one that may hold some.
     pub(crate) fn cut(&self, end: u64) -> io::Result<()> {
-        let mut synced = lock(&self.synced);
-        let mut files = write_lock(&self.files);
+        let mut synced = self.synced.lock();
+        let mut files = self.files.write();
         let before = files.len();
         cut(&mut files, end)?;
         if files.len() < before {
@@ -215,23 +206,23 @@ impl Index {
 
     /// The log, which is empty, begins at `start` from now on.
     pub(crate) fn begin_at(&self, start: u64) {
-        let mut synced = lock(&self.synced);
-        let _files = write_lock(&self.files);
+        let mut synced = self.synced.lock();
+        let _files = self.files.write();
         self.seen.store(start, Ordering::Release);
         synced.below = start;
     }
 
     /// Takes the files out of this process's page tables.
     pub(crate) fn release(&self) {
-        for file in write_lock(&self.files).iter_mut() {
+        for file in self.files.write().iter_mut() {
             file.release();
         }
     }
 
     /// Deletes files whose records are all gone; the newest stays.
     pub(crate) fn trim(&self, log_min: u64) -> usize {
-        let mut synced = lock(&self.synced);
-        let mut files = write_lock(&self.files);
+        let mut synced = self.synced.lock();
+        let mut files = self.files.write();
         let mut deleted = 0;
         while files.len() > 1
             && files
@@ -268,7 +259,7 @@ impl Index {
     /// Indexes a few records; `false` if there is none. Where the index stands changes under the lock of
     /// its files alone, which whoever cuts the log takes too.
     fn index_batch(&self, core: &Core) -> io::Result<bool> {
-        let mut files = write_lock(&self.files);
+        let mut files = self.files.write();
         let from = self.seen().max(core.chain.min());
         let end = core.confirmed();
         let Some(segment) = core.chain.find(from).filter(|_| from < end) else {

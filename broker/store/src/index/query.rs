@@ -13,7 +13,7 @@ use rmq_types::{Timestamp, limits};
 use rustc_hash::FxHashSet;
 
 use super::{Index, hash_of};
-use crate::{core::Core, integrity::scan, lock::read_lock, mmap::RecordSlice};
+use crate::{core::Core, integrity::scan, mmap::RecordSlice};
 
 /// Most hits one query looks at.
 const HITS_MAX: usize = 200_000;
@@ -60,7 +60,7 @@ impl Index {
         let max = max.min(limits::QUERY_MESSAGES_MAX);
         let hash = hash_of(topic, key.as_bytes());
         let (begin, end) = (window.start().millis(), window.end().millis());
-        let files = read_lock(&self.files);
+        let files = self.files.read();
         let mut found = Found::default();
         if let Some(newest) = files.last() {
             found.last_update = Timestamp::from_millis(newest.end_time());

@@ -8,15 +8,14 @@ use std::{fs, io, sync::atomic::Ordering};
 use rmq_protocol::message::{Record, properties, sys_flag};
 
 use super::{Index, entries, file::IndexFile, hash_of, number_of};
-use crate::lock::{lock, read_lock, write_lock};
 
 impl Index {
     /// Notices in constant time that a large part of a file is gone. For lookups, which cannot wait for the scrub.
     pub(crate) fn probe(&self) -> io::Result<()> {
         // A flush holds this lock, and a lookup does not wait for the disk.
         let synced = self.synced.try_lock();
-        let files = read_lock(&self.files);
-        let is_short = synced.is_ok_and(|synced| entries(&files) < synced.entries);
+        let files = self.files.read();
+        let is_short = synced.is_some_and(|synced| entries(&files) < synced.entries);
         let is_sound = !is_short && files.iter().all(IndexFile::has_sound_ends);
         drop(files);
         if is_sound || !self.enabled {
@@ -39,7 +38,7 @@ impl Index {
         if !self.enabled || is_rolled_back || keys.peek().is_none() {
             return Ok(());
         }
-        let files = read_lock(&self.files);
+        let files = self.files.read();
         if offset >= self.seen() {
             return Ok(());
         }
@@ -62,8 +61,8 @@ impl Index {
 
     /// Keeps only the first files that look sound and end below `offset`.
     fn rebuild_from(&self, offset: u64) -> io::Result<()> {
-        let mut synced = lock(&self.synced);
-        let mut files = write_lock(&self.files);
+        let mut synced = self.synced.lock();
+        let mut files = self.files.write();
         let is_kept = |file: &&IndexFile| {
             !file.is_empty() && file.has_sound_ends() && file.end_offset() < offset
         };

@@ -9,15 +9,13 @@ use std::{
     fs, io,
     ops::Range,
     path::{Path, PathBuf},
-    sync::{
-        Mutex, MutexGuard,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use rmq_types::CommitLogOffset;
 
-use crate::{folder, lock::lock, queue::unit::Unit};
+use crate::{folder, queue::unit::Unit};
 
 const NAME: &str = "damage";
 /// Further ranges are counted but not listed.
@@ -206,7 +204,7 @@ impl Damage {
     }
 
     pub(crate) fn ranges(&self) -> MutexGuard<'_, Ranges> {
-        lock(&self.ranges)
+        self.ranges.lock()
     }
 
     /// The range that holds `offset`. Takes no lock while there is no damage.
@@ -223,7 +221,7 @@ impl Damage {
 
     /// Writes the file if the ranges have changed.
     pub(crate) fn save(&self) -> io::Result<()> {
-        let _one_at_a_time = lock(&self.saving);
+        let _one_at_a_time = self.saving.lock();
         let mut text = String::new();
         {
             let mut ranges = self.ranges();

@@ -15,7 +15,6 @@ use super::{
 use crate::{
     core::Core,
     dispatch,
-    lock::lock,
     log::walk,
     queue::{Queue, unit::Unit},
 };
@@ -50,7 +49,7 @@ fn entry_of(core: &Core, framed: &Framed<'_>) -> Option<(u32, Unit)> {
         size: framed.bytes.len() as u32,
         tags_code,
     };
-    let deleted_below = lock(&core.tombstones).below(framed.record.topic);
+    let deleted_below = core.tombstones.lock().below(framed.record.topic);
     (unit.offset >= deleted_below).then_some((id, unit))
 }
 

@@ -17,16 +17,14 @@ use std::{
     collections::VecDeque,
     io,
     ops::Range,
-    sync::{
-        Mutex,
-        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
 };
 
 use damage::Damage;
+use parking_lot::Mutex;
 use sums::{Pending, Sums};
 
-use crate::{core::Core, health::Source, lock::lock, options::FlushMode, storage::DiskAction};
+use crate::{core::Core, health::Source, options::FlushMode, storage::DiskAction};
 
 /// Checksums that may wait in memory. The scrub supplies those that are dropped.
 pub(crate) const PENDING_MAX: usize = 2_000_000;
@@ -112,7 +110,7 @@ pub(crate) fn persist(core: &Core, sync: bool) {
 }
 
 fn write_pending(core: &Core) -> io::Result<()> {
-    let mut backlog = lock(&core.integrity.backlog);
+    let mut backlog = core.integrity.backlog.lock();
     {
         let mut appender = core.appender.lock();
         if backlog.is_empty() {
@@ -152,12 +150,12 @@ fn write(core: &Core, mut sums: &[Pending]) -> io::Result<()> {
 pub(crate) fn truncate(core: &Core, end: u64) -> io::Result<()> {
     let integrity = &core.integrity;
     integrity.invalidate_scans();
-    let mut backlog = lock(&integrity.backlog);
+    let mut backlog = integrity.backlog.lock();
     backlog.retain(|(offset, _)| *offset < end);
     core.appender.lock().sums.retain(|(at, _)| *at < end);
     integrity.sums.truncate(end)?;
     drop(backlog);
-    lock(&integrity.copied).clear();
+    integrity.copied.lock().clear();
     integrity.fresh_from.fetch_min(end, Ordering::AcqRel);
     integrity.damage.change(|all| all.remove(end..u64::MAX));
     integrity.damage.save()
@@ -167,6 +165,6 @@ pub(crate) fn truncate(core: &Core, end: u64) -> io::Result<()> {
 pub(crate) fn expire(core: &Core, log_min: u64) -> io::Result<()> {
     let integrity = &core.integrity;
     integrity.damage.change(|all| all.remove(0..log_min));
-    let _backlog = lock(&integrity.backlog);
+    let _backlog = integrity.backlog.lock();
     integrity.sums.expire(log_min)
 }

@@ -17,7 +17,6 @@ use crate::{
     core::{Core, POISONED, SHUT_DOWN},
     error::{ReadAtError, RepairError},
     health::Source,
-    lock::lock,
     log::Segment,
     storage::DiskAction,
 };
@@ -64,7 +63,7 @@ pub(crate) fn copy(core: &Core, range: Range<u64>) -> Result<Vec<u8>, ReadAtErro
 /// Writes a peer's copy over the damage at `start`.
 pub(crate) fn repair(core: &Core, start: u64, bytes: &[u8]) -> Result<(), RepairError> {
     // Keeps truncation, expiry and other repairs out.
-    let _rounds = lock(&core.rounds);
+    let _rounds = core.rounds.lock();
     let (segment, range) = damaged(core, start)?;
     let bad = |at| RepairError::BadCopy(CommitLogOffset::new(at));
     let view = View {
@@ -110,7 +109,7 @@ pub(crate) fn repair(core: &Core, start: u64, bytes: &[u8]) -> Result<(), Repair
 
 /// Gives up the damaged range at `start`, so that the log can be copied past it.
 pub(crate) fn discard(core: &Core, start: u64) -> Result<(), RepairError> {
-    let _rounds = lock(&core.rounds);
+    let _rounds = core.rounds.lock();
     let (segment, range) = damaged(core, start)?;
     // A file must end with a filler.
     let filler = if range.end == segment.end() { 8 } else { 0 };
@@ -203,7 +202,7 @@ fn overwrite(
                 .overwrite((start - segment.base) as usize, bytes)
         })
         .and_then(|()| {
-            let _backlog = lock(&core.integrity.backlog);
+            let _backlog = core.integrity.backlog.lock();
             super::write(core, &sums)
         });
     core.integrity.invalidate_scans();

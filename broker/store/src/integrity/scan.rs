@@ -18,7 +18,6 @@ use crate::{
     cut,
     error::ReadAtError,
     health::Source,
-    lock::lock,
     log::{self, Segment},
     mmap::RecordSlice,
     read::NEAR,
@@ -176,7 +175,7 @@ pub(crate) fn sound_until(
     }
     let mut scan = Scan::new(core);
     let verified = {
-        let mut copied = lock(&core.integrity.copied);
+        let mut copied = core.integrity.copied.lock();
         let place = copied.iter().position(|rest| rest.start == range.start);
         place.and_then(|place| copied.remove(place))
     };
@@ -186,7 +185,7 @@ pub(crate) fn sound_until(
         return Err(damaged);
     }
     let end = sound.min(range.end);
-    let mut copied = lock(&core.integrity.copied);
+    let mut copied = core.integrity.copied.lock();
     if scan.is_current() {
         copied.truncate(COPIES_MAX - 1);
         copied.push_front(end..sound);
@@ -278,7 +277,7 @@ pub(crate) fn fetch(core: &Core, segment: &Segment, range: Range<u64>) -> io::Re
 
 fn adopt(scan: &Scan<'_>, sums: &[Pending]) {
     let core = scan.core;
-    let _backlog = lock(&core.integrity.backlog);
+    let _backlog = core.integrity.backlog.lock();
     if scan.is_current()
         && let Err(error) = super::write(core, sums)
     {

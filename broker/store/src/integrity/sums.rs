@@ -10,13 +10,13 @@ use std::{
     io,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
+use parking_lot::Mutex;
 use rmq_protocol::message::{Record, record::RECORD_BYTES_MIN};
 
 use crate::{
-    lock::lock,
     log::{file_name, parse_name},
     queue::files::read_up_to,
 };
@@ -122,7 +122,7 @@ impl Sums {
     }
 
     fn reader(&self, base: u64) -> io::Result<Option<Arc<File>>> {
-        let mut readers = lock(&self.readers);
+        let mut readers = self.readers.lock();
         if let Some(file) = readers.get(&base) {
             return Ok(Some(Arc::clone(file)));
         }
@@ -152,7 +152,7 @@ impl Sums {
             }
             file => file?,
         };
-        lock(&self.unsynced).insert(base);
+        self.unsynced.lock().insert(base);
         let mut buffer = Vec::new();
         while let Some((first, _)) = sums.first() {
             let start = slot_at(base, *first);
@@ -173,7 +173,7 @@ impl Sums {
 
     /// Forces what was written to the disk.
     pub(crate) fn sync(&self) -> io::Result<()> {
-        let bases = std::mem::take(&mut *lock(&self.unsynced));
+        let bases = std::mem::take(&mut *self.unsynced.lock());
         for base in bases {
             if let Some(file) = self.reader(base)? {
                 file.sync_data()?;
@@ -212,7 +212,7 @@ impl Sums {
         }
         for base in bases {
             fs::remove_file(self.path(*base))?;
-            lock(&self.readers).remove(base);
+            self.readers.lock().remove(base);
         }
         File::open(&self.dir)?.sync_all()
     }

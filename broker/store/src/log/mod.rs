@@ -9,9 +9,10 @@ pub(crate) mod walk;
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, RwLock, RwLockReadGuard},
+    sync::Arc,
 };
 
+use parking_lot::{RwLock, RwLockReadGuard};
 use rmq_protocol::message::record;
 use rmq_types::CommitLogOffset;
 pub(crate) use segment::{Segment, file_name};
@@ -19,7 +20,6 @@ pub(crate) use segment::{Segment, file_name};
 use crate::{
     error::{OpenError, ReadAtError},
     expire::Retention,
-    lock::read_lock,
     mmap::RecordSlice,
 };
 
@@ -123,7 +123,7 @@ impl Chain {
 
     /// The files now.
     pub(crate) fn segments(&self) -> RwLockReadGuard<'_, Vec<Arc<Segment>>> {
-        read_lock(&self.segments)
+        self.segments.read()
     }
 
     /// Offset of the first byte there is.
@@ -141,18 +141,18 @@ impl Chain {
 
     /// The file that starts where the last one ends.
     pub(crate) fn push(&self, segment: Arc<Segment>) {
-        crate::lock::write_lock(&self.segments).push(segment);
+        self.segments.write().push(segment);
     }
 
     /// The file that ends where the first one starts.
     pub(crate) fn push_front(&self, segment: Arc<Segment>) {
-        crate::lock::write_lock(&self.segments).insert(0, segment);
+        self.segments.write().insert(0, segment);
     }
 
     /// Drops the oldest file from the chain and deletes it; the last file stays.
     pub(crate) fn remove_first(&self) -> io::Result<bool> {
         let first = {
-            let mut segments = crate::lock::write_lock(&self.segments);
+            let mut segments = self.segments.write();
             if segments.len() < 2 {
                 return Ok(false);
             }
@@ -170,14 +170,14 @@ impl Chain {
     /// Takes the files behind the one that holds `offset` out of the chain and gives them, oldest
     /// first; the first file stays.
     pub(crate) fn split_off(&self, offset: u64) -> Vec<Arc<Segment>> {
-        let mut segments = crate::lock::write_lock(&self.segments);
+        let mut segments = self.segments.write();
         let kept = segments.partition_point(|segment| segment.base <= offset);
         segments.split_off(kept.max(1))
     }
 
     /// Puts another handle, or another file, in the place of the last one.
     pub(crate) fn replace_last(&self, segment: Arc<Segment>) {
-        let mut segments = crate::lock::write_lock(&self.segments);
+        let mut segments = self.segments.write();
         segments.pop();
         segments.push(segment);
     }

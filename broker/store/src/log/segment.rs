@@ -9,12 +9,12 @@ use std::{
     io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
-use parking_lot::FairMutex;
+use parking_lot::{FairMutex, Mutex};
 
 use crate::{
     mmap::{PAGE, Region, Way, Writer},
@@ -165,7 +165,7 @@ impl Segment {
     /// its place. Waits for steps that are under way.
     pub(crate) fn retire(&self) {
         let _no_zeros = self.preparing.lock();
-        let _no_space = crate::lock::lock(&self.allocating);
+        let _no_space = self.allocating.lock();
         self.retired.store(true, Ordering::Relaxed);
     }
 
@@ -207,7 +207,7 @@ impl Segment {
         if self.allocated.load(Ordering::Acquire) >= upto {
             return Ok(());
         }
-        let _one_at_a_time = crate::lock::lock(&self.allocating);
+        let _one_at_a_time = self.allocating.lock();
         let start = self.allocated.load(Ordering::Acquire).max(start);
         if upto <= start || self.retired.load(Ordering::Relaxed) {
             return Ok(());

@@ -13,13 +13,13 @@ use std::{
     ops::Range,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
+use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 
 use super::unit::{UNIT, Unit};
-use crate::lock::lock;
 
 /// Most queue files kept open for readers.
 const OPEN_FILES_MAX: usize = 256;
@@ -136,7 +136,7 @@ impl Files {
     ) -> io::Result<Option<Arc<File>>> {
         let key = (name.serial, base, kind);
         {
-            let mut open = lock(&self.open);
+            let mut open = self.open.lock();
             open.clock += 1;
             let now = open.clock;
             if let Some((file, used)) = open.files.get_mut(&key) {
@@ -153,7 +153,7 @@ impl Files {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         if open.files.len() >= OPEN_FILES_MAX {
             let oldest = open
                 .files
@@ -344,7 +344,7 @@ impl Files {
     /// Deletes one file.
     pub(crate) fn delete(&self, name: QueueName<'_>, base: u64) -> io::Result<()> {
         for kind in [Kind::Entries, Kind::Sums] {
-            lock(&self.open).files.remove(&(name.serial, base, kind));
+            self.open.lock().files.remove(&(name.serial, base, kind));
         }
         let _ = fs::remove_file(self.sums_path(name, base));
         match fs::remove_file(self.path(name, base)) {
@@ -355,7 +355,8 @@ impl Files {
 
     /// Forgets open files of a queue that is gone.
     pub(crate) fn close(&self, serial: u64) {
-        lock(&self.open)
+        self.open
+            .lock()
             .files
             .retain(|(owner, ..), _| *owner != serial);
     }

@@ -10,18 +10,12 @@ pub(crate) mod table;
 mod tail;
 pub(crate) mod unit;
 
-use std::{
-    fs::File,
-    io,
-    ops::Range,
-    sync::{Arc, Mutex, MutexGuard},
-};
+use std::{fs::File, io, ops::Range, sync::Arc};
 
 use files::{Files, QueueName};
+use parking_lot::{Mutex, MutexGuard};
 use tail::Tail;
 use unit::{UNIT, Unit};
-
-use crate::lock::lock;
 
 /// Missing entries that recovery replaces by blanks; a larger jump is a damaged record.
 const BLANKS_MAX: u64 = 1_000_000;
@@ -99,23 +93,23 @@ impl Queue {
 
     /// Locks the queue for an append; `None` once it was deleted.
     pub(crate) fn begin(&self) -> Option<Appending<'_>> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         (!state.gone).then_some(Appending { state })
     }
 
     /// Index behind the last entry.
     pub(crate) fn next(&self) -> u64 {
-        lock(&self.state).next
+        self.state.lock().next
     }
 
     /// Where the last entry's record starts.
     pub(crate) fn last_offset(&self) -> Option<u64> {
-        lock(&self.state).last_offset
+        self.state.lock().last_offset
     }
 
     /// The entries that are in its files; `None` if it has none there.
     pub(crate) fn written(&self) -> Option<Range<u64>> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         (state.written_end > 0).then(|| state.min..state.tail_base)
     }
 
@@ -126,7 +120,7 @@ impl Queue {
 
     /// Whether it goes on from entries that the start found in its files.
     pub(crate) fn had_files(&self) -> bool {
-        lock(&self.state).had_files
+        self.state.lock().had_files
     }
 
     /// Index behind the last entry whose record ends at or below `limit`; the first one if the files that
@@ -137,14 +131,14 @@ impl Queue {
                 topic = %self.topic, queue = self.id, %error,
                 "cannot read a consume queue"
             );
-            lock(&self.state).min
+            self.state.lock().min
         })
     }
 
     /// The same for whoever must not take an unreadable queue for an empty one.
     pub(crate) fn end_below(&self, files: &Files, limit: u64) -> io::Result<u64> {
         let written = {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             if state.written_end <= limit {
                 return Ok(state.tail_base + state.below(limit) as u64);
             }
@@ -160,7 +154,7 @@ impl Queue {
     /// Where the last record that starts below `limit` starts.
     pub(crate) fn last_below(&self, files: &Files, limit: u64) -> io::Result<Option<u64>> {
         let entries = {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             if state.last_offset.is_none_or(|last| last < limit) {
                 return Ok(state.last_offset);
             }
@@ -182,7 +176,7 @@ impl Queue {
     /// changed files to be synced. Nobody may write the queue's files or append to it meanwhile.
     pub(crate) fn cut(&self, files: &Files, end: u64) -> io::Result<Vec<Arc<File>>> {
         let entries = {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             if state.last_offset.is_none_or(|last| last < end) {
                 return Ok(Vec::new());
             }
@@ -194,13 +188,13 @@ impl Queue {
         let last = last
             .map_or(Ok(None), |last| self.unit(files, last))?
             .filter(|unit| !unit.is_blank());
-        let in_files = next < lock(&self.state).tail_base;
+        let in_files = next < self.state.lock().tail_base;
         let changed = if in_files {
             files.cut(self.name(), next)?
         } else {
             Vec::new()
         };
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if in_files {
             state.tail_base = next;
             state.written_end = last.map_or(0, |last| last.end());
@@ -214,12 +208,12 @@ impl Queue {
 
     /// Whether the queue was deleted.
     pub(crate) fn is_gone(&self) -> bool {
-        lock(&self.state).gone
+        self.state.lock().gone
     }
 
     /// Takes the queue out of use, for good.
     pub(crate) fn mark_gone(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.gone = true;
         state.tail = Tail::default();
     }
@@ -235,7 +229,7 @@ impl Queue {
         out: &mut Vec<Unit>,
     ) -> io::Result<()> {
         let in_files = {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             if first >= state.tail_base {
                 let skip = (first - state.tail_base) as usize;
                 let end = state.below(limit).min(skip.saturating_add(count as usize));
@@ -251,7 +245,7 @@ impl Queue {
     /// Entries around `index`, and whether they are known to be as they were written: in memory, or under a
     /// checksum that matches.
     pub(crate) fn verify_entries(&self, files: &Files, index: u64) -> (Range<u64>, bool) {
-        let tail_base = lock(&self.state).tail_base;
+        let tail_base = self.state.lock().tail_base;
         if index >= tail_base {
             return (tail_base..u64::MAX, true);
         }
@@ -261,7 +255,7 @@ impl Queue {
     /// One entry.
     pub(crate) fn unit(&self, files: &Files, index: u64) -> io::Result<Option<Unit>> {
         {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             if index >= state.next {
                 return Ok(None);
             }
@@ -275,7 +269,7 @@ impl Queue {
     /// Index of the first entry whose record is still in a log that starts at `log_min`.
     pub(crate) fn min(&self, files: &Files, log_min: u64) -> io::Result<u64> {
         let (mut low, mut high) = {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             if state.min_for == Some(log_min) || state.min >= state.next {
                 return Ok(state.min);
             }
@@ -311,7 +305,7 @@ impl Queue {
             }
             (low, high) = (first, low - 2);
         }
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.min = state.min.max(low.min(state.next));
         state.min_for = Some(log_min);
         Ok(state.min)
@@ -320,7 +314,7 @@ impl Queue {
     /// Writes the entries whose records end at or below `limit` to their files and gives those back.
     pub(crate) fn flush(&self, files: &Files, limit: u64) -> io::Result<Vec<File>> {
         let (first, front, starts_inside) = {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             let count = state.below(limit);
             if count == 0 || state.gone {
                 return Ok(Vec::new());
@@ -338,7 +332,7 @@ impl Queue {
         let written = files.write(self.name(), first, &bytes)?;
         let last = Unit::decode(&bytes[bytes.len() - UNIT..]).filter(|unit| !unit.is_blank());
         let count = bytes.len() / UNIT;
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.gone {
             return Ok(written);
         }
@@ -353,7 +347,7 @@ impl Queue {
 
     /// Whether entries wait to be written.
     pub(crate) fn has_tail(&self) -> bool {
-        lock(&self.state).tail.len() > 0
+        self.state.lock().tail.len() > 0
     }
 
     /// Takes over what recovery found: a record that states index `index` of this queue. With
@@ -365,7 +359,7 @@ impl Queue {
         unit: Unit,
         force: bool,
     ) -> io::Result<Replayed> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         // Whatever its index: it may be of an earlier topic of this name, whose queue was longer.
         if state.last_offset.is_some_and(|last| unit.offset <= last) {
             return Ok(Replayed::Known);
@@ -385,13 +379,13 @@ impl Queue {
             );
             drop(state);
             self.restart(files, 0)?;
-            state = lock(&self.state);
+            state = self.state.lock();
         } else if index > state.next {
             let missing = index - state.next;
             if state.last_offset.is_none() {
                 drop(state);
                 self.restart(files, index)?;
-                state = lock(&self.state);
+                state = self.state.lock();
             } else if !force {
                 return Ok(Replayed::Gap);
             } else if missing > BLANKS_MAX {
@@ -411,7 +405,7 @@ impl Queue {
 
     /// Adds `filler` until the next entry gets index `next`, unless that takes implausibly many.
     pub(crate) fn fill_until(&self, next: u64, filler: Unit) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if next.saturating_sub(state.next) <= BLANKS_MAX {
             while state.next < next {
                 state.push(filler);
@@ -423,7 +417,7 @@ impl Queue {
     /// write the queue's files meanwhile.
     pub(crate) fn replace(&self, files: &Files, units: &[(u64, Unit)]) -> io::Result<Vec<File>> {
         let in_files = {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             if let Some((index, last)) = units.last().filter(|(_, unit)| !unit.is_blank())
                 && index + 1 == state.next
             {
@@ -445,12 +439,12 @@ impl Queue {
         };
         // Blanks go in first: written later, they would cover these entries.
         let unfilled = {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             state.starts_inside.then_some(state.tail_base)
         };
         if let Some(base) = unfilled {
             files.fill_before(self.name(), base)?;
-            lock(&self.state).starts_inside = false;
+            self.state.lock().starts_inside = false;
         }
         for run in in_files.chunk_by(|one, next| one.0 + 1 == next.0) {
             let bytes: Vec<u8> = run.iter().flat_map(|(_, unit)| unit.encode()).collect();
@@ -462,7 +456,7 @@ impl Queue {
         }
         // A file that was deleted under its readers has been made again.
         files.close(self.serial);
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.min = state.min.min(*first);
         state.min_for = None;
         Ok(written)
@@ -471,7 +465,7 @@ impl Queue {
     /// Lets the first entry have `index`, unless there was one.
     pub(crate) fn begin_at(&self, files: &Files, index: u64) -> io::Result<()> {
         let untouched = {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             state.last_offset.is_none() && state.next < index
         };
         if untouched {
@@ -486,7 +480,7 @@ impl Queue {
         for changed in files.cut(self.name(), 0)? {
             changed.sync_all()?;
         }
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         *state = State {
             next: index,
             min: index,

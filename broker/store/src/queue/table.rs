@@ -6,15 +6,15 @@
 use std::{
     io,
     sync::{
-        Arc, Mutex, RwLock,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
 
+use parking_lot::{Mutex, RwLock};
 use rustc_hash::FxHashMap;
 
 use super::{Queue, files::Files, load::Loaded};
-use crate::lock::{lock, read_lock, write_lock};
 
 /// Queue ids end below this.
 pub(crate) const QUEUES_MAX: u32 = rmq_types::limits::QUEUES_MAX;
@@ -47,7 +47,8 @@ impl Table {
 
     /// A queue that exists.
     pub(crate) fn get(&self, topic: &str, id: u32) -> Option<Arc<Queue>> {
-        read_lock(&self.topics)
+        self.topics
+            .read()
             .get(topic)?
             .queues
             .get(id as usize)?
@@ -72,7 +73,7 @@ impl Table {
 
     /// Adds a queue as its files say, unless there is one.
     pub(crate) fn insert(&self, topic: &str, id: u32, loaded: Loaded) -> Arc<Queue> {
-        let mut topics = write_lock(&self.topics);
+        let mut topics = self.topics.write();
         let key = topics
             .get_key_value(topic)
             .map_or_else(|| Arc::from(topic), |(k, _)| Arc::clone(k));
@@ -98,7 +99,8 @@ impl Table {
 
     /// Every queue.
     pub(crate) fn all(&self) -> Vec<Arc<Queue>> {
-        read_lock(&self.topics)
+        self.topics
+            .read()
             .values()
             .flat_map(|topic| topic.queues.iter().flatten())
             .cloned()
@@ -107,7 +109,8 @@ impl Table {
 
     /// Numbers of a topic's queues.
     pub(crate) fn ids(&self, topic: &str) -> Vec<u32> {
-        read_lock(&self.topics)
+        self.topics
+            .read()
             .get(topic)
             .map(|topic| {
                 topic
@@ -122,12 +125,12 @@ impl Table {
 
     /// Topics that have a queue.
     pub(crate) fn topics(&self) -> Vec<Arc<str>> {
-        read_lock(&self.topics).keys().cloned().collect()
+        self.topics.read().keys().cloned().collect()
     }
 
     /// Topics and queues there are.
     pub(crate) fn counts(&self) -> (usize, usize) {
-        let topics = read_lock(&self.topics);
+        let topics = self.topics.read();
         (
             topics.len(),
             topics
@@ -139,13 +142,13 @@ impl Table {
 
     /// Runs `work` while no queue's files are written or deleted by others.
     pub(crate) fn with_io<T>(&self, work: impl FnOnce() -> T) -> T {
-        let _io = lock(&self.io);
+        let _io = self.io.lock();
         work()
     }
 
     /// Takes a topic out of use; `false` if there was none.
     pub(crate) fn detach(&self, topic: &str) -> bool {
-        let removed = write_lock(&self.topics).remove(topic);
+        let removed = self.topics.write().remove(topic);
         for queue in removed
             .iter()
             .flat_map(|topic| topic.queues.iter().flatten())

@@ -12,8 +12,10 @@ mod tests;
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError, RwLock},
+    sync::Arc,
 };
+
+use parking_lot::{Mutex, RwLock};
 
 pub use file::{LoadError, SaveError};
 pub use table::{KvTable, PutError};
@@ -54,19 +56,19 @@ impl KvConfig {
     /// The table as it is now.
     #[must_use]
     pub fn table(&self) -> Arc<KvTable> {
-        Arc::clone(&self.table.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.table.read())
     }
 
     /// Sets a value and keeps it.
     pub fn put(&self, namespace: &str, key: &str, value: &str) -> Result<(), ChangeError> {
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing.lock();
         let changed = self.table().with(namespace, key, value)?;
         self.replace(changed)
     }
 
     /// Removes a value; nothing happens when there is none.
     pub fn delete(&self, namespace: &str, key: &str) -> Result<(), ChangeError> {
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing.lock();
         match self.table().without(namespace, key) {
             Some(changed) => self.replace(changed),
             None => Ok(()),
@@ -75,7 +77,7 @@ impl KvConfig {
 
     fn replace(&self, table: KvTable) -> Result<(), ChangeError> {
         file::save(&self.path, &table)?;
-        *self.table.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(table);
+        *self.table.write() = Arc::new(table);
         Ok(())
     }
 }

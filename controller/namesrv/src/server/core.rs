@@ -7,9 +7,10 @@
 use std::{
     collections::HashMap,
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak},
+    sync::{Arc, Weak},
 };
 
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use rmq_net::Connection;
 use rmq_net::admission::Admission;
 use rmq_types::{Clock, Timestamp};
@@ -72,11 +73,11 @@ impl Core {
     }
 
     pub(super) fn read(&self) -> RwLockReadGuard<'_, State> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read()
     }
 
     pub(super) fn write(&self) -> RwLockWriteGuard<'_, State> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
+        self.state.write()
     }
 
     pub(super) fn now(&self) -> Timestamp {
@@ -108,7 +109,8 @@ impl Core {
 
     /// Remembers a connection as one that brokers stand behind.
     pub(super) fn remember(&self, conn: &Arc<Connection>) {
-        self.registered()
+        self.registered
+            .lock()
             .insert(token_of(conn), Arc::downgrade(conn));
         // A registration that was worked on off the io thread may come after the close.
         if !conn.is_open() {
@@ -118,7 +120,7 @@ impl Core {
 
     /// Takes out what was registered over a connection.
     pub(super) fn connection_closed(&self, token: ConnectionToken) {
-        if self.registered().remove(&token).is_none() {
+        if self.registered.lock().remove(&token).is_none() {
             return;
         }
         let (actions, left) = {
@@ -142,7 +144,7 @@ impl Core {
         for action in actions {
             match action {
                 Action::Close(token) => {
-                    let conn = self.registered().get(&token).and_then(Weak::upgrade);
+                    let conn = self.registered.lock().get(&token).and_then(Weak::upgrade);
                     if let Some(conn) = conn {
                         conn.close();
                     }
@@ -169,11 +171,5 @@ impl Core {
             topics: table.topic_count(),
             ..self.counters.snapshot()
         }
-    }
-
-    fn registered(&self) -> MutexGuard<'_, HashMap<ConnectionToken, Weak<Connection>>> {
-        self.registered
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -12,13 +12,13 @@ use crate::run::observe::{ordinal_of, pod_address};
 use k8s_openapi::api::core::v1::Pod;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Resource as _, ResourceExt as _};
+use parking_lot::Mutex;
 use rmq_operator_api::keys::LABEL_GROUP;
 use rmq_operator_api::{AdvertisedFrom, ListenerSpec};
 use rmq_protocol::java_properties;
 use serde_json::json;
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -34,7 +34,7 @@ pub(crate) struct Refusals(Mutex<HashMap<(String, IpAddr), Instant>>);
 impl Refusals {
     /// Notes one; how long ago the first was.
     fn note(&self, service: &str, address: IpAddr) -> Duration {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         if all.len() >= REFUSALS_MAX {
             all.clear();
         }
@@ -43,7 +43,7 @@ impl Refusals {
     }
 
     fn forget(&self, service: &str, address: IpAddr) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.remove(&(service.to_owned(), address));
     }
 }

@@ -4,9 +4,10 @@
 //! **Invariant:** a table is never used for longer than [`KEPT`], and all of them together have at most
 //! [`GROUPS_MAX`] lines. Whoever changes a group asks its broker anew.
 
+use parking_lot::Mutex;
 use rmq_admin::{AskError, Groups};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -52,18 +53,18 @@ impl GroupTables {
 
     /// Drops every table: a group was deleted, at brokers that nobody names.
     pub(crate) fn forget(&self) {
-        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.0.lock();
         tables.clear();
     }
 
     fn kept(&self, address: &str) -> Option<Arc<Groups>> {
-        let tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let tables = self.0.lock();
         let table = tables.get(address)?;
         (table.asked_at.elapsed() < KEPT).then(|| Arc::clone(&table.groups))
     }
 
     fn keep(&self, address: &str, asked_at: Instant, groups: &Arc<Groups>) {
-        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.0.lock();
         let newer = |table: &Table| table.asked_at > asked_at;
         if tables.get(address).is_some_and(newer) {
             // Answers may overtake each other.
@@ -132,7 +133,7 @@ mod tests {
     async fn what_is_kept_has_a_bound() {
         let tables = GroupTables::default();
         let lines = || {
-            let tables = tables.0.lock().unwrap();
+            let tables = tables.0.lock();
             let all = tables.values().map(|table| table.groups.len());
             all.sum::<usize>()
         };

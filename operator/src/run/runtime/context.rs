@@ -20,11 +20,12 @@ use kube::Client;
 use kube::core::NamespaceResourceScope;
 use kube::runtime::controller::Action;
 use kube::{Api, Resource, ResourceExt};
+use parking_lot::Mutex;
 use rmq_operator_api::EventReason;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -124,13 +125,13 @@ impl Context {
 
     /// Live keys that the program of a pod refused, with the values.
     pub(crate) fn rejected(&self, uid: &str) -> BTreeMap<String, String> {
-        let all = self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.rejected.lock();
         all.get(uid).cloned().unwrap_or_default()
     }
 
     /// Remembers that the program of a pod refused a key; a later value is tried again.
     pub(crate) fn reject(&self, uid: &str, key: &str, value: &str) {
-        let mut all = self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.rejected.lock();
         if all.len() >= REJECTED_MAX && !all.contains_key(uid) {
             // Forgetting costs one more question to each of them.
             all.clear();
@@ -206,7 +207,7 @@ impl Context {
     }
 
     fn count(&self, name: &str) -> u32 {
-        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = self.failures.lock();
         let attempt = failures.entry(name.to_owned()).or_insert(0);
         *attempt = attempt.saturating_add(1);
         *attempt
@@ -227,10 +228,7 @@ impl Context {
         again: Option<Duration>,
     ) -> Action {
         let name = key(object);
-        self.failures
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&name);
+        self.failures.lock().remove(&name);
         again.map_or_else(Action::await_change, |again| {
             Action::requeue(backoff::spread(again, 0, &name))
         })
@@ -239,10 +237,7 @@ impl Context {
     /// Forgets everything about a cluster that is gone.
     pub(crate) fn forget<K: Resource<DynamicType = ()>>(&self, object: &K) {
         let name = key(object);
-        self.failures
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&name);
+        self.failures.lock().remove(&name);
         self.admin.forget(&name);
         self.readers.forget(&name);
         self.writer

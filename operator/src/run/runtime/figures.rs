@@ -5,8 +5,8 @@
 
 use super::context::key;
 use kube::Resource;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -21,7 +21,7 @@ impl Figures {
     /// Whether those of `object` may change now; if so, that is taken as done.
     pub(crate) fn are_due<K: Resource<DynamicType = ()>>(&self, object: &K) -> bool {
         let (name, now) = (format!("{}/{}", K::kind(&()), key(object)), Instant::now());
-        let mut changed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut changed = self.0.lock();
         changed.retain(|_, at| now.duration_since(*at) < APART);
         let due = !changed.contains_key(&name);
         changed.entry(name).or_insert(now);

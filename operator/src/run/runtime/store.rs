@@ -6,11 +6,12 @@
 use kube::runtime::reflector::{self, ObjectRef};
 use kube::runtime::watcher::Event;
 use kube::{Resource, ResourceExt as _};
+use parking_lot::Mutex;
 use rmq_operator_api::keys::LABEL_CLUSTER;
 use std::collections::BTreeSet;
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A kind that can be cached.
 pub(crate) trait Cached: Resource<DynamicType = ()> + Clone + 'static {}
@@ -83,7 +84,8 @@ impl<K: Cached> Store<K> {
             cluster: cluster.to_owned(),
             name: String::new(),
         };
-        self.index()
+        self.index
+            .lock()
             .range(first..)
             .take_while(|entry| entry.namespace == namespace && entry.cluster == cluster)
             .filter_map(|entry| self.get(&ObjectRef::new(&entry.name).within(namespace)))
@@ -91,7 +93,7 @@ impl<K: Cached> Store<K> {
     }
 
     fn apply(&self, writer: &mut reflector::store::Writer<K>, event: &Event<K>) {
-        let mut index = self.index();
+        let mut index = self.index.lock();
         if let Event::Apply(object) | Event::Delete(object) = event
             && let Some(old) = self.get(&ObjectRef::from_obj(object))
             && let Some(entry) = self.entry(&old)
@@ -118,10 +120,6 @@ impl<K: Cached> Store<K> {
             cluster: (self.cluster_of)(object)?.to_owned(),
             name: object.name_any(),
         })
-    }
-
-    fn index(&self) -> MutexGuard<'_, BTreeSet<Entry>> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -158,7 +156,7 @@ mod tests {
                     _ => Event::Apply(object),
                 });
                 let mut scan = store.state();
-                prop_assert_eq!(store.index().len(), scan.len());
+                prop_assert_eq!(store.index.lock().len(), scan.len());
                 scan.retain(|one| one.namespace().unwrap() == "0" && by_label(&**one) == Some("1"));
                 scan.sort_by_key(|one| one.name_any());
                 prop_assert_eq!(store.of_cluster("0", "1"), scan);

@@ -6,10 +6,11 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BytesMut};
+use parking_lot::Mutex;
 use tokio::io::AsyncWrite;
 
 const GATHERED_BYTES_MAX: usize = 256 * 1024;
@@ -30,13 +31,9 @@ impl Gather {
         Self(Arc::new(Mutex::new(State { socket, unsent })))
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Writes what was gathered.
     pub(super) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let State { socket, unsent } = &mut *self.lock();
+        let State { socket, unsent } = &mut *self.0.lock();
         while !unsent.is_empty() {
             match ready!(Pin::new(&mut *socket).poll_write(cx, unsent))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
@@ -54,10 +51,10 @@ impl AsyncWrite for Gather {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if self.lock().unsent.len() >= GATHERED_BYTES_MAX {
+        if self.0.lock().unsent.len() >= GATHERED_BYTES_MAX {
             ready!(self.poll_send(cx))?;
         }
-        self.lock().unsent.extend_from_slice(bytes);
+        self.0.lock().unsent.extend_from_slice(bytes);
         Poll::Ready(Ok(bytes.len()))
     }
 
@@ -67,7 +64,7 @@ impl AsyncWrite for Gather {
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_send(cx))?;
-        Pin::new(&mut self.lock().socket).poll_shutdown(cx)
+        Pin::new(&mut self.0.lock().socket).poll_shutdown(cx)
     }
 }
 
@@ -92,7 +89,7 @@ mod tests {
             for piece in sent.chunks(1024) {
                 gather.write_all(piece).await.unwrap();
                 gather.flush().await.unwrap();
-                assert!((1..=GATHERED_BYTES_MAX).contains(&gather.lock().unsent.len()));
+                assert!((1..=GATHERED_BYTES_MAX).contains(&gather.0.lock().unsent.len()));
             }
             gather.shutdown().await.unwrap();
         };

@@ -73,9 +73,7 @@ impl rmq_timer::Files for IndexFiles {
     }
 
     fn set_manifest(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let path = self.folder.join(MANIFEST);
-        let temporary = path.with_extension("tmp");
-        fs::write(&temporary, bytes)?;
-        fs::rename(temporary, path)
+        // The runs are not flushed either: an index that a power failure has torn is rebuilt.
+        rmq_files::replace_unsynced(&self.folder.join(MANIFEST), bytes)
     }
 }

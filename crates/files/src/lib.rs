@@ -11,6 +11,7 @@ use std::{
     fmt::Display,
     fs::{self, File},
     io::{self, Write as _},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -53,24 +54,48 @@ pub fn backup_of(path: &Path) -> PathBuf {
 
 /// Durably replaces a file that needs no backup, because it can be derived again.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    write_and_rename(&with_suffix(path, ".tmp"), path, bytes)?;
+    write_and_rename(&with_suffix(path, ".tmp"), path, bytes, Way::Durable)?;
     sync_folder(path)
+}
+
+/// The same for a file that only its owner may read.
+pub fn replace_secret(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    write_and_rename(&with_suffix(path, ".tmp"), path, bytes, Way::Secret)?;
+    sync_folder(path)
+}
+
+/// Replaces a file without waiting for the disk. That is atomic if the process dies, but not if the power fails.
+pub fn replace_unsynced(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    write_and_rename(&with_suffix(path, ".tmp"), path, bytes, Way::Unsynced)
 }
 
 /// Durably replaces a file and its backup by `content` with its checksum.
 pub fn save(path: &Path, content: &[u8], checksum: Checksum) -> io::Result<()> {
     let (bytes, temporary) = (checksum.attach(content), with_suffix(path, ".tmp"));
-    write_and_rename(&temporary, path, &bytes)?;
+    write_and_rename(&temporary, path, &bytes, Way::Durable)?;
     // The change has been made, so the caller must not be told that it failed.
-    if let Err(error) = write_and_rename(&temporary, &backup_of(path), &bytes) {
+    if let Err(error) = write_and_rename(&temporary, &backup_of(path), &bytes, Way::Durable) {
         tracing::warn!(file = %path.display(), %error, "cannot update the backup of a file");
     }
     sync_folder(path)
 }
 
-fn write_and_rename(temporary: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut file = File::create(temporary)?;
-    let written = file.write_all(bytes).and_then(|()| file.sync_all());
+#[derive(Clone, Copy, PartialEq)]
+enum Way {
+    Durable,
+    Secret,
+    Unsynced,
+}
+
+fn write_and_rename(temporary: &Path, path: &Path, bytes: &[u8], way: Way) -> io::Result<()> {
+    let mode = if way == Way::Secret { 0o600 } else { 0o666 };
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true).mode(mode);
+    let mut file = options.open(temporary)?;
+    let mut written = file.write_all(bytes);
+    if way != Way::Unsynced {
+        written = written.and_then(|()| file.sync_all());
+    }
     written
         .and_then(|()| fs::rename(temporary, path))
         .inspect_err(|_| {
@@ -186,6 +211,19 @@ mod tests {
         assert_eq!(fs::read_to_string(set_aside).unwrap(), changed);
         fs::write(&path, "{0:900}").unwrap();
         assert_eq!(loaded(&path).unwrap().unwrap(), "{0:900}");
+    }
+
+    #[test]
+    fn a_secret_is_readable_only_by_its_owner_whatever_it_replaces() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("key");
+        replace_unsynced(&path, b"public").unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"public");
+        replace_secret(&path, b"secret").unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"secret");
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o077, 0);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
     }
 
     #[test]

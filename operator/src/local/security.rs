@@ -13,9 +13,9 @@ use rmq_admin::ClientSecurity;
 use rmq_operator_api::{CertificatesSpec, RocketMQCluster, User};
 use rmq_protocol::java_properties;
 use std::fmt::Write as _;
-use std::fs::{DirBuilder, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::fs::DirBuilder;
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 const PEER_NAME: &str = "peer.rocketmq.internal";
@@ -147,16 +147,7 @@ fn write(path: &Path, text: &str) -> io::Result<()> {
     let replace = || {
         let dir = path.parent().unwrap_or(path);
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        let partial = dir.join(".partial");
-        let mut file = OpenOptions::new()
-            .create(true)
-            .write(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&partial)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        std::fs::rename(&partial, path)
+        rmq_files::replace_secret(path, text.as_bytes())
     };
     replace().map_err(|error| at(path, &error))
 }

@@ -7,10 +7,11 @@
 FROM rust:1.95.0-bookworm AS build
 WORKDIR /src
 COPY . .
+ARG REVISION
 # The flags of crates/xtask/src/image/processor.rs.
 RUN flags="-C target-feature=+crt-static" \
  && if [ "$(uname -m)" = aarch64 ]; then flags="$flags -C relocation-model=static"; fi \
- && RUSTFLAGS="$flags" cargo build --locked --profile image --package rocketmq \
+ && ROCKETMQ_COMMIT="$REVISION" RUSTFLAGS="$flags" cargo build --locked --profile image --package rocketmq \
       --target "$(uname -m)-unknown-linux-gnu" \
  && install -D -m 0755 target/*/image/rocketmq /image/usr/bin/rocketmq \
  && install -d -m 1777 /image/tmp && install -d /image/etc \

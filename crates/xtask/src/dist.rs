@@ -5,6 +5,7 @@
 
 use crate::archive::{self, Content, Entry};
 use crate::image::{self, Processor};
+use crate::version::VERSION;
 use crate::workspace::{self, root, say};
 use crate::{release, sbom};
 use anyhow::Context as _;
@@ -90,8 +91,7 @@ pub(crate) fn run(words: &[&str]) -> anyhow::Result<bool> {
         let binary = read(&path)?;
         let checked = processor.check(&binary);
         checked.with_context(|| path.display().to_string())?;
-        let version = env!("CARGO_PKG_VERSION");
-        let name = format!("rocketmq-{version}-{}", processor.target());
+        let name = format!("rocketmq-{VERSION}-{}", processor.target());
         let bill = sbom::for_target(&processor.target())?;
         workspace::write(&options.out.join(format!("{name}.cdx.json")), &bill)?;
         files.insert("sbom.cdx.json".to_owned(), bill);

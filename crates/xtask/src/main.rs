@@ -1,6 +1,6 @@
 //! Project chores: `cargo xtask tidy` checks what the compiler does not, `cargo xtask test` runs
-//! the tests, `cargo xtask image` makes the container image, `cargo xtask release` publishes it
-//! with the charts, and `cargo xtask dist` makes the release archives.
+//! the tests, `cargo xtask version` changes the version, `cargo xtask image` makes the container image,
+//! `cargo xtask release` publishes it with the charts, and `cargo xtask dist` makes the release archives.
 //!
 //! **Invariant:** a chore that finds something says what to do about it, and exits with 1. The last
 //! line of `test` is `N passed, N failed`.
@@ -17,6 +17,7 @@ mod release;
 mod sbom;
 mod test;
 mod tidy;
+mod version;
 mod workspace;
 
 use std::process::ExitCode;
@@ -26,11 +27,12 @@ usage: cargo xtask tidy
        cargo xtask test [--only unit|kill|failover|durability|upgrade|java|go|mqadmin|admin-java|security|swap|clients|first-run|portable|charts|kubernetes|kubernetes-soak|all]
        cargo xtask test --full
        cargo xtask charts
+       cargo xtask version X.Y.Z
        cargo xtask image [--profile image-dev] [--arch amd64,arm64] [--program FILE,FILE] [--name NAME:TAG] [--out FILE]
        cargo xtask dist [--arch amd64,arm64] [--program FILE] [--registry HOST/PATH] [--out DIR]
        cargo xtask release HOST/PATH [--tag vVERSION] [--public] [--profile image-dev] [--program AMD64,ARM64]
 
-tidy   layers, sizes, headers, names, ignored tests, generated files, machine paths
+tidy   layers, sizes, headers, names, ignored tests, generated files, versions, machine paths
 test   unit and property tests, then kills under load (25 times in each way to flush;
        E2E_KILL_ROUNDS=50 for more) and the official clients against the program as the unit
        tests built it (ROCKETMQ_BIN=target/release/rocketmq for another build); installs a JDK, Maven and Go on Debian if it may, else says what is missing.
@@ -42,6 +44,7 @@ test   unit and property tests, then kills under load (25 times in each way to f
        builds an earlier commit (E2E_EARLIER_BIN=FILE names a ready binary instead)
 charts copies crds/ into their chart, and generates the schema of the cluster chart's values and the
        CRD and chart value references in docs/reference/
+version sets the version in the Cargo files, the charts, the examples, the Dockerfile and the manual
 image  one static program as an OCI archive [target/image/rocketmq.tar] that docker load,
        kind load image-archive and ctr images import take; no daemon is needed
 dist   the static binary with its examples, docs and shell completions, as
@@ -58,6 +61,7 @@ fn main() -> ExitCode {
         ["test", "--full"] => test::run("all"),
         ["test", "--only", what] => test::run(what),
         ["charts"] => charts::run(),
+        ["version", number] => version::set(number),
         ["image", options @ ..] => image::Options::parse(options).and_then(|o| image::run(&o)),
         ["dist", options @ ..] => dist::run(options),
         ["release", registry, options @ ..] if !registry.starts_with('-') => {

@@ -9,6 +9,7 @@ mod layer;
 mod oci;
 mod processor;
 
+use crate::version::VERSION;
 use crate::workspace::{self, root, say};
 use anyhow::Context as _;
 use oci::Description;
@@ -152,6 +153,7 @@ pub(crate) fn build(profile: &str, processor: Processor) -> anyhow::Result<PathB
         .args(["build", "--package", "rocketmq", "--bin", "rocketmq"])
         .args(["--locked", "--profile", profile, "--target", &target])
         .env("RUSTFLAGS", processor.flags)
+        .env("ROCKETMQ_COMMIT", commit()?.0.unwrap_or_default())
         .stdin(Stdio::null())
         .status()
         .context("cannot start cargo")?;
@@ -163,23 +165,22 @@ pub(crate) fn build(profile: &str, processor: Processor) -> anyhow::Result<PathB
 }
 
 fn describe(name: Option<String>) -> anyhow::Result<Description> {
-    let version = env!("CARGO_PKG_VERSION").to_owned();
-    let name = name.unwrap_or_else(|| format!("{DEFAULT_NAME}:{version}"));
+    let name = name.unwrap_or_else(|| format!("{DEFAULT_NAME}:{VERSION}"));
     oci::tag(&name)?;
     let (revision, committed) = commit()?;
     let created = std::env::var("SOURCE_DATE_EPOCH").unwrap_or(committed);
     Ok(Description {
         name,
-        version,
-        revision,
+        version: VERSION.to_owned(),
+        revision: revision.unwrap_or_else(|| "unknown".to_owned()),
         created_secs: created.parse().context("a time in seconds")?,
     })
 }
 
 /// The commit and its time in seconds; sources that came without their history have neither.
-fn commit() -> anyhow::Result<(String, String)> {
+fn commit() -> anyhow::Result<(Option<String>, String)> {
     if !root().join(".git").exists() {
-        return Ok(("unknown".to_owned(), "0".to_owned()));
+        return Ok((None, "0".to_owned()));
     }
     let dirty = !git(&["status", "--porcelain", "--untracked-files=no"])?.is_empty();
     let revision = git(&["rev-parse", "HEAD"])?;
@@ -188,7 +189,7 @@ fn commit() -> anyhow::Result<(String, String)> {
     } else {
         revision
     };
-    Ok((revision, git(&["log", "-1", "--format=%ct"])?))
+    Ok((Some(revision), git(&["log", "-1", "--format=%ct"])?))
 }
 
 fn git(arguments: &[&str]) -> anyhow::Result<String> {

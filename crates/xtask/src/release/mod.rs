@@ -7,13 +7,13 @@ mod named;
 mod registry;
 
 use crate::image::{self, DEFAULT_NAME, PROCESSORS};
+use crate::version::{self, VERSION};
 use crate::workspace::{self, output, root, say};
 use anyhow::Context as _;
 use std::path::Path;
 
 pub(crate) use registry::check_place;
 
-const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Folders of `charts/`, each after those that it needs.
 const CHARTS: [&str; 3] = ["operator-crds", "operator", "cluster"];
 /// The oldest that the charts take.
@@ -60,7 +60,9 @@ pub(crate) fn run(place: &str, words: &[&str]) -> anyhow::Result<bool> {
         image: mut words,
     } = Options::parse(words)?;
     check_place(place)?;
-    named::check_versions(VERSION)?;
+    if let Some(finding) = version::check(VERSION)?.first() {
+        anyhow::bail!("{finding}");
+    }
     output("skopeo", &["--version"])?;
     let folder = root().join("target/publish");
     if folder.exists() {

@@ -1,11 +1,9 @@
-//! The versions and images that charts, examples and the Dockerfile name.
+//! The images that charts and examples name.
 //!
 //! **Invariant:** a cluster's image is the one that the chart's operator would give it; one that cannot be
 //! told is an error.
 
-use super::CHARTS;
-use crate::image::DEFAULT_NAME;
-use crate::workspace::{self, root};
+use crate::workspace::root;
 use anyhow::Context as _;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -18,33 +16,6 @@ pub(super) fn examples() -> anyhow::Result<Vec<PathBuf>> {
     let mut paths = paths.collect::<anyhow::Result<Vec<_>>>()?;
     paths.retain(|path| path.extension().is_some_and(|end| end == "yaml"));
     Ok(paths)
-}
-
-/// An error that names every file with another version.
-pub(super) fn check_versions(version: &str) -> anyhow::Result<()> {
-    let of_cluster = format!("  version: {version}\n");
-    let mut wanted: Vec<(PathBuf, String)> = vec![
-        ("Dockerfile".into(), format!("ARG VERSION={version}\n")),
-        ("README.md".into(), format!("{DEFAULT_NAME}:{version} ")),
-        ("charts/cluster/values.yaml".into(), of_cluster.clone()),
-    ];
-    for chart in CHARTS {
-        let words = format!("\nversion: {version}\nappVersion: \"{version}\"");
-        wanted.push((format!("charts/{chart}/Chart.yaml").into(), words));
-    }
-    for example in examples()? {
-        if workspace::text(&example)?.is_some_and(|text| text.contains("kind: RocketMQCluster")) {
-            wanted.push((example, of_cluster.clone()));
-        }
-    }
-    let mut wrong = Vec::new();
-    for (file, words) in wanted {
-        if !workspace::text(&file)?.unwrap_or_default().contains(&words) {
-            wrong.push(format!("{} does not say {words:?}", file.display()));
-        }
-    }
-    anyhow::ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
-    Ok(())
 }
 
 /// Every image that nodes would pull for these YAML documents, among which is the operator.
@@ -91,13 +62,6 @@ fn all_within(value: &Value) -> Vec<&Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn charts_examples_and_the_dockerfile_name_this_version_and_no_other() {
-        check_versions(super::super::VERSION).unwrap();
-        let error = check_versions("0.0.0").unwrap_err().to_string();
-        assert!(error.contains("examples/quickstart.yaml"), "{error}");
-    }
 
     #[test]
     fn the_dockerfile_builds_with_the_toolchain_of_the_workspace() {

@@ -10,7 +10,9 @@ mod layers;
 mod source;
 mod tokens;
 
+use crate::version::{self, VERSION};
 use crate::workspace::{self, say};
+use std::fmt;
 use std::path::{Path, PathBuf};
 
 /// Something to put right.
@@ -34,6 +36,12 @@ impl Finding {
     }
 }
 
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}: {}", self.path.display(), self.line, self.problem)
+    }
+}
+
 /// Runs every rule; `Ok(false)` if one found something.
 pub(crate) fn run() -> anyhow::Result<bool> {
     let packages = layers::packages()?;
@@ -54,15 +62,11 @@ pub(crate) fn run() -> anyhow::Result<bool> {
         }
     }
     findings.extend(imports.check());
+    findings.extend(version::check(VERSION)?);
     findings.extend(drift::check()?);
     findings.extend(drift::charts()?);
     for finding in &findings {
-        say(&format!(
-            "{}:{}: {}",
-            finding.path.display(),
-            finding.line,
-            finding.problem
-        ));
+        say(&finding.to_string());
     }
     say(&format!(
         "tidy: {checked} files, {} findings",

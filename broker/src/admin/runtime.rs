@@ -10,7 +10,7 @@ use rmq_protocol::{
     header::ViewBrokerStats,
     remoting::{VERSION, version_name},
 };
-use rmq_types::{Timestamp, system};
+use rmq_types::{Timestamp, build, system};
 
 use crate::{
     features::Features,
@@ -57,6 +57,10 @@ pub(crate) fn info(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
     table.put("brokerActive", !features.shared.is_stopping());
     table.put("brokerVersion", VERSION);
     table.put("brokerVersionDesc", version_name(VERSION));
+    table.put("rmqVersion", build::VERSION);
+    if let Some(commit) = build::commit() {
+        table.put("rmqCommit", commit);
+    }
     times(&features.shared, &mut table);
     rates(&features.shared, &mut table);
     totals(&features.shared, &mut table);

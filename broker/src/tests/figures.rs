@@ -68,6 +68,7 @@ async fn the_runtime_table_has_what_the_tools_read() {
     assert_eq!(table["msgPutTotalTodayNow"], "1");
     assert_eq!(table["brokerVersionDesc"], "V5_5_0");
     assert_eq!(table["brokerVersion"], "513");
+    assert_eq!(table["rmqVersion"], env!("CARGO_PKG_VERSION"));
     assert!(table["commitLogMaxOffset"].parse::<u64>().unwrap() > 0);
     assert!(table["earliestMessageTimeStamp"].parse::<i64>().unwrap() > 0);
 }

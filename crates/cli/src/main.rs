@@ -25,16 +25,22 @@ mod text_table;
 mod up;
 
 use clap::{Parser, Subcommand};
+use rmq_types::build;
 use say::say;
 use std::process::ExitCode;
+use std::sync::LazyLock;
 
 /// Allocates from one thread and frees on another, as the roles do, without a shared lock.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// What `--version` prints after the name.
+static VERSION_LINE: LazyLock<String> =
+    LazyLock::new(|| build::describe(build::VERSION, build::commit()));
+
 /// RocketMQ servers, Kubernetes operator and tools in one binary
 #[derive(Debug, Parser)]
-#[command(name = "rocketmq", version, about, propagate_version = true)]
+#[command(name = "rocketmq", version = VERSION_LINE.as_str(), about, propagate_version = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -78,6 +84,10 @@ fn main() -> ExitCode {
     // zeroed: an io thread among them. A kernel without them has nothing to refuse.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
+    // Only the builds of the image and the release archives name it, so a commit alone rebuilds nothing else.
+    if let Some(commit) = option_env!("ROCKETMQ_COMMIT").filter(|commit| !commit.is_empty()) {
+        build::set_commit(commit);
+    }
     if kubectl::is_meant() {
         return kubectl::main();
     }

@@ -31,7 +31,7 @@ const NAME: &str = "kubectl-rmq";
 
 /// Inspect and operate RocketMQ clusters on Kubernetes
 #[derive(Debug, Parser)]
-#[command(name = NAME, bin_name = "kubectl rmq", version, about, propagate_version = true)]
+#[command(name = NAME, bin_name = "kubectl rmq", version = crate::VERSION_LINE.as_str(), about, propagate_version = true)]
 struct Cli {
     #[command(flatten)]
     place: Place,

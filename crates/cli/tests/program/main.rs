@@ -28,3 +28,5 @@ mod start_failures;
 mod tls;
 #[cfg(test)]
 mod up;
+#[cfg(test)]
+mod version;

@@ -15,7 +15,7 @@ use minijinja::{
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rmq_admin::text::{escape_reordering, reorders};
-use rmq_types::Timestamp;
+use rmq_types::{Timestamp, build};
 
 use super::{
     Context, Error, Result,
@@ -57,6 +57,7 @@ impl Templates {
             }
         });
         add_functions(&mut engine);
+        engine.add_global("build", build::describe(build::VERSION, build::commit()));
         let assets: Vec<_> = files.under("assets/").map(|(name, _)| name).collect();
         engine.add_global(
             "assets",

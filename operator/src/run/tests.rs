@@ -33,6 +33,7 @@ mod security;
 mod stand_ins;
 mod turns;
 mod users;
+mod versions;
 
 use super::Operator;
 use crate::apply::mock::{self, Asked, Server};

@@ -50,7 +50,11 @@ fn the_quickstart_is_one_name_server_and_one_master() {
     let text = include_str!("../../../../examples/quickstart.yaml");
     let quickstart = rmq_operator_api::parse_manifest(text).unwrap();
     assert_eq!(rmq_operator_api::validate(&quickstart), []);
-    let plan = plan(&quickstart, &placement(PortChoice::Usual));
+    let placement = Placement {
+        program_version: quickstart.spec.version.clone(),
+        ..placement(PortChoice::Usual)
+    };
+    let plan = plan(&quickstart, &placement);
     assert_eq!(render(&plan), include_str!("golden/quickstart.txt"));
 }
 

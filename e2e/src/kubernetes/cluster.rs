@@ -15,6 +15,7 @@ use super::source::Source;
 use super::tools;
 use crate::lanes::side_by_side;
 use anyhow::Context as _;
+use rmq_types::build::VERSION;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -53,12 +54,11 @@ impl KubeCluster {
         let folder = tempfile::tempdir().context("no temporary folder")?;
         let program = crate::cluster::program()?.canonicalize()?;
         std::os::unix::fs::symlink(program, folder.path().join("kubectl-rmq"))?;
-        let version = env!("CARGO_PKG_VERSION").to_owned();
         let mut cluster = Self {
             kubectl: PathBuf::new(),
             helm: tools::helm()?,
             kubeconfig: folder.path().join("kubeconfig"),
-            image: (IMAGE.to_owned(), version),
+            image: (IMAGE.to_owned(), VERSION.to_owned()),
             nodes: Vec::new(),
             api: None,
             own: None,

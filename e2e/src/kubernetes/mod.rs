@@ -10,6 +10,7 @@ mod command;
 mod container;
 mod cut;
 mod docker;
+mod earlier;
 mod namespace;
 mod no_room;
 mod node_image;

@@ -25,10 +25,18 @@ pub(super) struct Files {
 impl Files {
     /// Copies the program, `more` libraries and all that they need to a place below `folder`.
     pub(super) fn gather(folder: &Path, more: &[PathBuf]) -> anyhow::Result<Self> {
-        let program = crate::cluster::program()?;
+        Self::of_binary(&crate::cluster::program()?, folder, more)
+    }
+
+    /// As [`Self::gather`], with another binary than the tested one.
+    pub(super) fn of_binary(
+        program: &Path,
+        folder: &Path,
+        more: &[PathBuf],
+    ) -> anyhow::Result<Self> {
         let context = folder.join("program-image");
         let place = context.join("root/usr/bin/rocketmq");
-        put(&program, &place)?;
+        put(program, &place)?;
         // What is there for debuggers only is nine tenths of it.
         let mut strip = Command::new("strip");
         strip.arg(&place);
@@ -36,7 +44,7 @@ impl Files {
             eprintln!("the image is large: {error:#}");
         }
         let mut all = more.to_vec();
-        for file in more.iter().chain([&program]) {
+        for file in more.iter().map(PathBuf::as_path).chain([program]) {
             all.extend(libraries(file)?);
         }
         for library in &all {

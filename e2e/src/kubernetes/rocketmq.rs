@@ -9,6 +9,7 @@ use super::command::{self, Said};
 use super::namespace::Namespace;
 use super::pod::{CONTAINER_SECURITY, SECURITY};
 use anyhow::Context as _;
+use rmq_types::build::VERSION;
 use serde_json::Value;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -85,8 +86,10 @@ spec:
         })
     }
 
-    /// Applies a manifest with this spec, in YAML or JSON of one line.
+    /// Applies a manifest with this spec, in YAML or JSON of one line. It has the tested version unless it begins
+    /// with another.
     pub(super) fn apply(&self, spec: &str) -> anyhow::Result<()> {
+        let spec = with_version(spec, VERSION);
         self.kube.apply(&format!(
             "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata:\n  name: {}\n  \
              namespace: {}\nspec: {spec}\n",
@@ -176,6 +179,11 @@ spec:
             patch,
         ];
         self.kube.kubectl(&words).map(|_| ())
+    }
+
+    /// Changes `spec.version`.
+    pub(super) fn set_version(&self, version: &str) -> anyhow::Result<()> {
+        self.patch(&serde_json::json!({"spec": {"version": version}}).to_string())
     }
 
     /// Takes back every edit: the spec is this one, and has nothing else.
@@ -337,6 +345,14 @@ spec:
         all.map(|said| format!("{}{}", said.out, said.err))
             .unwrap_or_default()
     }
+}
+
+/// A spec of one line with this version as its first field, unless it has one there.
+pub(super) fn with_version(spec: &str, version: &str) -> String {
+    if spec.starts_with("{version:") {
+        return spec.to_owned();
+    }
+    spec.replacen('{', &format!("{{version: {version}, "), 1)
 }
 
 /// Whether an error of `rocketmq admin` is one of [`EARLY`].

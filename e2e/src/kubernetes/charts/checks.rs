@@ -4,6 +4,7 @@
 
 use super::{Charts, alerts, of_kind, only, refusals};
 use anyhow::Context as _;
+use rmq_types::build::VERSION;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -117,7 +118,7 @@ fn operator_pods(charts: &Charts) -> anyhow::Result<()> {
         );
     }
     let tag = container["image"].as_str().unwrap_or_default();
-    anyhow::ensure!(tag.ends_with(":0.1.0"), "the image is {tag}");
+    anyhow::ensure!(tag.ends_with(&format!(":{VERSION}")), "the image is {tag}");
     // OVN-Kubernetes takes a named port for all ports.
     ensure_eq(
         &only(&objects, "NetworkPolicy")?["spec"]["ingress"][0]["ports"][0]["port"],

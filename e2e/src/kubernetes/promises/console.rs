@@ -74,7 +74,7 @@ spec: {{cluster: {name}, topic: Orders}}
 "
     ))?;
     cluster.begin(&format!(
-        "{{version: 0.1.0, nameServer: {{replicas: 1}}, \
+        "{{nameServer: {{replicas: 1}}, \
          brokers: {{groups: 1, replicasPerGroup: 0, storage: {{size: 1Gi}}}}, {fields}}}"
     ))?;
     let (deployment, limit) = (format!("deployment/{name}-console"), timeout(CHANGE));

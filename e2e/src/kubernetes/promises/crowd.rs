@@ -12,6 +12,7 @@ use super::super::namespace::Namespace;
 use super::super::operator;
 use super::super::rocketmq::CHANGE;
 use anyhow::Context as _;
+use rmq_types::build::VERSION;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -85,7 +86,7 @@ fn manifest(number: usize) -> Value {
         "apiVersion": "rocketmq.rs/v1alpha1",
         "kind": "RocketMQCluster",
         "metadata": {"name": format!("c{number}")},
-        "spec": {"version": "0.1.0", "nameServer": unplaced, "controller": unplaced, "brokers": unplaced},
+        "spec": {"version": VERSION, "nameServer": unplaced, "controller": unplaced, "brokers": unplaced},
     })
 }
 

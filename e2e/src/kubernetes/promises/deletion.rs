@@ -15,7 +15,7 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     for (policy, kept) in [("Retain", true), ("Delete", false)] {
         let name = if kept { "kept" } else { "wiped" };
         let spec = format!(
-            "{{version: 0.1.0, nameServer: {{replicas: 1}}, deletionPolicy: {{protect: true, pvc: \
+            "{{nameServer: {{replicas: 1}}, deletionPolicy: {{protect: true, pvc: \
              {policy}}}, brokers: {{groups: 1, replicasPerGroup: 0, storage: {{size: 1Gi, \
              retainPolicy: {policy}}}, terminationGracePeriod: 5s}}}}"
         );
@@ -48,7 +48,7 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
 /// Protection does not keep a namespace from being deleted.
 fn with_namespace(kube: &KubeCluster) -> Found {
     let cluster = RocketMq::prepare(kube, "doomed")?;
-    cluster.apply("{version: 0.1.0, operation: {hibernated: true}}")?;
+    cluster.apply("{operation: {hibernated: true}}")?;
     cluster.until(CHANGE, "the finalizer is set", |object| {
         object["metadata"]["finalizers"].is_array()
     })?;

@@ -15,7 +15,7 @@ use anyhow::Context as _;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-pub(super) const TWO: &str = "{version: 0.1.0, nameServer: {replicas: 1}, brokers: {groups: 2, \
+pub(super) const TWO: &str = "{nameServer: {replicas: 1}, brokers: {groups: 2, \
                               replicasPerGroup: 0, storage: {size: 1Gi}, terminationGracePeriod: \
                               10s}, updateStrategy: {canary: {soak: 1s}}, \
                               scaleIn: {quietPeriod: 10s}}";

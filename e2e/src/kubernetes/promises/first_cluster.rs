@@ -7,6 +7,7 @@ use super::super::Found;
 use super::super::cluster::KubeCluster;
 use super::super::rocketmq::{CHANGE, READY, RocketMq, condition, message};
 use super::replicas::Group;
+use rmq_types::build::VERSION;
 use serde_json::Value;
 
 /// Three NameServers, three controllers and two groups of three brokers.
@@ -55,7 +56,7 @@ fn columns(cluster: &RocketMq<'_>) -> anyhow::Result<()> {
 /// Nothing but a version.
 pub(super) fn minimal(kube: &KubeCluster) -> Found {
     let cluster = RocketMq::prepare(kube, "minimal")?;
-    cluster.apply("{version: 0.1.0}")?;
+    cluster.apply(&format!("{{version: {VERSION}}}"))?;
     let object = cluster.until_ready(READY)?;
     let spec = &object["spec"];
     anyhow::ensure!(spec["nameServer"]["replicas"] == 3, "{spec}");
@@ -70,7 +71,7 @@ pub(super) fn minimal(kube: &KubeCluster) -> Found {
 pub(super) fn from_catalog(kube: &KubeCluster) -> Found {
     let cluster = RocketMq::prepare(kube, "catalog")?;
     cluster.apply(
-        "{version: 0.1.0, imageCatalogRef: {name: images}, nameServer: {replicas: 1}, \
+        "{imageCatalogRef: {name: images}, nameServer: {replicas: 1}, \
          brokers: {groups: 1, replicasPerGroup: 0, storage: {size: 1Gi}}}",
     )?;
     cluster.until(CHANGE, "the status names the ConfigMap", |object| {
@@ -80,7 +81,7 @@ pub(super) fn from_catalog(kube: &KubeCluster) -> Found {
     anyhow::ensure!(cluster.pods()?.is_empty(), "an image was guessed");
     kube.apply(&format!(
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: images, namespace: {}}}\n\
-         data: {{\"0.1.0\": \"{}\"}}\n",
+         data: {{\"{VERSION}\": \"{}\"}}\n",
         cluster.namespace(),
         kube.image_name()
     ))?;
@@ -92,7 +93,7 @@ pub(super) fn from_catalog(kube: &KubeCluster) -> Found {
 pub(super) fn with_foreign_name_servers(kube: &KubeCluster) -> Found {
     let spec = |prefix: &str, name_server: &str| {
         format!(
-            "{{version: 0.1.0, nameServer: {{{name_server}}}, \
+            "{{nameServer: {{{name_server}}}, \
              brokers: {{namePrefix: {prefix}, groups: 1, replicasPerGroup: 0, storage: {{size: 1Gi}}}}}}"
         )
     };

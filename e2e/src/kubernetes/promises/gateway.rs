@@ -34,7 +34,7 @@ pub(super) fn within_brokers(kube: &KubeCluster) -> Found {
 
 fn up<'a>(kube: &'a KubeCluster, name: &str, proxy: &str) -> anyhow::Result<RocketMq<'a>> {
     let spec = format!(
-        "{{version: 0.1.0, nameServer: {{replicas: 1}}, proxy: {proxy}, \
+        "{{nameServer: {{replicas: 1}}, proxy: {proxy}, \
          brokers: {{groups: 1, replicasPerGroup: 0, storage: {{size: 1Gi}}}}}}"
     );
     Ok(RocketMq::up(kube, name, &spec)?.0)
@@ -69,7 +69,7 @@ pub(super) fn with_certificate(kube: &KubeCluster) -> Found {
     kube.own()?;
     let cluster = RocketMq::prepare(kube, "tls")?;
     cluster.apply(
-        "{version: 0.1.0, nameServer: {replicas: 1}, \
+        "{nameServer: {replicas: 1}, \
          proxy: {replicas: 1, tls: {mode: Required, secretRef: {name: gateway}}}, \
          listeners: [{name: outside, type: NodePort, port: 30931}], \
          brokers: {groups: 1, replicasPerGroup: 0, storage: {size: 1Gi}}}",

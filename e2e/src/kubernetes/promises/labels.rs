@@ -6,6 +6,7 @@ use super::super::Found;
 use super::super::api::path_of;
 use super::super::cluster::KubeCluster;
 use super::super::rocketmq::{READY, RocketMq, is};
+use rmq_types::build::VERSION;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -21,7 +22,7 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
         "kind": "RocketMQCluster",
         "metadata": {"name": cluster.name(), "labels": {"l0": "kept"}},
         "spec": {
-            "version": "0.1.0",
+            "version": VERSION,
             "nameServer": {"replicas": 1},
             "brokers": {"groups": 1, "replicasPerGroup": 0, "storage": {"size": "1Gi"}},
         },

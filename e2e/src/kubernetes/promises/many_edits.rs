@@ -37,7 +37,7 @@ const EDITS: &[&str] = &[
     r#"{"image":{"tag":"0.0.0-not-there","pullPolicy":"Never"}}"#,
     r#"{"image":null}"#,
     r#"{"version":"0.0.9"}"#,
-    r#"{"version":"0.1.0"}"#,
+    concat!(r#"{"version":""#, env!("CARGO_PKG_VERSION"), r#""}"#),
     r#"{"proxy":{"replicas":1}}"#,
     r#"{"proxy":null}"#,
     r#"{"operation":{"paused":true}}"#,

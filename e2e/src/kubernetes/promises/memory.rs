@@ -65,7 +65,7 @@ fn without_limit(kube: &KubeCluster) -> anyhow::Result<()> {
 
 fn spec(of_brokers: &str) -> String {
     format!(
-        "{{version: 0.1.0, nameServer: {{replicas: 1}}, brokers: {{groups: 1, replicasPerGroup: 0, \
+        "{{nameServer: {{replicas: 1}}, brokers: {{groups: 1, replicasPerGroup: 0, \
          storage: {{size: 4Gi}}, {of_brokers}}}}}"
     )
 }

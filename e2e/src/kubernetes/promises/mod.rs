@@ -142,6 +142,11 @@ pub(super) const EARLY: &[Promise] = &[
         "the lines of the README make a cluster and delete it",
         install::readme,
     ),
+    promise(
+        "operator-upgrade",
+        "an upgrade of the operator restarts no pod of a cluster of the earlier version",
+        upgrade::check,
+    ),
     on(
         &stage::CALM,
         "replicas-ready",
@@ -183,12 +188,6 @@ pub(super) const EARLY: &[Promise] = &[
         "operator-failover",
         "when the operator that works is killed, the other takes over",
         operators::leader_lost,
-    ),
-    on(
-        &stage::CALM,
-        "operator-upgrade",
-        "an upgrade of the operator restarts no pod of a cluster",
-        upgrade::check,
     ),
     on(
         &stage::CALM,
@@ -277,8 +276,8 @@ pub(super) const TOGETHER: &[Promise] = &[
     ),
     promise(
         "roll-under-load",
-        "the official Java client goes on while every pod gets another image",
-        under_load::new_image,
+        "the official Java client goes on while every pod is rolled from the earlier version to this one",
+        under_load::new_version,
     ),
     on(
         &stage::PENDING,
@@ -517,7 +516,7 @@ pub(super) const TOGETHER: &[Promise] = &[
     on(
         &stage::ONE,
         "downgrade-refused",
-        "an older version is refused with its reason, and nothing is restarted",
+        "an older or unknown version is refused with its reason, and nothing is restarted",
         refused_version::check,
     ),
     on(

@@ -49,7 +49,7 @@ pub(super) fn topic(group: &Group<'_>) -> Found {
 
 /// The dashboard's image is not there: its pod is admitted, and the cluster does not wait for it.
 pub(super) fn name_servers(kube: &KubeCluster) -> Found {
-    let spec = "{version: 0.1.0, nameServer: {replicas: 1, port: 19876}, \
+    let spec = "{nameServer: {replicas: 1, port: 19876}, \
                 brokers: {groups: 1, replicasPerGroup: 0, storage: {size: 1Gi}}, \
                 dashboard: {image: 'localhost/no-dashboard:1'}}";
     let (cluster, _) = RocketMq::up(kube, "ported", spec)?;

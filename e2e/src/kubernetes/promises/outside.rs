@@ -36,7 +36,7 @@ pub(super) fn added(group: &Group<'_>) -> Found {
 
 pub(super) fn check(kube: &KubeCluster) -> Found {
     kube.own()?;
-    let spec = "{version: 0.1.0, nameServer: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: \
+    let spec = "{nameServer: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: \
                 0, storage: {size: 1Gi}}, listeners: [{name: outside, type: NodePort, port: \
                 30911, advertised: {from: HostIP}}]}";
     let (cluster, _) = RocketMq::up(kube, "outside", spec)?;
@@ -81,7 +81,7 @@ pub(super) fn balanced(kube: &KubeCluster) -> Found {
     kube.own()?;
     let cluster = RocketMq::prepare(kube, "balanced")?;
     cluster.apply(
-        "{version: 0.1.0, nameServer: {replicas: 1}, listeners: [{name: outside, type: LoadBalancer, port: 9000}], \
+        "{nameServer: {replicas: 1}, listeners: [{name: outside, type: LoadBalancer, port: 9000}], \
          brokers: {groups: 1, replicasPerGroup: 0, storage: {size: 1Gi}}}",
     )?;
     let services = path_of(cluster.namespace(), "service")?;
@@ -116,7 +116,7 @@ pub(super) fn balanced(kube: &KubeCluster) -> Found {
 
 /// The broker advertises loopback, as behind a tunnel, so other pods reach it only through the address map.
 pub(super) fn bypassed(kube: &KubeCluster) -> Found {
-    let spec = "{version: 0.1.0, nameServer: {replicas: 1}, proxy: {replicas: 1}, \
+    let spec = "{nameServer: {replicas: 1}, proxy: {replicas: 1}, \
         listeners: [{name: tunnel, type: NodePort, port: 30871, advertised: {from: Template, template: 127.0.0.1}}], \
         brokers: {groups: 1, replicasPerGroup: 0, storage: {size: 1Gi}}}";
     let (cluster, _) = RocketMq::up(kube, "bypassed", spec)?;

@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-pub(super) const SPEC: &str = "{version: 0.1.0, nameServer: {replicas: 1}, controller: {replicas: 3}, brokers: \
+pub(super) const SPEC: &str = "{nameServer: {replicas: 1}, controller: {replicas: 3}, brokers: \
                     {groups: 1, replicasPerGroup: 1, storage: {size: 1Gi}, terminationGracePeriod: \
                     10s}, updateStrategy: {canary: {soak: 1s}}}";
 /// Members in sync where there is no replica to wait for.

@@ -10,7 +10,7 @@ use super::replicas::Group;
 use serde_json::Value;
 use std::time::Instant;
 
-pub(super) const SMALL: &str = "{version: 0.1.0, nameServer: {replicas: 3}, \
+pub(super) const SMALL: &str = "{nameServer: {replicas: 3}, \
                      brokers: {groups: 1, replicasPerGroup: 0, storage: {size: 1Gi}}, \
                      scaleIn: {policy: WaitConsumed, quietPeriod: 10s}}";
 

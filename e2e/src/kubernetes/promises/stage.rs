@@ -11,7 +11,7 @@ use super::under_load::{of_three, opened};
 
 /// Of [`WHOLE`].
 pub(super) const WHOLE_SPEC: &str =
-    "{version: 0.1.0, brokers: {groups: 2, replicasPerGroup: 2, storage: {size: 1Gi}}}";
+    "{brokers: {groups: 2, replicasPerGroup: 2, storage: {size: 1Gi}}}";
 
 /// What such a cluster is made from.
 pub(super) struct Stage {

@@ -7,7 +7,7 @@ use super::super::cluster::KubeCluster;
 use super::super::rocketmq::{READY, RocketMq};
 
 pub(super) fn check(kube: &KubeCluster) -> Found {
-    let spec = "{version: 0.1.0, nameServer: {replicas: 1}, \
+    let spec = "{nameServer: {replicas: 1}, \
                 brokers: {groups: 1, replicasPerGroup: 0, storage: {size: 1Gi}}}";
     let first = RocketMq::prepare(kube, "twin")?;
     let second = RocketMq::prepare(kube, "twin")?;

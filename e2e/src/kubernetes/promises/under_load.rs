@@ -6,30 +6,31 @@ use super::super::cluster::KubeCluster;
 use super::super::container::Container;
 use super::super::cut::Cut;
 use super::super::own::address;
-use super::super::rocketmq::{CHANGE, TOOLBOX};
-use super::super::{Found, NotHere, operator, skew};
+use super::super::rocketmq::{CHANGE, TOOLBOX, with_version};
+use super::super::{Found, NotHere, earlier, operator, skew};
 use super::faults::without_api_server;
 use super::replicas::{FAILOVER, Group, SPEC};
 use crate::java::JavaTools;
 use crate::suite::{Endurance, Said};
 use anyhow::Context as _;
+use rmq_types::build::VERSION;
 use std::sync::LazyLock;
 use std::time::Instant;
 
 /// Compiled once: two runs of Maven in one folder would undo each other.
 static TOOLS: LazyLock<anyhow::Result<JavaTools>> = LazyLock::new(JavaTools::prepare);
 
-/// Every pod of every role gets another image, and no send fails.
-pub(super) fn new_image(kube: &KubeCluster) -> Found {
+/// A change of `spec.version` gives every pod of every role another image, and no send fails.
+pub(super) fn new_version(kube: &KubeCluster) -> Found {
     tools(kube)?;
+    let earlier = earlier::load(kube)?;
     // A stopping broker forwards until clients have refreshed their routes, which needs the default grace period.
     let spec = SPEC.replace(", terminationGracePeriod: 10s", "");
+    let spec = with_version(&spec, &earlier);
     let group = Group::up_as(kube, "update", (&opened(&spec, 30921), "2/2"))?;
     let (found, said) = observe(&group, || {
         let cluster = &group.cluster;
-        kube.tag_image("next")?;
-        let image = serde_json::json!({"repository": kube.image().0, "tag": "next"});
-        cluster.patch(&format!(r#"{{"spec":{{"image":{image}}}}}"#))?;
+        cluster.set_version(VERSION)?;
         let object = cluster.until_ready(2 * CHANGE)?;
         let failovers = object["status"]["failoverCount"]
             .as_u64()
@@ -39,18 +40,20 @@ pub(super) fn new_image(kube: &KubeCluster) -> Found {
             "a master went without handing over: {}",
             object["status"]
         );
+        let version = &object["status"]["version"];
+        anyhow::ensure!(version["current"] == VERSION, "the status has {version}");
         let pods = kube.list(cluster.namespace(), "pods", "rocketmq.rs/cluster=update")?;
         for pod in &pods {
             let image = pod["spec"]["containers"][0]["image"]
                 .as_str()
                 .unwrap_or_default();
             anyhow::ensure!(
-                image.ends_with(":next"),
+                image == kube.image_name(),
                 "{} has {image}",
                 pod["metadata"]["name"]
             );
         }
-        Ok(format!("{} pods", pods.len()))
+        Ok(format!("{} pods from {earlier}", pods.len()))
     })?;
     anyhow::ensure!(said.failed == 0, "{said}");
     Ok(format!("({found}; {said})"))

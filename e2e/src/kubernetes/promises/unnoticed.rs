@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const NAME: &str = "unnoticed";
 /// The termination grace period is the default, because a stopping broker forwards within it.
-const SPEC: &str = "{version: 0.1.0, nameServer: {replicas: 3}, controller: {replicas: 3}, proxy: {replicas: 1}, \
+const SPEC: &str = "{nameServer: {replicas: 3}, controller: {replicas: 3}, proxy: {replicas: 1}, \
                     brokers: {groups: 1, replicasPerGroup: 2, storage: {size: 1Gi}}, \
                     updateStrategy: {canary: {soak: 1s}}}";
 const ALL: &str = "3/3";

@@ -1,72 +1,59 @@
 //! `helm upgrade` from an earlier operator to this one.
 //!
-//! **Invariant:** pods are compared from when the earlier operator has nothing left to do. It is that of the archive
-//! `E2E_EARLIER_IMAGE_ARCHIVE`, else this program under another tag; chart and kinds are those of this tree.
+//! **Invariant:** the earlier operator creates a cluster of its own version, and pods are compared from when it has
+//! nothing left to do. The chart and the CRDs are those of this tree.
 
 use super::super::cluster::KubeCluster;
-use super::super::command::output;
-use super::super::rocketmq::{CHANGE, RocketMq};
-use super::super::{Found, NotHere, operator};
+use super::super::rocketmq::{CHANGE, RocketMq, is, with_version};
+use super::super::{Found, earlier, operator};
 use super::replicas::Group;
-use anyhow::Context as _;
+use super::stage::with_proxy;
+use rmq_types::build::VERSION;
 use serde_json::{Value, json};
-use std::path::Path;
-use std::process::Command;
 
-pub(super) fn check(group: &Group<'_>) -> Found {
-    let (cluster, kube) = (&group.cluster, group.cluster.kube);
-    let earlier = earlier_image(kube)?;
-    if std::env::var_os("E2E_EARLIER_IMAGE_ARCHIVE").is_some() {
-        // An operator without internal TLS would remove it in one step, which no group survives.
-        for security in [json!({"internalTls": false}), Value::Null] {
-            cluster.patch(&json!({"spec": {"security": security}}).to_string())?;
-            cluster.until_ready(3 * CHANGE)?;
-        }
-    }
-    let (repository, tag) = earlier.rsplit_once(':').context("an image without a tag")?;
-    let values = format!(
-        "image.repository={repository},image.tag={tag},operandImage.repository={}",
-        kube.image().0
-    );
-    let before = operator::upgrade(kube, &["--set-string", &values])
-        .and_then(|()| until_kept_by(cluster, &earlier, "18"))
-        .and_then(|()| cluster.pods());
-    // Whatever came of that, the next promise needs this operator.
+pub(super) fn check(kube: &KubeCluster) -> Found {
+    let version = earlier::load(kube)?;
+    let created = create_with_earlier_operator(kube, &version);
+    // Whatever came of that, the next test needs this operator.
     operator::upgrade(kube, &[])?;
-    let before = before?;
-    until_kept_by(cluster, &kube.image_name(), "19")?;
+    let (cluster, before) = created?;
+    let object = until_kept_by(&cluster, &kube.image_name(), "19")?;
     let after = cluster.pods()?;
     anyhow::ensure!(after == before, "pods were {before:?} and are {after:?}");
-    Ok(format!("(from {earlier}; {} pods stayed)", after.len()))
+    let status = &object["status"];
+    anyhow::ensure!(
+        status["operatorVersion"] == VERSION
+            && status["version"]["current"] == version.as_str()
+            && is(&object, "VersionSupported"),
+        "{status}"
+    );
+    Ok(format!("(from {version}; {} pods stayed)", after.len()))
+}
+
+/// What [`RocketMq::pods`] returns.
+type Pods = Vec<(String, u64, String)>;
+
+fn create_with_earlier_operator<'a>(
+    kube: &'a KubeCluster,
+    version: &str,
+) -> anyhow::Result<(RocketMq<'a>, Pods)> {
+    operator::upgrade(kube, &["--set-string", &format!("image.tag={version}")])?;
+    // Until then, a pod of the tested operator may still hold the Lease.
+    operator::leader(kube)?;
+    let spec = with_version(&with_proxy(), version);
+    let cluster = Group::up_as(kube, "upgraded", (&spec, "2/2"))?.cluster;
+    until_kept_by(&cluster, &format!("{}:{version}", kube.image().0), "18")?;
+    let pods = cluster.pods()?;
+    Ok((cluster, pods))
 }
 
 /// Until an operator of this image leads, and has nothing left to do after an edit that needs no restart.
-fn until_kept_by(cluster: &RocketMq<'_>, image: &str, hours: &str) -> anyhow::Result<()> {
+fn until_kept_by(cluster: &RocketMq<'_>, image: &str, hours: &str) -> anyhow::Result<Value> {
     let leader = operator::leader(cluster.kube)?;
     let pod = cluster.kube.get(operator::NAMESPACE, "pod", &leader)?;
     let has = &pod.unwrap_or_default()["spec"]["containers"][0]["image"];
     anyhow::ensure!(has == image, "{leader} leads with {has}");
     let edit = json!({"spec": {"brokers": {"config": {"fileReservedTime": hours}}}});
     cluster.patch(&edit.to_string())?;
-    cluster.until_ready(CHANGE).map(|_| ())
-}
-
-/// Puts it into the nodes and gives its name.
-fn earlier_image(kube: &KubeCluster) -> anyhow::Result<String> {
-    anyhow::ensure!(!kube.nodes().is_empty(), NotHere("the nodes are not ours"));
-    let Some(archive) = std::env::var_os("E2E_EARLIER_IMAGE_ARCHIVE") else {
-        kube.tag_image("earlier")?;
-        return Ok(format!("{}:earlier", kube.image().0));
-    };
-    let mut tar = Command::new("tar");
-    tar.arg("-xOf").arg(&archive).arg("manifest.json");
-    let manifest: Value = serde_json::from_str(&output(tar, None)?)?;
-    let name = manifest[0]["RepoTags"][0].as_str();
-    let name = name.context("the archive does not name its image")?;
-    anyhow::ensure!(
-        name != kube.image_name(),
-        "{name} would take the place of the image that is tested"
-    );
-    kube.load(Path::new(&archive))?;
-    Ok(name.to_owned())
+    cluster.until_ready(CHANGE)
 }

@@ -11,6 +11,7 @@ use crate::kubernetes::rocketmq::{CHANGE, RocketMq, TOOLBOX};
 use crate::poll::until_done;
 use anyhow::{Context as _, ensure};
 use rmq_net::x509::{self, Issued, Validity};
+use rmq_types::build::VERSION;
 use serde_json::json;
 
 pub(in super::super) fn check(kube: &KubeCluster) -> Found {
@@ -54,7 +55,7 @@ fn create(cluster: &RocketMq<'_>) -> anyhow::Result<()> {
         ],
     });
     let spec = json!({
-        "version": "0.1.0",
+        "version": VERSION,
         "nameServer": {"replicas": 1},
         "brokers": {"groups": 1, "replicasPerGroup": 0, "storage": {"size": "1Gi"}},
         "console": {"podTemplate": console},

@@ -9,6 +9,7 @@ use crate::kubernetes::Found;
 use crate::kubernetes::cluster::KubeCluster;
 use crate::kubernetes::pod::{CONTAINER_SECURITY, SECURITY, until_ended};
 use crate::kubernetes::rocketmq::{CHANGE, RocketMq};
+use rmq_types::build::VERSION;
 use serde_json::json;
 
 const SEND: &[&str] = &["send", "orders", "hello"];
@@ -62,7 +63,7 @@ pub(in super::super) fn check(kube: &KubeCluster) -> Found {
 
 fn create(cluster: &RocketMq<'_>) -> anyhow::Result<()> {
     let spec = json!({
-        "version": "0.1.0",
+        "version": VERSION,
         "nameServer": {"replicas": 1},
         "brokers": {"groups": 1, "replicasPerGroup": 0, "storage": {"size": "1Gi"}, "terminationGracePeriod": "5s"},
         "proxy": {"mode": "Local"},

@@ -20,7 +20,6 @@ const TOPICS: [&str; 2] = ["java5-plain", "grpc-plain"];
 /// A pair with a proxy. There are `servers` NameServers and as many controllers.
 fn spec(security: &Value, servers: u32) -> String {
     let spec = json!({
-        "version": "0.1.0",
         "nameServer": {"replicas": servers},
         "controller": {"replicas": servers},
         "proxy": {"replicas": 1},

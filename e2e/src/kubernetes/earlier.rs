@@ -1,0 +1,60 @@
+//! The image of an earlier version, for the tests of upgrades.
+//!
+//! **Invariant:** its tag is its version and its repository is that of the tested image, so `spec.version` alone
+//! selects it.
+
+use super::NotHere;
+use super::cluster::KubeCluster;
+use super::command::output;
+use super::program::Files;
+use anyhow::Context as _;
+use rmq_types::build::VERSION;
+use serde_json::Value;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The version under which the tested binary stands in for an earlier one.
+const STAND_IN: &str = "0.0.1";
+
+/// Puts the image into the nodes and returns its version. It comes from `E2E_EARLIER_IMAGE_ARCHIVE`, or holds the
+/// binary `E2E_FORMAT_2_BIN`, or else the tested one.
+pub(super) fn load(kube: &KubeCluster) -> anyhow::Result<String> {
+    anyhow::ensure!(!kube.nodes().is_empty(), NotHere("the nodes are not ours"));
+    let given = |variable: &str| std::env::var_os(variable).map(PathBuf::from);
+    let (repository, folder) = (kube.image().0, tempfile::tempdir()?);
+    let (version, archive) = if let Some(archive) = given("E2E_EARLIER_IMAGE_ARCHIVE") {
+        (version_of_image(&archive, repository)?, archive)
+    } else if let Some(binary) = given("E2E_FORMAT_2_BIN") {
+        let version = version_of_binary(&binary)?;
+        let files = Files::of_binary(&binary, folder.path(), &[])?;
+        let archive = files.archive(&format!("{repository}:{version}"), "")?;
+        (version, archive)
+    } else {
+        kube.tag_image(STAND_IN)?;
+        return Ok(STAND_IN.to_owned());
+    };
+    anyhow::ensure!(
+        version != VERSION,
+        "the earlier image is {version} too, and would replace the tested one"
+    );
+    kube.load(&archive)?;
+    Ok(version)
+}
+
+fn version_of_image(archive: &Path, repository: &str) -> anyhow::Result<String> {
+    let mut tar = Command::new("tar");
+    tar.arg("-xOf").arg(archive).arg("manifest.json");
+    let manifest: Value = serde_json::from_str(&output(tar, None)?)?;
+    let name = manifest[0]["RepoTags"][0].as_str().unwrap_or_default();
+    let version = name.strip_prefix(&format!("{repository}:"));
+    let version = version.with_context(|| format!("{name:?} is not {repository}:VERSION"))?;
+    Ok(version.to_owned())
+}
+
+fn version_of_binary(binary: &Path) -> anyhow::Result<String> {
+    let mut command = Command::new(binary);
+    command.arg("--version");
+    let line = output(command, None)?;
+    let version = line.split_whitespace().nth(1);
+    Ok(version.context("--version prints no version")?.to_owned())
+}

@@ -2,7 +2,7 @@
 # generated from the CRDs, so Helm rejects an invalid value before it sends anything to Kubernetes.
 # A NameServer's KV configuration is lost with its pod unless `spec.nameServer.storage` is set.
 spec:
-  version: 0.1.0
+  version: 0.2.0
 
 # Name of the RocketMQCluster. If empty, the release name is used.
 name: ""

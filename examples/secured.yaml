@@ -1,4 +1,4 @@
-# A small cluster that serves only its users, over TLS. docs/security.md walks through it.
+# A small cluster that serves only its users, over TLS. docs/secure/security.md walks through it.
 apiVersion: rocketmq.rs/v1alpha1
 kind: RocketMQCluster
 metadata:

@@ -76,7 +76,11 @@ mod tests {
             (vec![], Shortage::Delete),
             (vec![peer(100, 0), None], Shortage::Wait),
         ] {
-            assert_eq!(Shortage::of_master(at(100), &replicas), wanted, "{replicas:?}");
+            assert_eq!(
+                Shortage::of_master(at(100), &replicas),
+                wanted,
+                "{replicas:?}"
+            );
         }
     }
 }

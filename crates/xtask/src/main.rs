@@ -32,7 +32,7 @@ usage: cargo xtask tidy
        cargo xtask dist [--arch amd64,arm64] [--program FILE] [--registry HOST/PATH] [--out DIR]
        cargo xtask release HOST/PATH [--tag vVERSION] [--public] [--profile image-dev] [--program AMD64,ARM64]
 
-tidy   layers, sizes, headers, names, ignored tests, generated files, versions, machine paths
+tidy   layers, sizes, headers, names, ignored tests, generated files, versions, links, machine paths
 test   unit and property tests, then kills under load (25 times in each way to flush;
        E2E_KILL_ROUNDS=50 for more) and the official clients against the program as the unit
        tests built it (ROCKETMQ_BIN=target/release/rocketmq for another build); installs a JDK, Maven and Go on Debian if it may, else says what is missing.

@@ -121,7 +121,7 @@ mod tests {
             ),
             ("examples/a.yaml", "spec:\r\n  version: 1.2.3 # why\r\n"),
             ("README.md", "Load localhost/rocketmq:1.2.3.\n"),
-            ("docs/a/b.md", "  1.2.3: example.com/rocketmq:1.2.3\n"),
+            ("pages/a/b.md", "  1.2.3: example.com/rocketmq:1.2.3\n"),
         ] {
             let changed = with_version(Path::new(path), text, "4.50.6");
             assert_eq!(changed, text.replace("1.2.3", "4.50.6"), "{path}");
@@ -141,7 +141,7 @@ mod tests {
             ("CHANGELOG.md", "localhost/rocketmq:1.2.3\n"),
             ("docs/upgrading.md", "  version: 1.2.3\n"),
             (
-                "docs/a.md",
+                "pages/a.md",
                 "apache/rocketmq:1.2.3\nBrokers of 1.2.3 lack it.\n",
             ),
             (

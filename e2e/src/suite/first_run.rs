@@ -1,4 +1,4 @@
-//! What a new user runs first: the release archive, `up` as on macOS, and the client examples of `docs/clients.md`.
+//! What a new user runs first: the release archive, `up` as on macOS, and the client examples of `docs/develop/clients.md`.
 //!
 //! **Invariant:** the examples run from their own files, with nothing but addresses in their environment.
 //! Each one gets a new cluster, so it cannot depend on what another one created.

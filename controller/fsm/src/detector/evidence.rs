@@ -6,7 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use rmq_types::{BrokerId, MasterEpoch, member::{Continuity, GroupVersion, HistoryId}};
+use rmq_types::{
+    BrokerId, MasterEpoch,
+    member::{Continuity, GroupVersion, HistoryId},
+};
 
 use super::watch::{Member, Watch};
 use crate::{

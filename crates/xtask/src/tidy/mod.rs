@@ -7,11 +7,14 @@ mod cycles;
 mod drift;
 mod functions;
 mod layers;
+mod links;
 mod source;
+mod tables;
 mod tokens;
 
 use crate::version::{self, VERSION};
 use crate::workspace::{self, say};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
@@ -47,21 +50,23 @@ pub(crate) fn run() -> anyhow::Result<bool> {
     let packages = layers::packages()?;
     let mut findings = layers::check(&packages);
     let mut imports = cycles::Imports::default();
-    let mut checked = 0_usize;
-    for path in workspace::files()? {
-        let Some(text) = workspace::text(&path)? else {
-            continue;
-        };
-        checked += 1;
-        findings.extend(source::machine_paths(&path, &text));
+    let files = workspace::files()?;
+    let mut texts = BTreeMap::new();
+    for path in &files {
+        texts.extend(workspace::text(path)?.map(|text| (path.clone(), text)));
+    }
+    for (path, text) in &texts {
+        findings.extend(source::machine_paths(path, text));
         if path.extension().is_some_and(|extension| extension == "rs") {
-            let layer = layers::layer_of_file(&packages, &path);
-            imports.add(&path, &text);
-            findings.extend(source::check(&path, &text));
-            findings.extend(functions::check(&path, &text, layer));
+            let layer = layers::layer_of_file(&packages, path);
+            imports.add(path, text);
+            findings.extend(source::check(path, text));
+            findings.extend(functions::check(path, text, layer));
         }
     }
     findings.extend(imports.check());
+    findings.extend(links::check(&files, &texts));
+    findings.extend(tables::check(&texts));
     findings.extend(version::check(VERSION)?);
     findings.extend(drift::check()?);
     findings.extend(drift::charts()?);
@@ -69,7 +74,8 @@ pub(crate) fn run() -> anyhow::Result<bool> {
         say(&finding.to_string());
     }
     say(&format!(
-        "tidy: {checked} files, {} findings",
+        "tidy: {} files, {} findings",
+        texts.len(),
         findings.len()
     ));
     Ok(findings.is_empty())

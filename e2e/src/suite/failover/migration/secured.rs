@@ -1,6 +1,6 @@
 //! A group of a Java broker and ours with access control, in which servers sign with shared credentials.
 //!
-//! **Invariant:** the keys and steps are those of "Groups with Java brokers" in `docs/security.md`.
+//! **Invariant:** the keys and steps are those of "Groups with Java brokers" in `docs/secure/security.md`.
 
 use super::{CLUSTER, GROUP, Keys, MOVED, Place, TOPIC};
 use crate::access::{APPLICATION, Login, ROOT, broker_keys};

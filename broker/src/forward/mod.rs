@@ -2,7 +2,6 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `class` | which requests are forwarded (pure) |
 //! | `patience` | how long requests wait for a master (pure) |
 //! | `relay` | the task that keeps the requests of one client connection in order |
 //! | `link` | its connection to the master, which stands for the client there |
@@ -14,7 +13,6 @@
 //! none overtakes another. A request that cannot be delivered in time gets this broker's own response, and
 //! one that its client has given up is never executed.
 
-mod class;
 mod linger;
 mod link;
 mod patience;
@@ -36,6 +34,7 @@ use rmq_protocol::{
     header::{DIRECT_FIELD, PULL_COMMIT_OFFSET, PULL_SUBSCRIPTION, PullMessage},
     remoting::response_code,
 };
+use rmq_requests::Class;
 use tokio::{runtime::Handle, sync::mpsc};
 
 use crate::{
@@ -43,10 +42,8 @@ use crate::{
     shared::{Call, Failure, Gate, KeptCall, Replication, Shared, namespace, session::Found},
     sync::lock,
 };
-use class::Class;
 use patience::Patience;
 
-pub(crate) use class::is_served_while_stopping;
 pub(crate) use linger::{OldRoutes, has_clients_with_old_routes};
 pub(crate) use link::introduce;
 pub(crate) use search::search_until_role;
@@ -230,8 +227,8 @@ pub(crate) fn divert(
     call: &Call<'_>,
     fast: bool,
 ) -> Result<bool, Failure> {
-    let (Some(replication), Some(class)) = (&shared.replication, Class::of(call.header.code))
-    else {
+    let class = rmq_requests::class(call.header.code);
+    let (Some(replication), true) = (&shared.replication, class.is_forwarded()) else {
         return Ok(false);
     };
     let settings = shared.settings.get();
@@ -256,12 +253,12 @@ pub(crate) fn divert_at_start(
     call: &Call<'_>,
     fast: bool,
 ) -> Result<bool, Failure> {
-    match Class::of(call.header.code) {
+    match rmq_requests::class(call.header.code) {
         _ if call.header.ext.is_true(DIRECT_FIELD) => Ok(false),
         // There is no table of sessions yet, so the master's response is the only one.
-        Some(Class::Session) => enqueue(forwarding, call, Class::Progress, fast),
-        Some(class) if !(fast && class.is_poll()) => enqueue(forwarding, call, class, fast),
-        _ => Ok(false),
+        Class::Session => enqueue(forwarding, call, Class::Progress, fast),
+        class if !class.is_forwarded() || (fast && class.is_poll()) => Ok(false),
+        class => enqueue(forwarding, call, class, fast),
     }
 }
 
@@ -313,7 +310,7 @@ fn enqueue(
 /// Whether this broker can give the response that the master would give.
 fn can_serve(shared: &Shared, replication: &Replication, class: Class, call: &Call<'_>) -> bool {
     match class {
-        Class::Session => true,
+        Class::Session | Class::Local | Class::Always => true,
         _ if shared.is_stopping() => false,
         Class::Message | Class::Progress | Class::Pop => replication.admits_progress(),
         _ if replication.is_master() => true,

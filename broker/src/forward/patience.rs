@@ -1,9 +1,13 @@
-//! How long the group has been out of reach.
+//! How long the group has been out of reach, and how long a client waits for a held request.
 //!
 //! **Invariant:** pure. Requests wait only at the beginning of an outage. If each one waited its full time, a
 //! group without a master would use up the time in which producers retry on other groups.
 
 use std::time::{Duration, Instant};
+
+use rmq_net::CLIENT_TIMEOUT;
+use rmq_protocol::remoting::request_code as code;
+use rmq_requests::{Class, class};
 
 /// Failures this far apart belong to different outages. Without traffic nobody sees an outage end.
 const APART: Duration = Duration::from_secs(1);
@@ -25,6 +29,26 @@ impl Patience {
     pub(super) fn delivered(&mut self) {
         self.0 = None;
     }
+}
+
+/// Whether the client has gone on without a request that has been held for `age`. `hold` is `forwardHoldMillis`,
+/// which is raised for clients with longer timeouts.
+pub(super) fn is_abandoned(
+    (request, is_oneway): (i32, bool),
+    is_connected: bool,
+    age: Duration,
+    hold: Duration,
+) -> bool {
+    let limit = hold.max(CLIENT_TIMEOUT);
+    // Clients give an unlock a third of the time of a send. A late one would release a lock that was taken again,
+    // while a lost one only lets the lock expire.
+    if request == code::UNLOCK_BATCH_MQ {
+        return !is_connected || age >= limit / 3;
+    }
+    let is_write = matches!(class(request), Class::Message | Class::Progress);
+    // A client may close its connection right after a one-way write, which must still arrive.
+    let is_awaited = is_connected || (is_write && is_oneway);
+    !is_awaited || (is_write && age >= limit)
 }
 
 #[cfg(test)]
@@ -52,5 +76,25 @@ mod tests {
         assert_eq!(lasted(&mut patience, start, 900), 0);
         assert_eq!(lasted(&mut patience, start, 1800), 900);
         assert_eq!(lasted(&mut patience, start, 2800), 0);
+    }
+
+    #[test]
+    fn a_write_is_abandoned_after_its_clients_timeout_and_a_poll_only_with_its_connection() {
+        let abandoned = |request, is_connected, millis, hold| {
+            let [age, hold] = [millis, hold].map(Duration::from_millis);
+            is_abandoned((request, false), is_connected, age, hold)
+        };
+        for (request, limit) in [
+            (code::SEND_MESSAGE_V2, 3000),
+            (code::UPDATE_CONSUMER_OFFSET, 3000),
+            (code::UNLOCK_BATCH_MQ, 1000),
+        ] {
+            assert!(!abandoned(request, true, limit - 1, 50), "{request}");
+            assert!(abandoned(request, true, limit, 2000), "{request}");
+            assert!(!abandoned(request, true, limit, 9000), "{request}");
+            assert!(abandoned(request, false, 0, 9000), "{request}");
+        }
+        assert!(!abandoned(code::POP_MESSAGE, true, 60_000, 2000));
+        assert!(abandoned(code::POP_MESSAGE, false, 0, 2000));
     }
 }

@@ -15,14 +15,12 @@ use rmq_protocol::{
     header::NOT_EXECUTED_FIELD,
     remoting::{Command, FLAG_ONEWAY, response_code},
 };
+use rmq_requests::Class;
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
 use super::{
-    Destination, Forwarding, Pending,
-    class::{self, Class},
-    count, destination, hold_limit,
-    link::Link,
-    may_wait,
+    Destination, Forwarding, Pending, count, destination, hold_limit, link::Link, may_wait,
+    patience,
 };
 use crate::shared::{Call, Failure};
 
@@ -357,7 +355,7 @@ impl Pending {
     fn is_abandoned(&self, hold: Duration) -> bool {
         let Call { conn, header, .. } = self.call.call();
         let request = (header.code, header.is_oneway());
-        class::is_abandoned(request, conn.is_open(), self.age(), hold)
+        patience::is_abandoned(request, conn.is_open(), self.age(), hold)
     }
 
     /// The time that a long poll spent at a master was no wait for one.

@@ -6,7 +6,8 @@
 
 use std::{sync::OnceLock, time::Duration};
 
-use rmq_protocol::remoting::{request_code, response_code};
+use rmq_protocol::remoting::response_code;
+use rmq_requests::NAMES;
 
 use super::{Histogram, Snapshot};
 
@@ -15,50 +16,10 @@ static BOUNDS: [u64; 9] = [1, 3, 5, 7, 10, 100, 1000, 2000, 3000];
 /// Different answers that one code is told apart by; further ones share the last place.
 const ANSWERS_MAX: usize = 16;
 
-macro_rules! served {
-    ($($name:ident)*) => {
-        #[expect(non_camel_case_types, clippy::upper_case_acronyms, reason = "the names are those of the protocol")]
-        #[derive(Clone, Copy, Debug)]
-        enum Row { $($name,)* Other }
-
-        impl Row {
-            const NAMES: &[&str] = &[$(stringify!($name),)* "OTHER"];
-
-            const fn of(code: i32) -> Self {
-                match code {
-                    $(request_code::$name => Self::$name,)*
-                    _ => Self::Other,
-                }
-            }
-        }
-    };
-}
-served! {
-    SEND_MESSAGE SEND_MESSAGE_V2 SEND_BATCH_MESSAGE SEND_REPLY_MESSAGE SEND_REPLY_MESSAGE_V2
-    PULL_MESSAGE LITE_PULL_MESSAGE CONSUMER_SEND_MSG_BACK
-    HEART_BEAT UNREGISTER_CLIENT CHECK_CLIENT_CONFIG GET_CONSUMER_LIST_BY_GROUP
-    QUERY_CONSUMER_OFFSET UPDATE_CONSUMER_OFFSET GET_MAX_OFFSET GET_MIN_OFFSET
-    SEARCH_OFFSET_BY_TIMESTAMP GET_EARLIEST_MSG_STORETIME LOCK_BATCH_MQ UNLOCK_BATCH_MQ
-    UPDATE_AND_CREATE_TOPIC UPDATE_AND_CREATE_TOPIC_LIST DELETE_TOPIC_IN_BROKER GET_TOPIC_CONFIG
-    GET_ALL_TOPIC_CONFIG GET_SYSTEM_TOPIC_LIST_FROM_BROKER GET_TOPIC_STATS_INFO
-    UPDATE_AND_CREATE_SUBSCRIPTIONGROUP UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
-    GET_SUBSCRIPTIONGROUP_CONFIG GET_ALL_SUBSCRIPTIONGROUP_CONFIG DELETE_SUBSCRIPTIONGROUP
-    DELETE_TOPIC_IN_BROKER_LIST DELETE_SUBSCRIPTION_GROUP_LIST
-    UPDATE_AND_GET_GROUP_FORBIDDEN UPDATE_BROKER_CONFIG GET_BROKER_CONFIG GET_BROKER_RUNTIME_INFO
-    VIEW_BROKER_STATS_DATA GET_CONSUMER_CONNECTION_LIST GET_PRODUCER_CONNECTION_LIST
-    GET_ALL_PRODUCER_INFO QUERY_MESSAGE VIEW_MESSAGE_BY_ID QUERY_CONSUME_QUEUE GET_CONSUME_STATS
-    GET_BROKER_CONSUME_STATS QUERY_CONSUME_TIME_SPAN QUERY_CORRECTION_OFFSET
-    GET_ALL_CONSUMER_OFFSET GET_ALL_DELAY_OFFSET QUERY_TOPIC_CONSUME_BY_WHO
-    QUERY_TOPICS_BY_CONSUMER QUERY_SUBSCRIPTION_BY_CONSUMER INVOKE_BROKER_TO_RESET_OFFSET
-    CLONE_GROUP_OFFSET GET_CONSUMER_RUNNING_INFO CONSUME_MESSAGE_DIRECTLY
-    INVOKE_BROKER_TO_GET_CONSUMER_STATUS QUERY_ASSIGNMENT SET_MESSAGE_REQUEST_MODE
-    GET_ALL_MESSAGE_REQUEST_MODE CLEAN_EXPIRED_CONSUMEQUEUE CLEAN_UNUSED_TOPIC
-    DELETE_EXPIRED_COMMITLOG RECALL_MESSAGE END_TRANSACTION RESUME_CHECK_HALF_MESSAGE
-    POP_MESSAGE ACK_MESSAGE BATCH_ACK_MESSAGE PEEK_MESSAGE CHANGE_MESSAGE_INVISIBLETIME NOTIFICATION
-    POLLING_INFO POP_ROLLBACK GET_TIMER_CHECK_POINT GET_TIMER_METRICS
-    NOTIFY_BROKER_ROLE_CHANGED EXCHANGE_BROKER_HA_INFO GET_BROKER_HA_STATUS GET_BROKER_EPOCH_CACHE
-    AUTH_CREATE_USER AUTH_UPDATE_USER AUTH_DELETE_USER AUTH_GET_USER AUTH_LIST_USER
-    AUTH_CREATE_ACL AUTH_UPDATE_ACL AUTH_DELETE_ACL AUTH_GET_ACL AUTH_LIST_ACL
+/// The row of a code. The last is shared by unknown codes and by this project's own, for which Java has no label.
+fn row_of(request: i32) -> usize {
+    let index = rmq_requests::index(request).filter(|_| !(10_900..11_000).contains(&request));
+    index.unwrap_or(NAMES.len())
 }
 
 /// What became of a request.
@@ -146,13 +107,13 @@ impl RpcLatency {
     pub(crate) fn new() -> Self {
         let row = || std::array::from_fn(|_| OnceLock::new());
         Self {
-            rows: Row::NAMES.iter().map(|_| row()).collect(),
+            rows: (0..=NAMES.len()).map(|_| row()).collect(),
         }
     }
 
     /// Adds `times` requests that took `elapsed` each.
     pub(crate) fn record(&self, answered: Answered, elapsed: Duration, times: u64) {
-        let Some(row) = self.rows.get(Row::of(answered.request) as usize) else {
+        let Some(row) = self.rows.get(row_of(answered.request)) else {
             return;
         };
         let millis = elapsed.as_millis() as u64;
@@ -175,7 +136,7 @@ impl RpcLatency {
 
     /// Every series that has a value.
     pub(crate) fn views(&self) -> impl Iterator<Item = View> {
-        let rows = self.rows.iter().zip(Row::NAMES);
+        let rows = self.rows.iter().zip(NAMES.iter().chain(&["other"]));
         rows.flat_map(|(row, name)| {
             let series = row.iter().filter_map(OnceLock::get);
             series.enumerate().map(|(index, series)| View {
@@ -246,6 +207,10 @@ impl Drop for Tally<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use rmq_protocol::{header, remoting::request_code};
+
     use super::*;
     use crate::server::row;
 
@@ -262,12 +227,11 @@ mod tests {
     fn every_code_that_is_served_has_a_row_of_its_own() {
         let known = (0..5_500).chain(200_000..200_300);
         let served = known.filter(|code| row(*code).is_some());
-        let mut count = 0;
-        for code in served {
-            assert!(!matches!(Row::of(code), Row::Other), "{code}");
-            count += 1;
-        }
-        assert_eq!(count + 1, Row::NAMES.len());
+        let rows: BTreeSet<usize> = served.clone().map(row_of).collect();
+        assert_eq!(rows.len(), served.count());
+        assert!(!rows.contains(&NAMES.len()));
+        assert_eq!(NAMES[row_of(request_code::POP_MESSAGE)], "POP_MESSAGE");
+        assert_eq!(row_of(header::VOUCH), NAMES.len());
     }
 
     #[test]

@@ -12,6 +12,8 @@ use rmq_protocol::{
 };
 use rmq_types::{CommitLogOffset, MasterEpoch};
 
+pub(crate) use rmq_requests::peer::QUEUE_ENDS;
+
 use super::status;
 use crate::shared::{Answer, Call, Failure, Replication, Shared, change_log::old_queues, success};
 
@@ -23,8 +25,6 @@ pub(super) const CREDENTIALS_FIELD: &str = "rmqCredentials";
 pub(super) const JAVA_UNTIL_FIELD: &str = "rmqJavaUntil";
 /// In the same answer: where the master's log begins.
 pub(crate) const LOG_MIN_FIELD: &str = "rmqLogMin";
-/// Member to member, ours: where each queue ended at the offset of the log in [`LOG_MIN_FIELD`].
-pub(crate) const QUEUE_ENDS: i32 = 10_905;
 
 pub(super) fn member(shared: &Shared) -> Result<&Arc<Replication>, Failure> {
     let none = || Failure::system("this broker is not in controller mode and has no replicas");

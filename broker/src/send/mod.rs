@@ -16,7 +16,7 @@ mod target;
 use std::{sync::Arc, time::Instant};
 
 use bytes::BytesMut;
-use rmq_protocol::remoting::{request_code, response_code};
+use rmq_protocol::remoting::response_code;
 use rmq_store::{AppendError, Appended};
 use rmq_types::Timestamp;
 
@@ -44,16 +44,6 @@ pub(crate) struct Sends {
     pub(crate) shared: Arc<Shared>,
     pub(crate) delays: Arc<Delays>,
     pub(crate) transactions: Arc<Transactions>,
-}
-
-/// Whether a code is one of the sends that go in groups.
-pub(crate) const fn is_send(code: i32) -> bool {
-    matches!(
-        code,
-        request_code::SEND_MESSAGE
-            | request_code::SEND_MESSAGE_V2
-            | request_code::SEND_BATCH_MESSAGE
-    )
 }
 
 /// Serves sends that were read at `since`. Each comes with the index in `outs` of its connection's buffer;

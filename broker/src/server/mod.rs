@@ -17,7 +17,7 @@ use crate::{
     shared::{Call, Failure, KeptCall, Needs, Shared},
 };
 use admit::Admission;
-use table::{Row, Run};
+use table::{Row, Run, is_ack, is_send};
 
 pub(crate) use table::row;
 
@@ -65,7 +65,7 @@ impl Server {
 
     fn serve_here(&self, conn: &Arc<Connection>, request: &Request<'_>, out: &mut Outbox) {
         if self.features.shared.is_stopping()
-            && !forward::is_served_while_stopping(request.header.code)
+            && !rmq_requests::class(request.header.code).is_served_while_stopping()
         {
             let call = Call::new(conn, request, Instant::now());
             self.features
@@ -117,8 +117,8 @@ impl Server {
     ) -> usize {
         let Call { conn, since, .. } = *first;
         let is_alike = |code| match run {
-            Run::Send => send::is_send(code),
-            _ => pop::handler::is_ack(code),
+            Run::Send => is_send(code),
+            _ => is_ack(code),
         };
         let alike = requests[1..]
             .iter()
@@ -201,7 +201,7 @@ impl Service for Server {
     }
 
     fn gathers(&self, code: i32) -> bool {
-        send::is_send(code)
+        is_send(code)
     }
 
     fn serve_gathered(&self, all: &[Gathered<'_>], outs: &mut [Outbox]) {

@@ -15,13 +15,14 @@ use rmq_protocol::{
     body::{ClusterInfo, DataVersion},
     remoting::{Command, request_code, response_code},
 };
+use rmq_requests::peer::GET_USER_TABLE;
 use rustc_hash::FxHashMap;
 use tokio::{
     sync::Notify,
     task::{JoinError, JoinSet},
 };
 
-use super::{GET_USER_TABLE, Users, invalid};
+use super::{Users, invalid};
 use crate::{
     config::parse_addresses,
     metadata::ConfigTable,

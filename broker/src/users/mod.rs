@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use ring::rand::SystemRandom;
 use rmq_auth::{Sealer, StoredUser};
 use rmq_protocol::remoting::response_code;
+use rmq_requests::peer::GET_USER_TABLE;
 use rmq_types::CommitLogOffset;
 
 use crate::{
@@ -28,9 +29,6 @@ use crate::{
         success,
     },
 };
-
-/// Member to member: the whole table, with its passwords encrypted.
-pub(crate) const GET_USER_TABLE: i32 = 10_971;
 
 /// The feature's state.
 #[derive(Debug)]

@@ -122,7 +122,7 @@ pub(crate) fn authenticate(shared: &Shared, call: &Call<'_>) -> Answer {
     }
 }
 
-/// [`super::GET_USER_TABLE`].
+/// [`rmq_requests::peer::GET_USER_TABLE`].
 pub(crate) fn table(shared: &Shared, call: &Call<'_>) -> Answer {
     shared.check_tables_complete()?;
     if let Some(known) = call.header.ext.get(copy::VERSION) {

@@ -1,13 +1,14 @@
-//! Where a request of a 4.x client goes, whose broker and NameServer the gateway is.
+//! Where a request of a 4.x client goes, whose broker and NameServer the proxy is.
 //!
 //! **Invariant:** a request that names its broker goes to that broker's master and to no other; one
-//! that does not goes to the only master there is, or is refused. What the Java gateway serves is
+//! that does not goes to the only master there is, or is refused. What the Java proxy serves is
 //! served, and assignments and replies with it.
 
 use std::time::Duration;
 
 use rmq_protocol::body::LockBatchRequest;
 use rmq_protocol::remoting::{Command, request_code as code};
+use rmq_requests::{Via, via};
 
 /// Time for a request beside what it asks to wait for.
 const WITHIN: Duration = Duration::from_secs(10);
@@ -17,7 +18,7 @@ const WAIT_MAX_MILLIS: u64 = 300_000;
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Way {
-    /// To the NameServers: the route of a topic, in which the gateway stands for every broker.
+    /// To the NameServers: the route of a topic, in which the proxy stands for every broker.
     Route(String),
     /// To a broker's master.
     Broker {
@@ -46,48 +47,29 @@ pub(crate) fn way(request: &Command) -> Way {
         name: field(name),
         topic: field(topic),
     };
-    match request.code {
-        code::GET_ROUTEINFO_BY_TOPIC => Way::Route(field("topic").unwrap_or_default()),
-        code::HEART_BEAT | code::UNREGISTER_CLIENT => Way::Everywhere,
-        code::GET_CONSUMER_LIST_BY_GROUP
-        | code::GET_CONSUMER_CONNECTION_LIST
-        | code::CHECK_CLIENT_CONFIG
-        | code::QUERY_ASSIGNMENT => Way::Anywhere,
-        code::LOCK_BATCH_MQ | code::UNLOCK_BATCH_MQ => {
+    if request.code == code::GET_ROUTEINFO_BY_TOPIC {
+        return Way::Route(field("topic").unwrap_or_default());
+    }
+    match via(request.code) {
+        Via::Named | Via::Waiting(_) => broker("bname", "topic"),
+        Via::NamedIn(name, topic) => broker(name, topic),
+        Via::Queues => {
             let asked = LockBatchRequest::from_json(&request.body);
             let queues = asked.map(|it| it.mq_set).unwrap_or_default();
             // Clients lock broker by broker.
             let first = queues.into_iter().next();
             Way::Queues(first.map(|queue| queue.broker_name).unwrap_or_default())
         }
-        code::SEND_MESSAGE_V2 | code::SEND_BATCH_MESSAGE | code::SEND_REPLY_MESSAGE_V2 => {
-            broker("n", "b")
-        }
-        code::CONSUMER_SEND_MSG_BACK => broker("bname", "originTopic"),
-        code::SEND_MESSAGE
-        | code::SEND_REPLY_MESSAGE
-        | code::END_TRANSACTION
-        | code::RECALL_MESSAGE
-        | code::PULL_MESSAGE
-        | code::LITE_PULL_MESSAGE
-        | code::POP_MESSAGE
-        | code::ACK_MESSAGE
-        | code::CHANGE_MESSAGE_INVISIBLETIME
-        | code::QUERY_CONSUMER_OFFSET
-        | code::UPDATE_CONSUMER_OFFSET
-        | code::GET_MAX_OFFSET
-        | code::GET_MIN_OFFSET
-        | code::SEARCH_OFFSET_BY_TIMESTAMP => broker("bname", "topic"),
-        _ => Way::Nowhere,
+        Via::Everywhere => Way::Everywhere,
+        Via::Anywhere => Way::Anywhere,
+        Via::Nowhere => Way::Nowhere,
     }
 }
 
 /// How long a broker may take for a request.
 pub(crate) fn within(request: &Command) -> Duration {
-    let asked = match request.code {
-        code::PULL_MESSAGE | code::LITE_PULL_MESSAGE => "suspendTimeoutMillis",
-        code::POP_MESSAGE => "pollTime",
-        _ => return WITHIN,
+    let Via::Waiting(asked) = via(request.code) else {
+        return WITHIN;
     };
     let wait = request.ext.get(asked).and_then(|text| text.parse().ok());
     WITHIN + Duration::from_millis(wait.unwrap_or(0).min(WAIT_MAX_MILLIS))

@@ -36,11 +36,6 @@ pub(crate) use look::{polling_info, rollback};
 /// Looks at the queues before a pop is put among the waiting, or answered.
 const ROUNDS: usize = 4;
 
-/// Whether a code is that of an ack of one message; those that come together are served together.
-pub(crate) const fn is_ack(code: i32) -> bool {
-    code == request_code::ACK_MESSAGE
-}
-
 /// Serves a request whose code is direct.
 pub(crate) fn serve_direct(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
     let wants_reply = !call.header.is_oneway();

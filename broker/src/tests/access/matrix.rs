@@ -6,9 +6,10 @@ use rmq_protocol::{
     header,
     remoting::{Command, request_code as code},
 };
+use rmq_requests::peer::{GET_USER_TABLE, QUEUE_ENDS};
 
 use super::{Secured, anonymous};
-use crate::{replication::QUEUE_ENDS, server::row, tests::refused, users::GET_USER_TABLE};
+use crate::{server::row, tests::refused};
 
 /// Codes, the least grants that they need, and their names: a JSON body or header fields.
 struct Case(&'static [i32], &'static [&'static str], &'static str);

@@ -20,6 +20,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("rmq-metrics", 1),
     ("rmq-pop", 1),
     ("rmq-replica", 1),
+    ("rmq-requests", 1),
     ("rmq-timer", 1),
     ("rmq-transaction", 1),
     ("rmq-controller-fsm", 1),
@@ -45,6 +46,7 @@ const SAME_LAYER: &[(&str, &str)] = &[
     // Java properties are a wire format too.
     ("rmq-config", "rmq-protocol"),
     ("rmq-auth", "rmq-protocol"),
+    ("rmq-requests", "rmq-protocol"),
     ("rmq-config", "rmq-auth"),
     ("rmq-admin", "rmq-net"),
     ("rmq-http", "rmq-net"),

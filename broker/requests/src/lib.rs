@@ -1,0 +1,139 @@
+//! The requests that a broker serves, described once for the broker and the proxy. [`read_rows`] has the table.
+//!
+//! **Invariant:** pure. A code without a row is neither served, forwarded nor passed on by the proxy.
+
+mod table;
+
+use rmq_protocol::{header, remoting::request_code as code};
+
+/// Codes that only brokers send to each other.
+pub mod peer {
+    /// Where each queue ended at a given offset of the log.
+    pub const QUEUE_ENDS: i32 = 10_905;
+    /// The whole table of users, with its passwords encrypted.
+    pub const GET_USER_TABLE: i32 = 10_971;
+}
+
+/// What a request needs from the broker that serves it, which decides whether it is forwarded to the master.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Class {
+    /// Stores a message, or changes one in a way that must not happen twice.
+    Message,
+    /// Commits an offset, acknowledges a message, locks a queue or changes a user.
+    Progress,
+    /// Takes messages from the master, and may wait for them.
+    Pop,
+    /// Asks for a group's members or offsets, which a replica knows late or in part.
+    GroupQuery,
+    /// Asks about the log, which any member with a role knows.
+    LogQuery,
+    /// Reads a queue, and may wait for messages.
+    Pull,
+    /// Joins or leaves groups. Every member serves it, and the master gets a copy.
+    Session,
+    /// Never forwarded: a tool that names a broker means that broker. Changes of users are `Progress` instead,
+    /// because `mqadmin` sends them to every member and stops at the first error.
+    Local,
+    /// Never forwarded, and served even after a stopping member has closed its store.
+    Always,
+}
+
+impl Class {
+    /// Whether such a request ever goes to the master.
+    pub const fn is_forwarded(self) -> bool {
+        !matches!(self, Self::Local | Self::Always)
+    }
+
+    /// Whether a member that is leaving its group still serves it itself, because it needs no store.
+    pub const fn is_served_while_stopping(self) -> bool {
+        matches!(self, Self::Session | Self::Always)
+    }
+
+    /// Whether the master may keep such a request until a message arrives.
+    pub const fn is_poll(self) -> bool {
+        matches!(self, Self::Pop | Self::Pull)
+    }
+
+    /// Whether it goes through a connection's relay whenever there is one, to stay behind earlier requests.
+    pub const fn follows_relay(self) -> bool {
+        !matches!(self, Self::LogQuery | Self::Pull)
+    }
+
+    /// Whether it is sent again when nobody knows if the master executed it.
+    pub const fn is_repeatable(self) -> bool {
+        !matches!(self, Self::Message)
+    }
+}
+
+/// Where the proxy passes the request of a remoting client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Via {
+    /// To the master of the broker in the field `bname`, or else of the topic in `topic`.
+    Named,
+    /// The same, with the broker and the topic in these two fields.
+    NamedIn(&'static str, &'static str),
+    /// Like `Named`, and the master may hold the request for the milliseconds in this field.
+    Waiting(&'static str),
+    /// To the master of the queues that the body locks or unlocks.
+    Queues,
+    /// To all masters.
+    Everywhere,
+    /// To any master.
+    Anywhere,
+    /// The proxy does not serve it.
+    Nowhere,
+}
+
+macro_rules! lookups {
+    ($($space:ident::$name:ident => $kind:ident $(($($handler:tt)*))?, $needs:ident, $rule:ident,
+        $class:ident, $via:ident $(($($field:literal),*))?;)*) => {
+        /// The name of each row's code.
+        pub const NAMES: &[&str] = &[$(stringify!($name)),*];
+
+        /// The index of a code in [`NAMES`], if it has a row.
+        #[inline]
+        pub const fn index(request: i32) -> Option<usize> {
+            #[expect(non_camel_case_types, clippy::upper_case_acronyms, reason = "the names are those of the protocol")]
+            enum Index { $($name),* }
+            match request { $($space::$name => Some(Index::$name as usize),)* _ => None }
+        }
+
+        /// The class of a request code.
+        #[inline]
+        pub const fn class(request: i32) -> Class {
+            match request { $($space::$name => Class::$class,)* _ => Class::Local }
+        }
+
+        /// Where the proxy passes a request code.
+        #[inline]
+        pub const fn via(request: i32) -> Via {
+            match request { $($space::$name => Via::$via $(($($field),*))?,)* _ => Via::Nowhere }
+        }
+    };
+}
+read_rows!(lookups);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn administration_is_never_forwarded() {
+        for request in [
+            code::UPDATE_AND_CREATE_TOPIC,
+            code::DELETE_TOPIC_IN_BROKER,
+            code::GET_BROKER_HA_STATUS,
+            header::FORWARD_FOR,
+        ] {
+            assert!(!class(request).is_forwarded(), "{request}");
+        }
+    }
+
+    #[test]
+    fn a_code_without_a_row_goes_nowhere() {
+        for request in [code::REGISTER_BROKER, -1] {
+            assert_eq!(index(request), None);
+            assert_eq!((class(request), via(request)), (Class::Local, Via::Nowhere));
+        }
+    }
+}

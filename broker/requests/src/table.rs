@@ -1,0 +1,147 @@
+//! The request table: one row for each code that a broker serves.
+//!
+//! **Invariant:** a row that lacks a column does not compile, and neither does a second row for a code.
+
+/// Passes all rows to the macro `$reader`. A row is `code => handler, role, rule, class, via;`.
+///
+/// | column | says | its values are in |
+/// |---|---|---|
+/// | handler | the thread, then the field of `Features` and the function that serve the request | `Run` in `broker/src/server/table.rs` |
+/// | role | which member of a group may serve it | `Needs` in `broker/src/shared/role` |
+/// | rule | who may send it | `broker/src/server/rule.rs` |
+/// | class | what a member that is not the master does with it | [`Class`](crate::Class) |
+/// | via | where the proxy passes it | [`Via`](crate::Via) |
+///
+/// This crate reads the last two columns. The first three name items of the broker, which binds them with a reader
+/// of its own.
+#[macro_export]
+macro_rules! read_rows { ($reader:ident) => { $reader! {
+    // Producers.
+    code::SEND_MESSAGE => Send, Sender, SEND, Message, Named;
+    code::SEND_MESSAGE_V2 => Send, Sender, SEND, Message, NamedIn("n", "b");
+    code::SEND_BATCH_MESSAGE => Send, Sender, SEND, Message, NamedIn("n", "b");
+    code::SEND_REPLY_MESSAGE => Reply, Master, REPLY, Message, Named;
+    code::SEND_REPLY_MESSAGE_V2 => Reply, Master, REPLY, Message, NamedIn("n", "b");
+
+    // Timer messages.
+    code::RECALL_MESSAGE => Parking(timers, timer::request::recall), Master, RECALL, Message, Named;
+    code::GET_TIMER_CHECK_POINT => Slow(timers, timer::java::checkpoint), Any, CLUSTER_GET, Local, Nowhere;
+    code::GET_TIMER_METRICS => Slow(timers, timer::java::counts), Any, CLUSTER_GET, Local, Nowhere;
+    header::LIST_TIMERS => Slow(timers, timer::report::list), Log, WAITING_LIST, Local, Nowhere;
+
+    // Transactions.
+    code::END_TRANSACTION => Parking(transactions, transaction::end), Master, BY_RECORD, Message, Named;
+    code::RESUME_CHECK_HALF_MESSAGE => Slow(transactions, transaction::resume), Master, CLUSTER_UPDATE, Local, Nowhere;
+    header::LIST_TRANSACTIONS => Slow(transactions, transaction::list), Any, WAITING_LIST, Local, Nowhere;
+
+    // Membership of groups.
+    code::HEART_BEAT => Slow(shared, heartbeat::heartbeat), Any, HEARTBEAT, Session, Everywhere;
+    code::UNREGISTER_CLIENT => Quick(shared, heartbeat::unregister), Any, UNREGISTER, Session, Everywhere;
+    code::CHECK_CLIENT_CONFIG => Quick(shared, heartbeat::check_config), Any, ANY_USER, Always, Anywhere;
+    code::GET_CONSUMER_LIST_BY_GROUP => Quick(shared, heartbeat::consumer_ids), Any, CONSUMERS_GET, GroupQuery, Anywhere;
+    code::LOCK_BATCH_MQ => Parking(shared, queue_lock::lock_batch), Progress, LOCK, Progress, Queues;
+    code::UNLOCK_BATCH_MQ => Quick(shared, queue_lock::unlock_batch), Progress, LOCK, Progress, Queues;
+
+    // Pull consumers.
+    code::PULL_MESSAGE => Poll(pulls, pull::serve), Any, PULL, Pull, Waiting("suspendTimeoutMillis");
+    code::LITE_PULL_MESSAGE => Poll(pulls, pull::serve), Any, PULL, Pull, Waiting("suspendTimeoutMillis");
+    code::CONSUMER_SEND_MSG_BACK => Slow(sends, send_back::send_back), Master, SEND_BACK, Message, NamedIn("bname", "originTopic");
+    code::QUERY_CONSUMER_OFFSET => Quick(shared, offset::query), Log, OFFSET_GET, GroupQuery, Named;
+    code::UPDATE_CONSUMER_OFFSET => Quick(shared, offset::update), Progress, OFFSET_COMMIT, Progress, Named;
+    code::GET_MAX_OFFSET => Quick(shared, offset::max), Log, TOPIC_GET, LogQuery, Named;
+    code::GET_MIN_OFFSET => Quick(shared, offset::min), Log, TOPIC_GET, LogQuery, Named;
+    code::SEARCH_OFFSET_BY_TIMESTAMP => Slow(shared, offset::search), Log, TOPIC_GET, LogQuery, Named;
+    code::GET_EARLIEST_MSG_STORETIME => Slow(shared, offset::earliest), Log, TOPIC_GET, LogQuery, Nowhere;
+
+    // Pop consumers.
+    code::POP_MESSAGE => Poll(pops, pop::handler::serve_direct), Master, POP, Pop, Waiting("pollTime");
+    code::NOTIFICATION => Poll(pops, pop::handler::serve_direct), Master, POP, Pop, Nowhere;
+    code::PEEK_MESSAGE => Direct(pops, pop::handler::serve_direct), Master, POP, Pop, Nowhere;
+    code::CHANGE_MESSAGE_INVISIBLETIME => Direct(pops, pop::handler::serve_direct), Master, ACK, Message, Named;
+    code::ACK_MESSAGE => Ack, Master, ACK, Progress, Named;
+    code::BATCH_ACK_MESSAGE => Quick(pops, pop::handler::batch_ack), Master, BATCH_ACK, Progress, Nowhere;
+    code::POLLING_INFO => Quick(pops, pop::handler::polling_info), Any, OFFSET_GET, Local, Nowhere;
+    code::POP_ROLLBACK => Quick(shared, pop::handler::rollback), Master, CLUSTER_UPDATE, Local, Nowhere;
+
+    // Controllers and other members.
+    code::NOTIFY_BROKER_ROLE_CHANGED => Quick(shared, replication::role_changed), Any, SERVERS, Always, Nowhere;
+    code::EXCHANGE_BROKER_HA_INFO => Quick(shared, replication::exchange_ha), Any, SERVERS, Local, Nowhere;
+    code::GET_BROKER_HA_STATUS => Quick(shared, replication::ha_status), Any, CLUSTER_GET, Local, Nowhere;
+    code::GET_BROKER_EPOCH_CACHE => Quick(shared, replication::epoch_cache), Any, CLUSTER_GET, Local, Nowhere;
+    header::FORWARD_FOR => Quick(shared, forward::introduce), Any, SERVERS, Always, Nowhere;
+    header::VOUCH => Quick(shared, replication::vouch), Any, SERVERS, Always, Nowhere;
+    header::REPORT_NOW => Quick(shared, replication::report_now), Any, SUPER, Always, Nowhere;
+    header::FENCE_WRITES => Slow(shared, replication::fence), Any, SUPER, Local, Nowhere;
+    header::FETCH_LOG_RANGE => Slow(shared, integrity::fetch_range), Any, SERVERS, Local, Nowhere;
+    peer::QUEUE_ENDS => Slow(shared, replication::queue_ends), Any, SERVERS, Local, Nowhere;
+
+    // Users and policies.
+    code::AUTH_CREATE_USER => Slow(users, users::requests::create), Master, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_UPDATE_USER => Slow(users, users::requests::update), Master, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_DELETE_USER => Slow(users, users::requests::delete), Master, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_GET_USER => Quick(shared, users::requests::get), Any, CLUSTER_GET, Local, Nowhere;
+    code::AUTH_LIST_USER => Slow(shared, users::requests::list), Any, CLUSTER_GET, Local, Nowhere;
+    code::AUTH_CREATE_ACL => Slow(users, users::acl::put), Master, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_UPDATE_ACL => Slow(users, users::acl::put), Master, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_DELETE_ACL => Slow(users, users::acl::delete), Master, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_GET_ACL => Slow(shared, users::acl::get), Any, CLUSTER_GET, Local, Nowhere;
+    code::AUTH_LIST_ACL => Slow(shared, users::acl::list), Any, CLUSTER_GET, Local, Nowhere;
+    header::AUTHENTICATE => Quick(shared, users::requests::authenticate), Any, SERVERS, Local, Nowhere;
+    peer::GET_USER_TABLE => Slow(shared, users::requests::table), Any, SERVERS, Local, Nowhere;
+
+    // Administration.
+    header::VERIFY_LOG => Quick(integrity, integrity::verify), Any, CLUSTER_UPDATE, Local, Nowhere;
+    header::LIST_SAVED_TAILS => Slow(shared, integrity::list_tails), Any, CLUSTER_GET, Local, Nowhere;
+    header::READ_SAVED_TAIL => Slow(shared, integrity::read_tail), Any, SUPER, Local, Nowhere;
+    header::DELETE_SAVED_TAIL => Slow(integrity, integrity::delete_tail), Any, CLUSTER_UPDATE, Local, Nowhere;
+    code::UPDATE_AND_CREATE_TOPIC => Slow(shared, admin::topic::create), Master, TOPIC_PUT, Local, Nowhere;
+    code::UPDATE_AND_CREATE_TOPIC_LIST => Slow(shared, admin::topic::create_list), Master, TOPICS_PUT, Local, Nowhere;
+    code::DELETE_TOPIC_IN_BROKER => Slow(shared, admin::topic::delete), Tables, TOPIC_DELETE, Local, Nowhere;
+    code::DELETE_TOPIC_IN_BROKER_LIST => Slow(shared, admin::topic::delete_list), Tables, TOPICS_DELETE, Local, Nowhere;
+    code::GET_TOPIC_CONFIG => Quick(shared, admin::topic_view::one), Any, TOPIC_GET, Local, Nowhere;
+    code::GET_ALL_TOPIC_CONFIG => Slow(shared, admin::topic_view::all), Any, CLUSTER_GET, Local, Nowhere;
+    code::GET_SYSTEM_TOPIC_LIST_FROM_BROKER => Slow(shared, admin::topic_view::system_list), Any, CLUSTER_GET, Local, Nowhere;
+    code::GET_TOPIC_STATS_INFO => Slow(shared, admin::topic_view::stats), Any, TOPIC_GET, Local, Nowhere;
+    code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => Slow(shared, admin::group::create), Master, GROUP_PUT, Local, Nowhere;
+    code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => Slow(shared, admin::group::create_list), Master, GROUPS_PUT, Local, Nowhere;
+    code::GET_SUBSCRIPTIONGROUP_CONFIG => Quick(shared, admin::group::one), Any, GROUP_GET, Local, Nowhere;
+    code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => Slow(shared, admin::group::all), Any, CLUSTER_GET, Local, Nowhere;
+    code::DELETE_SUBSCRIPTIONGROUP => Slow(shared, admin::group::delete), Tables, GROUP_DELETE, Local, Nowhere;
+    code::DELETE_SUBSCRIPTION_GROUP_LIST => Slow(shared, admin::group::delete_list), Tables, GROUPS_DELETE, Local, Nowhere;
+    code::UPDATE_AND_GET_GROUP_FORBIDDEN => Slow(shared, admin::group::forbid), Master, GROUP_UPDATE, Local, Nowhere;
+    code::UPDATE_BROKER_CONFIG => Slow(shared, admin::config::update), Any, CLUSTER_UPDATE, Local, Nowhere;
+    code::GET_BROKER_CONFIG => Quick(shared, admin::config::show), Any, CLUSTER_GET, Local, Nowhere;
+    code::GET_BROKER_RUNTIME_INFO => Slow(admin::runtime::info), Any, CLUSTER_GET, Local, Nowhere;
+    code::VIEW_BROKER_STATS_DATA => Quick(shared, admin::runtime::view_stats), Any, CLUSTER_GET, Local, Nowhere;
+    code::GET_CONSUMER_CONNECTION_LIST => Quick(shared, admin::sessions::consumers), Any, CONSUMERS_INSPECT, Local, Anywhere;
+    code::GET_PRODUCER_CONNECTION_LIST => Quick(shared, admin::sessions::producers), Any, CLUSTER_GET, Local, Nowhere;
+    code::GET_ALL_PRODUCER_INFO => Quick(shared, admin::sessions::all_producers), Any, CLUSTER_GET, Local, Nowhere;
+    code::QUERY_MESSAGE => Slow(shared, admin::query::by_key), Any, TOPIC_READ, Local, Nowhere;
+    code::VIEW_MESSAGE_BY_ID => Slow(shared, admin::query::by_offset), Any, BY_RECORD, Local, Nowhere;
+    code::QUERY_CONSUME_QUEUE => Slow(shared, admin::query::queue_entries), Any, TOPIC_READ, Local, Nowhere;
+    code::GET_CONSUME_STATS => Slow(admin::progress::of_group), Any, CONSUMERS_INSPECT, Local, Nowhere;
+    header::GET_DELIVERY => Slow(admin::delivery::of_message), Any, DELIVERY_GET, Local, Nowhere;
+    header::GET_GROUP_HISTORY => Slow(shared, admin::history::of_group), Any, CONSUMERS_INSPECT, Local, Nowhere;
+    header::MARK_RESENT => Slow(shared, admin::history::mark_resent), Tables, CONSUME_DIRECTLY, Local, Nowhere;
+    code::GET_BROKER_CONSUME_STATS => Slow(admin::progress::of_all_groups), Any, CLUSTER_GET, Local, Nowhere;
+    header::GET_ACTIVITY => Slow(admin::activity::summary), Any, CLUSTER_GET, Local, Nowhere;
+    header::GET_VISIBLE_NAMES => Slow(shared, admin::activity::visible_names), Any, ANY_USER, Local, Nowhere;
+    code::QUERY_CONSUME_TIME_SPAN => Slow(admin::progress::time_span), Any, GROUP_GET, Local, Nowhere;
+    code::QUERY_CORRECTION_OFFSET => Slow(shared, admin::progress::corrections), Any, TOPIC_READ, Local, Nowhere;
+    code::GET_ALL_CONSUMER_OFFSET => Slow(shared, admin::progress::all_offsets), Any, CLUSTER_GET, Local, Nowhere;
+    code::GET_ALL_DELAY_OFFSET => Quick(admin::progress::delay_offsets), Any, CLUSTER_GET, Local, Nowhere;
+    code::QUERY_TOPIC_CONSUME_BY_WHO => Quick(shared, admin::who::groups_of_topic), Any, TOPIC_READ, Local, Nowhere;
+    code::QUERY_TOPICS_BY_CONSUMER => Quick(shared, admin::who::topics_of_group), Any, GROUP_GET, Local, Nowhere;
+    code::QUERY_SUBSCRIPTION_BY_CONSUMER => Quick(shared, admin::who::subscription), Any, GROUP_GET, Local, Nowhere;
+    code::INVOKE_BROKER_TO_RESET_OFFSET => Slow(admin::reset::reset), Tables, GROUP_UPDATE, Local, Nowhere;
+    code::CLONE_GROUP_OFFSET => Slow(admin::reset::clone_offsets), Tables, OFFSETS_CLONE, Local, Nowhere;
+    code::GET_CONSUMER_RUNNING_INFO => Slow(shared, admin::relay::running_info), Any, CONSUMERS_INSPECT, Local, Nowhere;
+    code::CONSUME_MESSAGE_DIRECTLY => Slow(shared, admin::relay::consume_directly), Any, CONSUME_DIRECTLY, Local, Nowhere;
+    code::INVOKE_BROKER_TO_GET_CONSUMER_STATUS => Slow(shared, admin::relay::consumer_status), Any, GROUP_GET, Local, Nowhere;
+    code::QUERY_ASSIGNMENT => Slow(admin::assign::query), Any, ASSIGNMENT, GroupQuery, Anywhere;
+    code::SET_MESSAGE_REQUEST_MODE => Slow(shared, admin::assign::set_mode), Master, MODE_UPDATE, Local, Nowhere;
+    code::GET_ALL_MESSAGE_REQUEST_MODE => Quick(shared, admin::assign::all_modes), Any, CLUSTER_GET, Local, Nowhere;
+    code::CLEAN_EXPIRED_CONSUMEQUEUE => Quick(shared, admin::maintenance::clean_expired_queues), Any, CLUSTER_UPDATE, Local, Nowhere;
+    code::CLEAN_UNUSED_TOPIC => Slow(shared, admin::maintenance::clean_unused_topics), Master, CLUSTER_UPDATE, Local, Nowhere;
+    code::DELETE_EXPIRED_COMMITLOG => Slow(admin::maintenance::delete_expired_log), Any, CLUSTER_UPDATE, Local, Nowhere;
+} } }

@@ -76,9 +76,9 @@ pub enum Via {
     Waiting(&'static str),
     /// To the master of the queues that the body locks or unlocks.
     Queues,
-    /// To all masters.
+    /// To all masters, because each keeps its own list of clients.
     Everywhere,
-    /// To any master.
+    /// To any master, because all know the same.
     Anywhere,
     /// The proxy does not serve it.
     Nowhere,

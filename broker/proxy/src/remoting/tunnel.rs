@@ -11,7 +11,10 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use rmq_net::{CallError, Connection};
-use rmq_protocol::remoting::{Command, FLAG_RESPONSE, VERSION_STANDARD_JSON, response_code};
+use rmq_protocol::remoting::{
+    Command, FLAG_RESPONSE, VERSION_STANDARD_JSON, request_code, response_code,
+};
+use rmq_requests::{Via, via};
 use rmq_types::java_hash;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::coop::unconstrained;
@@ -20,7 +23,7 @@ use super::Admitted;
 use crate::backend::{Peer, Reply, Upstream};
 use crate::proto::v2::Code;
 use crate::rpc::Gateway;
-use crate::rules::forwarding::{self, Way};
+use crate::rules::forwarding;
 use crate::rules::refusal::Refusal;
 
 /// A consumer holds one pull for each of its queues.
@@ -122,30 +125,33 @@ impl Tunnel {
     }
 
     async fn forward(&self, request: Command) -> Result<Command, Refusal> {
-        // Without a topic, a master is found by the one of its own name.
-        let (addr, topic) = match forwarding::way(&request) {
-            Way::Route(topic) => return self.route(&topic, &request).await,
-            Way::Broker { name, topic } => {
-                let addr = self.master(name.as_deref(), topic.as_deref()).await?;
-                (addr, topic.or(name))
+        let (name, topic) = match via(request.code) {
+            _ if request.code == request_code::GET_ROUTEINFO_BY_TOPIC => {
+                return self.route(&request).await;
             }
-            Way::Queues(name) => (self.master(Some(&name), None).await?, Some(name)),
-            Way::Everywhere => return self.everywhere(request).await,
-            Way::Anywhere => return self.anywhere(request).await,
-            Way::Nowhere => {
+            Via::Named | Via::NamedIn(..) | Via::Waiting(_) | Via::Queues => {
+                forwarding::target(&request)
+            }
+            Via::Everywhere => return self.everywhere(request).await,
+            Via::Anywhere => return self.anywhere(request).await,
+            Via::Nowhere => {
                 let text = format!(" request type {} not supported", request.code);
                 return Err(Refusal::new(Code::NotImplemented, text));
             }
         };
+        let addr = self.master(name.as_deref(), topic.as_deref()).await?;
         let within = forwarding::within(&request);
         let answer = self.line.call(&addr, request, within).await;
-        if let Some(topic) = topic {
+        // Without a topic, a master is found by the one of its own name.
+        if let Some(topic) = topic.or(name) {
             self.gateway.cluster.heard(&topic, &answer);
         }
         answer.map_err(|error| Refusal::of_call(&error))
     }
 
-    async fn route(&self, topic: &str, request: &Command) -> Result<Command, Refusal> {
+    /// The route of a topic, in which the proxy stands for every broker.
+    async fn route(&self, request: &Command) -> Result<Command, Refusal> {
+        let topic = request.ext.get("topic").unwrap_or_default();
         let route = self.gateway.cluster.route(topic).await?.seen_at(&self.own);
         let standard = request.version >= VERSION_STANDARD_JSON
             || request.ext.is_true("acceptStandardJsonOnly");

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use rmq_protocol::body::LockBatchRequest;
-use rmq_protocol::remoting::{Command, request_code as code};
+use rmq_protocol::remoting::Command;
 use rmq_requests::{Via, via};
 
 /// Time for a request beside what it asks to wait for.
@@ -15,54 +15,23 @@ const WITHIN: Duration = Duration::from_secs(10);
 /// Longest wait that a client can ask for.
 const WAIT_MAX_MILLIS: u64 = 300_000;
 
-/// See the module.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Way {
-    /// To the NameServers: the route of a topic, in which the proxy stands for every broker.
-    Route(String),
-    /// To a broker's master.
-    Broker {
-        /// As the client names it.
-        name: Option<String>,
-        /// The topic that the request is about, if it says so.
-        topic: Option<String>,
-    },
-    /// To the master that has these queues.
-    Queues(String),
-    /// To all masters: every one knows who is there.
-    Everywhere,
-    /// To any master: all know the same.
-    Anywhere,
-    /// To nobody: it is not served here.
-    Nowhere,
-}
-
-/// Where a request goes.
-pub(crate) fn way(request: &Command) -> Way {
+/// The broker and the topic that a request for one master names, as far as it does.
+pub(crate) fn target(request: &Command) -> (Option<String>, Option<String>) {
     let field = |name: &str| {
         let text = request.ext.get(name).filter(|text| !text.is_empty());
         text.map(str::to_owned)
     };
-    let broker = |name: &str, topic: &str| Way::Broker {
-        name: field(name),
-        topic: field(topic),
-    };
-    if request.code == code::GET_ROUTEINFO_BY_TOPIC {
-        return Way::Route(field("topic").unwrap_or_default());
-    }
     match via(request.code) {
-        Via::Named | Via::Waiting(_) => broker("bname", "topic"),
-        Via::NamedIn(name, topic) => broker(name, topic),
+        Via::Named | Via::Waiting(_) => (field("bname"), field("topic")),
+        Via::NamedIn(name, topic) => (field(name), field(topic)),
         Via::Queues => {
             let asked = LockBatchRequest::from_json(&request.body);
             let queues = asked.map(|it| it.mq_set).unwrap_or_default();
             // Clients lock broker by broker.
-            let first = queues.into_iter().next();
-            Way::Queues(first.map(|queue| queue.broker_name).unwrap_or_default())
+            let first = queues.into_iter().next().map(|queue| queue.broker_name);
+            (Some(first.unwrap_or_default()), None)
         }
-        Via::Everywhere => Way::Everywhere,
-        Via::Anywhere => Way::Anywhere,
-        Via::Nowhere => Way::Nowhere,
+        Via::Everywhere | Via::Anywhere | Via::Nowhere => (None, None),
     }
 }
 
@@ -78,6 +47,7 @@ pub(crate) fn within(request: &Command) -> Duration {
 #[cfg(test)]
 mod tests {
     use rmq_protocol::body::MessageQueue;
+    use rmq_protocol::remoting::request_code as code;
 
     use super::*;
 
@@ -87,19 +57,16 @@ mod tests {
             .with_ext("b", "t")
             .with_ext("n", "a");
         let (name, topic) = (Some("a".to_owned()), Some("t".to_owned()));
-        let there = Way::Broker {
-            name,
-            topic: topic.clone(),
-        };
-        assert_eq!(way(&sent), there);
+        let there = (name, topic.clone());
+        assert_eq!(target(&sent), there);
         let pull = Command::request(code::PULL_MESSAGE)
             .with_ext("topic", "t")
             .with_ext("bname", "a")
             .with_ext("suspendTimeoutMillis", "15000");
-        assert_eq!(way(&pull), there);
+        assert_eq!(target(&pull), there);
         assert_eq!(within(&pull), Duration::from_secs(25));
         let old = Command::request(code::GET_MAX_OFFSET).with_ext("topic", "t");
-        assert_eq!(way(&old), Way::Broker { name: None, topic });
+        assert_eq!(target(&old), (None, topic));
     }
 
     #[test]
@@ -113,7 +80,7 @@ mod tests {
             ..LockBatchRequest::default()
         };
         let lock = Command::request(code::LOCK_BATCH_MQ).with_body(asked.to_json());
-        assert_eq!(way(&lock), Way::Queues("a".into()));
+        assert_eq!(target(&lock), (Some("a".into()), None));
     }
 
     #[test]
@@ -127,7 +94,7 @@ mod tests {
     #[test]
     fn administration_is_not_served_here() {
         for code in [code::UPDATE_AND_CREATE_TOPIC, code::REGISTER_BROKER, -1] {
-            assert_eq!(way(&Command::request(code)), Way::Nowhere);
+            assert_eq!(via(code), Via::Nowhere);
         }
     }
 }

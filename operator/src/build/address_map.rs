@@ -3,14 +3,13 @@
 //! **Invariant:** servers mount it only with internal TLS, so an operator upgrade restarts no pod. A broker that
 //! is not in the map yet is reached at its advertised address.
 
-use super::pod::mount;
+use super::pod::attach;
 use super::security::variable;
-use super::{Build, Kind, Names, Object};
-use k8s_openapi::api::core::v1::{ConfigMap, ConfigMapVolumeSource, PodTemplateSpec, Volume};
+use super::{Build, Names, Object};
+use k8s_openapi::api::core::v1::{ConfigMapVolumeSource, PodTemplateSpec, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_net::dial::ADDRESS_MAP_VARIABLE;
 use rmq_operator_api::{AdvertisedFrom, ListenerType};
-use std::collections::BTreeMap;
 
 /// Key in the ConfigMap.
 pub(crate) const FILE: &str = "brokers";
@@ -43,12 +42,8 @@ impl Build<'_> {
         text: impl FnOnce() -> String,
     ) -> Option<Object> {
         self.advertises_outside().then(|| {
-            let map = ConfigMap {
-                metadata: self.metadata(self.names().address_map(), self.cluster_labels(), owner),
-                data: Some(BTreeMap::from([(FILE.to_owned(), text())])),
-                ..ConfigMap::default()
-            };
-            Object::typed(Kind::ConfigMap, &map)
+            let (name, files) = (self.names().address_map(), [(FILE.to_owned(), text())]);
+            self.config_map(name, self.cluster_labels(), files, owner)
         })
     }
 
@@ -56,7 +51,7 @@ impl Build<'_> {
         let Some(pod) = template.spec.as_mut().filter(|_| self.advertises_outside()) else {
             return;
         };
-        pod.volumes.get_or_insert_default().push(Volume {
+        let volume = Volume {
             name: VOLUME.to_owned(),
             config_map: Some(ConfigMapVolumeSource {
                 name: self.names().address_map(),
@@ -64,12 +59,8 @@ impl Build<'_> {
                 ..ConfigMapVolumeSource::default()
             }),
             ..Volume::default()
-        });
-        for container in &mut pod.containers {
-            let mounts = container.volume_mounts.get_or_insert_default();
-            mounts.push(mount(VOLUME, DIR, true));
-            let env = container.env.get_or_insert_default();
-            env.push(variable(ADDRESS_MAP_VARIABLE, format!("{DIR}/{FILE}")));
-        }
+        };
+        let env = [variable(ADDRESS_MAP_VARIABLE, format!("{DIR}/{FILE}"))];
+        attach(pod, volume, DIR, &env);
     }
 }

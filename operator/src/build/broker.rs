@@ -6,16 +6,14 @@
 
 use super::config::{Keys, LEARNER, render};
 use super::labels::Component;
-use super::pod::{CONFIG_DIR, DATA_DIR, Pod, field_env};
+use super::pod::{CONFIG_DIR, DATA_DIR, Pod, field_env, server_arguments};
 use super::set::{Set, claim};
-use super::{
-    Build, GroupFacts, HTTP_PORT, Kind, Object, PROXY_PORT, PROXY_REMOTING_PORT, overlay, proxy,
-};
+use super::{Build, GroupFacts, Object, PROXY_PORT, PROXY_REMOTING_PORT, overlay, proxy};
 use crate::ha_keys::{self, EXPECTED_MEMBERS, EXPECTED_MEMBERS_VARIABLE};
 use k8s_openapi::api::core::v1::{
-    ConfigMap, ConfigMapKeySelector, EnvVar, EnvVarSource, PodTemplateSpec,
+    ConfigMapKeySelector, EnvVar, EnvVarSource, PodSpec, PodTemplateSpec,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_operator_api::{AdvertisedFrom, ListenerSpec, ListenerType};
 use std::collections::BTreeMap;
 
@@ -41,14 +39,7 @@ pub(super) fn config_map(
     let gateway = proxy::config(build).filter(|_| build.has_local_proxies());
     data.extend(gateway.map(|text| (proxy::FILE.to_owned(), text)));
     let labels = build.labels(Component::Broker, Some(index));
-    Object::typed(
-        Kind::ConfigMap,
-        &ConfigMap {
-            metadata: build.metadata(build.names().group(index), labels, owner),
-            data: Some(data),
-            ..ConfigMap::default()
-        },
-    )
+    build.config_map(build.names().group(index), labels, data, owner)
 }
 
 fn pods(build: &Build<'_>, index: i32, facts: &GroupFacts) -> BTreeMap<String, Keys> {
@@ -106,7 +97,7 @@ fn template(build: &Build<'_>, index: i32, facts: &GroupFacts) -> PodTemplateSpe
     let names = build.names();
     let brokers = &build.cluster.spec.brokers;
     let port = build.broker_port(index);
-    let overlay = brokers.pod_template.as_deref();
+
     let mut ports = vec![
         ("remoting", port),
         ("fast-remoting", port - 2),
@@ -126,12 +117,17 @@ fn template(build: &Build<'_>, index: i32, facts: &GroupFacts) -> PodTemplateSpe
         requests: [("cpu", "100m"), ("memory", "256Mi")],
         resources: brokers.resources_of(index).cloned(),
         config_map: Some(names.group(index)),
-        account: names.brokers(),
+        overlay: brokers.pod_template.as_deref(),
+        annotations: build.pod_annotations(build.broker_hash(index, facts)),
         grace_seconds: i64::try_from(brokers.termination_grace_period.get().as_secs())
             .unwrap_or(i64::MAX),
     };
-    let identity = overlay.and_then(|overlay| overlay.identity);
-    let mut spec = build.pod_spec(&pod, identity.as_ref());
+    build.pod_template(pod, |spec| adapt(build, index, spec))
+}
+
+/// Adds the group's zone and size, and what its listener needs.
+fn adapt(build: &Build<'_>, index: i32, spec: &mut PodSpec) {
+    let (brokers, port) = (&build.cluster.spec.brokers, build.broker_port(index));
     if let Some(zone) = brokers.group_override(index).and_then(|o| o.zone.clone()) {
         spec.node_selector
             .get_or_insert_default()
@@ -139,7 +135,7 @@ fn template(build: &Build<'_>, index: i32, facts: &GroupFacts) -> PodTemplateSpe
     }
     if ha_keys::controllers(&build.cluster.spec) > 0 {
         for container in &mut spec.containers {
-            let members = expected_members(names.group(index));
+            let members = expected_members(build.names().group(index));
             container.env.get_or_insert_default().push(members);
         }
     }
@@ -156,22 +152,6 @@ fn template(build: &Build<'_>, index: i32, facts: &GroupFacts) -> PodTemplateSpe
             of_clients.host_port = Some(port);
         }
     }
-    let mut template = PodTemplateSpec {
-        metadata: Some(ObjectMeta {
-            labels: Some(build.labels(Component::Broker, Some(index))),
-            annotations: Some(build.pod_annotations(build.broker_hash(index, facts))),
-            ..ObjectMeta::default()
-        }),
-        spec: Some(spec),
-    };
-    if build.has_local_proxies() {
-        proxy::equip(build, &mut template);
-    }
-    build.secure(Component::Broker, &mut template);
-    if let Some(overlay) = overlay {
-        overlay::apply(overlay, &mut template);
-    }
-    template
 }
 
 /// The size of the group comes from its ConfigMap, so that scaling does not change the pod template.
@@ -191,21 +171,8 @@ fn expected_members(config_map: String) -> EnvVar {
 }
 
 fn arguments(build: &Build<'_>, port: i32) -> Vec<String> {
-    let mut args = [
-        "broker",
-        "-c",
-        &format!("{CONFIG_DIR}/$(POD_NAME).conf"),
-        "--data",
-        &format!("{DATA_DIR}/{STORE}"),
-        "--listen",
-        &format!("0.0.0.0:{port}"),
-        "--http",
-        &format!("0.0.0.0:{HTTP_PORT}"),
-        "--log-format",
-        "json",
-    ]
-    .map(str::to_owned)
-    .to_vec();
+    let own = ["broker", "-c", &format!("{CONFIG_DIR}/$(POD_NAME).conf")];
+    let mut args = server_arguments(own, &format!("{DATA_DIR}/{STORE}"), port);
     if build.has_local_proxies() {
         args.push("--enable-proxy".to_owned());
         if proxy::config(build).is_some() {

@@ -4,20 +4,20 @@
 //! in the cluster waits for it. Passwords and owners are mounted files, which change without a restart.
 
 use super::labels::Component;
-use super::pod::{CONFIG_DIR, DATA, Pod, container_port, mount};
-use super::{Build, CONSOLE_PORT, Kind, Names, Object, account, network, overlay, service};
-use crate::owners::OwnersFile;
-use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
-use k8s_openapi::api::core::v1::{
-    ConfigMap, Container, PodSpec, PodTemplateSpec, SecretVolumeSource, Volume,
+use super::pod::{CONFIG_DIR, DATA, Pod, attach, container_port, secret_volume};
+use super::{
+    Build, CONSOLE_PORT, Kind, Names, Object, WEB_PORT_NAME, account, deployment, network, overlay,
+    service,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
+use crate::owners::OwnersFile;
+use k8s_openapi::api::core::v1::{Container, PodSpec, PodTemplateSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use rmq_operator_api::{AccessControl, ConsoleSpec, User};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-pub(super) const PORT_NAME: &str = "http";
+const WEB: (Component, i32) = (Component::Console, CONSOLE_PORT);
 const GRACE_SECONDS: i64 = 10;
 
 /// The user as which a console collects its lists and plots. It can neither send nor change anything.
@@ -43,24 +43,21 @@ impl Build<'_> {
             return Vec::new();
         };
         let labels = self.labels(Component::Console, None);
-        let metadata = self.metadata(self.names().console(), labels, owner);
+        let name = self.names().console();
         let file = (OwnersFile::NAME.to_owned(), owners().into_json());
-        let config_map = ConfigMap {
-            metadata: metadata.clone(),
-            data: Some(BTreeMap::from([file])),
-            ..ConfigMap::default()
-        };
+
         // The policy comes first, so that the pod is never open to everybody.
-        let mut objects = Vec::from_iter(network::console(self, spec, owner));
+        let mut objects = Vec::from_iter(network::only_from(self, WEB, &spec.allow_from, owner));
         if let Some(mut user) = own_user(self, spec) {
-            user.metadata.clone_from(&metadata);
-            objects.push(Object::new(Kind::User, self.names().console(), json!(user)));
+            user.metadata = self.metadata(name.clone(), labels.clone(), owner);
+            objects.push(Object::new(Kind::User, name.clone(), json!(user)));
         }
         objects.extend([
-            account::console(self, owner),
-            service::console(self, owner),
-            Object::typed(Kind::ConfigMap, &config_map),
-            Object::typed(Kind::Deployment, &deployment(self, spec, metadata)),
+            account::of(self, Component::Console, owner),
+            service::web(self, WEB, owner),
+            self.config_map(name, labels, [file], owner),
+            // Logins and plots live in the memory of one process.
+            deployment::single(self, Component::Console, template(self, spec), owner),
         ]);
         objects
     }
@@ -69,24 +66,6 @@ impl Build<'_> {
 fn own_user(build: &Build<'_>, spec: &ConsoleSpec) -> Option<User> {
     let has_users = build.stage().access_control != AccessControl::Disabled;
     (has_users && spec.credentials_secret_ref.is_none()).then(|| console_user(build.names()))
-}
-
-fn deployment(build: &Build<'_>, spec: &ConsoleSpec, metadata: ObjectMeta) -> Deployment {
-    Deployment {
-        metadata,
-        spec: Some(DeploymentSpec {
-            // Logins and plots live in the memory of one process.
-            replicas: Some(i32::from(!build.cluster.spec.operation.hibernated)),
-            revision_history_limit: Some(3),
-            selector: LabelSelector {
-                match_labels: Some(build.selector(Component::Console, None)),
-                ..LabelSelector::default()
-            },
-            template: template(build, spec),
-            ..DeploymentSpec::default()
-        }),
-        ..Deployment::default()
-    }
 }
 
 fn template(build: &Build<'_>, spec: &ConsoleSpec) -> PodTemplateSpec {
@@ -98,34 +77,21 @@ fn template(build: &Build<'_>, spec: &ConsoleSpec) -> PodTemplateSpec {
         requests: [("cpu", "50m"), ("memory", "128Mi")],
         resources: spec.resources.clone(),
         config_map: Some(build.names().console()),
-        account: build.names().console(),
+        overlay: spec.pod_template.as_deref(),
+        annotations: BTreeMap::new(),
         grace_seconds: GRACE_SECONDS,
     };
-    let overlay = spec.pod_template.as_deref();
-    let identity = overlay.and_then(|overlay| overlay.identity);
-    let mut pod = build.pod_spec(&pod, identity.as_ref());
-    pod.containers.iter_mut().for_each(adapt);
-    if let Some(secret) = &spec.login_secret_ref {
-        pass_secret(&mut pod, "login", secret.name.clone());
-    }
-    if let Some(secret) = &spec.credentials_secret_ref {
-        pass_secret(&mut pod, "credentials", secret.name.clone());
-    } else if let Some(user) = own_user(build, spec) {
-        pass_secret(&mut pod, "credentials", user.secret_name());
-    }
-    let mut template = PodTemplateSpec {
-        metadata: Some(ObjectMeta {
-            labels: Some(build.labels(Component::Console, None)),
-            ..ObjectMeta::default()
-        }),
-        spec: Some(pod),
-    };
-    build.trust_cluster(&mut template);
-    build.mount_address_map(&mut template);
-    if let Some(overlay) = overlay {
-        overlay::apply(overlay, &mut template);
-    }
-    template
+    build.pod_template(pod, |pod| {
+        pod.containers.iter_mut().for_each(adapt);
+        if let Some(secret) = &spec.login_secret_ref {
+            pass_secret(pod, "login", secret.name.clone());
+        }
+        if let Some(secret) = &spec.credentials_secret_ref {
+            pass_secret(pod, "credentials", secret.name.clone());
+        } else if let Some(user) = own_user(build, spec) {
+            pass_secret(pod, "credentials", user.secret_name());
+        }
+    })
 }
 
 fn arguments(build: &Build<'_>, spec: &ConsoleSpec) -> Vec<String> {
@@ -156,7 +122,7 @@ fn arguments(build: &Build<'_>, spec: &ConsoleSpec) -> Vec<String> {
 
 /// Unlike the servers, the console has one port, no metrics and no data.
 fn adapt(container: &mut Container) {
-    container.ports = Some(vec![container_port(PORT_NAME, CONSOLE_PORT)]);
+    container.ports = Some(vec![container_port(WEB_PORT_NAME, CONSOLE_PORT)]);
     container.startup_probe = None;
     let probes = [
         &mut container.readiness_probe,
@@ -165,7 +131,7 @@ fn adapt(container: &mut Container) {
     for probe in probes.into_iter().flatten() {
         if let Some(request) = &mut probe.http_get {
             request.path = Some("/healthz".to_owned());
-            request.port = IntOrString::String(PORT_NAME.to_owned());
+            request.port = IntOrString::String(WEB_PORT_NAME.to_owned());
         }
     }
     if let Some(mounts) = &mut container.volume_mounts {
@@ -180,16 +146,6 @@ fn pass_secret(pod: &mut PodSpec, purpose: &str, secret: String) {
     for container in &mut pod.containers {
         let arguments = container.args.get_or_insert_default();
         arguments.push(format!("--{purpose}-dir={directory}"));
-        let mounts = container.volume_mounts.get_or_insert_default();
-        mounts.push(mount(&name, &directory, true));
     }
-    pod.volumes.get_or_insert_default().push(Volume {
-        name,
-        secret: Some(SecretVolumeSource {
-            default_mode: Some(0o440),
-            secret_name: Some(secret),
-            ..SecretVolumeSource::default()
-        }),
-        ..Volume::default()
-    });
+    attach(pod, secret_volume(name, secret), &directory, &[]);
 }

@@ -6,12 +6,12 @@
 
 use super::config::{Keys, render};
 use super::labels::Component;
-use super::pod::{CONFIG_DIR, DATA_DIR, Pod};
+use super::pod::{CONFIG_DIR, DATA_DIR, Pod, server_arguments};
 use super::set::{Set, claim};
-use super::{Build, CONTROLLER_PORT, HTTP_PORT, Kind, Object, overlay};
+use super::{Build, CONTROLLER_PORT, Object, overlay};
 use crate::ha_keys;
-use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::api::core::v1::PodTemplateSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 const GRACE_SECONDS: i64 = 30;
 /// Folder of a controller's file on its volume, beside what file systems put there themselves.
@@ -19,21 +19,12 @@ const STORE: &str = "controller";
 
 pub(super) fn config_map(build: &Build<'_>, owner: &OwnerReference) -> Object {
     let names = build.names();
-    let data = (0..ha_keys::controllers(&build.cluster.spec))
-        .map(|ordinal| {
-            let file = format!("{}.conf", names.controller_pod(ordinal));
-            (file, render(&keys(build, ordinal)))
-        })
-        .collect();
+    let data = (0..ha_keys::controllers(&build.cluster.spec)).map(|ordinal| {
+        let file = format!("{}.conf", names.controller_pod(ordinal));
+        (file, render(&keys(build, ordinal)))
+    });
     let labels = build.labels(Component::Controller, None);
-    Object::typed(
-        Kind::ConfigMap,
-        &ConfigMap {
-            metadata: build.metadata(names.controller(), labels, owner),
-            data: Some(data),
-            ..ConfigMap::default()
-        },
-    )
+    build.config_map(names.controller(), labels, data, owner)
 }
 
 /// What controller `ordinal` runs with.
@@ -78,46 +69,23 @@ pub(super) fn stateful_set(build: &Build<'_>, owner: &OwnerReference) -> Object 
 fn template(build: &Build<'_>) -> PodTemplateSpec {
     let names = build.names();
     let controller = build.cluster.spec.controller.as_ref();
-    let overlay = controller.and_then(|controller| controller.pod_template.as_deref());
+    let own = [
+        "controller",
+        "-c",
+        &format!("{CONFIG_DIR}/$(POD_NAME).conf"),
+    ];
     let pod = Pod {
         component: Component::Controller,
         group: None,
-        args: [
-            "controller",
-            "-c",
-            &format!("{CONFIG_DIR}/$(POD_NAME).conf"),
-            "--data",
-            &format!("{DATA_DIR}/{STORE}"),
-            "--listen",
-            &format!("0.0.0.0:{CONTROLLER_PORT}"),
-            "--http",
-            &format!("0.0.0.0:{HTTP_PORT}"),
-            "--log-format",
-            "json",
-        ]
-        .map(str::to_owned)
-        .to_vec(),
+        args: server_arguments(own, &format!("{DATA_DIR}/{STORE}"), CONTROLLER_PORT),
         ports: vec![("remoting", CONTROLLER_PORT)],
         requests: [("cpu", "50m"), ("memory", "64Mi")],
         resources: controller.and_then(|controller| controller.resources.clone()),
         config_map: Some(names.controller()),
-        account: names.controller(),
+        overlay: controller.and_then(|controller| controller.pod_template.as_deref()),
+        // What the file has is for the first start alone: later changes go over the wire.
+        annotations: build.restart_annotations(),
         grace_seconds: GRACE_SECONDS,
     };
-    let identity = overlay.and_then(|overlay| overlay.identity);
-    // What the file has is for the first start alone: later changes go over the wire.
-    let fixed = build.restart_annotations();
-    let mut template = PodTemplateSpec {
-        metadata: Some(ObjectMeta {
-            labels: Some(build.labels(Component::Controller, None)),
-            annotations: (!fixed.is_empty()).then_some(fixed),
-            ..ObjectMeta::default()
-        }),
-        spec: Some(build.pod_spec(&pod, identity.as_ref())),
-    };
-    build.secure(Component::Controller, &mut template);
-    if let Some(overlay) = overlay {
-        overlay::apply(overlay, &mut template);
-    }
-    template
+    build.pod_template(pod, |_| {})
 }

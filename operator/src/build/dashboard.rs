@@ -5,15 +5,17 @@
 
 use super::labels::Component;
 use super::pod::{DATA, Pod, mount, scratch};
-use super::{Build, DASHBOARD_PORT, Kind, Object, account, network, overlay, service};
-use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
-use k8s_openapi::api::core::v1::{Container, EnvVar, PodTemplateSpec, Probe, TCPSocketAction};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
+use super::security::variable;
+use super::{
+    Build, DASHBOARD_PORT, Object, WEB_PORT_NAME, account, deployment, network, overlay, service,
+};
+use k8s_openapi::api::core::v1::{Container, PodTemplateSpec, Probe, TCPSocketAction};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use rmq_operator_api::DashboardSpec;
+use std::collections::BTreeMap;
 
-/// Name of its port.
-pub(super) const PORT_NAME: &str = "http";
+const WEB: (Component, i32) = (Component::Dashboard, DASHBOARD_PORT);
 /// The one folder that it can write: its logs and what it has collected.
 const HOME: &str = "/tmp";
 /// How large that may become.
@@ -26,34 +28,13 @@ pub(super) fn objects(build: &Build<'_>, owner: &OwnerReference) -> Vec<Object> 
         return Vec::new();
     };
     // The policy first: the pod is never open to everybody.
-    let mut objects = Vec::from_iter(network::dashboard(build, spec, owner));
+    let mut objects = Vec::from_iter(network::only_from(build, WEB, &spec.allow_from, owner));
     objects.extend([
-        account::dashboard(build, owner),
-        service::dashboard(build, owner),
-        deployment(build, spec, owner),
+        account::of(build, Component::Dashboard, owner),
+        service::web(build, WEB, owner),
+        deployment::single(build, Component::Dashboard, template(build, spec), owner),
     ]);
     objects
-}
-
-fn deployment(build: &Build<'_>, spec: &DashboardSpec, owner: &OwnerReference) -> Object {
-    let labels = build.labels(Component::Dashboard, None);
-    Object::typed(
-        Kind::Deployment,
-        &Deployment {
-            metadata: build.metadata(build.names().dashboard(), labels, owner),
-            spec: Some(DeploymentSpec {
-                replicas: Some(i32::from(!build.cluster.spec.operation.hibernated)),
-                revision_history_limit: Some(3),
-                selector: LabelSelector {
-                    match_labels: Some(build.selector(Component::Dashboard, None)),
-                    ..LabelSelector::default()
-                },
-                template: template(build, spec),
-                ..DeploymentSpec::default()
-            }),
-            ..Deployment::default()
-        },
-    )
 }
 
 fn template(build: &Build<'_>, spec: &DashboardSpec) -> PodTemplateSpec {
@@ -61,31 +42,20 @@ fn template(build: &Build<'_>, spec: &DashboardSpec) -> PodTemplateSpec {
         component: Component::Dashboard,
         group: None,
         args: Vec::new(),
-        ports: vec![(PORT_NAME, DASHBOARD_PORT)],
+        ports: vec![(WEB_PORT_NAME, DASHBOARD_PORT)],
         requests: [("cpu", "100m"), ("memory", "512Mi")],
         resources: spec.resources.clone(),
         config_map: None,
-        account: build.names().dashboard(),
+        overlay: spec.pod_template.as_deref(),
+        annotations: BTreeMap::new(),
         grace_seconds: GRACE_SECONDS,
     };
-    let overlay = spec.pod_template.as_deref();
-    let identity = overlay.and_then(|overlay| overlay.identity);
-    let mut pod = build.pod_spec(&pod, identity.as_ref());
-    pod.volumes = Some(vec![scratch(HOME_SIZE)]);
-    for container in &mut pod.containers {
-        make_foreign(container, &spec.image, &build.names().name_server_list());
-    }
-    let mut template = PodTemplateSpec {
-        metadata: Some(ObjectMeta {
-            labels: Some(build.labels(Component::Dashboard, None)),
-            ..ObjectMeta::default()
-        }),
-        spec: Some(pod),
-    };
-    if let Some(overlay) = overlay {
-        overlay::apply(overlay, &mut template);
-    }
-    template
+    build.pod_template(pod, |pod| {
+        pod.volumes = Some(vec![scratch(HOME_SIZE)]);
+        for container in &mut pod.containers {
+            make_foreign(container, &spec.image, &build.names().name_server_list());
+        }
+    })
 }
 
 /// Keeps the restrictions of our own containers, and nothing that only our program has.
@@ -97,23 +67,19 @@ fn make_foreign(container: &mut Container, image: &str, name_servers: &str) {
         ("SERVER_PORT", DASHBOARD_PORT.to_string()),
         ("JAVA_TOOL_OPTIONS", format!("-Duser.home={HOME}")),
     ];
-    let variable = |(name, value): (&str, String)| EnvVar {
-        name: name.to_owned(),
-        value: Some(value),
-        value_from: None,
-    };
+
     let mut ports = container.ports.take().unwrap_or_default();
-    ports.retain(|port| port.name.as_deref() == Some(PORT_NAME));
+    ports.retain(|port| port.name.as_deref() == Some(WEB_PORT_NAME));
     *container = Container {
         name: std::mem::take(&mut container.name),
         image: Some(image.to_owned()),
         image_pull_policy: container.image_pull_policy.take(),
-        env: Some(variables.map(variable).into()),
+        env: Some(variables.map(|(name, value)| variable(name, value)).into()),
         ports: Some(ports),
         readiness_probe: Some(Probe {
             tcp_socket: Some(TCPSocketAction {
                 host: None,
-                port: IntOrString::String(PORT_NAME.to_owned()),
+                port: IntOrString::String(WEB_PORT_NAME.to_owned()),
             }),
             ..Probe::default()
         }),

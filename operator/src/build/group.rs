@@ -7,8 +7,6 @@ use super::labels::Component;
 use super::{Build, Kind, Object};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_operator_api::BrokerGroupSpec;
-use rmq_operator_api::{API_VERSION, BrokerGroup};
-use serde_json::json;
 
 /// The object of group `index`; `drain` says that it is to be emptied and then removed.
 pub(super) fn broker_group(
@@ -30,18 +28,5 @@ pub(super) fn broker_group(
     };
     let labels = build.labels(Component::Broker, Some(index));
     let metadata = build.metadata(names.group(index), labels, owner);
-    let value = json!({
-        "apiVersion": API_VERSION,
-        "kind": "BrokerGroup",
-        "metadata": metadata,
-        "spec": spec,
-    });
-    Object::new(Kind::BrokerGroup, names.group(index), value)
-}
-
-/// Who owns the objects of a group.
-#[must_use]
-pub fn owner_of(group: &BrokerGroup) -> Option<OwnerReference> {
-    use kube::Resource as _;
-    group.controller_owner_ref(&())
+    Object::custom(Kind::BrokerGroup, &metadata, &spec)
 }

@@ -38,12 +38,6 @@ pub(super) fn route(build: &Build<'_>, owner: &OwnerReference) -> Option<Object>
         .map(|method| json!({"method": {"type": "Exact", "service": SERVICE, "method": method}}));
     let rule = |matches: &[Value]| json!({"matches": matches, "backendRefs": [{"name": name, "port": PROXY_PORT}]});
     spec["rules"] = matches.chunks(MATCHES_PER_RULE).map(rule).collect();
-    let kind = Kind::GRPCRoute;
-    let value = json!({
-        "apiVersion": kind.resource().api_version,
-        "kind": kind.to_string(),
-        "metadata": build.metadata(name.clone(), build.labels(Component::Proxy, None), owner),
-        "spec": spec,
-    });
-    Some(Object::new(kind, name, value))
+    let metadata = build.metadata(name, build.labels(Component::Proxy, None), owner);
+    Some(Object::custom(Kind::GRPCRoute, &metadata, &spec))
 }

@@ -23,26 +23,15 @@ pub type KeyCheck = fn(&str, &str) -> Result<(), String>;
 #[derive(Clone)]
 pub struct KeyTable(Arc<Tables>);
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 struct Tables {
     broker: BTreeMap<String, KeyClass>,
     name_server: BTreeMap<String, KeyClass>,
     defaults: BTreeMap<String, String>,
     name_server_defaults: BTreeMap<String, String>,
-    check_broker: Option<Check>,
-    check_name_server: Option<Check>,
+    check_broker: KeyCheck,
+    check_name_server: KeyCheck,
 }
-
-#[derive(Clone, Copy)]
-struct Check(KeyCheck);
-
-impl PartialEq for Check {
-    fn eq(&self, other: &Self) -> bool {
-        std::ptr::fn_addr_eq(self.0, other.0)
-    }
-}
-
-impl Eq for Check {}
 
 impl KeyTable {
     /// A table of the keys of brokers and of NameServers. `defaults` are the values of a broker's
@@ -58,8 +47,8 @@ impl KeyTable {
             name_server,
             defaults,
             name_server_defaults: BTreeMap::new(),
-            check_broker: None,
-            check_name_server: None,
+            check_broker: |_, _| Ok(()),
+            check_name_server: |_, _| Ok(()),
         }))
     }
 
@@ -67,8 +56,8 @@ impl KeyTable {
     #[must_use]
     pub fn with_checks(self, broker: KeyCheck, name_server: KeyCheck) -> Self {
         Self(Arc::new(Tables {
-            check_broker: Some(Check(broker)),
-            check_name_server: Some(Check(name_server)),
+            check_broker: broker,
+            check_name_server: name_server,
             ..Arc::unwrap_or_clone(self.0)
         }))
     }
@@ -110,26 +99,14 @@ impl KeyTable {
 
     /// What a broker would say of this line of its configuration.
     pub fn check_broker(&self, key: &str, value: &str) -> Result<(), String> {
-        self.0
-            .check_broker
-            .map_or(Ok(()), |check| (check.0)(key, value))
+        (self.0.check_broker)(key, value)
     }
 
     /// What a NameServer would say of this line of its configuration.
     pub fn check_name_server(&self, key: &str, value: &str) -> Result<(), String> {
-        self.0
-            .check_name_server
-            .map_or(Ok(()), |check| (check.0)(key, value))
+        (self.0.check_name_server)(key, value)
     }
 }
-
-impl PartialEq for KeyTable {
-    fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0) || self.0 == other.0
-    }
-}
-
-impl Eq for KeyTable {}
 
 impl fmt::Debug for KeyTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -4,6 +4,7 @@
 //! of a role stand on pods only and are written by one field manager of their own.
 
 use super::Build;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use rmq_operator_api::keys::{LABEL_CLUSTER, LABEL_GROUP};
 use std::collections::BTreeMap;
 
@@ -86,4 +87,11 @@ impl Build<'_> {
 
 fn label(key: &str, value: &str) -> (String, String) {
     (key.to_owned(), value.to_owned())
+}
+
+pub(super) fn matching(labels: BTreeMap<String, String>) -> LabelSelector {
+    LabelSelector {
+        match_labels: Some(labels),
+        ..LabelSelector::default()
+    }
 }

@@ -13,6 +13,7 @@ pub mod config;
 mod console;
 pub mod controller;
 mod dashboard;
+mod deployment;
 pub mod group;
 mod grpc_route;
 pub mod keys;
@@ -37,7 +38,9 @@ pub use names::Names;
 pub use object::{Kind, Object};
 
 use crate::ha_keys;
+use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use labels::Component;
 use rmq_operator_api::{AdvertisedFrom, ByteQuantity, ListenerType, RocketMQCluster, defaults};
 use std::collections::BTreeMap;
 
@@ -53,13 +56,15 @@ pub const PROXY_REMOTING_PORT: i32 = PROXY_PORT - 1;
 pub const CONSOLE_PORT: i32 = 8090;
 /// Port of the dashboard.
 pub const DASHBOARD_PORT: i32 = 8080;
+/// The name of either of these two ports.
+const WEB_PORT_NAME: &str = "http";
 /// Port of the page with `/metrics`, `/livez`, `/readyz` and `/startupz`, the same for every role.
 pub const HTTP_PORT: i32 = defaults::HTTP_PORT;
 /// Its name in pods and Services.
 pub const HTTP_PORT_NAME: &str = "http-metrics";
 
 /// What the operator itself knows and every cluster is built with.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Site {
     /// Registry and name of the image when the manifest names none.
     pub image_repository: String,
@@ -116,8 +121,8 @@ impl<'a> Build<'a> {
         running: &network::BrokerPorts,
     ) -> Vec<Object> {
         let mut objects = vec![
-            account::name_server(self, owner),
-            account::broker(self, owner),
+            account::of(self, Component::NameServer, owner),
+            account::of(self, Component::Broker, owner),
         ];
         objects.extend(network::brokers(self, owner, running));
         objects.extend(monitoring::pod_monitor(self, owner));
@@ -134,12 +139,12 @@ impl<'a> Build<'a> {
             return Vec::new();
         }
         let mut objects = vec![
-            account::controller(self, owner),
+            account::of(self, Component::Controller, owner),
             service::controller_headless(self, owner),
             controller::config_map(self, owner),
             controller::stateful_set(self, owner),
         ];
-        objects.extend(pdb::controller(self, owner));
+        objects.extend(pdb::of(self, Component::Controller, owner));
         objects.extend(network::controller(self, owner));
         objects
     }
@@ -156,11 +161,11 @@ impl<'a> Build<'a> {
         if spec.is_local() {
             return objects;
         }
-        objects.insert(0, account::proxy(self, owner));
+        objects.insert(0, account::of(self, Component::Proxy, owner));
         objects.extend(proxy::config_map(self, owner));
         objects.push(proxy::deployment(self, spec, owner));
         objects.extend(autoscaler::proxy(self, spec, owner));
-        objects.extend(pdb::proxy(self, owner));
+        objects.extend(pdb::of(self, Component::Proxy, owner));
         objects.extend(network::proxy(self, owner));
         objects
     }
@@ -177,7 +182,7 @@ impl<'a> Build<'a> {
             name_server::config_map(self, owner),
             name_server::stateful_set(self, owner),
         ];
-        objects.extend(pdb::name_server(self, owner));
+        objects.extend(pdb::of(self, Component::NameServer, owner));
         objects.extend(network::name_server(self, owner));
         objects.extend(self.additional_listeners().map(|it| it.name_server(owner)));
         objects
@@ -268,6 +273,21 @@ impl<'a> Build<'a> {
             owner_references: Some(vec![owner.clone()]),
             ..ObjectMeta::default()
         }
+    }
+
+    fn config_map(
+        &self,
+        name: String,
+        labels: BTreeMap<String, String>,
+        data: impl IntoIterator<Item = (String, String)>,
+        owner: &OwnerReference,
+    ) -> Object {
+        let map = ConfigMap {
+            metadata: self.metadata(name, labels, owner),
+            data: Some(data.into_iter().collect()),
+            ..ConfigMap::default()
+        };
+        Object::typed(Kind::ConfigMap, &map)
     }
 
     /// The image of every pod of this cluster.

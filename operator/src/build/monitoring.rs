@@ -12,7 +12,6 @@ use rmq_operator_api::keys::{LABEL_CLUSTER, LABEL_GROUP, LABEL_ROLE};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const API_VERSION: &str = "monitoring.coreos.com/v1";
 /// The page of the manual that has a section for each alert.
 const RUNBOOKS: &str = "docs/kubernetes/runbooks.md";
 
@@ -283,14 +282,7 @@ fn object(build: &Build<'_>, kind: Kind, spec: &Value, owner: &OwnerReference) -
     let name = build.names().cluster().to_owned();
     let mut labels = build.cluster.spec.monitoring.labels.clone();
     labels.extend(build.cluster_labels());
-    let metadata = build.metadata(name.clone(), labels, owner);
-    let value = json!({
-        "apiVersion": API_VERSION,
-        "kind": kind.to_string(),
-        "metadata": metadata,
-        "spec": spec,
-    });
-    Object::new(kind, name, value)
+    Object::custom(kind, &build.metadata(name, labels, owner), spec)
 }
 
 #[cfg(test)]

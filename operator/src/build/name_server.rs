@@ -4,11 +4,11 @@
 
 use super::config::render;
 use super::labels::Component;
-use super::pod::{CONFIG_DIR, DATA_DIR, Pod, SMALL, container_port, scratch};
+use super::pod::{CONFIG_DIR, DATA_DIR, Pod, SMALL, container_port, scratch, server_arguments};
 use super::set::{Set, claim};
-use super::{Build, HTTP_PORT, Kind, Object, overlay};
-use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use super::{Build, Object, overlay};
+use k8s_openapi::api::core::v1::PodTemplateSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_operator_api::keys::{ANNOTATION_CONFIG_HASH, ANNOTATION_RESTART};
 use std::collections::BTreeMap;
 
@@ -16,16 +16,9 @@ const FILE: &str = "namesrv.conf";
 const GRACE_SECONDS: i64 = 30;
 
 pub(super) fn config_map(build: &Build<'_>, owner: &OwnerReference) -> Object {
-    let text = render(&build.name_server_keys());
+    let file = (FILE.to_owned(), render(&build.name_server_keys()));
     let labels = build.labels(Component::NameServer, None);
-    Object::typed(
-        Kind::ConfigMap,
-        &ConfigMap {
-            metadata: build.metadata(build.names().name_server(), labels, owner),
-            data: Some(BTreeMap::from([(FILE.to_owned(), text)])),
-            ..ConfigMap::default()
-        },
-    )
+    build.config_map(build.names().name_server(), labels, [file], owner)
 }
 
 pub(super) fn stateful_set(build: &Build<'_>, owner: &OwnerReference) -> Object {
@@ -48,55 +41,29 @@ pub(super) fn stateful_set(build: &Build<'_>, owner: &OwnerReference) -> Object 
 fn template(build: &Build<'_>) -> PodTemplateSpec {
     let names = build.names();
     let name_server = &build.cluster.spec.name_server;
-    let overlay = name_server.pod_template.as_deref();
+    let own = ["namesrv", "-c", &format!("{CONFIG_DIR}/{FILE}")];
     let pod = Pod {
         component: Component::NameServer,
         group: None,
-        args: [
-            "namesrv",
-            "-c",
-            &format!("{CONFIG_DIR}/{FILE}"),
-            "--data",
-            DATA_DIR,
-            "--listen",
-            &format!("0.0.0.0:{}", name_server.port),
-            "--http",
-            &format!("0.0.0.0:{HTTP_PORT}"),
-            "--log-format",
-            "json",
-        ]
-        .map(str::to_owned)
-        .to_vec(),
+        args: server_arguments(own, DATA_DIR, name_server.port),
         ports: vec![("remoting", name_server.port)],
         requests: [("cpu", "25m"), ("memory", "64Mi")],
         resources: name_server.resources.clone(),
         config_map: Some(names.name_server()),
-        account: names.name_server(),
+        overlay: name_server.pod_template.as_deref(),
+        annotations: build.pod_annotations(build.name_server_hash()),
         grace_seconds: GRACE_SECONDS,
     };
-    let identity = overlay.and_then(|overlay| overlay.identity);
-    let mut spec = build.pod_spec(&pod, identity.as_ref());
-    for container in &mut spec.containers {
-        let listeners = build.additional_listeners();
-        let ports = listeners.map(|it| container_port(&it.port_name(), it.pod_port));
-        container.ports.get_or_insert_default().extend(ports);
-    }
-    if name_server.storage.is_none() {
-        spec.volumes.get_or_insert_default().push(scratch(SMALL));
-    }
-    let mut template = PodTemplateSpec {
-        metadata: Some(ObjectMeta {
-            labels: Some(build.labels(Component::NameServer, None)),
-            annotations: Some(build.pod_annotations(build.name_server_hash())),
-            ..ObjectMeta::default()
-        }),
-        spec: Some(spec),
-    };
-    build.secure(Component::NameServer, &mut template);
-    if let Some(overlay) = overlay {
-        overlay::apply(overlay, &mut template);
-    }
-    template
+    build.pod_template(pod, |spec| {
+        for container in &mut spec.containers {
+            let listeners = build.additional_listeners();
+            let ports = listeners.map(|it| container_port(&it.port_name(), it.pod_port));
+            container.ports.get_or_insert_default().extend(ports);
+        }
+        if name_server.storage.is_none() {
+            spec.volumes.get_or_insert_default().push(scratch(SMALL));
+        }
+    })
 }
 
 impl Build<'_> {

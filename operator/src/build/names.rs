@@ -5,6 +5,7 @@
 //! Kubernetes' limits when `metadata.name` and `namePrefix` keep theirs.
 
 use super::CONTROLLER_PORT;
+use super::labels::Component;
 use crate::ha_keys;
 use rmq_operator_api::RocketMQCluster;
 
@@ -37,10 +38,15 @@ impl<'a> Names<'a> {
             .unwrap_or_default()
     }
 
+    /// The objects of a whole component, such as its ServiceAccount and its policies.
+    pub(super) fn role(self, component: Component) -> String {
+        format!("{}-{}", self.cluster(), component.as_str())
+    }
+
     /// StatefulSet, Service, ConfigMap, ServiceAccount and policies of the NameServers.
     #[must_use]
     pub fn name_server(&self) -> String {
-        format!("{}-namesrv", self.cluster())
+        self.role(Component::NameServer)
     }
 
     /// Headless Service of the NameServers.
@@ -58,7 +64,7 @@ impl<'a> Names<'a> {
     /// StatefulSet, ConfigMap, ServiceAccount and policies of the controllers.
     #[must_use]
     pub fn controller(&self) -> String {
-        format!("{}-controller", self.cluster())
+        self.role(Component::Controller)
     }
 
     /// Headless Service of the controllers.
@@ -76,7 +82,7 @@ impl<'a> Names<'a> {
     /// Deployment, Service, ServiceAccount and policies of the gateways.
     #[must_use]
     pub fn proxy(&self) -> String {
-        format!("{}-proxy", self.cluster())
+        self.role(Component::Proxy)
     }
 
     /// Where clients of the gateways connect, without a port.
@@ -88,19 +94,13 @@ impl<'a> Names<'a> {
     /// Deployment, Service, ConfigMap, ServiceAccount and policy of the console.
     #[must_use]
     pub fn console(&self) -> String {
-        format!("{}-console", self.cluster())
+        self.role(Component::Console)
     }
 
     /// Deployment, Service, ServiceAccount and policy of the dashboard.
     #[must_use]
     pub fn dashboard(&self) -> String {
-        format!("{}-dashboard", self.cluster())
-    }
-
-    /// ServiceAccount and NetworkPolicy of all brokers.
-    #[must_use]
-    pub fn brokers(&self) -> String {
-        format!("{}-broker", self.cluster())
+        self.role(Component::Dashboard)
     }
 
     /// Broker name of group `index`, as it stands in routes.

@@ -4,19 +4,16 @@
 //! cluster and the operator always reach the ports of clients, whatever `allowFrom` says. What pods
 //! connect to is not restricted. Ports are numbers, because OVN-Kubernetes takes a named port for all ports.
 
-use super::labels::Component;
-use super::{
-    Build, CONSOLE_PORT, CONTROLLER_PORT, DASHBOARD_PORT, HTTP_PORT, Kind, Object, PROXY_PORT,
-    PROXY_REMOTING_PORT,
-};
+use super::labels::{Component, matching};
+use super::{Build, CONTROLLER_PORT, HTTP_PORT, Kind, Object, PROXY_PORT, PROXY_REMOTING_PORT};
 use k8s_openapi::api::networking::v1::{
     IPBlock, NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
     NetworkPolicySpec,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReference};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use rmq_operator_api::PeerSpec;
 use rmq_operator_api::keys::LABEL_CLUSTER;
-use rmq_operator_api::{ConsoleSpec, DashboardSpec, PeerSpec};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The ports at which brokers listen for clients, by group.
@@ -50,8 +47,7 @@ pub(super) fn name_server(build: &Build<'_>, owner: &OwnerReference) -> Option<O
         rule(&of_clients, build.clients()),
         rule(&[HTTP_PORT], Vec::new()),
     ];
-    let name = build.names().name_server();
-    policy(build, (Component::NameServer, None), name, rules, owner)
+    policy(build, (Component::NameServer, None), rules, owner)
 }
 
 /// Controllers speak to brokers, to each other and to the operator, and to nobody else.
@@ -60,8 +56,7 @@ pub(super) fn controller(build: &Build<'_>, owner: &OwnerReference) -> Option<Ob
         rule(&[CONTROLLER_PORT], build.family()),
         rule(&[HTTP_PORT], Vec::new()),
     ];
-    let name = build.names().controller();
-    policy(build, (Component::Controller, None), name, rules, owner)
+    policy(build, (Component::Controller, None), rules, owner)
 }
 
 pub(super) fn proxy(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
@@ -69,34 +64,19 @@ pub(super) fn proxy(build: &Build<'_>, owner: &OwnerReference) -> Option<Object>
         rule(&[PROXY_PORT, PROXY_REMOTING_PORT], build.clients()),
         rule(&[HTTP_PORT], Vec::new()),
     ];
-    let name = build.names().proxy();
-    policy(build, (Component::Proxy, None), name, rules, owner)
+    policy(build, (Component::Proxy, None), rules, owner)
 }
 
-pub(super) fn console(
+/// For the console and the dashboard. Unlike elsewhere, an empty list lets nobody in.
+pub(super) fn only_from(
     build: &Build<'_>,
-    spec: &ConsoleSpec,
+    (component, port): (Component, i32),
+    allowed: &[PeerSpec],
     owner: &OwnerReference,
 ) -> Option<Object> {
-    let rules = only_from(CONSOLE_PORT, &spec.allow_from);
-    let name = build.names().console();
-    policy(build, (Component::Console, None), name, rules, owner)
-}
-
-pub(super) fn dashboard(
-    build: &Build<'_>,
-    spec: &DashboardSpec,
-    owner: &OwnerReference,
-) -> Option<Object> {
-    let rules = only_from(DASHBOARD_PORT, &spec.allow_from);
-    let (pods, name) = ((Component::Dashboard, None), build.names().dashboard());
-    policy(build, pods, name, rules, owner)
-}
-
-/// Unlike elsewhere, an empty list lets nobody in.
-fn only_from(port: i32, allowed: &[PeerSpec]) -> Vec<NetworkPolicyIngressRule> {
     let peers: Vec<_> = allowed.iter().map(peer).collect();
-    Vec::from_iter((!peers.is_empty()).then(|| rule(&[port], peers)))
+    let rules = Vec::from_iter((!peers.is_empty()).then(|| rule(&[port], peers)));
+    policy(build, (component, None), rules, owner)
 }
 
 /// The policy of all brokers, and one for each group if groups listen at different ports: the client port of
@@ -116,8 +96,8 @@ pub(super) fn brokers(
         if build.broker_port(0) == build.broker_port(1) {
             common.extend(ports);
         } else {
-            let (pods, name) = ((Component::Broker, Some(index)), build.names().group(index));
-            policies.extend(policy(build, pods, name, of_brokers(build, &ports), owner));
+            let pods = (Component::Broker, Some(index));
+            policies.extend(policy(build, pods, of_brokers(build, &ports), owner));
         }
     }
     let mut rules = of_brokers(build, &common);
@@ -125,8 +105,7 @@ pub(super) fn brokers(
         rules.push(rule(&[PROXY_PORT, PROXY_REMOTING_PORT], build.clients()));
     }
     rules.push(rule(&[HTTP_PORT], Vec::new()));
-    let name = build.names().brokers();
-    policies.extend(policy(build, (Component::Broker, None), name, rules, owner));
+    policies.extend(policy(build, (Component::Broker, None), rules, owner));
     policies
 }
 
@@ -195,10 +174,11 @@ fn peer(spec: &PeerSpec) -> NetworkPolicyPeer {
 fn policy(
     build: &Build<'_>,
     (component, group): (Component, Option<i32>),
-    name: String,
     rules: Vec<NetworkPolicyIngressRule>,
     owner: &OwnerReference,
 ) -> Option<Object> {
+    let names = build.names();
+    let name = group.map_or_else(|| names.role(component), |index| names.group(index));
     build.cluster.spec.network_policy.enabled.then(|| {
         Object::typed(
             Kind::NetworkPolicy,
@@ -228,12 +208,5 @@ fn rule(ports: &[i32], from: Vec<NetworkPolicyPeer>) -> NetworkPolicyIngressRule
                 })
                 .collect(),
         ),
-    }
-}
-
-fn matching(labels: BTreeMap<String, String>) -> LabelSelector {
-    LabelSelector {
-        match_labels: Some(labels),
-        ..LabelSelector::default()
     }
 }

@@ -144,6 +144,17 @@ impl Object {
         Self::new(kind, name, value)
     }
 
+    /// Of a kind for which the Kubernetes API has no type.
+    pub(super) fn custom(kind: Kind, metadata: &ObjectMeta, spec: &impl Serialize) -> Self {
+        let value = json!({
+            "apiVersion": kind.resource().api_version,
+            "kind": kind.to_string(),
+            "metadata": metadata,
+            "spec": spec,
+        });
+        Self::new(kind, metadata.name.clone().unwrap_or_default(), value)
+    }
+
     /// From JSON; puts the hash of all else into it.
     #[must_use]
     pub fn new(kind: Kind, name: String, mut value: Value) -> Self {

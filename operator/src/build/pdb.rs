@@ -4,44 +4,26 @@
 //! group's budget lets its master go too, because autoscalers skip a node whose budgets allow nothing, and nobody
 //! learns of a refused eviction. The master hands over when it gets SIGTERM.
 
-use super::labels::Component;
+use super::labels::{Component, matching};
 use super::{Build, GroupFacts, Kind, Object};
 use crate::ha_keys;
 use crate::observe::model_pod::role_label;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use rmq_operator_api::MemberRole;
 use rmq_operator_api::keys::{LABEL_IN_SYNC, LABEL_ROLE};
 
-pub(super) fn name_server(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
-    let name = build.names().name_server();
-    budget(
-        build,
-        (Component::NameServer, None),
-        name,
-        one_away(),
-        owner,
-    )
-}
-
-/// None for a controller alone: whoever drains its node wants it to go.
-pub(super) fn controller(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
-    let name = build.names().controller();
-    let several = ha_keys::controllers(&build.cluster.spec) > 1;
-    budget(
-        build,
-        (Component::Controller, None),
-        name,
-        one_away(),
-        owner,
-    )
-    .filter(|_| several)
-}
-
-pub(super) fn proxy(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
-    let name = build.names().proxy();
-    budget(build, (Component::Proxy, None), name, one_away(), owner)
+/// For NameServers, controllers and proxies. None for a controller alone: whoever drains its node wants it to go.
+pub(super) fn of(
+    build: &Build<'_>,
+    component: Component,
+    owner: &OwnerReference,
+) -> Option<Object> {
+    let alone =
+        component == Component::Controller && ha_keys::controllers(&build.cluster.spec) <= 1;
+    let name = build.names().role(component);
+    budget(build, (component, None), name, one_away(), owner).filter(|_| !alone)
 }
 
 pub(super) fn broker(
@@ -68,10 +50,7 @@ pub(super) fn broker(
 pub(super) fn joining(build: &Build<'_>, index: i32, owner: &OwnerReference) -> Option<Object> {
     let role = role_label(MemberRole::Joining).to_owned();
     let spec = PodDisruptionBudgetSpec {
-        selector: Some(LabelSelector {
-            match_labels: Some([(LABEL_ROLE.to_owned(), role)].into()),
-            ..LabelSelector::default()
-        }),
+        selector: Some(matching([(LABEL_ROLE.to_owned(), role)].into())),
         ..one_away()
     };
     let name = format!("{}-joining", build.names().group(index));
@@ -83,10 +62,9 @@ pub(super) fn joining(build: &Build<'_>, index: i32, owner: &OwnerReference) -> 
 fn in_sync(members: i32) -> PodDisruptionBudgetSpec {
     PodDisruptionBudgetSpec {
         min_available: Some(IntOrString::Int(members)),
-        selector: Some(LabelSelector {
-            match_labels: Some([(LABEL_IN_SYNC.to_owned(), "true".to_owned())].into()),
-            ..LabelSelector::default()
-        }),
+        selector: Some(matching(
+            [(LABEL_IN_SYNC.to_owned(), "true".to_owned())].into(),
+        )),
         // Members are unready for a moment during an election, when the group needs them most.
         unhealthy_pod_eviction_policy: Some("IfHealthyBudget".to_owned()),
         ..PodDisruptionBudgetSpec::default()

@@ -4,19 +4,19 @@
 //! API server. Liveness asks the process about itself only. A start may take as long as reading the
 //! data takes: the start probe counts progress, not a delay.
 
-use super::labels::Component;
-use super::{Build, HTTP_PORT, HTTP_PORT_NAME, Site};
+use super::labels::{Component, matching};
+use super::{Build, HTTP_PORT, HTTP_PORT_NAME, Site, overlay, proxy};
 use k8s_openapi::api::core::v1::{
     Affinity, Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource,
     EnvVar, EnvVarSource, HTTPGetAction, LocalObjectReference, ObjectFieldSelector,
-    PodAffinityTerm, PodAntiAffinity, PodSecurityContext, PodSpec, Probe, ResourceRequirements,
-    SeccompProfile, SecurityContext, TopologySpreadConstraint, Volume, VolumeMount,
-    WeightedPodAffinityTerm,
+    PodAffinityTerm, PodAntiAffinity, PodSecurityContext, PodSpec, PodTemplateSpec, Probe,
+    ResourceRequirements, SeccompProfile, SecretVolumeSource, SecurityContext,
+    TopologySpreadConstraint, Volume, VolumeMount, WeightedPodAffinityTerm,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use rmq_operator_api::{Identity, ResourceAmounts, ResourcesSpec};
+use rmq_operator_api::{Identity, PodTemplate, ResourceAmounts, ResourcesSpec};
 use std::collections::BTreeMap;
 
 /// User and group of every process, unless the manifest names others.
@@ -48,7 +48,7 @@ pub(super) fn scratch(size: &str) -> Volume {
 }
 
 /// What one role's pod is.
-pub(super) struct Pod {
+pub(super) struct Pod<'a> {
     /// The role.
     pub component: Component,
     /// Its group, for brokers.
@@ -63,15 +63,55 @@ pub(super) struct Pod {
     pub resources: Option<ResourcesSpec>,
     /// Name of the ConfigMap, if it has one.
     pub config_map: Option<String>,
-    /// ServiceAccount it runs under.
-    pub account: String,
+    /// What the manifest adds to it.
+    pub overlay: Option<&'a PodTemplate>,
+    /// A change of one of these replaces the pod.
+    pub annotations: BTreeMap<String, String>,
     /// Seconds it may take to stop.
     pub grace_seconds: i64,
 }
 
 impl Build<'_> {
+    /// The whole template. `adapt` adds what only this role has, before security and the overlay are applied.
+    pub(super) fn pod_template(
+        &self,
+        pod: Pod<'_>,
+        adapt: impl FnOnce(&mut PodSpec),
+    ) -> PodTemplateSpec {
+        let mut spec = self.pod_spec(&pod);
+        adapt(&mut spec);
+        let mut template = PodTemplateSpec {
+            metadata: Some(ObjectMeta {
+                labels: Some(self.labels(pod.component, pod.group)),
+                annotations: (!pod.annotations.is_empty()).then_some(pod.annotations),
+                ..ObjectMeta::default()
+            }),
+            spec: Some(spec),
+        };
+        match pod.component {
+            Component::Dashboard => {}
+            Component::Console => {
+                self.trust_cluster(&mut template);
+                self.mount_address_map(&mut template);
+            }
+            server => {
+                if server == Component::Proxy
+                    || (server == Component::Broker && self.has_local_proxies())
+                {
+                    proxy::equip(self, &mut template);
+                }
+                self.secure(server, &mut template);
+            }
+        }
+        if let Some(overlay) = pod.overlay {
+            overlay::apply(overlay, &mut template);
+        }
+        template
+    }
+
     /// The pod without volumes of data and without the overlay of the manifest.
-    pub(super) fn pod_spec(&self, pod: &Pod, identity: Option<&Identity>) -> PodSpec {
+    fn pod_spec(&self, pod: &Pod<'_>) -> PodSpec {
+        let identity = pod.overlay.and_then(|overlay| overlay.identity.as_ref());
         let image = self.cluster.spec.image.clone().unwrap_or_default();
         let secrets: Vec<_> = image
             .pull_secrets
@@ -86,7 +126,7 @@ impl Build<'_> {
             enable_service_links: Some(false),
             image_pull_secrets: (!secrets.is_empty()).then_some(secrets),
             security_context: Some(security_of_pod(identity, self.site)),
-            service_account_name: Some(pod.account.clone()),
+            service_account_name: Some(self.names().role(pod.component)),
             termination_grace_period_seconds: Some(pod.grace_seconds),
             topology_spread_constraints: self.spread(pod),
             volumes: pod.config_map.clone().map(|name| {
@@ -103,7 +143,7 @@ impl Build<'_> {
         }
     }
 
-    fn container(&self, pod: &Pod, pull_policy: &str) -> Container {
+    fn container(&self, pod: &Pod<'_>, pull_policy: &str) -> Container {
         let mut ports = pod.ports.clone();
         ports.push((HTTP_PORT_NAME, HTTP_PORT));
         Container {
@@ -143,10 +183,10 @@ impl Build<'_> {
         }
     }
 
-    fn affinity(&self, pod: &Pod) -> Affinity {
+    fn affinity(&self, pod: &Pod<'_>) -> Affinity {
         let placement = &self.cluster.spec.brokers.placement;
         let term = PodAffinityTerm {
-            label_selector: Some(self.matching(pod)),
+            label_selector: Some(matching(self.selector(pod.component, pod.group))),
             topology_key: placement.topology_key.clone(),
             ..PodAffinityTerm::default()
         };
@@ -168,23 +208,16 @@ impl Build<'_> {
         }
     }
 
-    fn spread(&self, pod: &Pod) -> Option<Vec<TopologySpreadConstraint>> {
+    fn spread(&self, pod: &Pod<'_>) -> Option<Vec<TopologySpreadConstraint>> {
         self.cluster.spec.brokers.placement.spread_zones.then(|| {
             vec![TopologySpreadConstraint {
-                label_selector: Some(self.matching(pod)),
+                label_selector: Some(matching(self.selector(pod.component, pod.group))),
                 max_skew: 1,
                 topology_key: "topology.kubernetes.io/zone".to_owned(),
                 when_unsatisfiable: "ScheduleAnyway".to_owned(),
                 ..TopologySpreadConstraint::default()
             }]
         })
-    }
-
-    fn matching(&self, pod: &Pod) -> LabelSelector {
-        LabelSelector {
-            match_labels: Some(self.selector(pod.component, pod.group)),
-            ..LabelSelector::default()
-        }
     }
 }
 
@@ -309,5 +342,41 @@ pub(super) fn mount(volume: &str, path: &str, read_only: bool) -> VolumeMount {
         mount_path: path.to_owned(),
         read_only: read_only.then_some(true),
         ..VolumeMount::default()
+    }
+}
+
+/// The arguments of a server: its own, and then those that every role takes.
+pub(super) fn server_arguments(own: [&str; 3], data: &str, port: i32) -> Vec<String> {
+    let (listen, http) = (format!("0.0.0.0:{port}"), format!("0.0.0.0:{HTTP_PORT}"));
+    let ports = ["--listen", &listen, "--http", &http];
+    let all = [
+        &own[..],
+        &["--data", data],
+        &ports,
+        &["--log-format", "json"],
+    ];
+    all.concat().into_iter().map(str::to_owned).collect()
+}
+
+/// Mounts a volume read-only in every container, and gives them the variables that name its files.
+pub(super) fn attach(pod: &mut PodSpec, volume: Volume, dir: &str, env: &[EnvVar]) {
+    for container in &mut pod.containers {
+        let mounts = container.volume_mounts.get_or_insert_default();
+        mounts.push(mount(&volume.name, dir, true));
+        container.env.get_or_insert_default().extend_from_slice(env);
+    }
+    pod.volumes.get_or_insert_default().push(volume);
+}
+
+/// A Secret that only the pod's own group can read.
+pub(super) fn secret_volume(name: String, secret: String) -> Volume {
+    Volume {
+        name,
+        secret: Some(SecretVolumeSource {
+            default_mode: Some(0o440),
+            secret_name: Some(secret),
+            ..SecretVolumeSource::default()
+        }),
+        ..Volume::default()
     }
 }

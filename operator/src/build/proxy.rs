@@ -7,17 +7,16 @@
 use super::config::HEAD;
 use super::labels::Component;
 use super::object::hash;
-use super::pod::{CONFIG_DIR, DATA_DIR, Pod, SMALL, mount, scratch};
-use super::{Build, HTTP_PORT, Kind, Object, PROXY_PORT, PROXY_REMOTING_PORT, overlay};
-use k8s_openapi::api::apps::v1::{
-    Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment,
+use super::pod::{
+    CONFIG_DIR, DATA_DIR, Pod, SMALL, attach, scratch, secret_volume, server_arguments,
 };
-use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec, SecretVolumeSource, Volume};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
+use super::{Build, Object, PROXY_PORT, PROXY_REMOTING_PORT, overlay};
+use k8s_openapi::api::apps::v1::{DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment};
+use k8s_openapi::api::core::v1::PodTemplateSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use rmq_operator_api::keys::ANNOTATION_PROXY_CONFIG_HASH;
 use rmq_operator_api::{ProxySpec, TlsMode};
-use std::collections::BTreeMap;
 
 /// Longer than a client waits for messages at a time.
 const GRACE_SECONDS: i64 = 40;
@@ -66,34 +65,15 @@ pub(super) fn equip(build: &Build<'_>, template: &mut PodTemplateSpec) {
     let proxy = build.cluster.spec.proxy.as_ref();
     let secret = proxy.and_then(|proxy| proxy.tls.as_ref()?.secret_ref.as_ref());
     if let (Some(secret), Some(pod)) = (secret, &mut template.spec) {
-        pod.volumes.get_or_insert_default().push(Volume {
-            name: TLS.to_owned(),
-            secret: Some(SecretVolumeSource {
-                // For the pod's own group alone.
-                default_mode: Some(0o440),
-                secret_name: Some(secret.name.clone()),
-                ..SecretVolumeSource::default()
-            }),
-            ..Volume::default()
-        });
-        for container in &mut pod.containers {
-            let mounts = container.volume_mounts.get_or_insert_default();
-            mounts.push(mount(TLS, TLS_DIR, true));
-        }
+        let volume = secret_volume(TLS.to_owned(), secret.name.clone());
+        attach(pod, volume, TLS_DIR, &[]);
     }
 }
 
 pub(super) fn config_map(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
-    let text = config(build)?;
+    let file = (FILE.to_owned(), config(build)?);
     let labels = build.labels(Component::Proxy, None);
-    Some(Object::typed(
-        Kind::ConfigMap,
-        &ConfigMap {
-            metadata: build.metadata(build.names().proxy(), labels, owner),
-            data: Some(BTreeMap::from([(FILE.to_owned(), text)])),
-            ..ConfigMap::default()
-        },
-    ))
+    Some(build.config_map(build.names().proxy(), labels, [file], owner))
 }
 
 pub(super) fn deployment(build: &Build<'_>, spec: &ProxySpec, owner: &OwnerReference) -> Object {
@@ -102,51 +82,26 @@ pub(super) fn deployment(build: &Build<'_>, spec: &ProxySpec, owner: &OwnerRefer
         _ if build.scales_proxies() => None,
         replicas => Some(replicas),
     };
-    let labels = build.labels(Component::Proxy, None);
-    Object::typed(
-        Kind::Deployment,
-        &Deployment {
-            metadata: build.metadata(build.names().proxy(), labels, owner),
-            spec: Some(DeploymentSpec {
-                replicas,
-                revision_history_limit: Some(3),
-                selector: LabelSelector {
-                    match_labels: Some(build.selector(Component::Proxy, None)),
-                    ..LabelSelector::default()
-                },
-                strategy: Some(DeploymentStrategy {
-                    rolling_update: Some(RollingUpdateDeployment {
-                        max_surge: Some(IntOrString::Int(1)),
-                        max_unavailable: Some(IntOrString::Int(0)),
-                    }),
-                    type_: Some("RollingUpdate".to_owned()),
-                }),
-                template: template(build, spec),
-                ..DeploymentSpec::default()
+    let spec = DeploymentSpec {
+        replicas,
+        strategy: Some(DeploymentStrategy {
+            rolling_update: Some(RollingUpdateDeployment {
+                max_surge: Some(IntOrString::Int(1)),
+                max_unavailable: Some(IntOrString::Int(0)),
             }),
-            ..Deployment::default()
-        },
-    )
+            type_: Some("RollingUpdate".to_owned()),
+        }),
+        template: template(build, spec),
+        ..DeploymentSpec::default()
+    };
+    super::deployment::of(build, Component::Proxy, spec, owner)
 }
 
 fn template(build: &Build<'_>, spec: &ProxySpec) -> PodTemplateSpec {
     let names = build.names();
     let configured = config(build).is_some();
-    let mut args = [
-        "proxy",
-        "--namesrv-addr",
-        &names.name_server_list(),
-        "--data",
-        DATA_DIR,
-        "--listen",
-        &format!("0.0.0.0:{PROXY_PORT}"),
-        "--http",
-        &format!("0.0.0.0:{HTTP_PORT}"),
-        "--log-format",
-        "json",
-    ]
-    .map(str::to_owned)
-    .to_vec();
+    let own = ["proxy", "--namesrv-addr", &names.name_server_list()];
+    let mut args = server_arguments(own, DATA_DIR, PROXY_PORT);
     if configured {
         args.extend(["-c".to_owned(), format!("{CONFIG_DIR}/{FILE}")]);
     }
@@ -158,28 +113,13 @@ fn template(build: &Build<'_>, spec: &ProxySpec) -> PodTemplateSpec {
         requests: [("cpu", "100m"), ("memory", "128Mi")],
         resources: spec.resources.clone(),
         config_map: configured.then(|| names.proxy()),
-        account: names.proxy(),
+        overlay: spec.pod_template.as_deref(),
+        annotations: build.restart_annotations(),
         grace_seconds: GRACE_SECONDS,
     };
-    let overlay = spec.pod_template.as_deref();
-    let identity = overlay.and_then(|overlay| overlay.identity);
-    let mut pod = build.pod_spec(&pod, identity.as_ref());
-    pod.volumes.get_or_insert_default().push(scratch(SMALL));
-    let annotations = build.restart_annotations();
-    let mut template = PodTemplateSpec {
-        metadata: Some(ObjectMeta {
-            labels: Some(build.labels(Component::Proxy, None)),
-            annotations: (!annotations.is_empty()).then_some(annotations),
-            ..ObjectMeta::default()
-        }),
-        spec: Some(pod),
-    };
-    equip(build, &mut template);
-    build.secure(Component::Proxy, &mut template);
-    if let Some(overlay) = overlay {
-        overlay::apply(overlay, &mut template);
-    }
-    template
+    build.pod_template(pod, |spec| {
+        spec.volumes.get_or_insert_default().push(scratch(SMALL));
+    })
 }
 
 impl Build<'_> {

@@ -4,8 +4,8 @@
 //! container that restarts in an old pod must not read keys whose files only a new pod mounts.
 
 use super::labels::{Component, MANAGED_BY, MANAGED_LABEL};
-use super::pod::mount;
-use super::{Build, Kind, Names, Object};
+
+use super::{Build, Kind, Names, Object, pod};
 use crate::security::keys::{
     ADMINS, CA_CERT, CLIENTS, EXTRA_CONFIG_VARIABLE, Settings, TLS_CERT, TLS_KEY, USERS_KEY,
 };
@@ -224,43 +224,32 @@ impl Build<'_> {
             common_name = format!("{}.rocketmq.internal", self.names().cluster());
             hosts.push(common_name.clone());
         }
-        let value = json!({
-            "apiVersion": Kind::Certificate.resource().api_version,
-            "kind": Kind::Certificate.to_string(),
-            "metadata": self.metadata(name.clone(), self.cluster_labels(), owner),
-            "spec": {
-                "commonName": common_name,
-                "dnsNames": hosts,
-                "duration": format!("{}h0m0s", 24 * self.security().certificates.validity_days),
-                "ipAddresses": addresses,
-                "issuerRef": issuer,
-                "privateKey": {"algorithm": "ECDSA", "encoding": "PKCS8", "rotationPolicy": "Always", "size": 256},
-                "secretName": name,
-                "usages": ["digital signature", "server auth", "client auth"],
-            },
+        let spec = json!({
+            "commonName": common_name,
+            "dnsNames": hosts,
+            "duration": format!("{}h0m0s", 24 * self.security().certificates.validity_days),
+            "ipAddresses": addresses,
+            "issuerRef": issuer,
+            "privateKey": {"algorithm": "ECDSA", "encoding": "PKCS8", "rotationPolicy": "Always", "size": 256},
+            "secretName": name,
+            "usages": ["digital signature", "server auth", "client auth"],
         });
-        Object::new(Kind::Certificate, name, value)
+        let metadata = self.metadata(name, self.cluster_labels(), owner);
+        Object::custom(Kind::Certificate, &metadata, &spec)
     }
 }
 
 /// Mounts `sources` as one volume, which the kubelet updates atomically.
 fn attach(template: &mut PodTemplateSpec, sources: Vec<VolumeProjection>, env: &[EnvVar]) {
-    let pod = template.spec.get_or_insert_default();
-    pod.volumes.get_or_insert_default().push(Volume {
+    let volume = Volume {
         name: VOLUME.to_owned(),
         projected: Some(ProjectedVolumeSource {
             default_mode: Some(0o440),
             sources: Some(sources),
         }),
         ..Volume::default()
-    });
-    for container in &mut pod.containers {
-        container
-            .volume_mounts
-            .get_or_insert_default()
-            .push(mount(VOLUME, DIR, true));
-        container.env.get_or_insert_default().extend_from_slice(env);
-    }
+    };
+    pod::attach(template.spec.get_or_insert_default(), volume, DIR, env);
 }
 
 fn files(secret: String, prefix: &str, keys: &[&str]) -> VolumeProjection {

@@ -80,31 +80,15 @@ pub(super) fn of_listener(
 }
 
 pub(super) fn name_server_headless(build: &Build<'_>, owner: &OwnerReference) -> Object {
-    let ports = vec![
-        port("remoting", build.cluster.spec.name_server.port),
-        port(HTTP_PORT_NAME, HTTP_PORT),
-    ];
-    service(
-        build,
-        (Component::NameServer, None),
-        build.names().name_server_headless(),
-        headless(build.selector(Component::NameServer, None), ports),
-        owner,
-    )
+    let ports = vec![port("remoting", build.cluster.spec.name_server.port)];
+    let name = build.names().name_server_headless();
+    headless(build, (Component::NameServer, None), name, ports, owner)
 }
 
 pub(super) fn controller_headless(build: &Build<'_>, owner: &OwnerReference) -> Object {
-    let ports = vec![
-        port("remoting", CONTROLLER_PORT),
-        port(HTTP_PORT_NAME, HTTP_PORT),
-    ];
-    service(
-        build,
-        (Component::Controller, None),
-        build.names().controller_headless(),
-        headless(build.selector(Component::Controller, None), ports),
-        owner,
-    )
+    let ports = vec![port("remoting", CONTROLLER_PORT)];
+    let name = build.names().controller_headless();
+    headless(build, (Component::Controller, None), name, ports, owner)
 }
 
 /// Where clients of the gateways connect.
@@ -125,20 +109,16 @@ pub(super) fn proxy(build: &Build<'_>, owner: &OwnerReference) -> Object {
     entrance(build, Component::Proxy, name, spec, owner)
 }
 
-/// Always a ClusterIP Service, whatever the listeners are.
-pub(super) fn console(build: &Build<'_>, owner: &OwnerReference) -> Object {
-    let ports = vec![port(super::console::PORT_NAME, super::CONSOLE_PORT)];
-    let spec = spec(build.selector(Component::Console, None), ports);
-    let name = build.names().console();
-    service(build, (Component::Console, None), name, spec, owner)
-}
-
-/// Never given out, whatever the listener is.
-pub(super) fn dashboard(build: &Build<'_>, owner: &OwnerReference) -> Object {
-    let ports = vec![port(super::dashboard::PORT_NAME, super::DASHBOARD_PORT)];
-    let spec = spec(build.selector(Component::Dashboard, None), ports);
-    let name = build.names().dashboard();
-    service(build, (Component::Dashboard, None), name, spec, owner)
+/// For the console and the dashboard: always a ClusterIP Service, whatever the listeners are.
+pub(super) fn web(
+    build: &Build<'_>,
+    (component, number): (Component, i32),
+    owner: &OwnerReference,
+) -> Object {
+    let ports = vec![port(super::WEB_PORT_NAME, number)];
+    let spec = spec(build.selector(component, None), ports);
+    let name = build.names().role(component);
+    service(build, (component, None), name, spec, owner)
 }
 
 pub(super) fn broker_headless(build: &Build<'_>, index: i32, owner: &OwnerReference) -> Object {
@@ -147,15 +127,9 @@ pub(super) fn broker_headless(build: &Build<'_>, index: i32, owner: &OwnerRefere
         port("remoting", client),
         port("fast-remoting", client - 2),
         port("replication", client + 1),
-        port(HTTP_PORT_NAME, HTTP_PORT),
     ];
-    service(
-        build,
-        (Component::Broker, Some(index)),
-        build.names().group_headless(index),
-        headless(build.selector(Component::Broker, Some(index)), ports),
-        owner,
-    )
+    let name = build.names().group_headless(index);
+    headless(build, (Component::Broker, Some(index)), name, ports, owner)
 }
 
 pub(super) fn master(build: &Build<'_>, index: i32, owner: &OwnerReference) -> Object {
@@ -352,14 +326,8 @@ fn service(
     spec: ServiceSpec,
     owner: &OwnerReference,
 ) -> Object {
-    Object::typed(
-        Kind::Service,
-        &Service {
-            metadata: build.metadata(name, build.labels(component, group), owner),
-            spec: Some(spec),
-            ..Service::default()
-        },
-    )
+    let labels = build.labels(component, group);
+    of_listener(None, build.metadata(name, labels, owner), spec)
 }
 
 pub(super) fn spec(selector: BTreeMap<String, String>, ports: Vec<ServicePort>) -> ServiceSpec {
@@ -371,12 +339,18 @@ pub(super) fn spec(selector: BTreeMap<String, String>, ports: Vec<ServicePort>) 
 }
 
 /// Names of pods resolve also while the pods are not ready: they find each other to become so.
-fn headless(selector: BTreeMap<String, String>, ports: Vec<ServicePort>) -> ServiceSpec {
-    ServiceSpec {
-        cluster_ip: Some("None".to_owned()),
-        publish_not_ready_addresses: Some(true),
-        ..spec(selector, ports)
-    }
+fn headless(
+    build: &Build<'_>,
+    (component, group): (Component, Option<i32>),
+    name: String,
+    mut ports: Vec<ServicePort>,
+    owner: &OwnerReference,
+) -> Object {
+    ports.push(port(HTTP_PORT_NAME, HTTP_PORT));
+    let mut spec = spec(build.selector(component, group), ports);
+    spec.cluster_ip = Some("None".to_owned());
+    spec.publish_not_ready_addresses = Some(true);
+    service(build, (component, group), name, spec, owner)
 }
 
 pub(super) fn port(name: &str, number: i32) -> ServicePort {

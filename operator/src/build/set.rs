@@ -3,7 +3,7 @@
 //! **Invariant:** its pods start together, and the operator alone replaces them (`OnDelete`); claims are
 //! kept when it goes or shrinks; a cluster that hibernates keeps it without pods.
 
-use super::labels::Component;
+use super::labels::{Component, matching};
 use super::pod::DATA;
 use super::{Build, Kind, Object};
 use k8s_openapi::api::apps::v1::{
@@ -14,7 +14,7 @@ use k8s_openapi::api::core::v1::{
     PersistentVolumeClaim, PersistentVolumeClaimSpec, PodTemplateSpec, VolumeResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use rmq_operator_api::ByteQuantity;
 
 /// The claim of one pod. Its labels are immutable with the template, so none that changes is here.
@@ -75,10 +75,7 @@ impl Set {
                     pod_management_policy: Some("Parallel".to_owned()),
                     replicas: Some(if hibernated { 0 } else { self.replicas }),
                     revision_history_limit: Some(3),
-                    selector: LabelSelector {
-                        match_labels: Some(build.selector(self.component, self.group)),
-                        ..LabelSelector::default()
-                    },
+                    selector: matching(build.selector(self.component, self.group)),
                     service_name: Some(self.headless),
                     template: self.template,
                     update_strategy: Some(StatefulSetUpdateStrategy {

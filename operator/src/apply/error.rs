@@ -95,6 +95,11 @@ impl ApplyError {
         }
     }
 
+    /// Whether the object is gone.
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, Self::Api { source: ApiError::Api(status), .. } if status.is_not_found())
+    }
+
     /// A word for metrics.
     #[must_use]
     pub const fn label(&self) -> &'static str {

@@ -49,10 +49,31 @@ struct Key {
     name: String,
 }
 
+impl Key {
+    fn new(kind: Kind, namespace: &str, name: &str) -> Self {
+        Self {
+            kind,
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+}
+
 /// What was wanted of an object and what the server made of it.
+#[derive(PartialEq, Eq)]
 struct Made {
     wanted: u64,
     live: u64,
+}
+
+impl Made {
+    fn of(object: &Object, live: &Value) -> Self {
+        let hash = |value: &Value| crate::build::object::hash(value.to_string().as_bytes());
+        Self {
+            wanted: hash(&object.value),
+            live: hash(&projected(&object.value, live)),
+        }
+    }
 }
 
 impl std::fmt::Debug for Writer {
@@ -78,13 +99,11 @@ impl Writer {
     /// Whether `live` says already what `object` does, so that applying it would write nothing.
     #[must_use]
     pub fn is_same(&self, namespace: &str, object: &Object, live: &Value) -> bool {
-        let key = Key {
-            kind: object.kind,
-            namespace: namespace.to_owned(),
-            name: object.name.clone(),
-        };
-        let wanted = || crate::build::object::hash(object.value.to_string().as_bytes());
-        covers(&object.value, live) || self.is_as_made(&key, wanted(), object, live)
+        covers(&object.value, live) || {
+            let key = Key::new(object.kind, namespace, &object.name);
+            let now = Made::of(object, live);
+            self.made.lock().get(&key) == Some(&now)
+        }
     }
 
     /// Applies `object`. `live` is the object as it was last seen; without it, the server is asked
@@ -95,71 +114,52 @@ impl Writer {
         object: &Object,
         live: Option<&Value>,
     ) -> Result<Applied, ApplyError> {
-        let api = self.api(object.kind, namespace);
+        let (kind, name) = (object.kind, object.name.as_str());
+        let api = self.api(kind, namespace);
         let asked;
         let live = if let Some(live) = live {
             Some(live)
         } else {
-            asked = within(object, api.get_opt(&object.name))
+            asked = within(kind, name, api.get_opt(name))
                 .await?
                 .map(|found| serde_json::to_value(found).expect("a dynamic object is plain JSON"));
             asked.as_ref()
         };
-        let key = Key {
-            kind: object.kind,
-            namespace: namespace.to_owned(),
-            name: object.name.clone(),
-        };
-        let wanted = crate::build::object::hash(object.value.to_string().as_bytes());
+
         if let Some(live) = live {
             check_owner(object, live)?;
-            if covers(&object.value, live) || self.is_as_made(&key, wanted, object, live) {
+            if self.is_same(namespace, object, live) {
                 return Ok(Applied::Unchanged);
             }
         }
         let params = PatchParams::apply(MANAGER_OBJECTS).force();
         let value = pinned(object, live);
-        let done = within(
-            object,
-            api.patch(&object.name, &params, &Patch::Apply(&value)),
-        )
-        .await?;
+        let done = within(kind, name, api.patch(name, &params, &Patch::Apply(&value))).await?;
         let done = serde_json::to_value(done).expect("a dynamic object is plain JSON");
-        let entry = Made {
-            wanted,
-            live: part_hash(&object.value, &done),
-        };
-        self.made.lock().insert(key, entry);
+        let (key, made) = (Key::new(kind, namespace, name), Made::of(object, &done));
+        self.made.lock().insert(key, made);
         let applied = outcome(object, live);
         tracing::info!(kind = %object.kind, name = object.name, ?applied, "applied");
         Ok(applied)
     }
 
-    fn is_as_made(&self, key: &Key, wanted: u64, object: &Object, live: &Value) -> bool {
-        let made = self.made.lock();
-        made.get(key).is_some_and(|made| {
-            made.wanted == wanted && made.live == part_hash(&object.value, live)
-        })
-    }
-
     /// Creates a Secret, or replaces exactly the version that it names.
     pub async fn put_secret(&self, namespace: &str, secret: &Secret) -> Result<Secret, ApplyError> {
-        let object = Object {
-            kind: Kind::Secret,
-            name: secret.metadata.name.clone().unwrap_or_default(),
-            value: Value::Null,
-        };
+        let (kind, name) = (
+            Kind::Secret,
+            secret.metadata.name.as_deref().unwrap_or_default(),
+        );
         let params = PostParams {
             field_manager: Some(MANAGER_OBJECTS.to_owned()),
             ..PostParams::default()
         };
         let api: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
         let written = if secret.metadata.resource_version.is_some() {
-            within(&object, api.replace(&object.name, &params, secret)).await?
+            within(kind, name, api.replace(name, &params, secret)).await?
         } else {
-            within(&object, api.create(&params, secret)).await?
+            within(kind, name, api.create(&params, secret)).await?
         };
-        tracing::info!(kind = %object.kind, name = object.name, "written");
+        tracing::info!(%kind, name, "written");
         Ok(written)
     }
 
@@ -206,40 +206,26 @@ impl Writer {
             }),
             ..params
         };
-        let object = Object {
-            kind,
-            name: name.to_owned(),
-            value: Value::Null,
-        };
-        match within(&object, self.api(kind, namespace).delete(name, &params)).await {
-            Ok(_) => {
-                tracing::info!(%kind, name, uid, "deleted");
-                self.forget(kind, namespace, name);
-                Ok(())
-            }
-            Err(ApplyError::Api { source, .. }) if is_not_found(&source) => {
-                self.forget(kind, namespace, name);
-                Ok(())
-            }
-            Err(error) => Err(error),
+        match within(kind, name, self.api(kind, namespace).delete(name, &params)).await {
+            Ok(_) => tracing::info!(%kind, name, uid, "deleted"),
+            Err(error) if error.is_not_found() => {}
+            Err(error) => return Err(error),
         }
+        self.made.lock().remove(&Key::new(kind, namespace, name));
+        Ok(())
     }
 
     /// Whether the namespace itself is being deleted: then the server takes no new object, `name` being one
     /// that nobody has. Nothing is written.
     pub async fn namespace_ends(&self, namespace: &str, name: &str) -> Result<bool, ApplyError> {
-        let object = Object {
-            kind: Kind::ConfigMap,
-            name: name.to_owned(),
-            value: Value::Null,
-        };
+        let kind = Kind::ConfigMap;
         let params = PostParams {
             dry_run: true,
             ..PostParams::default()
         };
-        let one = DynamicObject::new(name, &object.kind.resource());
-        let asked = self.api(object.kind, namespace);
-        match within(&object, asked.create(&params, &one)).await {
+        let one = DynamicObject::new(name, &kind.resource());
+        let asked = self.api(kind, namespace);
+        match within(kind, name, asked.create(&params, &one)).await {
             Ok(_) => Ok(false),
             Err(ApplyError::Api {
                 source: kube::Error::Api(status),
@@ -255,15 +241,6 @@ impl Writer {
         self.made
             .lock()
             .retain(|key, _| key.namespace != namespace || !key.name.starts_with(&prefix));
-    }
-
-    fn forget(&self, kind: Kind, namespace: &str, name: &str) {
-        let key = Key {
-            kind,
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-        };
-        self.made.lock().remove(&key);
     }
 
     /// Changes a few fields of an object that somebody else made, as `manager`; the body is an
@@ -284,18 +261,10 @@ impl Writer {
                 metadata.insert("name".to_owned(), Value::String(name.to_owned()));
             }
         }
-        let object = Object {
-            kind,
-            name: name.to_owned(),
-            value: part,
-        };
+
         let params = PatchParams::apply(manager).force();
         let api = self.api(kind, namespace);
-        within(
-            &object,
-            api.patch(name, &params, &Patch::Apply(&object.value)),
-        )
-        .await?;
+        within(kind, name, api.patch(name, &params, &Patch::Apply(&part))).await?;
         tracing::info!(%kind, name, manager, "patched");
         Ok(())
     }
@@ -323,24 +292,15 @@ impl Writer {
         name: &str,
         patch: &Value,
     ) -> Result<(), ApplyError> {
-        let object = Object {
-            kind,
-            name: name.to_owned(),
-            value: Value::Null,
-        };
         let params = PatchParams {
             field_manager: Some(MANAGER_OBJECTS.to_owned()),
             ..PatchParams::default()
         };
         let api = self.api(kind, namespace);
-        within(&object, api.patch(name, &params, &Patch::Merge(patch))).await?;
+        within(kind, name, api.patch(name, &params, &Patch::Merge(patch))).await?;
         tracing::info!(%kind, name, "changed");
         Ok(())
     }
-}
-
-fn part_hash(wanted: &Value, live: &Value) -> u64 {
-    crate::build::object::hash(projected(wanted, live).to_string().as_bytes())
 }
 
 fn outcome(object: &Object, live: Option<&Value>) -> Applied {
@@ -420,29 +380,22 @@ fn pinned(object: &Object, live: Option<&Value>) -> Value {
     value
 }
 
-fn is_not_found(error: &kube::Error) -> bool {
-    matches!(error, kube::Error::Api(status) if status.is_not_found())
-}
-
 /// One call with its deadline.
 async fn within<T>(
-    object: &Object,
+    kind: Kind,
+    name: &str,
     call: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, ApplyError> {
-    let (kind, name) = (object.kind, || object.name.clone());
+    let name = name.to_owned();
     match tokio::time::timeout(DEADLINE, call).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(source)) => {
-            tracing::debug!(%kind, name = object.name, class = ?class_of(&source), %source, "write rejected");
-            Err(ApplyError::Api {
-                kind,
-                name: name(),
-                source,
-            })
+            tracing::debug!(%kind, name, class = ?class_of(&source), %source, "write rejected");
+            Err(ApplyError::Api { kind, name, source })
         }
         Err(_) => Err(ApplyError::Deadline {
             kind,
-            name: name(),
+            name,
             seconds: DEADLINE.as_secs(),
         }),
     }

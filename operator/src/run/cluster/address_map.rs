@@ -5,7 +5,6 @@
 use super::objects::{Parts, cluster_ip};
 use crate::build::address_map::FILE;
 use crate::run::observe::{ordinal_of, socket_text};
-use kube::runtime::reflector::ObjectRef;
 use rmq_net::dial::AddressMap;
 
 /// What the ConfigMap should hold.
@@ -13,8 +12,7 @@ pub(super) fn text(parts: Parts<'_>) -> String {
     let (build, stores) = (parts.build(), &parts.context.stores);
     let line = |index: i32, pod: &str, host: &str| {
         let ordinal = ordinal_of(pod)?;
-        let at = ObjectRef::new(&build.client_service(index, ordinal)).within(parts.namespace());
-        let direct = cluster_ip(&*stores.services.get(&at)?)?;
+        let direct = cluster_ip(&*parts.service(&build.client_service(index, ordinal))?)?;
         let port = build.advertised_port(index, ordinal);
         Some(format!(
             "{} {}\n",
@@ -39,8 +37,8 @@ pub(super) fn text(parts: Parts<'_>) -> String {
 
 /// What it holds now, for the operator's own connections.
 pub(crate) fn published(parts: Parts<'_>) -> AddressMap {
-    let at = ObjectRef::new(&parts.build().names().address_map()).within(parts.namespace());
-    let map = parts.context.stores.config_maps.get(&at);
+    let maps = &parts.context.stores.config_maps;
+    let map = maps.named(parts.namespace(), &parts.build().names().address_map());
     let text = map.as_ref().and_then(|map| map.data.as_ref()?.get(FILE));
     AddressMap::parse(text.map_or("", String::as_str))
 }

@@ -10,7 +10,6 @@ use crate::build::network::BrokerPorts;
 use crate::build::{Kind, Object};
 use crate::run::observe::{ordinal_of, pod_address};
 use k8s_openapi::api::core::v1::Pod;
-use kube::runtime::reflector::ObjectRef;
 use kube::{Resource as _, ResourceExt as _};
 use parking_lot::Mutex;
 use rmq_operator_api::keys::LABEL_GROUP;
@@ -84,10 +83,7 @@ pub(crate) fn broker_ports(parts: Parts<'_>) -> BrokerPorts {
 pub(crate) fn still_used(parts: Parts<'_>, index: i32) -> BTreeSet<String> {
     let (build, stores) = (parts.build(), &parts.context.stores);
     let (names, label) = (build.names(), index.to_string());
-    let kind_of = |name: &str| {
-        let at = ObjectRef::new(name).within(parts.namespace());
-        stores.services.get(&at)?.spec.as_ref()?.type_.clone()
-    };
+    let kind_of = |name: &str| parts.service(name)?.spec.as_ref()?.type_.clone();
     let mut used = BTreeSet::new();
     for pod in stores.pods.of_cluster(parts.namespace(), names.cluster()) {
         let own = pod.name_any();
@@ -129,8 +125,8 @@ pub(crate) fn in_file(parts: Parts<'_>, index: i32, pod: &str, key: &str) -> Opt
 
 /// The configuration file of a pod of group `index`.
 pub(crate) fn file(parts: Parts<'_>, index: i32, pod: &str) -> Option<Keys> {
-    let at = ObjectRef::new(&parts.build().names().group(index)).within(parts.namespace());
-    let files = parts.context.stores.config_maps.get(&at)?;
+    let maps = &parts.context.stores.config_maps;
+    let files = maps.named(parts.namespace(), &parts.build().names().group(index))?;
     let text = files.data.as_ref()?.get(&format!("{pod}.conf"))?;
     java_properties::parse_map(text.as_bytes()).ok()
 }
@@ -143,8 +139,8 @@ pub(crate) async fn restore(
     object: &Object,
 ) -> Result<Option<Applied>, ApplyError> {
     let (context, namespace) = (parts.context, parts.namespace());
-    let at = ObjectRef::new(&object.name).within(namespace);
-    if object.kind != Kind::Service || context.stores.services.get(&at).is_some() {
+
+    if object.kind != Kind::Service || parts.service(&object.name).is_some() {
         return Ok(None);
     }
     let Some(address) = written_down(parts, index, &object.name) else {

@@ -28,7 +28,7 @@ pub(super) async fn resolve<'a>(
         Ok(None) => Err(format!("ConfigMap {name} does not exist")),
         Err(error) if error.class() == Class::Permanent => Err(error.to_string()),
         // Asked again soon: the manifest is as good as before.
-        Err(error) => return Err(error.into()),
+        Err(error) => return Err(error),
     };
     let image = match found {
         Ok(image) => image,

@@ -14,15 +14,12 @@ use crate::observe::model::{GroupSeen, KEY_NAME_SERVERS, KEY_PERMISSION};
 use crate::plan::{Component, Desired, Step};
 use crate::run::resources::user;
 use crate::run::runtime::context::{Context, ReconcileError};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::PropagationPolicy;
-use kube::runtime::reflector::ObjectRef;
 use rmq_admin::{AdminClient, AskError, ConfigMap, ControllerError};
 use rmq_operator_api::keys::{ANNOTATION_ROLE_EPOCH, LABEL_IN_SYNC, LABEL_READABLE, LABEL_ROLE};
 use rmq_operator_api::{ByteQuantity, DrainPhase, DrainStatus};
-use rmq_types::{BrokerName, ClusterName, NameError};
+use rmq_types::{BrokerName, Clock as _, ClusterName, NameError, SystemClock};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -194,10 +191,8 @@ impl<'a> Hands<'a> {
             return self.delete(Kind::Pod, name, uid).await;
         }
         let writer = &self.context().writer;
-        let deleted = writer
-            .force_delete_pod(self.parts.namespace(), name, uid)
-            .await;
-        deleted.map_err(ReconcileError::from)?;
+        let namespace = self.parts.namespace();
+        writer.force_delete_pod(namespace, name, uid).await?;
         self.context().metrics.wrote("Pod");
         Ok(())
     }
@@ -216,10 +211,7 @@ impl<'a> Hands<'a> {
     ) -> Result<(), StepError> {
         let writer = &self.context().writer;
         let namespace = self.parts.namespace();
-        writer
-            .delete(namespace, kind, name, uid, how)
-            .await
-            .map_err(ReconcileError::from)?;
+        writer.delete(namespace, kind, name, uid, how).await?;
         self.context().metrics.wrote(&kind.to_string());
         Ok(())
     }
@@ -228,9 +220,7 @@ impl<'a> Hands<'a> {
     fn broker_address(&self, group: i32, ordinal: i32) -> Result<String, StepError> {
         let build = self.parts.build();
         let name = build.names().broker_pod(group, ordinal);
-        let at = ObjectRef::new(&name).within(self.parts.namespace());
-        let pod = self.context().stores.pods.get(&at);
-        let pod = pod.ok_or_else(|| StepError::NotThere(format!("pod {name} does not exist")))?;
+        let pod = self.parts.pod(&name).map_err(StepError::NotThere)?;
         broker_address(&pod).map_err(|reason| StepError::NotThere(format!("pod {name}: {reason}")))
     }
 
@@ -317,8 +307,7 @@ impl<'a> Hands<'a> {
             status.opened = true;
             self.context()
                 .write_status(&object, object.status.as_ref(), &status)
-                .await
-                .map_err(ReconcileError::from)?;
+                .await?;
         }
         self.permit(group, ordinal, READ_WRITE).await
     }
@@ -393,8 +382,7 @@ impl<'a> Hands<'a> {
         context
             .writer
             .label_role(self.parts.namespace(), pod, uid, labels, annotations)
-            .await
-            .map_err(ReconcileError::from)?;
+            .await?;
         context.metrics.wrote("Pod");
         Ok(())
     }
@@ -402,17 +390,9 @@ impl<'a> Hands<'a> {
     async fn grow(&self, claim: &str, bytes: u64) -> Result<(), StepError> {
         let size = ByteQuantity::of(bytes).to_string();
         let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}});
-        let context = self.context();
-        context
-            .writer
-            .merge(
-                self.parts.namespace(),
-                Kind::PersistentVolumeClaim,
-                claim,
-                &patch,
-            )
-            .await
-            .map_err(ReconcileError::from)?;
+        let (context, kind) = (self.context(), Kind::PersistentVolumeClaim);
+        let namespace = self.parts.namespace();
+        context.writer.merge(namespace, kind, claim, &patch).await?;
         context.metrics.wrote("PersistentVolumeClaim");
         Ok(())
     }
@@ -447,21 +427,17 @@ impl<'a> Hands<'a> {
         };
         let mut status = object.status.clone().unwrap_or_default();
         let since = status.drain.as_ref().map(|drain| drain.since.clone());
-        let now = || {
-            let second = Timestamp::now().as_second();
-            Time(Timestamp::from_second(second).unwrap_or_default())
-        };
+
         status.drain = Some(DrainStatus {
             phase: DrainPhase::Drained,
-            since: since.unwrap_or_else(now),
+            since: since.unwrap_or_else(|| crate::status::time(SystemClock.now())),
             closed_at: status.drain.and_then(|drain| drain.closed_at),
             remaining_messages: Some(0),
             slowest_group: None,
         });
         self.context()
             .write_status(&object, object.status.as_ref(), &status)
-            .await
-            .map_err(ReconcileError::from)?;
+            .await?;
         Ok(())
     }
 

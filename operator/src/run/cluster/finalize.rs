@@ -3,7 +3,6 @@
 //! **Invariant:** nobody else's entry is lost. Ours is added by the API server, whatever others write meanwhile;
 //! it is taken out with the version that was read. What a deletion does is decided by the plan.
 
-use crate::apply::ApplyError;
 use crate::build::Kind;
 use crate::run::runtime::context::{Context, ReconcileError};
 use kube::ResourceExt as _;
@@ -40,31 +39,11 @@ pub(crate) async fn release(
     context: &Context,
     cluster: &RocketMQCluster,
 ) -> Result<(), ReconcileError> {
-    let mut finalizers = cluster.finalizers().to_vec();
-    let before = finalizers.len();
-    finalizers.retain(|name| name != FINALIZER_CLUSTER);
-    if finalizers.len() == before {
-        return Ok(());
+    let (kind, without) = (Kind::RocketMQCluster, (FINALIZER_CLUSTER, false));
+    if context.set_finalizer(kind, cluster, without).await? {
+        context.metrics.wrote("RocketMQCluster");
     }
-    let patch = json!({"metadata": {
-        "resourceVersion": cluster.resource_version(),
-        "finalizers": finalizers,
-    }});
-    let namespace = cluster.namespace().unwrap_or_default();
-    let name = cluster.name_any();
-    let kind = Kind::RocketMQCluster;
-    let result = context.writer.merge(&namespace, kind, &name, &patch).await;
-    match result {
-        Err(ApplyError::Api {
-            source: kube::Error::Api(status),
-            ..
-        }) if status.is_not_found() => Ok(()),
-        Err(error) => Err(error.into()),
-        Ok(()) => {
-            context.metrics.wrote("RocketMQCluster");
-            Ok(())
-        }
-    }
+    Ok(())
 }
 
 /// Lets a protected cluster go if its namespace is being deleted, whatever is wrong with the cluster: nothing

@@ -4,7 +4,6 @@
 //! own deadlines; an operator that dies meanwhile leaves a fence that ends by itself.
 
 use super::execute::{Hands, StepError};
-use crate::ha_keys;
 use rmq_admin::switchover::Outcome;
 use rmq_admin::{Controllers, Elect};
 use rmq_types::BrokerName;
@@ -13,10 +12,7 @@ impl Hands<'_> {
     /// The controllers of the cluster, at the pods that are there: also while a manifest that is not
     /// carried out would stop them.
     pub(super) fn controllers(&self) -> Controllers {
-        let all = 0..ha_keys::controllers(&self.parts.cluster.spec);
-        let addresses: Vec<String> = all
-            .filter_map(|ordinal| self.parts.controller_address(ordinal).ok())
-            .collect();
+        let addresses = self.parts.controller_addresses();
         self.admin().controllers_at(&addresses)
     }
 

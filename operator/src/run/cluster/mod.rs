@@ -30,13 +30,12 @@ use crate::observe::Observed;
 use crate::plan::{self, Desired, Plan, Step, Wait, WaitKind};
 use crate::run::observe;
 use crate::run::observe::backlog;
-use crate::run::runtime::context::{Context, ReconcileError};
+use crate::run::runtime::context::{Context, ReconcileError, key};
 use crate::run::runtime::control::Reconcile;
 use crate::run::security;
 use execute::{Hands, StepError};
 use kube::Resource as _;
 use kube::runtime::controller::Action;
-use kube::runtime::reflector::ObjectRef;
 use objects::Parts;
 use rmq_operator_api::{EventReason, Field, ListenerSpec, Problem, Reason, RocketMQCluster};
 use rmq_types::{Clock as _, SystemClock, Timestamp};
@@ -218,9 +217,7 @@ pub(super) fn with_controllers<'a>(
     cluster: &'a RocketMQCluster,
     context: &Context,
 ) -> (Cow<'a, RocketMQCluster>, i32) {
-    let names = Names::of(cluster);
-    let at = ObjectRef::new(&names.controller()).within(names.namespace());
-    let set = context.stores.stateful_sets.get(&at);
+    let set = Parts { context, cluster }.stateful_set(&Names::of(cluster).controller());
     let running = set.and_then(|set| set.spec.as_ref()?.replicas);
     // Stopped controllers have no pods; the status still knows how many there were.
     let told = cluster.status.as_ref().and_then(|s| s.controllers.as_ref());
@@ -258,12 +255,12 @@ async fn carry_out(hands: &Hands<'_>, plan: &Plan) -> (Vec<(Step, StepError)>, B
         };
         match result {
             Ok(()) => {
-                tracing::info!(cluster = told::name(hands.parts), %step, "step completed");
+                tracing::info!(cluster = key(hands.parts.cluster), %step, "step completed");
                 told::step(hands.parts, step).await;
                 taken.push(step.clone());
             }
             Err(error) => {
-                tracing::warn!(cluster = told::name(hands.parts), %step, %error, "step failed");
+                tracing::warn!(cluster = key(hands.parts.cluster), %step, %error, "step failed");
                 if step.holds_up_others() {
                     failed.insert(component);
                 }

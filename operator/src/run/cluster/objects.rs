@@ -16,10 +16,10 @@ use crate::run::observe::{claim_size, ordinal_of, pod_address};
 use crate::run::resources::owners;
 use crate::run::runtime::context::{Context, ReconcileError};
 use crate::run::runtime::scope::Found;
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::PropagationPolicy;
-use kube::runtime::reflector::ObjectRef;
 use kube::{Resource as _, ResourceExt as _};
 use rmq_operator_api::{AdvertisedFrom, BrokerGroup, RocketMQCluster};
 use std::collections::BTreeSet;
@@ -55,21 +55,35 @@ impl<'a> Parts<'a> {
     }
 
     pub(crate) fn namespace(self) -> &'a str {
-        self.cluster
-            .metadata
-            .namespace
-            .as_deref()
-            .unwrap_or_default()
+        self.build().names().namespace()
+    }
+
+    /// A pod as it was last seen; the error says that it is missing.
+    pub(crate) fn pod(self, name: &str) -> Result<Arc<Pod>, String> {
+        let pod = self.context.stores.pods.named(self.namespace(), name);
+        pod.ok_or_else(|| format!("pod {name} does not exist"))
+    }
+
+    pub(crate) fn service(self, name: &str) -> Option<Arc<Service>> {
+        self.context.stores.services.named(self.namespace(), name)
+    }
+
+    pub(crate) fn stateful_set(self, name: &str) -> Option<Arc<StatefulSet>> {
+        let sets = &self.context.stores.stateful_sets;
+        sets.named(self.namespace(), name)
+    }
+
+    /// The addresses of the controllers that can be asked.
+    pub(crate) fn controller_addresses(self) -> Vec<String> {
+        let all = 0..ha_keys::controllers(&self.cluster.spec);
+        all.flat_map(|ordinal| self.controller_address(ordinal))
+            .collect()
     }
 
     /// Where the controller of a pod can be asked; the error is why it cannot.
     pub(crate) fn controller_address(self, ordinal: i32) -> Result<String, String> {
-        let pod = self.build().names().controller_pod(ordinal);
-        let at = ObjectRef::new(&pod).within(self.namespace());
-        match self.context.stores.pods.get(&at) {
-            Some(found) => addresses::named(&found, "remoting"),
-            None => Err(format!("pod {pod} does not exist")),
-        }
+        let pod = self.pod(&self.build().names().controller_pod(ordinal))?;
+        addresses::named(&pod, "remoting")
     }
 
     /// Where a NameServer that brokers know as `name` can be asked: at its pod, so that the operator
@@ -80,26 +94,14 @@ impl<'a> Parts<'a> {
         let Some(ordinal) = (0..own).find(|at| names.name_server_address(*at) == name) else {
             return Ok(name.to_owned());
         };
-        let pod = names.name_server_pod(ordinal);
-        let at = ObjectRef::new(&pod).within(self.namespace());
-        match self.context.stores.pods.get(&at) {
-            Some(found) => pod_address(&found, self.cluster.spec.name_server.port),
-            None => Err(format!("pod {pod} does not exist")),
-        }
+        let pod = self.pod(&names.name_server_pod(ordinal))?;
+        pod_address(&pod, self.cluster.spec.name_server.port)
     }
 
     /// The `BrokerGroup` of group `index` as it was last seen.
     pub(crate) fn group(self, index: i32) -> Option<BrokerGroup> {
         let name = self.build().names().group(index);
-        let at = ObjectRef::new(&name).within(self.namespace());
-        self.context
-            .stores
-            .groups
-            .get(&at)?
-            .0
-            .as_ref()
-            .ok()
-            .cloned()
+        self.context.stores.groups.parsed(self.namespace(), &name)
     }
 
     /// What shall be there. `drain` says that a group is being removed.
@@ -207,8 +209,7 @@ impl<'a> Parts<'a> {
         let build = self.build();
         let status = self.group(index).and_then(|group| group.status);
         let ruled = status.filter(|status| status.epoch > 0);
-        let at = ObjectRef::new(&build.names().group(index)).within(self.namespace());
-        let set = self.context.stores.stateful_sets.get(&at);
+        let set = self.stateful_set(&build.names().group(index));
         let running = set.and_then(|set| set.spec.as_ref()?.replicas);
         let (wanted, running) = (build.members(), running.unwrap_or_default());
         let master = ruled.and_then(|status| match status.newest_master() {
@@ -220,8 +221,8 @@ impl<'a> Parts<'a> {
         });
         let has_volume = |ordinal: &i32| {
             let claim = format!("data-{}", build.names().broker_pod(index, *ordinal));
-            let at = ObjectRef::new(&claim).within(self.namespace());
-            self.context.stores.claims.get(&at).is_some()
+            let claims = &self.context.stores.claims;
+            claims.named(self.namespace(), &claim).is_some()
         };
         let volumes: Vec<i32> = (0..wanted).filter(has_volume).collect();
         members_now(wanted, running, master, &volumes)
@@ -249,8 +250,7 @@ impl<'a> Parts<'a> {
     pub(crate) fn facts(self, index: i32) -> Result<GroupFacts, String> {
         let build = self.build();
         let members = self.members(index);
-        let at = ObjectRef::new(&build.names().group(index)).within(self.namespace());
-        let set = self.context.stores.stateful_sets.get(&at);
+        let set = self.stateful_set(&build.names().group(index));
         let wanted = self.cluster.spec.brokers.storage_size(index).bytes();
         let size = set.and_then(|set| claim_size(&set));
         let status = self.cluster.status.as_ref();
@@ -297,9 +297,7 @@ impl<'a> Parts<'a> {
         name: &str,
         of: impl FnOnce(&Service) -> Option<String>,
     ) -> Result<String, String> {
-        let at = ObjectRef::new(name).within(self.namespace());
-        let service: Option<Arc<Service>> = self.context.stores.services.get(&at);
-        let address = service.as_deref().and_then(of);
+        let address = self.service(name).as_deref().and_then(of);
         address.ok_or_else(|| format!("Service {name} has no address yet"))
     }
 

@@ -16,7 +16,6 @@ use crate::plan::stand_in::{Loss, Member};
 use crate::run::observe::socket_text;
 use crate::run::runtime::context::{Context, key};
 use kube::ResourceExt as _;
-use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::{ANNOTATION_STAND_IN, LABEL_ROLE};
 use rmq_operator_api::{AdvertisedFrom, ListenerType};
 use rmq_protocol::body::ReplicasInfo;
@@ -118,17 +117,13 @@ pub(crate) fn follow(parts: Parts<'_>, service: &mut Object) {
 }
 
 fn current(parts: Parts<'_>, service: &str) -> Option<String> {
-    let at = ObjectRef::new(service).within(parts.namespace());
-    let service = parts.context.stores.services.get(&at)?;
+    let service = parts.service(service)?;
     service.annotations().get(ANNOTATION_STAND_IN).cloned()
 }
 
 pub(crate) async fn check(parts: Parts<'_>, losses: &mut Losses) {
     let (cluster, names) = (parts.cluster, parts.build().names());
-    let controllers = 0..ha_keys::controllers(&cluster.spec);
-    let controllers: Vec<String> = controllers
-        .filter_map(|ordinal| parts.controller_address(ordinal).ok())
-        .collect();
+    let controllers = parts.controller_addresses();
     if controllers.is_empty() {
         return;
     }
@@ -224,9 +219,7 @@ async fn select(
 }
 
 fn is_in_service(parts: Parts<'_>, pod: &str) -> bool {
-    let at = ObjectRef::new(pod).within(parts.namespace());
-    let pod = parts.context.stores.pods.get(&at);
-    pod.is_some_and(|pod| {
+    parts.pod(pod).is_ok_and(|pod| {
         pod.metadata.deletion_timestamp.is_none() && pod.labels().contains_key(LABEL_ROLE)
     })
 }
@@ -234,11 +227,7 @@ fn is_in_service(parts: Parts<'_>, pod: &str) -> bool {
 /// Whether the Service's load balancer has the pod itself as its target, as a readiness gate shows. Registering
 /// a target takes longer than a stand-in lasts, and the member would have to be registered again afterwards.
 fn registers_pod(parts: Parts<'_>, service: &str, pod: &str) -> bool {
-    let (stores, namespace) = (&parts.context.stores, parts.namespace());
-    let service = stores
-        .services
-        .get(&ObjectRef::new(service).within(namespace));
-    let pod = stores.pods.get(&ObjectRef::new(pod).within(namespace));
+    let (service, pod) = (parts.service(service), parts.pod(pod).ok());
     let kind = service.and_then(|service| service.spec.as_ref()?.type_.clone());
     let gates = pod.and_then(|pod| Some(pod.spec.as_ref()?.readiness_gates.as_ref()?.len()));
     kind.as_deref() == Some("LoadBalancer") && gates.is_some_and(|count| count > 0)

@@ -13,7 +13,6 @@ use crate::observe::Observed;
 use crate::plan::Desired;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
-use kube::runtime::reflector::ObjectRef;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::Arc;
@@ -78,8 +77,7 @@ impl Notes {
 }
 
 fn set(parts: Parts<'_>) -> Option<Arc<StatefulSet>> {
-    let at = ObjectRef::new(&parts.build().names().controller()).within(parts.namespace());
-    parts.context.stores.stateful_sets.get(&at)
+    parts.stateful_set(&parts.build().names().controller())
 }
 
 /// Why the manifest's image cannot run the controllers, by the stored notes.
@@ -113,8 +111,7 @@ pub(super) async fn update(parts: Parts<'_>, observed: &Observed, desired: &mut 
 
 async fn report(parts: Parts<'_>, ordinal: i32) -> Option<Report> {
     let name = parts.build().names().controller_pod(ordinal);
-    let at = ObjectRef::new(&name).within(parts.namespace());
-    let pod = parts.context.stores.pods.get(&at)?;
+    let pod = parts.pod(&name).ok()?;
     // Injected sidecars may come first.
     let mut containers = pod.spec.as_ref()?.containers.iter();
     let server = containers.find(|it| it.name == Component::Controller.as_str())?;

@@ -150,8 +150,3 @@ fn selector(parts: Parts<'_>) -> String {
         .collect::<Vec<_>>()
         .join(",")
 }
-
-/// Names a cluster in logs.
-pub(super) fn name(parts: Parts<'_>) -> String {
-    format!("{}/{}", parts.namespace(), parts.cluster.name_any())
-}

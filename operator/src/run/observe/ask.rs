@@ -274,11 +274,7 @@ fn registered(config: &ConfigMap) -> String {
         "" | "0" => text("listenPort"),
         port => port,
     };
-    if ip.contains(':') {
-        format!("[{ip}]:{port}")
-    } else {
-        format!("{ip}:{port}")
-    }
+    super::socket_text(ip, port)
 }
 
 #[cfg(test)]

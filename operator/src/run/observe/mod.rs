@@ -175,8 +175,8 @@ fn names_of(groups: &BTreeMap<i32, GroupSeen>) -> Vec<BrokerName> {
 }
 
 async fn proxies(parts: Parts<'_>, sight: &Sight) -> ProxiesSeen {
-    let at = ObjectRef::new(&parts.build().names().proxy()).within(parts.namespace());
-    let found = parts.context.stores.deployments.get(&at);
+    let deployments = &parts.context.stores.deployments;
+    let found = deployments.named(parts.namespace(), &parts.build().names().proxy());
     let status = found
         .as_ref()
         .and_then(|deployment| deployment.status.as_ref());
@@ -468,7 +468,7 @@ pub(crate) fn pod_address(pod: &Pod, port: i32) -> Result<String, String> {
 }
 
 /// Address and port as clients take them.
-pub(super) fn socket_text(ip: &str, port: i32) -> String {
+pub(super) fn socket_text(ip: &str, port: impl std::fmt::Display) -> String {
     if ip.contains(':') {
         format!("[{ip}]:{port}")
     } else {

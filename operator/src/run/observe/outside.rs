@@ -7,7 +7,6 @@ use super::socket_text;
 use crate::run::cluster::objects::{Parts, balancer};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt as _;
-use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::LABEL_GROUP;
 use rmq_operator_api::{IpFamily, ListenerType, OutsideEndpoints};
 use std::collections::BTreeSet;
@@ -19,17 +18,15 @@ const NODES_MAX: usize = 3;
 /// Looks at the Services as they are; `pods` are those of the cluster.
 pub(super) fn look(parts: Parts<'_>, pods: &[Arc<Pod>]) -> OutsideEndpoints {
     let nodes = nodes(pods, None);
-    let service = |name: String| {
-        let at = ObjectRef::new(&name).within(parts.namespace());
-        parts.context.stores.services.get(&at)
-    };
+
     let names = parts.build().names();
-    let (servers, gateways) = (service(names.name_server()), service(names.proxy()));
+    let servers = parts.service(&names.name_server());
+    let proxies = parts.service(&names.proxy());
     let of = |service: Option<&Service>, port: &str| addresses(service?, port, &nodes);
     OutsideEndpoints {
         name_server: of(servers.as_deref(), "remoting"),
-        proxy_grpc: of(gateways.as_deref(), "grpc"),
-        proxy_remoting: of(gateways.as_deref(), "remoting"),
+        proxy_grpc: of(proxies.as_deref(), "grpc"),
+        proxy_remoting: of(proxies.as_deref(), "remoting"),
     }
 }
 

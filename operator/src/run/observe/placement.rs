@@ -6,7 +6,7 @@ use super::{ordinal_of, outside, socket_text};
 use crate::build::PROXY_PORT;
 use crate::build::listeners::Additional;
 use crate::run::cluster::objects::{Parts, balancer, cluster_ip};
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::{LABEL_GROUP, LABEL_ZONE};
@@ -42,7 +42,7 @@ fn address(parts: Parts<'_>, listener: Additional<'_>, pod: &Pod) -> Option<Stri
     let (spec, name) = (listener.spec, pod.name_any());
     let index = pod.labels().get(LABEL_GROUP)?.parse().ok()?;
     let ordinal = ordinal_of(&name)?;
-    let service = service(parts, &listener.member_name(index, ordinal))?;
+    let service = parts.service(&listener.member_name(index, ordinal))?;
     let host = match spec.advertised_from() {
         AdvertisedFrom::Service if spec.kind == ListenerType::LoadBalancer => balancer(&service),
         AdvertisedFrom::Service => cluster_ip(&service),
@@ -59,7 +59,7 @@ pub(super) fn endpoints(parts: Parts<'_>, pods: &[Arc<Pod>]) -> BTreeMap<String,
     let of_listener = |listener: Additional<'_>| {
         let nodes = outside::nodes(pods, listener.spec.ip_family);
         let at = |name: &str, port_name: &str, port: i32| {
-            let service = service(parts, name)?;
+            let service = parts.service(name)?;
             if listener.spec.kind == ListenerType::Internal {
                 return Some(format!("{name}.{}.svc:{port}", parts.namespace()));
             }
@@ -78,9 +78,4 @@ pub(super) fn endpoints(parts: Parts<'_>, pods: &[Arc<Pod>]) -> BTreeMap<String,
         .additional_listeners()
         .map(of_listener)
         .collect()
-}
-
-fn service(parts: Parts<'_>, name: &str) -> Option<Arc<Service>> {
-    let at = ObjectRef::new(name).within(parts.namespace());
-    parts.context.stores.services.get(&at)
 }

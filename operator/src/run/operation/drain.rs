@@ -7,7 +7,6 @@ use super::{Standing, annotate};
 use crate::build::Kind;
 use crate::run::runtime::context::{Context, ReconcileError};
 use kube::ResourceExt as _;
-use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::ANNOTATION_CORDON;
 use rmq_operator_api::{ConditionReason, DrainPhase, DrainStatus, Operation};
 
@@ -18,9 +17,7 @@ pub(super) async fn work(
     group: &str,
 ) -> Result<Standing, ReconcileError> {
     let namespace = operation.namespace().unwrap_or_default();
-    let at = ObjectRef::new(group).within(&namespace);
-    let found = context.stores.groups.get(&at);
-    let Some(found) = found.as_ref().and_then(|found| found.0.as_ref().ok()) else {
+    let Some(found) = context.stores.groups.parsed(&namespace, group) else {
         let text = format!("BrokerGroup {group} does not exist");
         return Ok(Standing::Failed(ConditionReason::InvalidSpec, text));
     };

@@ -8,7 +8,6 @@ use super::{Standing, annotate};
 use crate::build::Kind;
 use crate::run::runtime::context::{Context, ReconcileError};
 use kube::ResourceExt as _;
-use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::{ANNOTATION_ALLOW_DATA_LOSS, ANNOTATION_PROMOTE};
 use rmq_operator_api::{BrokerGroupStatus, ConditionReason, MemberRole, Operation, OperationType};
 
@@ -27,12 +26,8 @@ pub(super) async fn work(
     group: &str,
 ) -> Result<Standing, ReconcileError> {
     let namespace = operation.namespace().unwrap_or_default();
-    let found = context
-        .stores
-        .groups
-        .get(&ObjectRef::new(group).within(&namespace));
-    let status = found.and_then(|found| found.0.as_ref().ok()?.status.clone());
-    let Some(status) = status else {
+    let found = context.stores.groups.parsed(&namespace, group);
+    let Some(status) = found.and_then(|found| found.status) else {
         let text = format!("BrokerGroup {group} does not exist");
         return Ok(Standing::Failed(ConditionReason::InvalidSpec, text));
     };
@@ -51,11 +46,7 @@ pub(super) async fn work(
         Next::Ask { pod, epoch } => (pod, epoch),
     };
     let key = word(operation.spec.kind);
-    let there = context
-        .stores
-        .pods
-        .get(&ObjectRef::new(&pod).within(&namespace));
-    let Some(there) = there else {
+    let Some(there) = context.stores.pods.named(&namespace, &pod) else {
         return Ok(Standing::Running(format!("pod {pod} is unavailable")));
     };
     let value = epoch.to_string();

@@ -25,7 +25,6 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::PropagationPolicy;
 use kube::runtime::controller::Action;
-use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::{ANNOTATION_REPLACE, ANNOTATION_RESTART};
 use rmq_operator_api::{
     ConditionReason, Operation, OperationPhase, OperationStatus, OperationType, RocketMQCluster,
@@ -197,8 +196,7 @@ async fn withdraw(operation: &Operation, context: &Context) -> Result<(), Reconc
     let Some(pod) = chosen.or_else(|| spec.pod.clone()) else {
         return Ok(());
     };
-    let at = ObjectRef::new(&pod).within(&namespace);
-    let asked = context.stores.pods.get(&at);
+    let asked = context.stores.pods.named(&namespace, &pod);
     if asked.is_some_and(|pod| pod.annotations().contains_key(word)) {
         annotate(context, &namespace, (Kind::Pod, &pod), (word, None)).await?;
     }
@@ -267,8 +265,8 @@ async fn restart(
 /// How many pods the cluster's Deployment makes.
 fn gateways(context: &Context, cluster: &RocketMQCluster) -> usize {
     let namespace = cluster.namespace().unwrap_or_default();
-    let at = ObjectRef::new(&Names::of(cluster).proxy()).within(&namespace);
-    let found = context.stores.deployments.get(&at);
+    let name = Names::of(cluster).proxy();
+    let found = context.stores.deployments.named(&namespace, &name);
     let replicas = found.and_then(|found| found.spec.as_ref()?.replicas);
     replicas.unwrap_or_default().max(0) as usize
 }

@@ -9,7 +9,6 @@ use crate::build::Kind;
 use crate::ha_keys;
 use crate::run::runtime::context::{Context, ReconcileError};
 use kube::ResourceExt as _;
-use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::{
     BrokerGroupStatus, ConditionReason, MemberRole, MemberStatus, Operation, OperationType,
     RocketMQCluster,
@@ -56,10 +55,7 @@ pub(super) async fn work(
         return Ok(Standing::Chosen { pod, epoch });
     }
     let word = mastership::word(OperationType::Switchover);
-    let there = context
-        .stores
-        .pods
-        .get(&ObjectRef::new(&pod).within(&namespace));
+    let there = context.stores.pods.named(&namespace, &pod);
     let value = epoch.to_string();
     if there.is_some_and(|there| there.annotations().get(word) != Some(&value)) {
         annotate(context, &namespace, (Kind::Pod, &pod), (word, Some(&value))).await?;

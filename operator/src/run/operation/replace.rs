@@ -12,7 +12,6 @@ use crate::run::observe::lost_node;
 use crate::run::runtime::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
-use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::{ANNOTATION_REPLACE, LABEL_CLUSTER, REPLACE_DISK, REPLACE_ONLY_COPY};
 use rmq_operator_api::{BrokerGroup, ConditionReason, Operation};
 use rmq_types::{Clock as _, SystemClock};
@@ -38,8 +37,7 @@ pub(super) async fn work(
         let text = format!("pod {name} will get a new volume");
         return Ok(Standing::Replacing { disk: has, text });
     };
-    let at = ObjectRef::new(&name).within(&namespace);
-    let pod = context.stores.pods.get(&at);
+    let pod = context.stores.pods.named(&namespace, &name);
     let pod = pod.filter(|pod| pod.labels().get(LABEL_CLUSTER) == Some(&operation.spec.cluster));
     let word = if operation.spec.acknowledge_data_loss {
         REPLACE_ONLY_COPY
@@ -100,8 +98,7 @@ async fn ask(
 /// The group of a broker's pod.
 fn group_of(context: &Context, namespace: &str, pod: &str) -> Option<BrokerGroup> {
     let (group, _) = pod.rsplit_once('-')?;
-    let at = ObjectRef::new(group).within(namespace);
-    context.stores.groups.get(&at)?.0.as_ref().ok().cloned()
+    context.stores.groups.parsed(namespace, group)
 }
 
 /// Why the operation is not begun, if so.

@@ -5,19 +5,15 @@
 //! over all of them again, so that a group that comes later gets it too. Nothing is deleted on a
 //! broker without `deletionPolicy: Delete`, and nothing is written to one while its cluster is paused.
 
-use crate::apply::ApplyError;
-use crate::build::Kind;
 use crate::run::cluster::addresses::broker_address;
 use crate::run::cluster::objects::Parts;
-use crate::run::runtime::context::{Context, ReconcileError};
+use crate::run::runtime::context::Context;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
-use kube::runtime::reflector::ObjectRef;
 use kube::{Resource, ResourceExt};
 use rmq_admin::{Answers, AskError};
-use rmq_operator_api::keys::{ANNOTATION_SKIP_CLEANUP, FINALIZER_BROKER_OBJECT};
+use rmq_operator_api::keys::ANNOTATION_SKIP_CLEANUP;
 use rmq_operator_api::{ConditionReason, ConditionType, DrainPhase, RocketMQCluster};
-use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -96,11 +92,7 @@ fn master_address(parts: Parts<'_>, index: i32) -> Result<String, String> {
     let status = parts.group(index).and_then(|group| group.status);
     let master = status.and_then(|status| status.current_master);
     let pod = master.ok_or("it has no master")?.pod;
-    let at = ObjectRef::new(&pod).within(parts.namespace());
-    match parts.context.stores.pods.get(&at) {
-        Some(found) => broker_address(&found).map_err(|reason| format!("pod {pod}: {reason}")),
-        None => Err(format!("pod {pod} does not exist")),
-    }
+    broker_address(&*parts.pod(&pod)?).map_err(|reason| format!("pod {pod}: {reason}"))
 }
 
 /// What came of one object on every broker.
@@ -127,15 +119,8 @@ where
     all.extend(masters_that_go(parts.context, parts.cluster));
     let mut outcome = Outcome::default();
     for Master { broker, address } in all {
-        let done = match address {
-            Ok(address) => Box::pin(request(address)).await.map_err(|error| {
-                outcome.refused |= error.code().is_some();
-                error.to_string()
-            }),
-            Err(why) => Err(why),
-        };
-        match done {
-            Ok(()) => outcome.applied.push(broker),
+        match address {
+            Ok(address) => outcome.record(broker, Box::pin(request(address)).await.map(|()| true)),
             Err(why) => outcome.failed.push(format!("{broker}: {why}")),
         }
     }
@@ -151,6 +136,18 @@ pub(crate) fn names(asked: &Answers<()>) -> Vec<String> {
 }
 
 impl Outcome {
+    /// Notes whether a broker has the object as it is written.
+    pub(crate) fn record(&mut self, broker: String, is_same: Result<bool, AskError>) {
+        match is_same {
+            Ok(true) => self.applied.push(broker),
+            Ok(false) => self.differs.push(broker),
+            Err(error) => {
+                self.refused |= error.code().is_some();
+                self.failed.push(format!("{broker}: {error}"));
+            }
+        }
+    }
+
     /// The groups, if it succeeded on all of them.
     pub(crate) fn into_complete(self) -> Result<Vec<String>, String> {
         if self.failed.is_empty() {
@@ -267,43 +264,6 @@ pub(crate) fn ready(
         reason: reason.to_string(),
         status,
         type_,
-    }
-}
-
-/// Puts the finalizer on an object that wants its deletion carried out, or takes it away.
-pub(crate) async fn hold<K>(
-    context: &Context,
-    kind: Kind,
-    object: &K,
-    held: bool,
-) -> Result<(), ReconcileError>
-where
-    K: Resource<DynamicType = ()>,
-{
-    let has = object
-        .finalizers()
-        .iter()
-        .any(|name| name == FINALIZER_BROKER_OBJECT);
-    if has == held {
-        return Ok(());
-    }
-    let mut finalizers = object.finalizers().to_vec();
-    finalizers.retain(|name| name != FINALIZER_BROKER_OBJECT);
-    if held {
-        finalizers.push(FINALIZER_BROKER_OBJECT.to_owned());
-    }
-    let patch = json!({"metadata": {
-        "resourceVersion": object.resource_version(),
-        "finalizers": finalizers,
-    }});
-    let namespace = object.namespace().unwrap_or_default();
-    let name = object.name_any();
-    match context.writer.merge(&namespace, kind, &name, &patch).await {
-        Err(ApplyError::Api {
-            source: kube::Error::Api(status),
-            ..
-        }) if status.is_not_found() => Ok(()),
-        other => Ok(other?),
     }
 }
 

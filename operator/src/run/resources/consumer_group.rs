@@ -105,16 +105,11 @@ impl BrokerResource for ConsumerGroup {
                     continue;
                 }
             };
-            match at_broker(self, target.context, &target.admin, &address).await {
-                Ok(true) => outcome.applied.push(broker),
-                Ok(false) => outcome.differs.push(broker),
-                Err(error) => {
-                    outcome.refused |= error.code().is_some();
-                    outcome.failed.push(format!("{broker}: {error}"));
-                    continue;
-                }
+            let is_same = at_broker(self, target.context, &target.admin, &address).await;
+            if is_same.is_ok() {
+                look(&target.admin, &address, name, &mut seen).await;
             }
-            look(&target.admin, &address, name, &mut seen).await;
+            outcome.record(broker, is_same);
         }
         seen.partial |= !outcome.failed.is_empty();
         Ok((outcome, seen))

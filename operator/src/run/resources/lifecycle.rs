@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
 use rmq_admin::AdminClient;
+use rmq_operator_api::keys::FINALIZER_BROKER_OBJECT;
 use rmq_operator_api::{ConditionReason, ObjectDeletionPolicy, RocketMQCluster};
 use rmq_types::ClusterName;
 use std::collections::HashSet;
@@ -113,15 +114,16 @@ pub(crate) fn by_spec<K: BrokerResource>(object: &Guarded<K>) -> Option<&str> {
 impl<K: BrokerResource> Reconcile for K {
     async fn reconcile(&self, context: &Context) -> Result<Action, ReconcileError> {
         let deletes = self.common().deletion_policy == ObjectDeletionPolicy::Delete;
+        let hold = |held| context.set_finalizer(K::KIND, self, (FINALIZER_BROKER_OBJECT, held));
         if self.meta().deletion_timestamp.is_none() {
-            broker_object::hold(context, K::KIND, self, deletes).await?;
+            hold(deletes).await?;
             let applied = Box::pin(apply(self, context)).await;
             return report(self, context, applied).await;
         }
         if deletes && let Err(why) = Box::pin(delete(self, context)).await {
             return report(self, context, Err(why)).await;
         }
-        broker_object::hold(context, K::KIND, self, false).await?;
+        hold(false).await?;
         Ok(context.succeeded(self, None))
     }
 }

@@ -17,13 +17,11 @@ use crate::run::observe::readers;
 use crate::run::resources::group_tables::GroupTables;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Client;
-use kube::core::NamespaceResourceScope;
 use kube::runtime::controller::Action;
 use kube::{Api, Resource, ResourceExt};
 use parking_lot::Mutex;
 use rmq_operator_api::EventReason;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,27 +34,8 @@ const READ_WITHIN: Duration = Duration::from_secs(5);
 /// Most pods whose refusals are remembered.
 const REJECTED_MAX: usize = 4096;
 
-/// Why a reconcile did not come to its end.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ReconcileError {
-    /// An object or status could not be read or written.
-    #[error(transparent)]
-    Apply(#[from] ApplyError),
-}
-
-impl ReconcileError {
-    pub(crate) fn class(&self) -> Class {
-        match self {
-            Self::Apply(error) => error.class(),
-        }
-    }
-
-    pub(crate) fn label(&self) -> &'static str {
-        match self {
-            Self::Apply(error) => error.label(),
-        }
-    }
-}
+/// Why a reconcile did not come to its end: an object or a status could not be read or written.
+pub(crate) type ReconcileError = ApplyError;
 
 /// See the module.
 pub(crate) struct Context {
@@ -167,24 +146,41 @@ impl Context {
     }
 
     /// Writes a status if it is new.
-    pub(crate) async fn write_status<K, S>(
+    pub(crate) async fn write_status<K: Watched, S: Serialize>(
         &self,
         object: &K,
         old: Option<&S>,
         status: &S,
-    ) -> Result<bool, ApplyError>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-            + Clone
-            + DeserializeOwned
-            + std::fmt::Debug,
-        S: Serialize,
-    {
+    ) -> Result<bool, ApplyError> {
         let written = self.status.write(object, old, status).await?;
         if written {
             self.metrics.wrote(&K::kind(&()));
         }
         Ok(written)
+    }
+
+    /// Adds a finalizer to the version of an object that was read, or removes it. Returns whether that wrote anything.
+    pub(crate) async fn set_finalizer(
+        &self,
+        kind: Kind,
+        object: &impl Resource,
+        (finalizer, held): (&str, bool),
+    ) -> Result<bool, ApplyError> {
+        let mut finalizers = object.finalizers().to_vec();
+        if finalizers.iter().any(|name| name == finalizer) == held {
+            return Ok(false);
+        }
+        finalizers.retain(|name| name != finalizer);
+        finalizers.extend(held.then(|| finalizer.to_owned()));
+        let patch = serde_json::json!({"metadata": {
+            "resourceVersion": object.resource_version(),
+            "finalizers": finalizers,
+        }});
+        let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
+        match self.writer.merge(&namespace, kind, &name, &patch).await {
+            Err(error) if error.is_not_found() => Ok(false),
+            written => written.map(|()| true),
+        }
     }
 
     /// When an object that failed is tried again.

@@ -221,12 +221,8 @@ impl Watches<'_> {
         cluster_of: ClusterOf<Guarded<K>>,
         concerns: impl Fn(&Guarded<K>) -> Option<ObjectRef<Guarded<T>>> + Send + 'static,
     ) -> Store<Guarded<K>> {
-        let api: Api<Guarded<K>> = match &self.namespace {
-            Some(namespace) => Api::namespaced(self.client.clone(), namespace),
-            None => Api::all(self.client.clone()),
-        };
         let (store, apply) = Store::watched(cluster_of);
-        let stream = watcher(api, watcher::Config::default())
+        let stream = watcher(self.api::<Guarded<K>>(), watcher::Config::default())
             .backoff(WatchWaits::new(&K::plural(&())))
             .inspect_ok(apply)
             .touched_objects();
@@ -439,15 +435,8 @@ impl Stores {
             Kind::NetworkPolicy => get(&self.policies, namespace, name),
             Kind::Pod => get(&self.pods, namespace, name),
             Kind::PersistentVolumeClaim => get(&self.claims, namespace, name),
-            Kind::BrokerGroup => {
-                let at = ObjectRef::new(name).within(namespace);
-                let found = self.groups.get(&at)?;
-                value(found.0.as_ref().ok()?)
-            }
-            Kind::User => {
-                let found = self.users.get(&ObjectRef::new(name).within(namespace))?;
-                value(found.0.as_ref().ok()?)
-            }
+            Kind::BrokerGroup => value(&self.groups.parsed(namespace, name)?),
+            Kind::User => value(&self.users.parsed(namespace, name)?),
             Kind::RocketMQCluster => value(&self.cluster(namespace, name)?),
             Kind::Topic
             | Kind::ConsumerGroup
@@ -460,8 +449,7 @@ impl Stores {
 
     /// A cluster as it was last seen, if it parses.
     pub(crate) fn cluster(&self, namespace: &str, name: &str) -> Option<RocketMQCluster> {
-        let at = ObjectRef::new(name).within(namespace);
-        self.clusters.get(&at)?.0.as_ref().ok().cloned()
+        self.clusters.parsed(namespace, name)
     }
 
     /// Names and UIDs of the objects of a kind that carry a cluster's label.
@@ -503,10 +491,7 @@ pub(crate) struct Found {
     pub(crate) deleting: bool,
 }
 
-fn found<K>(store: &Store<K>, namespace: &str, cluster: &str) -> Vec<Found>
-where
-    K: Resource<DynamicType = ()> + Clone + 'static,
-{
+fn found<K: Watched>(store: &Store<K>, namespace: &str, cluster: &str) -> Vec<Found> {
     store
         .of_cluster(namespace, cluster)
         .into_iter()
@@ -523,21 +508,15 @@ where
         .collect()
 }
 
-fn get<K>(store: &Store<K>, namespace: &str, name: &str) -> Option<Value>
-where
-    K: Resource<DynamicType = ()> + Clone + Serialize + 'static,
-{
-    value(&*store.get(&ObjectRef::new(name).within(namespace))?)
+fn get<K: Watched + Serialize>(store: &Store<K>, namespace: &str, name: &str) -> Option<Value> {
+    value(&*store.named(namespace, name)?)
 }
 
 fn value<K: Serialize>(object: &K) -> Option<Value> {
     serde_json::to_value(object).ok()
 }
 
-fn wait<K>(store: &Store<K>) -> futures::future::BoxFuture<'static, ()>
-where
-    K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
-{
+fn wait<K: Watched>(store: &Store<K>) -> futures::future::BoxFuture<'static, ()> {
     let store = store.clone();
     Box::pin(async move {
         // The writer lives as long as its watch, which ends only with the process.

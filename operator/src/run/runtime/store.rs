@@ -3,6 +3,7 @@
 //! **Invariant:** finding a cluster's objects does not depend on how many other clusters there are. Index and
 //! objects change under one lock, because a reconcile takes a missing object for a deleted one.
 
+use super::guarded::Guarded;
 use kube::runtime::reflector::{self, ObjectRef};
 use kube::runtime::watcher::Event;
 use kube::{Resource, ResourceExt as _};
@@ -77,6 +78,11 @@ impl<K: Cached> Store<K> {
         self.is_missing.store(is_missing, Ordering::Release);
     }
 
+    /// An object as it was last seen.
+    pub(crate) fn named(&self, namespace: &str, name: &str) -> Option<Arc<K>> {
+        self.get(&ObjectRef::new(name).within(namespace))
+    }
+
     /// The objects of one cluster, in the order of their names.
     pub(crate) fn of_cluster(&self, namespace: &str, cluster: &str) -> Vec<Arc<K>> {
         let first = Entry {
@@ -88,7 +94,7 @@ impl<K: Cached> Store<K> {
             .lock()
             .range(first..)
             .take_while(|entry| entry.namespace == namespace && entry.cluster == cluster)
-            .filter_map(|entry| self.get(&ObjectRef::new(&entry.name).within(namespace)))
+            .filter_map(|entry| self.named(namespace, &entry.name))
             .collect()
     }
 
@@ -120,6 +126,13 @@ impl<K: Cached> Store<K> {
             cluster: (self.cluster_of)(object)?.to_owned(),
             name: object.name_any(),
         })
+    }
+}
+
+impl<K: Cached> Store<Guarded<K>> {
+    /// An object of one of our own kinds, if it parses.
+    pub(crate) fn parsed(&self, namespace: &str, name: &str) -> Option<K> {
+        self.named(namespace, name)?.0.as_ref().ok().cloned()
     }
 }
 

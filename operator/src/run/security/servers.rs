@@ -12,7 +12,6 @@ use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt as _;
-use kube::runtime::reflector::ObjectRef;
 use rmq_admin::has_certificate;
 use rmq_http::GetOptions;
 use rmq_net::tls::ClientTls;
@@ -51,9 +50,7 @@ impl<'a> Servers<'a> {
             .stateful_sets
             .of_cluster(names.namespace(), names.cluster());
         let sets = sets.iter().filter_map(|set| set.spec.as_ref());
-        let proxy = stores
-            .deployments
-            .get(&ObjectRef::new(&names.proxy()).within(names.namespace()));
+        let proxy = stores.deployments.named(names.namespace(), &names.proxy());
         let proxy = proxy.as_ref().and_then(|proxy| proxy.spec.as_ref());
         let workloads = sets
             .map(|set| (&set.template, set.replicas))

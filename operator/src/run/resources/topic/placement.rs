@@ -164,14 +164,7 @@ impl Placement<'_> {
             }
             (Ok(home), _) => self.make(home, &readers.groups).await,
         };
-        match same {
-            Ok(true) => outcome.applied.push(broker),
-            Ok(false) => outcome.differs.push(broker),
-            Err(error) => {
-                outcome.refused |= error.code().is_some();
-                outcome.failed.push(format!("{broker}: {error}"));
-            }
-        }
+        outcome.record(broker, same);
     }
 
     /// Whether the broker has the topic as it is written, afterwards.

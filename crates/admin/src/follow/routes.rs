@@ -3,11 +3,9 @@
 //! **Invariant:** however many tasks find trouble at once, the NameServers are asked at most once in
 //! [`REFRESH_MIN`]; between that the last good route stands.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::{AdminClient, NameServerError, TopicRoute};
@@ -36,7 +34,7 @@ impl Routes {
     }
 
     pub(super) fn current(&self) -> Arc<TopicRoute> {
-        Arc::clone(&self.route.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.route.lock())
     }
 
     /// Asks again unless somebody just did.
@@ -48,7 +46,7 @@ impl Routes {
         *asked_at = Instant::now();
         let topic = self.current().topic.clone();
         let route = self.admin.registered_route(&topic).await?;
-        *self.route.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(route);
+        *self.route.lock() = Arc::new(route);
         Ok(())
     }
 }

@@ -3,14 +3,14 @@
 //! Invariant: a read that fills less than it could has emptied the socket (edge-triggered events
 //! come again only for new bytes). It does not know what the frames mean.
 
-use std::io::{self, Write};
+use std::io::{self};
 
 use mio::net::TcpStream;
 use rmq_protocol::remoting::{RawFrame, Split, split_frame};
 
 use crate::security::Link;
 
-const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub(crate) const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Bytes read at once into the loop's shared buffer.
 pub(crate) const SCRATCH_BYTES: usize = 256 * 1024;

@@ -3,16 +3,15 @@
 //! Invariant: requests are answered in any order but every one is answered, or there is an error.
 
 use std::collections::HashMap;
-use std::io::Write;
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream};
 
-use anyhow::{Context, Result, bail};
-use bytes::{Buf, BytesMut};
+use anyhow::{Result, bail};
+use bytes::BytesMut;
 use rmq_protocol::remoting::{Command, Serializer, Split, request_code, split_frame};
 
+use crate::conn::FRAME_BYTES_MAX;
 use crate::security::{self, Link};
 
-const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Requests sent ahead of their answers.
 const AHEAD: usize = 64;
 

@@ -291,17 +291,20 @@ mod tests {
     fn pulls_get_prepared_records_as_many_as_they_ask_for() {
         let addr = started(FloorLog::memory(1 << 20)).to_string();
         let report = first_answers(|moment| {
-            load::pull::run(&PullArgs {
-                addr: addr.clone(),
-                load: moment,
-                message: message(),
-                pull: PullShape {
-                    sql: false,
-                    max: 7,
-                    fill: 64,
-                    group: "g".to_owned(),
+            load::pull::run(
+                &PullArgs {
+                    addr: addr.clone(),
+                    load: moment,
+                    message: message(),
+                    pull: PullShape {
+                        sql: false,
+                        max: 7,
+                        fill: 64,
+                        group: "g".to_owned(),
+                    },
                 },
-            })
+                load::pull::measure,
+            )
         });
         assert!(report.is_clean(), "{report:?}");
         assert!(report.messages > report.requests && report.messages <= 7 * report.requests);

@@ -93,8 +93,6 @@ pub const BROKER_MEMORY_MIN: u64 = 128 << 20;
 pub const NAME_SERVER_MEMORY_MIN: u64 = 32 << 20;
 /// Queues of a Topic object.
 pub const TOPIC_QUEUES: i32 = 8;
-/// Bounds of queues of a Topic object.
-pub const TOPIC_QUEUES_RANGE: RangeInclusive<i32> = 1..=1024;
 /// `retryMaxTimes` of a ConsumerGroup object.
 pub const RETRY_MAX_TIMES: i32 = 16;
 /// `timeout` of an Operation.

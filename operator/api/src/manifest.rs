@@ -336,55 +336,29 @@ fn translate(error: &YamlError) -> ManifestError {
     let location = error.location();
     let line = location.map_or(0, |at| at.line());
     let column = location.map_or(0, |at| at.column());
-    match error {
-        YamlError::Eof { .. } => ManifestError::Empty,
+    let message = match error {
+        YamlError::Eof { .. } => return ManifestError::Empty,
         YamlError::SerdeUnknownField {
             field, expected, ..
         } => {
-            let nearest = nearest(field, expected.iter().copied()).map(str::to_owned);
-            ManifestError::UnknownField {
+            let known = expected.iter().copied();
+            return ManifestError::UnknownField {
                 field: field.clone(),
                 line,
-                nearest,
-                known: expected
-                    .iter()
-                    .copied()
-                    .filter(|name| !is_passed_over(name))
-                    .collect(),
-            }
-        }
-        YamlError::InvalidScalar { ty, .. } => {
-            let message = match *ty {
-                "bool" => "must be true or false".to_owned(),
-                _ => "must be a whole number".to_owned(),
+                nearest: nearest(field, known.clone()).map(str::to_owned),
+                known: known.filter(|name| !is_passed_over(name)).collect(),
             };
-            ManifestError::Malformed {
-                line,
-                column,
-                message,
-            }
         }
-        YamlError::QuotingRequired { value, .. } => {
-            let message = format!("{QUOTE}\"{value}\" in quotes");
-            ManifestError::Malformed {
-                line,
-                column,
-                message,
-            }
-        }
-        YamlError::DuplicateMappingKey { key: Some(key), .. } => {
-            let message = format!("duplicate key `{key}`");
-            ManifestError::Malformed {
-                line,
-                column,
-                message,
-            }
-        }
-        other => ManifestError::Malformed {
-            line,
-            column,
-            message: plain(other),
-        },
+        YamlError::InvalidScalar { ty: "bool", .. } => "must be true or false".to_owned(),
+        YamlError::InvalidScalar { .. } => "must be a whole number".to_owned(),
+        YamlError::QuotingRequired { value, .. } => format!("{QUOTE}\"{value}\" in quotes"),
+        YamlError::DuplicateMappingKey { key: Some(key), .. } => format!("duplicate key `{key}`"),
+        other => plain(other),
+    };
+    ManifestError::Malformed {
+        line,
+        column,
+        message,
     }
 }
 

@@ -7,10 +7,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use rmq_protocol::message::Record;
 use rmq_protocol::message::properties::{self, names};
 use rmq_protocol::remoting::request_code;
+use rmq_protocol::remoting::response_code::{POLLING_FULL, POLLING_TIMEOUT, PULL_NOT_FOUND};
 
 use super::{now_millis, send::Sends};
 use crate::args::ExpireArgs;
@@ -28,9 +29,6 @@ const POLL: &str = "500";
 const AFTERWARDS: Duration = Duration::from_hours(1);
 /// Longest wait for messages whose time is over.
 const PATIENCE: Duration = Duration::from_mins(5);
-const PULL_NOT_FOUND: i32 = 19;
-const POLLING_FULL: i32 = 209;
-const POLLING_TIMEOUT: i32 = 210;
 
 /// Pops and counts each message by its number.
 struct Taken {

@@ -9,10 +9,11 @@
 use std::collections::VecDeque;
 use std::fmt::Write as _;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
+use rmq_protocol::remoting::response_code::{POLLING_FULL, POLLING_TIMEOUT, PULL_NOT_FOUND};
 use rmq_protocol::remoting::{Command, request_code};
 
-use super::{describe, plan, pull, reading};
+use super::{describe, plan, reading};
 use crate::PullArgs;
 use crate::control::{Control, resolve};
 use crate::engine::{self, Traffic};
@@ -20,9 +21,6 @@ use crate::frames::{Template, topic_names};
 use crate::reply::Reply;
 use crate::report::Report;
 
-const PULL_NOT_FOUND: i32 = 19;
-const POLLING_FULL: i32 = 209;
-const POLLING_TIMEOUT: i32 = 210;
 /// Longer than a run.
 const INVISIBLE_MILLIS: &str = "300000";
 
@@ -201,14 +199,6 @@ impl Traffic for Pops {
             _ => None,
         }
     }
-}
-
-/// `bench pop`.
-pub(crate) fn run(args: &PullArgs) -> Result<Report> {
-    let setup_seconds = pull::prepare(args)?;
-    let mut report = measure(args)?;
-    report.setup_seconds = setup_seconds;
-    Ok(report)
 }
 
 /// Pops and acks what is there.

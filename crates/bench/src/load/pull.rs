@@ -2,8 +2,11 @@
 //!
 //! Invariant: messages are counted in the answer's body, not taken from what was asked for.
 
-use anyhow::{Context, Result, bail, ensure};
-use rmq_protocol::remoting::response_code;
+use anyhow::{Result, bail, ensure};
+use rmq_protocol::remoting::request_code::PULL_MESSAGE;
+use rmq_protocol::remoting::response_code::{
+    PULL_NOT_FOUND, PULL_OFFSET_MOVED, PULL_RETRY_IMMEDIATELY, SYSTEM_BUSY,
+};
 
 use super::{describe, fill_plan, plan, reading, send::Sends, sql};
 use crate::PullArgs;
@@ -17,10 +20,6 @@ use crate::report::Report;
 const FILL_BATCH: usize = 32;
 /// Attempts to bring a busy server what it refused.
 const FILL_ROUNDS: usize = 20;
-const PULL_MESSAGE: i32 = 11;
-const PULL_NOT_FOUND: i32 = 19;
-const PULL_RETRY_IMMEDIATELY: i32 = 20;
-const PULL_OFFSET_MOVED: i32 = 21;
 
 /// Where one lane reads.
 #[derive(Clone, Debug)]
@@ -107,8 +106,8 @@ impl Traffic for Pulls {
     }
 }
 
-/// `bench pull`.
-pub(crate) fn run(args: &PullArgs) -> Result<Report> {
+/// `bench pull` and `bench pop`, which differ in how they `measure`.
+pub(crate) fn run(args: &PullArgs, measure: fn(&PullArgs) -> Result<Report>) -> Result<Report> {
     let setup_seconds = prepare(args)?;
     let mut report = measure(args)?;
     report.setup_seconds = setup_seconds;
@@ -143,7 +142,7 @@ pub(crate) fn prepare(args: &PullArgs) -> Result<Option<f64>> {
         let filled = engine::run(&fill_plan(addr, requests), &mut sends).context("filling")?;
         seconds += filled.seconds;
         let reason = filled.first_error.unwrap_or_default();
-        let busy = filled.errors.get(&response_code::SYSTEM_BUSY);
+        let busy = filled.errors.get(&SYSTEM_BUSY);
         ensure!(
             filled.errors.len() <= usize::from(busy.is_some()),
             "cannot fill the topic: {:?} {reason}",

@@ -3,21 +3,20 @@
 //! Invariant: a step returns only when the broker has taken it for every client.
 
 use std::collections::VecDeque;
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use bytes::Bytes;
 use rmq_protocol::remoting::{Split, request_code, response_code, split_frame};
 
-use crate::conn::SCRATCH_BYTES;
+use crate::conn::{FRAME_BYTES_MAX, SCRATCH_BYTES};
 use crate::frames::{OPAQUE_FIRST, Template};
 use crate::reply::Reply;
 use crate::security::Link;
 
 /// Requests or connections started ahead of their responses, which is below every queue limit of a broker.
 const WINDOW: usize = 64;
-const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 const REQUEST: i32 = OPAQUE_FIRST;
 /// The opaque of a cheap request whose response shows that the broker has read all that came before it.
 const BARRIER: i32 = OPAQUE_FIRST + 1;

@@ -16,6 +16,10 @@ use rmq_protocol::{
 pub struct BrokerRuntime {
     /// The RocketMQ version that it advertises, such as `V5_3_3`.
     pub version: Option<String>,
+    /// The version of its binary. Java brokers and version 0.1.0 do not report it.
+    pub rmq_version: Option<String>,
+    /// The commit of its binary, if the build named it.
+    pub rmq_commit: Option<String>,
     /// When it started, in milliseconds since the Unix epoch.
     pub started_at: Option<i64>,
     /// Whether it is shutting down.
@@ -106,6 +110,8 @@ impl From<&KvTable> for BrokerRuntime {
         let serves = is("replicationRole", "master") && is("replicationWritable", "true");
         Self {
             version: owned("brokerVersionDesc"),
+            rmq_version: owned("rmqVersion"),
+            rmq_commit: owned("rmqCommit"),
             started_at: number("bootTimestamp"),
             stopping: is("brokerActive", "false"),
             in_tps: first("putTps"),
@@ -210,6 +216,16 @@ mod tests {
             ("aKeyOfALaterRelease", "1"),
         ]);
         assert_eq!(runtime, BrokerRuntime::default());
+    }
+
+    #[test]
+    fn the_version_of_the_binary_is_kept_apart_from_the_advertised_one() {
+        let advertised = ("brokerVersionDesc", "V5_5_0");
+        let ours = runtime(&[advertised, ("rmqVersion", "1.2.3"), ("rmqCommit", "abc")]);
+        assert_eq!(ours.version.as_deref(), Some("V5_5_0"));
+        assert_eq!(ours.rmq_version.as_deref(), Some("1.2.3"));
+        assert_eq!(ours.rmq_commit.as_deref(), Some("abc"));
+        assert_eq!(runtime(&[advertised]).rmq_version, None);
     }
 
     #[test]

@@ -115,7 +115,7 @@ use std::collections::BTreeMap;
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RocketMQClusterSpec {
-    /// Version of the servers to run, such as `0.1.0`.
+    /// Version of the servers to run, in the form `1.2.3`.
     #[schemars(
         length(max = 64),
         regex(pattern = r"^[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.-]+)?$")

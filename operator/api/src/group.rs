@@ -292,9 +292,12 @@ pub struct MemberStatus {
     /// Lag behind the master in milliseconds, rounded, as reported by the master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag_millis: Option<i64>,
-    /// Version that the member runs.
+    /// Version that the member reports, or else that of its pod's template.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// Commit that the member was built from. Absent if it reports none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
     /// Revision of the pod's template.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<String>,

@@ -120,7 +120,7 @@ pub enum Reason {
     #[error(transparent)]
     BadName(#[from] NameError),
     /// No version.
-    #[error("`{text}` is not a valid version: use three numbers, such as 0.1.0")]
+    #[error("`{text}` is not a valid version: use three numbers, such as 1.2.3")]
     NotAVersion {
         /// What was written.
         text: String,

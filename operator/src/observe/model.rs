@@ -288,8 +288,10 @@ pub struct BrokerSeen {
     pub address: String,
     /// The address it should register.
     pub intended_address: Option<String>,
-    /// Its version.
+    /// The version of its binary, if it reports one.
     pub version: Option<String>,
+    /// The commit of its binary, if it reports one.
+    pub commit: Option<String>,
     /// The keys in force.
     pub config: BTreeMap<String, String>,
     /// Its topics and consumer groups without the system's own, as [`rmq_admin::Metadata::hashes`] gives

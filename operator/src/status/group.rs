@@ -277,10 +277,11 @@ fn member(seen: &GroupSeen, wanted: Option<&GroupWanted>, pod: &PodSeen) -> Memb
         lag_millis: broker
             .and_then(|broker| said(seen, broker.broker_id))
             .map(|said| rounded_millis(said.lag_millis)),
-        version: pod
-            .version
-            .clone()
-            .or_else(|| broker.and_then(|broker| broker.version.clone())),
+        // A pinned image may be of another version than the pod's label says.
+        version: broker
+            .and_then(|it| it.version.clone())
+            .or_else(|| pod.version.clone()),
+        commit: broker.and_then(|it| it.commit.clone()),
         revision: pod.revision.clone(),
         node: pod.node.clone(),
         zone: pod.zone.clone(),

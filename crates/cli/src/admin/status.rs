@@ -14,7 +14,7 @@ use rmq_admin::{
 };
 use rmq_operator::local::{Columns, group_columns, group_status};
 use rmq_operator_api::{BrokerGroupStatus, LogStatus, WaitingStatus};
-use rmq_types::{ClusterName, system};
+use rmq_types::{ClusterName, build, system};
 use serde::Serialize;
 
 use super::{
@@ -94,12 +94,21 @@ pub(super) struct BrokerGroupView {
     /// The log of each running member, by address.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     logs: BTreeMap<String, LogStatus>,
+    /// What each member runs, by address, if it reports that.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    builds: BTreeMap<String, BuildView>,
     /// Whether it is expected although none of its members is registered.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     missing: bool,
     /// NameServers that do not know every member.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     missing_on: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct BuildView {
+    version: String,
+    commit: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -301,6 +310,11 @@ fn absent_members(group: &GroupView) -> Vec<String> {
 
 fn broker_group(group: &GroupSight) -> BrokerGroupView {
     let status = status_of(group);
+    let builds = status.members.iter().filter_map(|member| {
+        let (version, commit) = (member.version.clone()?, member.commit.clone());
+        Some((member.pod.clone(), BuildView { version, commit }))
+    });
+    let builds = builds.collect();
     let logs = status.members.into_iter();
     BrokerGroupView {
         cluster: group.cluster.clone(),
@@ -318,6 +332,7 @@ fn broker_group(group: &GroupSight) -> BrokerGroupView {
         logs: logs
             .filter_map(|member| Some((member.pod, member.log?)))
             .collect(),
+        builds,
         missing: GroupView::of(group).is_missing(),
         missing_on: group.missing_on.clone(),
     }
@@ -367,6 +382,7 @@ fn text(view: &StatusView) -> String {
         parts.push(text_table::of_columns(&view.columns));
     }
     parts.extend(replication::text(&view.controllers, &view.broker_groups));
+    parts.extend(versions(&view.broker_groups));
     if !view.consumer_groups.is_empty() {
         let shown = view.consumer_groups.iter().take(GROUPS_SHOWN_MAX);
         let rows = shown.map(|group| {
@@ -401,6 +417,17 @@ fn text(view: &StatusView) -> String {
     }
     parts.push(summary(view));
     parts.join("\n\n")
+}
+
+/// A row for each build, so that a rollout shows which brokers are left.
+fn versions(groups: &[BrokerGroupView]) -> Option<String> {
+    let mut brokers: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (address, it) in groups.iter().flat_map(|group| &group.builds) {
+        let version = build::describe(&it.version, it.commit.as_deref());
+        brokers.entry(version).or_default().push(address);
+    }
+    let rows = brokers.iter().map(|(it, at)| [it.clone(), at.join(", ")]);
+    (!brokers.is_empty()).then(|| table(["VERSION", "BROKERS"], rows))
 }
 
 fn summary(view: &StatusView) -> String {
@@ -504,6 +531,35 @@ mod tests {
             .missing_on
             .push("127.0.0.1:9877".to_owned());
         assert!(failures(&survey)[0].ends_with("with NameServer 127.0.0.1:9877"));
+    }
+
+    #[test]
+    fn brokers_are_listed_under_the_build_that_they_report() {
+        let member = |id, version: Option<&str>, commit: Option<&str>| MemberSight {
+            id,
+            addr: format!("host:{id}"),
+            runtime: Ok(BrokerRuntime {
+                rmq_version: version.map(str::to_owned),
+                rmq_commit: commit.map(str::to_owned),
+                ..BrokerRuntime::default()
+            }),
+        };
+        let mut survey = survey();
+        survey.groups[0].members = vec![
+            member(0, Some("1.2.3"), None),
+            member(1, Some("1.3.0"), Some("0123456789")),
+            member(2, Some("1.2.3"), None),
+            member(3, None, None),
+        ];
+        let view = view(&survey, None);
+        let screen = text(&view);
+        let wanted = "VERSION           BROKERS\n\
+                      1.2.3             host:0, host:2\n\
+                      1.3.0 (01234567)  host:1\n";
+        assert!(screen.contains(wanted), "{screen}");
+        let json = json_line(&view).unwrap();
+        let wanted = r#""host:1":{"version":"1.3.0","commit":"0123456789"}"#;
+        assert!(json.contains(wanted), "{json}");
     }
 
     #[test]

@@ -5,12 +5,14 @@
 
 use crate::text_table;
 use rmq_operator_api::{BrokerGroupStatus, LogStatus};
+use rmq_types::build;
 
 /// A row for each member of the groups that have controllers; none without such a group.
 pub(crate) fn table<'a>(groups: impl Iterator<Item = &'a BrokerGroupStatus>) -> Option<String> {
     let replicated = groups.filter(|group| group.epoch > 0 || group.waiting.is_some());
     let members: Vec<_> = replicated.flat_map(|group| &group.members).collect();
     let has_zones = members.iter().any(|member| member.zone.is_some());
+    let has_versions = members.iter().any(|member| member.version.is_some());
     let rows: Vec<Vec<String>> = members
         .iter()
         .map(|member| {
@@ -24,11 +26,14 @@ pub(crate) fn table<'a>(groups: impl Iterator<Item = &'a BrokerGroupStatus>) -> 
                 log.trust.map(|trust| trust.to_string()).unwrap_or_default(),
             ];
             row.extend(has_zones.then(|| member.zone.clone().unwrap_or_default()));
+            let version = member.version.as_deref().unwrap_or_default();
+            row.extend(has_versions.then(|| build::describe(version, member.commit.as_deref())));
             row
         })
         .collect();
     let mut head = vec!["MEMBER", "ROLE", "INSYNC", "LOG END", "TRUST"];
     head.extend(has_zones.then_some("ZONE"));
+    head.extend(has_versions.then_some("VERSION"));
     (!rows.is_empty()).then(|| text_table::render(&head, rows))
 }
 
@@ -92,6 +97,16 @@ mod tests {
             "MEMBER  ROLE     INSYNC  LOG END  TRUST\np-0     Replica  no      4096     Restarted"
         );
         assert!(notes("g", &healthy).is_empty());
+    }
+
+    #[test]
+    fn a_member_is_shown_with_its_version_and_commit() {
+        let mut group = group(&json!({}));
+        group.members[0].version = Some("1.2.3".to_owned());
+        group.members[0].commit = Some("0123456789".to_owned());
+        let table = table([&group].into_iter()).unwrap();
+        assert!(table.contains("  VERSION\n"), "{table}");
+        assert!(table.ends_with("  1.2.3 (01234567)"), "{table}");
     }
 
     #[test]

@@ -153,6 +153,17 @@ impl Cluster {
 }
 
 #[test]
+fn the_cluster_map_shows_the_version_that_a_broker_reports() {
+    let cluster = Cluster::start(false);
+    let version = env!("CARGO_PKG_VERSION");
+    eventually("the map has the broker's version", || {
+        cluster.view("/")["cluster"]["brokers"][0]["members"][0]["version"] == version
+    });
+    let (_, page) = cluster.request("GET /", "");
+    assert!(page.contains(&format!("Version {version}")), "{page}");
+}
+
+#[test]
 fn a_reset_previews_what_it_skips_and_repeats_and_only_a_post_applies_it() {
     let mut cluster = Cluster::start(false);
     cluster.create_topic("orders");

@@ -21,7 +21,7 @@ fn the_binary_prints_its_version_and_the_commit_that_its_build_named() {
 fn a_manifest_of_an_earlier_version_runs_with_this_binary() {
     let dir = tempfile::tempdir().unwrap();
     let manifest = "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata: {name: a}\n\
-        spec: {version: 0.0.9, nameServer: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: 0}}\n";
+        spec: {version: 0.1.0, nameServer: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: 0}}\n";
     let (file, data) = (
         write(dir.path(), "m.yaml", manifest),
         dir.path().join("data"),
@@ -29,7 +29,9 @@ fn a_manifest_of_an_earlier_version_runs_with_this_binary() {
     let data = data.to_str().unwrap();
     let mut up = Running::start(&["up", &file, "--ports", "free", "-o", "json", "--data", data]);
     let report = up.json();
-    let note = up.said("spec.version is 0.0.9");
+    let note = up.said("spec.version is 0.1.0");
     assert!(note.contains(VERSION), "{note}");
     assert_eq!(report["groups"]["broker-0"]["writable"], true, "{report}");
+    let member = &report["groups"]["broker-0"]["members"][0];
+    assert_eq!(member["version"], VERSION, "{report}");
 }

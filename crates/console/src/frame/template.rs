@@ -57,6 +57,7 @@ impl Templates {
             }
         });
         add_functions(&mut engine);
+        engine.add_filter("with_commit", build::describe);
         engine.add_global("build", build::describe(build::VERSION, build::commit()));
         let assets: Vec<_> = files.under("assets/").map(|(name, _)| name).collect();
         engine.add_global(

@@ -79,6 +79,8 @@ struct Member {
     rate_in: Option<f64>,
     rate_out: Option<f64>,
     disk_ratio: Option<f64>,
+    version: Option<String>,
+    commit: Option<String>,
     problem: Option<String>,
 }
 
@@ -211,6 +213,8 @@ impl Member {
             rate_in: runtime.and_then(|it| it.in_tps),
             rate_out: runtime.and_then(|it| it.out_tps),
             disk_ratio: runtime.and_then(|it| it.disk_ratio),
+            version: runtime.and_then(|it| it.rmq_version.clone()),
+            commit: runtime.and_then(|it| it.rmq_commit.clone()),
             problem,
         }
     }

@@ -236,7 +236,8 @@ fn member_status(
         lag_bytes: (master_end.zip(log.end))
             .map_or(0, |(master, own)| master.saturating_sub(own).max(0)),
         lag_millis: None,
-        version: None,
+        version: runtime.and_then(|it| it.rmq_version.clone()),
+        commit: runtime.and_then(|it| it.rmq_commit.clone()),
         revision: None,
         node: None,
         zone: None,

@@ -244,7 +244,8 @@ async fn broker(
         serving_set: runtime.serving_set.map(BTreeSet::from_iter),
         address: registered(&config),
         intended_address: ask.intended.clone(),
-        version: runtime.version,
+        version: runtime.rmq_version,
+        commit: runtime.rmq_commit,
         metadata: Some(metadata.hashes(placed)),
         max_offset: runtime.log_end.unwrap_or_default(),
         disk_used_permille: runtime

@@ -211,6 +211,7 @@ mod tests {
             lag_bytes: 0,
             lag_millis: None,
             version: None,
+            commit: None,
             revision: None,
             node: None,
             zone: None,

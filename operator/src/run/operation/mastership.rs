@@ -172,6 +172,7 @@ mod tests {
             lag_bytes: i64::from(ordinal),
             lag_millis: None,
             version: None,
+            commit: None,
             revision: None,
             node: None,
             zone: None,

@@ -153,6 +153,7 @@ mod tests {
             lag_bytes: 0,
             lag_millis: None,
             version: None,
+            commit: None,
             revision: None,
             node: Some(format!("node-{node}")),
             zone: None,

@@ -188,3 +188,21 @@ fn a_group_names_the_silent_replica_that_keeps_it_from_being_ready() {
     assert!(status.writable && ready.status == "False");
     assert_eq!(ready.message, "pod a-broker-1-2 does not respond");
 }
+
+#[test]
+fn a_member_has_the_version_that_it_reports_or_else_that_of_its_pod() {
+    let (mut world, desired, _) = running(SPEC);
+    let updated = broker(&mut world.observed, 1);
+    (updated.version, updated.commit) = (Some("1.2.3".to_owned()), Some("abc".to_owned()));
+    let status = one_group(&world, &desired, 1, None);
+    let of = |ordinal: i32| {
+        let member = status
+            .members
+            .iter()
+            .find(|it| it.ordinal == ordinal)
+            .unwrap();
+        (member.version.as_deref(), member.commit.as_deref())
+    };
+    assert_eq!(of(0), (Some(world.version.as_str()), None));
+    assert_eq!(of(1), (Some("1.2.3"), Some("abc")));
+}

@@ -12,7 +12,6 @@ use crate::{
     replication,
     send::Sends,
     shared::{Registry, Shared},
-    sync::lock,
     timer::Timers,
     transaction::Transactions,
     users::Users,
@@ -46,7 +45,7 @@ impl Features {
     pub(crate) fn checkpoint(&self) {
         let shared = &self.shared;
         // The last write of a stop waits for one that still runs.
-        let _one_at_a_time = lock(&shared.writing);
+        let _one_at_a_time = shared.writing.lock();
         self.integrity.count_tails(&shared.store);
         let mark = replication::mark(shared);
         let mut written = true;

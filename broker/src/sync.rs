@@ -1,25 +1,6 @@
-//! Locks that survive a panic, and a guard against re-entry.
+//! A guard against re-entry.
 
-use std::{
-    cell::Cell,
-    sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
-    thread::LocalKey,
-};
-
-/// A lock that a panic in another thread does not take away.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// As [`lock`], to read.
-pub(crate) fn read<T>(shared: &RwLock<T>) -> RwLockReadGuard<'_, T> {
-    shared.read().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// As [`lock`], to write.
-pub(crate) fn write<T>(shared: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
-    shared.write().unwrap_or_else(PoisonError::into_inner)
-}
+use std::{cell::Cell, thread::LocalKey};
 
 /// Does `work` unless this thread is at it already, which `busy` remembers: the call that is under way sees
 /// to what is new as well. A panic ends it like a return, for its thread may serve others.

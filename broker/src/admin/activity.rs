@@ -18,7 +18,6 @@ use super::{is_left_behind, progress};
 use crate::{
     features::Features,
     shared::{Answer, Call, Shared, success},
-    sync::lock,
 };
 
 /// `GET_ACTIVITY`.
@@ -72,7 +71,7 @@ fn group(
     topics: Vec<TopicBacklog>,
 ) -> GroupActivity {
     let (shared, name) = (&features.shared, config.group_name.as_str());
-    let online = lock(&shared.consumers).view(name);
+    let online = shared.consumers.lock().view(name);
 
     GroupActivity {
         name: name.to_owned(),

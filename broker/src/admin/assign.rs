@@ -17,7 +17,6 @@ use crate::{
     config::{RequestMode, Settings},
     features::Features,
     shared::{Answer, Call, Failure, Shared, namespace, success},
-    sync::lock,
 };
 
 /// Queue number that stands for all queues of a broker under pop.
@@ -158,7 +157,11 @@ fn share_of(
         }
         MessageModel::Clustering => {}
     }
-    let members = lock(&features.shared.consumers).client_ids(&asked.consumer_group);
+    let members = features
+        .shared
+        .consumers
+        .lock()
+        .client_ids(&asked.consumer_group);
     let strategy = Sharing::from_strategy(&asked.strategy_name)?;
     if members.is_empty() || all.is_empty() {
         return None;

@@ -12,7 +12,6 @@ use crate::{
     config::tuning,
     metadata::align_template,
     shared::{Answer, Call, Failure, Shared, change_log, success},
-    sync::lock,
 };
 
 /// Code 25.
@@ -25,7 +24,7 @@ pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     tracing::info!(peer = %call.conn.peer_addr(), keys = ?changed, "configuration changed");
     if changed.contains_key("brokerPermission") {
         // NameServers take permissions of topics only from a newer table.
-        let _in_order = lock(&shared.writing);
+        let _in_order = shared.writing.lock();
         shared.topics.touch(now)?;
         shared.registrar.refresh();
     } else if changed.contains_key("namesrvAddr") || changed.contains_key("advertisedListeners") {
@@ -38,7 +37,7 @@ pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         .as_ref()
         .is_none_or(|one| one.is_master());
     if is_master && template.iter().any(|key| changed.contains_key(*key)) {
-        let _in_order = lock(&shared.writing);
+        let _in_order = shared.writing.lock();
         align_template(&shared.topics, &shared.settings.get(), now)?;
         change_log::replicate(shared);
         shared.registrar.refresh();

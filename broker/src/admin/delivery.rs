@@ -15,7 +15,6 @@ use rmq_types::QueueOffset;
 use crate::{
     features::Features,
     shared::{Answer, Call, Shared, success},
-    sync::lock,
 };
 
 /// How many popped messages after the oldest unfinished one a reset examines.
@@ -74,7 +73,9 @@ fn first_selected(
     (topic, group, id): (&str, &str, u32),
     from: i64,
 ) -> Option<i64> {
-    let subscription = lock(&shared.consumers)
+    let subscription = shared
+        .consumers
+        .lock()
         .subscription(group, topic)
         .into_option()?;
     let filter = shared
@@ -144,7 +145,7 @@ fn pulled(shared: &Shared, header: &GetDelivery<'_>, committed: i64) -> QueueDel
         .pulled(topic, group, header.queue_id)
         .unwrap_or(0);
     let queue = (topic.to_owned(), header.queue_id);
-    let holder = lock(&shared.locks).holder(shared.now(), group, &queue);
+    let holder = shared.locks.lock().holder(shared.now(), group, &queue);
     QueueDelivery {
         oldest: committed,
         ordered: holder.map(|client_id| OrderedHead {

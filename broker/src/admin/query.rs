@@ -11,10 +11,7 @@ use rmq_protocol::{
 };
 use rmq_types::{CommitLogOffset, Timestamp, limits};
 
-use crate::{
-    shared::{Answer, Call, Failure, Shared, access::READ, namespace, success},
-    sync::lock,
-};
+use crate::shared::{Answer, Call, Failure, Shared, access::READ, namespace, success};
 
 /// Most bytes of records in one answer: a frame, less its header.
 const ANSWER_BYTES_MAX: usize = limits::FRAME_BYTES_MAX - 64 * 1024;
@@ -105,7 +102,7 @@ pub(crate) fn queue_entries(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     };
     if let Some(group) = &mut header.consumer_group {
         namespace::group(shared, call, group);
-        let found = lock(&shared.consumers).subscription(group, topic);
+        let found = shared.consumers.lock().subscription(group, topic);
         body.subscription_data = found.into_option();
         if body.subscription_data.is_none() {
             body.filter_data = Some(format!("{group}@{topic} is not online!"));

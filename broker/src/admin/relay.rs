@@ -19,11 +19,8 @@ use rmq_protocol::{
 use rmq_types::CommitLogOffset;
 
 use super::sessions::not_online;
-use crate::{
-    shared::{
-        Answer, Call, Channel, Failure, Shared, access::READ, namespace, session::Member, success,
-    },
-    sync::lock,
+use crate::shared::{
+    Answer, Call, Channel, Failure, Shared, access::READ, namespace, session::Member, success,
 };
 
 /// How long one client may take to answer.
@@ -109,7 +106,7 @@ fn passed_on(call: &Call<'_>) -> Command {
 }
 
 fn member_of(shared: &Shared, group: &str, client_id: &str) -> Result<Member<Channel>, Failure> {
-    let member = lock(&shared.consumers).member(group, client_id);
+    let member = shared.consumers.lock().member(group, client_id);
     member.ok_or_else(|| {
         Failure::new(
             response_code::CONSUMER_NOT_ONLINE,
@@ -164,7 +161,9 @@ pub(crate) fn consumer_status(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     namespace::topic(shared, call, &mut header.topic);
     namespace::group(shared, call, &mut header.group);
     let group = header.group.as_ref();
-    let view = lock(&shared.consumers)
+    let view = shared
+        .consumers
+        .lock()
         .view(group)
         .ok_or_else(|| not_online(group))?;
     let wanted = header

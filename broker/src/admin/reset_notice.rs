@@ -12,13 +12,13 @@ use rmq_protocol::{
     remoting::{Command, Language, request_code},
 };
 
-use crate::{shared::Shared, sync::lock};
+use crate::shared::Shared;
 
 /// A client that is pulling takes a reset well within this time.
 const PULL_WAIT: Duration = Duration::from_secs(3);
 
 pub(super) fn schedule(shared: &Arc<Shared>, topic: &str, group: &str, reset: ResetOffsetBody) {
-    if !lock(&shared.locks).is_held(shared.now(), group) {
+    if !shared.locks.lock().is_held(shared.now(), group) {
         return;
     }
     let (weak, topic, group) = (Arc::downgrade(shared), topic.to_owned(), group.to_owned());
@@ -35,7 +35,7 @@ fn notify(shared: &Shared, topic: &str, group: &str, reset: ResetOffsetBody) {
     for (queue, offset) in reset.offset_table {
         let key = (topic.to_owned(), queue.queue_id);
         if shared.offsets.reset_pending(topic, group, queue.queue_id) == (true, Some(offset))
-            && let Some(client) = lock(&shared.locks).holder(shared.now(), group, &key)
+            && let Some(client) = shared.locks.lock().holder(shared.now(), group, &key)
         {
             by_client
                 .entry(client)
@@ -45,7 +45,7 @@ fn notify(shared: &Shared, topic: &str, group: &str, reset: ResetOffsetBody) {
         }
     }
     for (client, body) in by_client {
-        let member = lock(&shared.consumers).member(group, &client);
+        let member = shared.consumers.lock().member(group, &client);
         // Clients in other languages expect other forms of the body.
         let Some(member) = member.filter(|member| member.language == Language::Java) else {
             continue;

@@ -8,10 +8,7 @@ use rmq_protocol::{
     remoting::response_code,
 };
 
-use crate::{
-    shared::{Answer, Call, Failure, Shared, namespace, success},
-    sync::lock,
-};
+use crate::shared::{Answer, Call, Failure, Shared, namespace, success};
 
 /// A group without online members.
 pub(super) fn not_online(group: &str) -> Failure {
@@ -25,7 +22,7 @@ pub(super) fn not_online(group: &str) -> Failure {
 pub(crate) fn consumers(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: ConsumerGroupHeader<'_> = call.decode()?;
     namespace::group(shared, call, &mut header.consumer_group);
-    let view = lock(&shared.consumers).view(&header.consumer_group);
+    let view = shared.consumers.lock().view(&header.consumer_group);
     let view = view.ok_or_else(|| not_online(&header.consumer_group))?;
     let members = view.members.into_iter().map(|member| Connection {
         client_addr: member.channel.peer_addr().to_string(),
@@ -49,7 +46,7 @@ pub(crate) fn producers(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let groups = namespace::producer_groups(shared, call, &header.producer_group);
     let members = groups
         .first()
-        .and_then(|group| lock(&shared.producers).members(group));
+        .and_then(|group| shared.producers.lock().members(group));
     let members = members.ok_or_else(|| {
         Failure::system(format!(
             "the producer group[{}] not exist",
@@ -73,7 +70,7 @@ pub(crate) fn producers(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 328.
 pub(crate) fn all_producers(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
     let mut body = ProducerTable::default();
-    for (group, members) in lock(&shared.producers).iter() {
+    for (group, members) in shared.producers.lock().iter() {
         let members = members.into_iter().map(|member| ProducerInfo {
             client_id: member.client_id.clone(),
             language: member.language.name().to_owned(),

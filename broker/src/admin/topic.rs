@@ -15,7 +15,6 @@ use super::{body_of, check_not_system, names_of};
 use crate::{
     metadata::{check_attributes, check_settings},
     shared::{Answer, Call, Failure, Shared, namespace, success},
-    sync::lock,
 };
 
 /// Code 17.
@@ -186,7 +185,7 @@ fn is_of_another(shared: &Shared, both: &str, group: &str) -> bool {
 /// First the settings, durably and for the whole group: from then on nobody can send, and no next master
 /// has the topic. Then all that hangs on it, its files last, so that a deletion cut short can be repeated.
 fn delete_one(shared: &Arc<Shared>, topic: &str) -> Result<(), Failure> {
-    let _nobody_makes_it = lock(&shared.writing);
+    let _nobody_makes_it = shared.writing.lock();
     let term = shared.term();
     let was_known = shared.topics.remove(topic, shared.now())?;
     shared.wait_until_kept(term)?;

@@ -7,16 +7,13 @@ use rmq_protocol::{
     header::{GroupHeader, QuerySubscription, TopicHeader},
 };
 
-use crate::{
-    shared::{Answer, Call, Shared, namespace, success},
-    sync::lock,
-};
+use crate::shared::{Answer, Call, Shared, namespace, success};
 
 /// Code 300: groups that are online for the topic, and those that have offsets in it.
 pub(crate) fn groups_of_topic(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
     let added = namespace::topic(shared, call, &mut header.topic);
-    let online = lock(&shared.consumers).groups_of(&header.topic);
+    let online = shared.consumers.lock().groups_of(&header.topic);
     let stored = shared.offsets.groups_of(&header.topic);
     let groups = online.into_iter().chain(stored);
     let group_list = groups.map(|it| namespace::shown(added, &it)).collect();
@@ -45,7 +42,7 @@ pub(crate) fn subscription(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     namespace::group(shared, call, &mut header.group);
     let mut topic = header.topic.unwrap_or_default();
     namespace::topic(shared, call, &mut topic);
-    let found = lock(&shared.consumers).subscription(&header.group, &topic);
+    let found = shared.consumers.lock().subscription(&header.group, &topic);
     let body = QuerySubscriptionResponse {
         group: namespace::shown(namespace::of(shared, call), &header.group),
         subscription_data: found.into_option(),

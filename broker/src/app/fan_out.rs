@@ -10,15 +10,16 @@ use std::{
     collections::{HashMap, hash_map::Entry},
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Mutex, Weak,
+        Arc, Weak,
         atomic::{AtomicUsize, Ordering},
     },
 };
 
+use parking_lot::Mutex;
 use rmq_store::Arrival;
 use tokio::{runtime::Handle, task::yield_now};
 
-use crate::{features::Features, pop, shared::NewMessages, sync::lock};
+use crate::{features::Features, pop, shared::NewMessages};
 
 /// Readers that the appending thread serves itself, which takes a few microseconds each and saves them a task switch.
 const INLINE_READERS_MAX: usize = 8;
@@ -81,7 +82,7 @@ impl FanOut {
     }
 
     fn defer(&self, features: &Arc<Features>, queue: Queue, arrivals: &[Arrival]) {
-        let queue = match lock(&self.backlog).entry(queue) {
+        let queue = match self.backlog.lock().entry(queue) {
             Entry::Occupied(entry) => return entry.into_mut().add(arrivals),
             Entry::Vacant(entry) => {
                 let queue = entry.key().clone();
@@ -141,7 +142,7 @@ impl Task {
 
     /// The messages for the next pass. If there are none, the next arrival starts a new task.
     fn take_messages(&self) -> Option<NewMessages> {
-        let mut backlog = lock(&self.backlog);
+        let mut backlog = self.backlog.lock();
         let messages = std::mem::take(backlog.get_mut(&self.queue)?);
         if messages.is_empty() {
             backlog.remove(&self.queue);

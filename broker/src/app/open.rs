@@ -2,10 +2,11 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, OnceLock, atomic::AtomicBool},
+    sync::{Arc, OnceLock, atomic::AtomicBool},
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use rmq_net::{Client, ClientOptions, tls::Tls};
 use rmq_protocol::{body::TopicConfig, message::UniqueIds};
 use rmq_store::{FlushMode, MessageStore, StoreOptions};

@@ -13,7 +13,6 @@ use crate::{
     metrics::SAMPLE_SECONDS,
     replication,
     shared::{Shared, commit},
-    sync::lock,
 };
 
 const TICK: Duration = Duration::from_millis(100);
@@ -75,7 +74,7 @@ fn answer_overdue(features: &Arc<Features>) {
 }
 
 fn send_postponed_notices(shared: &Shared) {
-    let groups = lock(&shared.consumers).take_postponed();
+    let groups = shared.consumers.lock().take_postponed();
     for group in groups {
         shared.notify_members(&group);
     }
@@ -88,12 +87,12 @@ fn expire(shared: &Arc<Shared>) {
         settings.channel_expired_timeout.get(),
         settings.subscription_expired_timeout.get(),
     );
-    let changed = lock(&shared.consumers).expire(now, silent, old);
+    let changed = shared.consumers.lock().expire(now, silent, old);
     for group in changed {
         shared.notify_members(&group);
     }
-    lock(&shared.producers).expire(now, silent);
-    let mut locks = lock(&shared.locks);
+    shared.producers.lock().expire(now, silent);
+    let mut locks = shared.locks.lock();
     // Without the record, the next master would give a client that is gone another lock period.
     for change in locks.expire(now) {
         replication::record_locks(shared, &change);

@@ -16,7 +16,6 @@ use crate::{
         session::{GROUPS_OF_A_CONNECTION_MAX, Heartbeat, Member, Producer},
         success,
     },
-    sync::lock,
 };
 
 /// Most groups one heartbeat may name.
@@ -86,7 +85,11 @@ pub(crate) fn heartbeat(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
             channel: Arc::clone(call.conn),
             seen: now,
         };
-        if !lock(&shared.producers).heartbeat(&group, call.conn.id().0, entry) {
+        if !shared
+            .producers
+            .lock()
+            .heartbeat(&group, call.conn.id().0, entry)
+        {
             return Err(Failure::system(format!(
                 "this connection has reached the limit of {GROUPS_OF_A_CONNECTION_MAX} producer \
                  groups"
@@ -121,11 +124,11 @@ fn consumer_beats(
             continue;
         }
         if lacks_subscriptions(data) {
-            let joined = lock(&shared.consumers).memberships(connection);
+            let joined = shared.consumers.lock().memberships(connection);
             if joined.iter().any(|(it, _)| it.group_name == other) {
                 groups.push((other, Vec::new()));
             }
-        } else if lock(&shared.consumers).leave(&other, connection) {
+        } else if shared.consumers.lock().leave(&other, connection) {
             shared.notify_members(&other);
         }
     }
@@ -172,7 +175,7 @@ fn consumer_beat(
         );
     }
     let without = lacks_subscriptions(data);
-    let change = lock(&shared.consumers).heartbeat(
+    let change = shared.consumers.lock().heartbeat(
         group,
         Heartbeat {
             connection: call.conn.id().0,
@@ -199,7 +202,10 @@ fn consumer_beat(
     }
     change.subscriptions
         || (without
-            && !lock(&shared.consumers).has_subscriptions(group, data.heartbeat_fingerprint))
+            && !shared
+                .consumers
+                .lock()
+                .has_subscriptions(group, data.heartbeat_fingerprint))
 }
 
 /// Code 35.
@@ -211,10 +217,10 @@ pub(crate) fn unregister(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         group.map_or_else(Vec::new, |it| namespace::spellings(shared, call, it))
     };
     for group in spellings(header.producer_group.as_deref()) {
-        lock(&shared.producers).leave(&group, connection);
+        shared.producers.lock().leave(&group, connection);
     }
     for group in spellings(header.consumer_group.as_deref()) {
-        if lock(&shared.consumers).leave(&group, connection) {
+        if shared.consumers.lock().leave(&group, connection) {
             shared.notify_members(&group);
         }
     }
@@ -225,7 +231,7 @@ pub(crate) fn unregister(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 pub(crate) fn consumer_ids(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: ConsumerGroupHeader<'_> = call.decode()?;
     namespace::group(shared, call, &mut header.consumer_group);
-    let ids = lock(&shared.consumers).client_ids(&header.consumer_group);
+    let ids = shared.consumers.lock().client_ids(&header.consumer_group);
     if ids.is_empty() {
         return Err(Failure::system(format!(
             "no consumer for this group, {}",

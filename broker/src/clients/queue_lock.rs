@@ -18,7 +18,6 @@ use crate::{
         session::{LockChange, QueueKey},
         success,
     },
-    sync::lock,
 };
 
 /// Group and keys are those of the namespace; `mq_set` stays as the client knows its queues.
@@ -56,7 +55,7 @@ pub(crate) fn lock_batch(shared: &Shared, call: &Call<'_>) -> Result<Option<Comm
     let settings = shared.settings.get();
     no_room(shared, &settings).map_or(Ok(()), Err)?;
     let term = shared.term();
-    let mut locks = lock(&shared.locks);
+    let mut locks = shared.locks.lock();
     let (group, client_id) = (body.consumer_group, body.client_id);
     let is_renewal = locks.holds_all(&group, &client_id, &queues);
     let won = locks.lock(shared.now(), &group, &client_id, queues.iter().cloned());
@@ -95,7 +94,7 @@ fn those_won<T, C: FromIterator<T>>(queues: impl IntoIterator<Item = T>, won: &[
 /// Code 42.
 pub(crate) fn unlock_batch(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let (body, queues) = read(shared, call)?;
-    let mut locks = lock(&shared.locks);
+    let mut locks = shared.locks.lock();
     let change = LockChange {
         queues: locks.unlock(&body.consumer_group, &body.client_id, queues),
         group: body.consumer_group,

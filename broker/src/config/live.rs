@@ -4,12 +4,9 @@
 //! disk, beside the user's own file, before it counts. **Invariant:** what is written there is what
 //! the next start would take.
 
-use std::{
-    collections::BTreeMap,
-    path::Path,
-    sync::{Arc, PoisonError, RwLock},
-};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
+use parking_lot::RwLock;
 use rmq_config::{ConfigError, Form, Meaning};
 use rmq_protocol::{body::DataVersion, java_properties};
 use rmq_types::Timestamp;
@@ -68,22 +65,13 @@ impl LiveSettings {
     /// A snapshot; do not hold it across waits.
     #[must_use]
     pub fn get(&self) -> Arc<Settings> {
-        Arc::clone(
-            &self
-                .current
-                .read()
-                .unwrap_or_else(PoisonError::into_inner)
-                .settings,
-        )
+        Arc::clone(&self.current.read().settings)
     }
 
     /// Which change the settings are of.
     #[must_use]
     pub fn version(&self) -> DataVersion {
-        self.current
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .version
+        self.current.read().version
     }
 
     /// Applies properties text of `UPDATE_BROKER_CONFIG` and keeps it in `overrides` for the next
@@ -124,7 +112,7 @@ impl LiveSettings {
                 "the request contains no keys".to_owned(),
             ));
         }
-        let mut guard = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let mut guard = self.current.write();
         let mut next = Settings::clone(&guard.settings);
         let mut changed = BTreeMap::new();
         for java_properties::Property { key, value, .. } in pairs {

@@ -3,9 +3,9 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::Mutex,
 };
 
+use parking_lot::Mutex;
 use rmq_protocol::{
     body::{DataVersion, DelayOffsets},
     message::properties::names,
@@ -13,10 +13,7 @@ use rmq_protocol::{
 use rmq_store::MessageStore;
 use rmq_types::{CommitLogOffset, Timestamp, system::SCHEDULE_TOPIC};
 
-use crate::{
-    files::{LoadError, PersistError, read_json, write_json},
-    sync::lock,
-};
+use crate::files::{LoadError, PersistError, read_json, write_json};
 
 /// What a delivery adds to the properties of a message: `WAIT=false` with its two separators.
 pub(crate) const ADDED_BYTES: usize = names::WAIT.len() + "false".len() + 2;
@@ -78,7 +75,7 @@ impl DelayTable {
     /// The table as code 45 and the file have it.
     #[must_use]
     pub(crate) fn snapshot(&self) -> DelayOffsets {
-        let offsets = lock(&self.offsets);
+        let offsets = self.offsets.lock();
         DelayOffsets {
             data_version: offsets.version,
             offset_table: offsets.by_level.clone(),
@@ -88,13 +85,13 @@ impl DelayTable {
     /// The table, if it moved since the last time that replicas were told.
     #[must_use]
     pub(crate) fn take_news(&self) -> Option<DelayOffsets> {
-        let moved = std::mem::take(&mut lock(&self.offsets).news);
+        let moved = std::mem::take(&mut self.offsets.lock().news);
         moved.then(|| self.snapshot())
     }
 
     /// Takes a master's table in place of this one.
     pub(crate) fn take_over(&self, whole: DelayOffsets) {
-        let mut offsets = lock(&self.offsets);
+        let mut offsets = self.offsets.lock();
         offsets.changed |= offsets.by_level != whole.offset_table;
         offsets.by_level = whole.offset_table;
         offsets.version = whole.data_version;
@@ -111,15 +108,15 @@ impl DelayTable {
 
     /// The time in the file on the disk; 0 without a file.
     pub(crate) fn written_at(&self) -> i64 {
-        lock(&self.offsets).written_at
+        self.offsets.lock().written_at
     }
 
     /// Takes progress back that lies beyond the end of its queue, where new messages would be skipped. It goes
     /// on with the first message that was not due yet when the progress last moved.
     pub(crate) fn clip(&self, store: &MessageStore) {
         // What waits for the disk may lie behind it too.
-        let mut clipped = lock(&self.waiting).take().is_some();
-        let mut offsets = lock(&self.offsets);
+        let mut clipped = self.waiting.lock().take().is_some();
+        let mut offsets = self.offsets.lock();
         let moved_at = offsets.version.timestamp;
         for (level, offset) in &mut offsets.by_level {
             let Some(queue) = queue_of(*level) else {
@@ -153,10 +150,10 @@ impl DelayTable {
     /// Writes the file if anything moved, as far as the disk has what was delivered: `store` flushes at a
     /// pace of its own, and a later call writes the rest.
     pub(crate) fn flush(&self, store: &MessageStore) -> Result<(), PersistError> {
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         loop {
             if waiting.is_none() {
-                if !std::mem::take(&mut lock(&self.offsets).changed) {
+                if !std::mem::take(&mut self.offsets.lock().changed) {
                     return Ok(());
                 }
                 let table = self.snapshot();
@@ -167,17 +164,17 @@ impl DelayTable {
                 return Ok(());
             };
             write_json(&self.path, &table.to_json_pretty())
-                .inspect_err(|_| lock(&self.offsets).changed = true)?;
-            lock(&self.offsets).written_at = table.data_version.timestamp;
+                .inspect_err(|_| self.offsets.lock().changed = true)?;
+            self.offsets.lock().written_at = table.data_version.timestamp;
         }
     }
 
     pub(super) fn progress(&self, level: i32) -> Option<i64> {
-        lock(&self.offsets).by_level.get(&level).copied()
+        self.offsets.lock().by_level.get(&level).copied()
     }
 
     pub(super) fn advance(&self, level: i32, offset: i64, now: Timestamp) {
-        let mut offsets = lock(&self.offsets);
+        let mut offsets = self.offsets.lock();
         if offsets.by_level.insert(level, offset) != Some(offset) {
             offsets.changed = true;
             offsets.news = true;

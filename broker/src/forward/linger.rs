@@ -11,7 +11,7 @@ use std::{
 use tokio::time::sleep;
 
 use super::{Forwarding, search::Search};
-use crate::{register, shared::Shared, sync::lock};
+use crate::{register, shared::Shared};
 
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// Without a master for this long the whole group is taken to be stopping.
@@ -54,8 +54,8 @@ fn is_recent(moment: Option<Instant>, within: Duration) -> bool {
 
 fn has_clients(forwarding: &Forwarding, shared: &Shared) -> bool {
     forwarding.relay_count() > 0
-        || !lock(&shared.consumers).is_empty()
-        || !lock(&shared.producers).is_empty()
+        || !shared.consumers.lock().is_empty()
+        || !shared.producers.lock().is_empty()
 }
 
 /// The routes that name a stopping broker, and the search for the master that serves them in its place.

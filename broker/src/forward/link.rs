@@ -28,7 +28,6 @@ use super::Forwarding;
 use crate::{
     replication::UNACKED_MAX,
     shared::{Answer, Call, Failure, KeptCall, Shared, success},
-    sync::lock,
 };
 
 /// The limit for each step of opening a link.
@@ -123,8 +122,8 @@ impl Link {
 
 /// A heartbeat with the groups that the client has joined on this broker.
 fn heartbeat_of(shared: &Shared, client: &Connection) -> Option<Command> {
-    let consumers = lock(&shared.consumers).memberships(client.id().0);
-    let producers = lock(&shared.producers).memberships(client.id().0);
+    let consumers = shared.consumers.lock().memberships(client.id().0);
+    let producers = shared.producers.lock().memberships(client.id().0);
     let as_consumer = consumers.first().map(|(_, member)| member);
     let as_consumer = as_consumer.map(|one| (one.client_id.clone(), one.language, one.version));
     let as_producer = producers.first().map(|(_, producer)| producer);

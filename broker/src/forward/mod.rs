@@ -40,7 +40,6 @@ use tokio::{runtime::Handle, sync::mpsc};
 use crate::{
     config::Settings,
     shared::{Call, Failure, Gate, KeptCall, Replication, Shared, namespace, session::Found},
-    sync::lock,
 };
 use patience::Patience;
 
@@ -328,7 +327,10 @@ fn suits_replica(shared: &Shared, replication: &Replication, call: &Call<'_>) ->
     };
     namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     let is_subscribed = || {
-        let found = lock(&shared.consumers).subscription(&header.consumer_group, &header.topic);
+        let found = shared
+            .consumers
+            .lock()
+            .subscription(&header.consumer_group, &header.topic);
         matches!(found, Found::Yes(known) if known.sub_version >= header.sub_version)
     };
     header.sys_flag & PULL_COMMIT_OFFSET == 0

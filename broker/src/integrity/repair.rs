@@ -20,10 +20,7 @@ use tokio::{
 };
 
 use super::Integrity;
-use crate::{
-    shared::{Replication, Shared},
-    sync::lock,
-};
+use crate::shared::{Replication, Shared};
 
 /// In a request for a range: the history of the requester's log.
 pub(super) const HISTORY_FIELD: &str = "rmqHistory";
@@ -111,12 +108,12 @@ pub(super) async fn round(integrity: &Arc<Integrity>, revisit: bool) -> usize {
     let _one_round = integrity.repairing.lock().await;
     let ranges = integrity.shared.store.damage().ranges;
     let lost = &integrity.shared.damage.lost;
-    lock(lost).keep_only(&ranges);
+    lost.lock().keep_only(&ranges);
     let (mut waiting, mut changed) = (0, false);
     // A member that does not answer costs its timeout once in a round.
     let mut silent = Vec::new();
     for range in ranges {
-        let was_lost = lock(lost).contains(&range);
+        let was_lost = lost.lock().contains(&range);
         if was_lost && !revisit {
             continue;
         }
@@ -127,7 +124,7 @@ pub(super) async fn round(integrity: &Arc<Integrity>, revisit: bool) -> usize {
                     "no member can supply a damaged part of the log; consumers will skip its \
                      messages");
                 integrity.shared.store.skip_damage(range.start);
-                lock(lost).insert(range);
+                lost.lock().insert(range);
                 changed = true;
             }
             Attempt::Later if !was_lost => waiting += 1,
@@ -266,7 +263,7 @@ async fn fetch(
 pub(super) fn discard_lost(shared: &Shared) -> Result<u64, RepairError> {
     let mut ranges = shared.store.damage().ranges;
     if shared.replication.is_some() {
-        let lost = lock(&shared.damage.lost);
+        let lost = shared.damage.lost.lock();
         ranges.retain(|range| lost.contains(range));
     }
     for range in &ranges {

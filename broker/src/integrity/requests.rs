@@ -16,7 +16,6 @@ use super::{Integrity, repair::HISTORY_FIELD};
 use crate::{
     replication::compare,
     shared::{Answer, Call, Failure, Shared, success},
-    sync::lock,
 };
 
 /// Bytes a second of a requested pass: the least, and if none is given.
@@ -47,7 +46,7 @@ pub(crate) fn verify(integrity: &Arc<Integrity>, call: &Call<'_>) -> Answer {
     // In this order: the damage is at least as new as a report that says the pass is over.
     let report = scrub.report(&integrity.shared);
     let ranges = integrity.shared.store.damage().ranges;
-    let lost = lock(&integrity.shared.damage.lost);
+    let lost = integrity.shared.damage.lost.lock();
     let damaged = ranges.iter().take(RANGES_MAX).map(|range| LogDamage {
         start: range.start.get(),
         end: range.end.get(),

@@ -7,12 +7,13 @@ use std::{
     io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use rmq_protocol::body::Verification;
 use rmq_types::CommitLogOffset;
 use serde::{Deserialize, Serialize};
@@ -27,7 +28,6 @@ use crate::{
     files::{read_json, write_json},
     replication::compare::{self, Likeness},
     shared::Shared,
-    sync::lock,
 };
 
 const FILE: &str = "scrub.json";
@@ -93,7 +93,7 @@ impl Scrub {
 
     /// Begins a pass at `rate` bytes a second; one that is running goes on with the new arguments.
     pub(super) fn request(&self, shared: &Shared, rate: u64, discard_lost: bool) {
-        let mut requested = lock(&self.requested);
+        let mut requested = self.requested.lock();
         (requested.rate, requested.discard_lost) = (rate, discard_lost);
         if !requested.report.running {
             let log = shared.store.log_bounds();
@@ -110,7 +110,7 @@ impl Scrub {
 
     /// How the last requested pass stands.
     pub(super) fn report(&self, shared: &Shared) -> Verification {
-        let requested = lock(&self.requested);
+        let requested = self.requested.lock();
         Verification {
             repaired: repairs(shared).saturating_sub(requested.repaired_before),
             ..requested.report.clone()
@@ -118,7 +118,7 @@ impl Scrub {
     }
 
     fn requested_rate(&self) -> Option<u64> {
-        let requested = lock(&self.requested);
+        let requested = self.requested.lock();
         requested.report.running.then_some(requested.rate)
     }
 }
@@ -221,7 +221,7 @@ async fn requested_pass(integrity: &Arc<Integrity>) -> bool {
             step.next.get()
         };
         {
-            let report = &mut lock(&scrub.requested).report;
+            let report = &mut scrub.requested.lock().report;
             report.total_bytes = log.end.get() - log.min.get();
             report.checked_bytes = next.saturating_sub(log.min.get()).min(report.total_bytes);
             report.records += step.records;
@@ -230,7 +230,7 @@ async fn requested_pass(integrity: &Arc<Integrity>) -> bool {
     }
     repair::round(integrity, true).await;
     let mut discarded = 0;
-    if failure.is_none() && lock(&scrub.requested).discard_lost {
+    if failure.is_none() && scrub.requested.lock().discard_lost {
         let integrity = Arc::clone(integrity);
         match spawn_blocking(move || repair::discard_lost(&integrity.shared)).await {
             Ok(Ok(count)) => discarded = count,
@@ -240,7 +240,7 @@ async fn requested_pass(integrity: &Arc<Integrity>) -> bool {
     }
     let missing = refill::held_elsewhere(&integrity.shared).await;
     let compared = compare_with_master(integrity).await;
-    let report = &mut lock(&scrub.requested).report;
+    let report = &mut scrub.requested.lock().report;
     match compared {
         Ok(Some((master, differs_at))) => {
             (report.compared_with, report.differs_at) = (Some(master), differs_at);

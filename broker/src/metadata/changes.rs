@@ -3,10 +3,9 @@
 //! **Invariant:** a change stands here once it is on this broker's disk. Only a broker with replicas
 //! keeps any; what is here is taken out at every change and every 100 ms, so it stays short.
 
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::VecDeque;
+
+use parking_lot::Mutex;
 
 /// One change of one table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,26 +21,22 @@ pub(crate) struct Change {
 pub(crate) struct Changes(Mutex<VecDeque<Change>>);
 
 impl Changes {
-    fn list(&self) -> std::sync::MutexGuard<'_, VecDeque<Change>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn push(&self, table: &'static str, text: Vec<u8>) {
-        self.list().push_back(Change { table, text });
+        self.0.lock().push_back(Change { table, text });
     }
 
     /// The oldest one, which stays until [`Changes::done`].
     pub(crate) fn first(&self) -> Option<Change> {
-        self.list().front().cloned()
+        self.0.lock().front().cloned()
     }
 
     /// The oldest one was passed on.
     pub(crate) fn done(&self) {
-        self.list().pop_front();
+        self.0.lock().pop_front();
     }
 
     /// Forgets all.
     pub(crate) fn clear(&self) {
-        self.list().clear();
+        self.0.lock().clear();
     }
 }

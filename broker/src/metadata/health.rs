@@ -7,10 +7,11 @@ use std::{
     fs::{self, File},
     io::{self, Write as _},
     path::{Path, PathBuf},
-    sync::Mutex,
 };
 
-use crate::{files::PersistError, sync::lock};
+use parking_lot::Mutex;
+
+use crate::files::PersistError;
 
 const PROBE_FILE: &str = "write-probe.tmp";
 /// `ENFILE` and `EMFILE`: too many connections cause them, and say nothing about the volume.
@@ -34,7 +35,7 @@ impl WriteHealth {
 
     /// Why the files cannot be written, if they cannot. Waits for no disk.
     pub(crate) fn fault(&self) -> Option<String> {
-        lock(&self.fault).clone()
+        self.fault.lock().clone()
     }
 
     /// Records a failed write. A table's own refusal, such as being full, is no fault.
@@ -43,7 +44,7 @@ impl WriteHealth {
         if code.is_none_or(|code| OUT_OF_DESCRIPTORS.contains(&code)) {
             return;
         }
-        if lock(&self.fault).replace(error.to_string()).is_none() {
+        if self.fault.lock().replace(error.to_string()).is_none() {
             tracing::error!(%error, "metadata cannot be written; the broker is not ready until it can");
         }
     }
@@ -51,7 +52,7 @@ impl WriteHealth {
     /// Clears the fault if a file can be written again; waits for the disk.
     pub(crate) fn probe(&self) {
         if self.fault().is_some() && self.write_probe().is_ok() {
-            *lock(&self.fault) = None;
+            *self.fault.lock() = None;
             tracing::info!("metadata can be written again");
         }
     }

@@ -6,9 +6,9 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use rmq_protocol::body::{ConsumerOffsets, DataVersion};
 use rmq_types::Timestamp;
 use rustc_hash::FxHashMap;
@@ -101,7 +101,7 @@ impl OffsetTable {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// What a group committed; a pending reset counts as its place.
@@ -475,7 +475,7 @@ impl OffsetTable {
 
     /// Writes the file if anything moved since the last time; waits for a write that is under way.
     pub(crate) fn flush(&self, now: Timestamp) -> Result<(), PersistError> {
-        let path = self.path.lock().unwrap_or_else(PoisonError::into_inner);
+        let path = self.path.lock();
         {
             let mut state = self.lock();
             if !std::mem::take(&mut state.changed) {

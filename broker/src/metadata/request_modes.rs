@@ -2,9 +2,10 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
 };
 
+use parking_lot::Mutex;
 use rmq_protocol::body::{MessageRequestModes, SetMessageRequestMode};
 
 use super::changes::Changes;
@@ -40,7 +41,7 @@ impl RequestModes {
 
     /// Takes a master's table in place of this one; waits for the disk if it is another one.
     pub(crate) fn take_over(&self, whole: MessageRequestModes) -> Result<(), PersistError> {
-        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.table.lock();
         if *table != whole {
             files::write_json(&self.path, &whole.to_json_pretty())?;
             *table = whole;
@@ -51,17 +52,14 @@ impl RequestModes {
     /// The mode set for a topic and group.
     #[must_use]
     pub(crate) fn get(&self, topic: &str, group: &str) -> Option<SetMessageRequestMode> {
-        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        table
-            .message_request_mode_map
-            .get(topic)?
-            .get(group)
-            .cloned()
+        let table = self.table.lock();
+        let groups = table.message_request_mode_map.get(topic)?;
+        groups.get(group).cloned()
     }
 
     /// Sets a mode; waits for the disk.
     pub(crate) fn set(&self, mode: SetMessageRequestMode) -> Result<(), PersistError> {
-        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.table.lock();
         let mut next = table.clone();
         next.message_request_mode_map
             .entry(mode.topic.clone())
@@ -86,14 +84,14 @@ impl RequestModes {
 
     /// Queues the whole table as one change.
     pub(crate) fn queue_whole(&self, out: &Changes) {
-        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let table = self.table.lock();
         out.push(Self::FILE, table.to_json());
     }
 
     /// How many modes are set.
     #[must_use]
     pub(crate) fn len(&self) -> usize {
-        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let table = self.table.lock();
         let topics = table.message_request_mode_map.values();
         topics.map(std::collections::BTreeMap::len).sum()
     }
@@ -101,9 +99,6 @@ impl RequestModes {
     /// The whole table.
     #[must_use]
     pub(crate) fn all(&self) -> MessageRequestModes {
-        self.table
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.table.lock().clone()
     }
 }

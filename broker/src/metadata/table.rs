@@ -9,11 +9,10 @@ use std::{
     io,
     marker::PhantomData,
     path::{Path, PathBuf},
-    sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
-    },
+    sync::{Arc, OnceLock},
 };
 
+use parking_lot::{Mutex, RwLock};
 use rmq_protocol::{
     body::{
         DataVersion, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicConfig,
@@ -239,13 +238,13 @@ impl<K: Kind> ConfigTable<K> {
     /// If the file was older than its journal assumes, goes back to the file's version, so that the
     /// changes since are taken from the log again. Says whether it did.
     pub(crate) fn rewind(&self) -> bool {
-        let rewound = self.gap.map(|version| self.write().version = version);
+        let rewound = self.gap.map(|version| self.state.write().version = version);
         rewound.is_some()
     }
 
     /// Queues the whole table as a change called `name`.
     pub(crate) fn queue_whole(&self, name: &'static str, out: &Changes) {
-        let _in_order = self.journal();
+        let _in_order = self.journal.lock();
         out.push(name, self.whole());
     }
 
@@ -286,7 +285,7 @@ impl<K: Kind> ConfigTable<K> {
     /// for replicas.
     pub(crate) fn note_changes(&self, changes: &Arc<Changes>) {
         let _ = self.changes.set(Arc::clone(changes));
-        self.write().copy = true;
+        self.state.write().copy = true;
     }
 
     /// Writes a change down, notes it and lets it count.
@@ -296,7 +295,7 @@ impl<K: Kind> ConfigTable<K> {
         entry: Entry<K::Value, K::Extra>,
     ) -> Result<(), PersistError> {
         // Of a request that was let in while this broker was master.
-        if self.read().copy {
+        if self.state.read().copy {
             return Err(self.refusal("this broker is no longer master; try again"));
         }
         journal
@@ -306,7 +305,7 @@ impl<K: Kind> ConfigTable<K> {
             // What was just written as JSON can be written again.
             changes.push(K::FILE, serde_json::to_vec(&entry).unwrap_or_default());
         }
-        apply::<K>(&mut self.write(), entry);
+        apply::<K>(&mut self.state.write(), entry);
         Ok(())
     }
 
@@ -314,7 +313,7 @@ impl<K: Kind> ConfigTable<K> {
     /// also if it is known already and changes nothing.
     pub(crate) fn follow(&self, text: &[u8]) -> Result<Vec<String>, TakeOverError> {
         let entry: Entry<K::Value, K::Extra> = serde_json::from_slice(text)?;
-        let mut journal = self.journal();
+        let mut journal = self.journal.lock();
         if entry.version.compare(&self.version()).is_le() {
             return Ok(entry.remove);
         }
@@ -322,7 +321,7 @@ impl<K: Kind> ConfigTable<K> {
             .append(&entry)
             .inspect_err(|error| self.failed(error))?;
         let gone = entry.remove.clone();
-        let mut state = self.write();
+        let mut state = self.state.write();
         state.copy = true;
         apply::<K>(&mut state, entry);
         Ok(gone)
@@ -336,70 +335,58 @@ impl<K: Kind> ConfigTable<K> {
             copy: true,
             ..K::parse(text)?.into_state()
         };
-        let mut journal = self.journal();
-        if *self.read() == whole {
+        let mut journal = self.journal.lock();
+        if *self.state.read() == whole {
             return Ok(false);
         }
         let values: Vec<_> = whole.map.values().cloned().collect();
         let rendered = K::render(whole.version, &values, &whole.extra);
         self.write_whole(&mut journal, &rendered)?;
-        *self.write() = whole;
+        *self.state.write() = whole;
         Ok(true)
     }
 
     /// Steps the version into the state of a new master, above all versions of earlier ones.
     pub(crate) fn begin_state(&self, state: i64, now: Timestamp) -> Result<(), PersistError> {
-        let mut journal = self.journal();
-        self.write().copy = false;
+        let mut journal = self.journal.lock();
+        self.state.write().copy = false;
         let version = self.version().next(state, now.millis());
         self.commit(&mut journal, Entry::empty(version))
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, State<K::Value, K::Extra>> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, State<K::Value, K::Extra>> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn journal(&self) -> MutexGuard<'_, Journal> {
-        self.journal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The settings of `name`.
     #[must_use]
     pub(crate) fn get(&self, name: &str) -> Option<Arc<K::Value>> {
-        self.read().map.get(name).cloned()
+        self.state.read().map.get(name).cloned()
     }
 
     /// Whether `name` is known.
     #[must_use]
     pub(crate) fn contains(&self, name: &str) -> bool {
-        self.read().map.contains_key(name)
+        self.state.read().map.contains_key(name)
     }
 
     /// Looks at what is kept beside the settings.
     pub(super) fn with_extra<T>(&self, look: impl FnOnce(&K::Extra) -> T) -> T {
-        look(&self.read().extra)
+        look(&self.state.read().extra)
     }
 
     /// Number of names.
     #[must_use]
     pub(crate) fn len(&self) -> usize {
-        self.read().map.len()
+        self.state.read().map.len()
     }
 
     /// The version in force.
     #[must_use]
     pub(crate) fn version(&self) -> DataVersion {
-        self.read().version
+        self.state.read().version
     }
 
     /// All settings sorted by name, with the version they belong to.
     #[must_use]
     pub(crate) fn snapshot(&self) -> (DataVersion, Vec<Arc<K::Value>>) {
-        let state = self.read();
+        let state = self.state.read();
         let mut values: Vec<_> = state.map.values().cloned().collect();
         let version = state.version;
         drop(state);
@@ -423,7 +410,7 @@ impl<K: Kind> ConfigTable<K> {
         value: K::Value,
         now: Timestamp,
     ) -> Result<Option<Changed>, PersistError> {
-        let mut journal = self.journal();
+        let mut journal = self.journal.lock();
         if self.contains(K::name(&value)) {
             return Ok(None);
         }
@@ -438,7 +425,7 @@ impl<K: Kind> ConfigTable<K> {
         values: Vec<K::Value>,
         now: Timestamp,
     ) -> Result<Option<Changed>, PersistError> {
-        self.put_locked(&mut self.journal(), values, now)
+        self.put_locked(&mut self.journal.lock(), values, now)
     }
 
     fn put_locked(
@@ -448,7 +435,7 @@ impl<K: Kind> ConfigTable<K> {
         now: Timestamp,
     ) -> Result<Option<Changed>, PersistError> {
         let changed: Vec<K::Value> = {
-            let state = self.read();
+            let state = self.state.read();
             let is_new = |value: &K::Value| {
                 state
                     .map
@@ -476,7 +463,7 @@ impl<K: Kind> ConfigTable<K> {
     fn check_room(&self, values: &[K::Value]) -> Result<(), PersistError> {
         let new = values.iter().filter(|value| !self.contains(K::name(value)));
         let more: usize = new.map(bytes_of::<K>).sum();
-        if more > 0 && K::BYTES_MAX.is_some_and(|max| self.read().bytes + more > max) {
+        if more > 0 && K::BYTES_MAX.is_some_and(|max| self.state.read().bytes + more > max) {
             return Err(self.refusal("the table is full; delete unused entries"));
         }
         Ok(())
@@ -491,7 +478,7 @@ impl<K: Kind> ConfigTable<K> {
 
     /// Takes `name` out; waits for the disk. `false`: it was not there.
     pub(crate) fn remove(&self, name: &str, now: Timestamp) -> Result<bool, PersistError> {
-        let mut journal = self.journal();
+        let mut journal = self.journal.lock();
         if !self.contains(name) {
             return Ok(false);
         }
@@ -506,8 +493,8 @@ impl<K: Kind> ConfigTable<K> {
     /// Steps the version although no entry changed, so that NameServers take a registration as new.
     /// A copy is left as it is: they take no topics from a replica.
     pub(crate) fn touch(&self, now: Timestamp) -> Result<(), PersistError> {
-        let mut journal = self.journal();
-        if self.read().copy {
+        let mut journal = self.journal.lock();
+        if self.state.read().copy {
             return Ok(());
         }
         self.commit(&mut journal, Entry::empty(self.next_version(now)))
@@ -519,10 +506,10 @@ impl<K: Kind> ConfigTable<K> {
         change: impl FnOnce(&mut K::Extra),
         now: Timestamp,
     ) -> Result<(), PersistError> {
-        let mut journal = self.journal();
-        let mut next = self.read().extra.clone();
+        let mut journal = self.journal.lock();
+        let mut next = self.state.read().extra.clone();
         change(&mut next);
-        if next == self.read().extra {
+        if next == self.state.read().extra {
             return Ok(());
         }
         let entry = Entry {
@@ -539,7 +526,7 @@ impl<K: Kind> ConfigTable<K> {
 
     /// Writes the whole table when its journal holds anything.
     pub(crate) fn compact(&self) -> Result<(), PersistError> {
-        let mut journal = self.journal();
+        let mut journal = self.journal.lock();
         if journal.is_empty() {
             return Ok(());
         }

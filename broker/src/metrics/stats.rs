@@ -6,11 +6,12 @@
 use std::{
     collections::VecDeque,
     sync::{
-        Arc, Mutex, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
 
+use parking_lot::{Mutex, RwLock};
 use rmq_protocol::body::{BrokerStatsData, BrokerStatsItem};
 use rmq_types::{Timestamp, system};
 use rustc_hash::FxHashMap;
@@ -107,7 +108,7 @@ impl Counter {
 
     fn sample(&self, now: Timestamp) {
         let sample = self.now(now);
-        let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut windows = self.windows.lock();
         let ticks = windows.ticks;
         windows.ticks += 1;
         push(&mut windows.short, sample, LONG_SAMPLES);
@@ -122,13 +123,13 @@ impl Counter {
     /// The rate over the last `samples` whole intervals and the current one, which may have just begun.
     #[must_use]
     pub(crate) fn per_second(&self, now: Timestamp, samples: usize) -> f64 {
-        let windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        let windows = self.windows.lock();
         let from = windows.short.iter().rev().nth(samples);
         item(from.or(windows.short.front()), self.now(now)).tps
     }
 
     fn data(&self, now: Timestamp) -> BrokerStatsData {
-        let windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        let windows = self.windows.lock();
         let current = self.now(now);
         let minute = windows
             .short
@@ -187,14 +188,8 @@ pub(crate) struct DayMarks {
 type Family = RwLock<FxHashMap<Box<str>, Arc<Counter>>>;
 
 fn find_or_make(family: &Family, key: &str) -> Arc<Counter> {
-    let found = {
-        let map = family.read().unwrap_or_else(PoisonError::into_inner);
-        map.get(key).map(Arc::clone)
-    };
-    found.unwrap_or_else(|| {
-        let mut map = family.write().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(map.entry(key.into()).or_default())
-    })
+    let found = family.read().get(key).map(Arc::clone);
+    found.unwrap_or_else(|| Arc::clone(family.write().entry(key.into()).or_default()))
 }
 
 /// All counters.
@@ -261,17 +256,14 @@ impl Stats {
     /// What a topic takes in. Who stores many messages keeps it for them all.
     #[must_use]
     pub(crate) fn topic(&self, topic: &str) -> Arc<TopicTraffic> {
-        let found = {
-            let map = self.topics.read().unwrap_or_else(PoisonError::into_inner);
-            map.get(topic).map(Arc::clone)
-        };
+        let found = self.topics.read().get(topic).map(Arc::clone);
         found.unwrap_or_else(|| {
             let made = || {
                 let counter = |stat| self.counter(stat, topic);
                 let (nums, size) = (Stat::TopicPutNums, Stat::TopicPutSize);
                 Arc::new(TopicTraffic::new(topic, counter(nums), counter(size)))
             };
-            let mut map = self.topics.write().unwrap_or_else(PoisonError::into_inner);
+            let mut map = self.topics.write();
             Arc::clone(map.entry(topic.into()).or_insert_with(made))
         })
     }
@@ -294,21 +286,14 @@ impl Stats {
     /// Every topic that took something in, sorted, for the metrics page.
     #[must_use]
     pub(crate) fn traffic(&self) -> Vec<Arc<TopicTraffic>> {
-        let map = self.topics.read().unwrap_or_else(PoisonError::into_inner);
-        let mut list: Vec<_> = map.values().map(Arc::clone).collect();
-        drop(map);
+        let mut list: Vec<_> = self.topics.read().values().map(Arc::clone).collect();
         list.sort_by(|one, other| one.topic().cmp(other.topic()));
         list
     }
 
     /// Adds to the counter of a key.
     pub(crate) fn add(&self, stat: Stat, key: &str, value: u64) {
-        let family = self.family(stat);
-        if let Some(counter) = family
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(key)
-        {
+        if let Some(counter) = self.family(stat).read().get(key) {
             counter.add(value, 1);
             return;
         }
@@ -319,21 +304,14 @@ impl Stats {
     #[must_use]
     pub(crate) fn view(&self, now: Timestamp, name: &str, key: &str) -> Option<BrokerStatsData> {
         let index = NAMES.iter().position(|known| *known == name)?;
-        let map = self
-            .families
-            .get(index)?
-            .read()
-            .unwrap_or_else(PoisonError::into_inner);
+        let map = self.families.get(index)?.read();
         map.get(key).map(|counter| counter.data(now))
     }
 
     /// Every counter of a family, for the metrics page.
     #[must_use]
     pub(crate) fn list(&self, stat: Stat) -> Vec<(Box<str>, u64)> {
-        let map = self
-            .family(stat)
-            .read()
-            .unwrap_or_else(PoisonError::into_inner);
+        let map = self.family(stat).read();
         map.iter()
             .map(|(key, counter)| (key.clone(), counter.total()))
             .collect()
@@ -342,11 +320,11 @@ impl Stats {
     /// Totals at the last two midnights.
     #[must_use]
     pub(crate) fn days(&self) -> DayMarks {
-        *self.days.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.days.lock()
     }
 
     fn turn_day(&self, now: Timestamp) {
-        let mut days = self.days.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut days = self.days.lock();
         let day = now.millis().div_euclid(86_400_000);
         if day > days.day {
             let totals = (self.user_puts.total(), self.user_gets.total());
@@ -362,7 +340,7 @@ impl Stats {
     pub(crate) fn sample(&self, now: Timestamp) {
         self.turn_day(now);
         for family in &self.families {
-            let map = family.read().unwrap_or_else(PoisonError::into_inner);
+            let map = family.read();
             map.values().for_each(|counter| counter.sample(now));
         }
         for counter in [
@@ -383,11 +361,10 @@ impl Stats {
             if WHOLE.iter().any(|stat| *stat as usize == index) {
                 continue;
             }
-            let mut map = family.write().unwrap_or_else(PoisonError::into_inner);
+            let mut map = family.write();
             map.retain(|key, _| key.split('@').all(|part| part != name));
         }
-        let mut topics = self.topics.write().unwrap_or_else(PoisonError::into_inner);
-        topics.remove(name);
+        self.topics.write().remove(name);
     }
 }
 

@@ -7,15 +7,16 @@
 use std::{
     cmp::{Ordering, Reverse},
     collections::BinaryHeap,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use rmq_pop::Queue;
 use rmq_types::Moment;
 
 use super::{Cell, Pops, handler, step};
-use crate::{shared::Scheduler, sync::lock};
+use crate::shared::Scheduler;
 
 #[derive(Debug)]
 struct Alarm {
@@ -66,7 +67,7 @@ impl Alarms {
 
     /// Looks at a queue at `at`.
     pub(super) fn set(&self, cell: &Arc<Cell>, at: u64) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.last += 1;
         let number = state.last;
         let cell = Arc::clone(cell);
@@ -87,7 +88,7 @@ impl Alarms {
 
     /// Takes the queues that are due, and schedules the next alarm.
     fn take_due(&self, now: Moment) -> Vec<Arc<Cell>> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let mut due = Vec::new();
         while let Some(Reverse(first)) = state.heap.peek() {
             if first.at > now.millis() {

@@ -7,11 +7,12 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, RwLock,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
 };
 
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use rmq_pop::{Options, Queue};
 use rmq_types::{GroupName, QueueOffset, TopicName, pop::PopTopic};
 use rustc_hash::FxHashMap;
@@ -20,10 +21,7 @@ use super::{
     group_marks::Told,
     marks::{Kept, Marks, Slot},
 };
-use crate::{
-    metrics::{Counter, Stat, Stats},
-    sync::{lock, read, write},
-};
+use crate::metrics::{Counter, Stat, Stats};
 
 /// No alarm is set.
 const NEVER: u64 = u64::MAX;
@@ -129,7 +127,7 @@ impl Cell {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     /// The counter of its acks.
@@ -173,12 +171,12 @@ pub(super) struct Cells {
 
 impl Cells {
     pub(super) fn get(&self, stored: &str, group: &str, queue: u32) -> Option<Arc<Cell>> {
-        let topics = read(&self.topics);
+        let topics = self.topics.read();
         topics.get(stored)?.get(group)?.get(&queue).cloned()
     }
 
     pub(super) fn get_or_make(&self, place: Place, options: Options, marks: &Marks) -> Arc<Cell> {
-        let mut topics = write(&self.topics);
+        let mut topics = self.topics.write();
         let groups = topics.entry(place.stored.as_str().into()).or_default();
         let queues = groups.entry(place.group.as_str().into()).or_default();
         let made = queues
@@ -189,20 +187,20 @@ impl Cells {
 
     /// Takes out what is of a stored topic.
     pub(super) fn take_topic(&self, stored: &str) -> Vec<Arc<Cell>> {
-        let groups = write(&self.topics).remove(stored).unwrap_or_default();
+        let groups = self.topics.write().remove(stored).unwrap_or_default();
         groups.into_values().flat_map(Queues::into_values).collect()
     }
 
     /// Takes everything out.
     pub(super) fn take_all(&self) -> Vec<Arc<Cell>> {
-        let topics = std::mem::take(&mut *write(&self.topics));
+        let topics = std::mem::take(&mut *self.topics.write());
         let groups = topics.into_values().flat_map(FxHashMap::into_values);
         groups.flat_map(Queues::into_values).collect()
     }
 
     /// Takes out what is of a group.
     pub(super) fn take_group(&self, group: &str) -> Vec<Arc<Cell>> {
-        let mut topics = write(&self.topics);
+        let mut topics = self.topics.write();
         let taken: Vec<_> = topics
             .values_mut()
             .filter_map(|groups| groups.remove(group))
@@ -214,21 +212,21 @@ impl Cells {
 
     /// All of them.
     pub(super) fn all(&self) -> Vec<Arc<Cell>> {
-        let topics = read(&self.topics);
+        let topics = self.topics.read();
         let queues = topics.values().flat_map(FxHashMap::values);
         queues.flat_map(Queues::values).cloned().collect()
     }
 
     /// Those of one group in a stored topic.
     pub(super) fn of_group(&self, stored: &str, group: &str) -> Vec<Arc<Cell>> {
-        let topics = read(&self.topics);
+        let topics = self.topics.read();
         let queues = topics.get(stored).and_then(|groups| groups.get(group));
         queues.map_or_else(Vec::new, |queues| queues.values().cloned().collect())
     }
 
     /// Popped topics and groups that read a stored topic.
     pub(super) fn readers(&self, stored: &str) -> Vec<(TopicName, GroupName)> {
-        let topics = read(&self.topics);
+        let topics = self.topics.read();
         let groups = topics.get(stored).into_iter().flat_map(FxHashMap::values);
         let places = groups.filter_map(|queues| queues.values().next());
         places

@@ -2,19 +2,13 @@
 //!
 //! **Invariant:** reading them takes the lock of one queue at a time.
 
-use std::sync::{
-    RwLock,
-    atomic::{AtomicU64, Ordering},
-};
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::RwLock;
 use rustc_hash::FxHashMap;
 
 use super::{Cell, Place, Pops, Taken, Wish, metrics::ReviveLatency};
-use crate::{
-    metrics::Stat,
-    shared::Shared,
-    sync::{read, write},
-};
+use crate::{metrics::Stat, shared::Shared};
 
 /// A number that grows.
 #[derive(Debug, Default)]
@@ -50,17 +44,17 @@ impl Counters {
     pub(super) fn redelivered(&self, place: &Place, late_millis: i64) {
         self.revive_latency.record(late_millis);
         let key = format!("{}@{}", place.topic, place.group);
-        if let Some(total) = read(&self.retries).get(&*key) {
+        if let Some(total) = self.retries.read().get(&*key) {
             total.add(1);
             return;
         }
-        let mut retries = write(&self.retries);
+        let mut retries = self.retries.write();
         retries.entry(key.into()).or_default().add(1);
     }
 
     /// Messages put into retry topics, by `topic@group`.
     pub(crate) fn retries(&self) -> Vec<(Box<str>, u64)> {
-        let retries = read(&self.retries);
+        let retries = self.retries.read();
         let mut list: Vec<_> = retries
             .iter()
             .map(|(key, total)| (key.clone(), total.get()))
@@ -71,7 +65,9 @@ impl Counters {
     }
 
     pub(super) fn forget(&self, name: &str) {
-        write(&self.retries).retain(|key, _| key.split('@').all(|part| part != name));
+        self.retries
+            .write()
+            .retain(|key, _| key.split('@').all(|part| part != name));
     }
 }
 

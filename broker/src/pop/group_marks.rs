@@ -6,11 +6,9 @@
 //! have none has its offset there too. Marks count only for the master right after the one that made them,
 //! and only if its log has all that they rest on. One that is missing brings messages twice and loses none.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
+use parking_lot::Mutex;
 use rmq_pop::{InFlightMark, Queue, Unfinished};
 use rmq_protocol::pop::OrderInfo;
 use rmq_types::{CommitLogOffset, MasterEpoch, QueueOffset, Timestamp};
@@ -22,10 +20,7 @@ use super::{
     marks::{BLOCKS_MAX, Former, Kept},
     orders::{self, Saved},
 };
-use crate::{
-    shared::{ReplicatedTable as _, change_log},
-    sync::lock,
-};
+use crate::shared::{ReplicatedTable as _, change_log};
 
 /// Stored topic, group, queue.
 type Key = (String, String, u32);
@@ -154,18 +149,18 @@ impl GroupMarks {
         };
         if is_news {
             state.told = Told::Soon;
-            lock(&self.moved).push(Arc::clone(cell));
+            self.moved.lock().push(Arc::clone(cell));
         }
     }
 
     /// This broker is not master any more.
     pub(super) fn forget_moved(&self) {
-        lock(&self.moved).clear();
+        self.moved.lock().clear();
     }
 
     /// What replicas have not heard yet from the master of `epoch`, as the text of a change.
     pub(crate) fn take_news(&self, pops: &Pops, epoch: MasterEpoch) -> Option<Vec<u8>> {
-        let moved = std::mem::take(&mut *lock(&self.moved));
+        let moved = std::mem::take(&mut *self.moved.lock());
         // The last word before another master is whole: the machine bounds what only memory holds.
         let goes_on = pops.shared.leads() && !pops.shared.is_stopping();
         let blocks_max = if goes_on { BLOCKS_MAX } else { usize::MAX };
@@ -181,7 +176,7 @@ impl GroupMarks {
         goes_on: bool,
     ) -> Option<Vec<u8>> {
         let rests_on = pops.shared.store.max_offset();
-        let mut table = lock(&self.table);
+        let mut table = self.table.lock();
         table.begin(epoch);
         // It repeats what has not changed, too: a replica may have been started since it was said.
         queues.retain(|(key, now)| table.set(key, now.as_ref()) || (!goes_on && now.is_some()));
@@ -201,7 +196,7 @@ impl GroupMarks {
         let replication = shared.replication.as_ref()?;
         cell.lock().told_batch?;
         let epoch = replication.with_master(|master, _| master.epoch())?;
-        let noting = lock(&replication.metadata.noting);
+        let noting = replication.metadata.noting.lock();
         let mut state = cell.lock();
         // The next batch is left to the periodic report. Reported here, every ack under load would cost a record.
         let now = InFlight::of(&state.queue, BLOCKS_MAX)
@@ -223,7 +218,7 @@ impl GroupMarks {
     /// Takes over what [`GroupMarks::take_news`] gave at a master, and stands at `at` of the log.
     pub(crate) fn follow(&self, text: &[u8], at: CommitLogOffset) -> serde_json::Result<()> {
         let news: News = serde_json::from_slice(text).inspect_err(|_| self.forget())?;
-        let mut table = lock(&self.table);
+        let mut table = self.table.lock();
         table.begin(MasterEpoch::new(news.epoch));
         table.rests_on = at;
         for (key, now) in &news.queues {
@@ -234,12 +229,12 @@ impl GroupMarks {
 
     /// Changes were missed: any mark may be an old one.
     pub(crate) fn forget(&self) {
-        lock(&self.table).queues.clear();
+        self.table.lock().queues.clear();
     }
 
     /// This broker becomes master of a log that ends at `end`, in the epoch `last`.
     pub(crate) fn inherit(&self, last: Option<MasterEpoch>, end: CommitLogOffset) {
-        let mut table = lock(&self.table);
+        let mut table = self.table.lock();
         if last != Some(table.epoch) || table.rests_on > end {
             table.queues.clear();
         }
@@ -248,7 +243,7 @@ impl GroupMarks {
     /// What the master before left: marks and ordered batches.
     pub(super) fn take_inherited(&self) -> (Vec<Former>, Vec<Saved>) {
         let (mut marks, mut batches) = (Vec::new(), Vec::new());
-        for (key, one) in std::mem::take(&mut lock(&self.table).queues) {
+        for (key, one) in std::mem::take(&mut self.table.lock().queues) {
             match one.order.as_ref().and_then(orders::state_of) {
                 // Without its mark, which has the longest time that it ever had and would outdate it.
                 Some(batch) => batches.push((key.0, key.1, key.2, batch)),

@@ -22,17 +22,14 @@ use std::{
     io,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    sync::{
-        Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
 };
 
+use parking_lot::Mutex;
 use rmq_pop::{InFlightMark, Unfinished};
 use rmq_types::{QueueOffset, Timestamp};
 
 use super::cell::Place;
-use crate::sync::lock;
 
 /// The file, under `config/`.
 pub(super) const FILE: &str = "popInFlight";
@@ -105,7 +102,7 @@ impl Marks {
 
     /// What the process before left.
     pub(super) fn take_former(&self) -> Vec<Former> {
-        std::mem::take(&mut lock(&self.former))
+        std::mem::take(&mut self.former.lock())
     }
 
     /// Everything of the process before is in this file now.
@@ -127,7 +124,7 @@ impl Marks {
 
     pub(super) fn take_slot(&self, place: &Place) -> Option<Slot> {
         let slot = {
-            let mut slots = lock(&self.slots);
+            let mut slots = self.slots.lock();
             match slots.free.pop() {
                 Some(slot) => slot,
                 None if slots.count < SLOTS_MAX => {
@@ -158,7 +155,7 @@ impl Marks {
 
     pub(super) fn free(&self, slot: Slot) {
         self.write_at(&[0; LIST_AT + BLOCKS_AT], slot.0, 0);
-        lock(&self.slots).free.push(slot.0);
+        self.slots.lock().free.push(slot.0);
     }
 
     fn write_at(&self, bytes: &[u8], slot: u32, within: usize) {

@@ -5,12 +5,9 @@
 //! lets go with a record may write others on the same thread. A record counts as written when a
 //! message in its place would be answered: on the disk, or on enough replicas.
 
-use std::{
-    collections::VecDeque,
-    net::SocketAddr,
-    sync::{Arc, Mutex},
-};
+use std::{collections::VecDeque, net::SocketAddr, sync::Arc};
 
+use parking_lot::Mutex;
 use rmq_pop::{AckWrite, CheckpointWrite, RecordKey, ReviveQueue};
 use rmq_protocol::{
     message::properties::{self, names},
@@ -26,10 +23,7 @@ use rmq_types::{
 };
 
 use super::{Cell, Pops, step};
-use crate::{
-    shared::Shared,
-    sync::{lock, unless_nested},
-};
+use crate::{shared::Shared, sync::unless_nested};
 
 /// How the writing of a checkpoint went.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +71,7 @@ impl Revive {
 
     /// Nobody waits for records any more.
     pub(super) fn forget_pending(&self) {
-        lock(&self.pending).clear();
+        self.pending.lock().clear();
     }
 
     /// Its queues.
@@ -92,7 +86,7 @@ impl Revive {
     /// Records not done with, by queue.
     pub(crate) fn lags(&self) -> impl Iterator<Item = (u8, usize)> {
         self.queues()
-            .map(|(number, queue)| (number, lock(queue).lag()))
+            .map(|(number, queue)| (number, queue.lock().lag()))
     }
 }
 
@@ -109,7 +103,7 @@ pub(super) fn write_checkpoint(pops: &Pops, cell: &Arc<Cell>, write: &Checkpoint
             }
             let (end, cell, key) = (appended.end, Arc::clone(cell), write.key);
             let pending = Pending { end, cell, key, at };
-            lock(&pops.revive.pending).push_back(pending);
+            pops.revive.pending.lock().push_back(pending);
             // The flush may have passed before.
             durable(pops, pops.shared.kept_offset());
             Recorded::Later(end)
@@ -216,9 +210,9 @@ fn append(
     let Some(noted) = revive.queue(queue) else {
         return pops.shared.store.append_one(&message);
     };
-    let begun = lock(noted).begin();
+    let begun = noted.lock().begin();
     let appended = pops.shared.store.append_one(&message);
-    let mut noted = lock(noted);
+    let mut noted = noted.lock();
     if let Ok(appended) = &appended {
         noted.note(appended.queue_offset, parts);
     }
@@ -232,7 +226,7 @@ pub(super) fn resolved(pops: &Pops, queue: u8, at: QueueOffset) {
     let Some(noted) = revive.queue(queue) else {
         return;
     };
-    let mut noted = lock(noted);
+    let mut noted = noted.lock();
     noted.resolved(at);
     advance(pops, queue, &mut noted);
 }
@@ -267,7 +261,7 @@ pub(crate) fn durable(pops: &Pops, upto: CommitLogOffset) {
 
 fn next_kept(pops: &Pops, upto: CommitLogOffset) -> Option<Pending> {
     let upto = upto.max(pops.shared.kept_offset());
-    let mut pending = lock(&pops.revive.pending);
+    let mut pending = pops.revive.pending.lock();
     let ready = pending.front().is_some_and(|one| one.end <= upto);
     if ready { pending.pop_front() } else { None }
 }

@@ -28,7 +28,6 @@ use super::{
 use crate::{
     files::LoadError,
     shared::{QueueCursor, Stop},
-    sync::lock,
 };
 
 /// What was found so far. What the queues ask for is carried out when every record was read: an
@@ -67,7 +66,7 @@ pub(crate) fn recover(pops: &Pops) -> Result<(), LoadError> {
             .committed(topic, REVIVE_GROUP, number.into());
         let stored = stored.and_then(|offset| u64::try_from(offset).ok());
         let from = ReviveQueue::from_java_offset(stored.map(QueueOffset::new));
-        *lock(noted) = ReviveQueue::new(from);
+        *noted.lock() = ReviveQueue::new(from);
         recover_queue(pops, number, from, &mut cells)?;
     }
     // Later ones count: this broker's own marks are newer than those in the log, its batches older.
@@ -124,7 +123,7 @@ fn recover_queue(
         let at = QueueOffset::new(offset as u64);
         let parts = recover_record(pops, record, (number, at), cells);
         if let Some(noted) = pops.revive.queue(number) {
-            lock(noted).note(at, parts);
+            noted.lock().note(at, parts);
         }
         ControlFlow::Continue(())
     });
@@ -314,7 +313,7 @@ fn finish(pops: &Pops, mut found: Recovered, marks: &[Former], orders: Vec<Saved
         carry_out(pops, &cell, &mut out, &mut Carried::default());
     }
     for (number, noted) in pops.revive.queues() {
-        revive::advance(pops, number, &mut lock(noted));
+        revive::advance(pops, number, &mut noted.lock());
     }
     if count > 0 {
         let (in_flight, _, bytes) = pops.totals();

@@ -6,12 +6,13 @@
 use std::{
     collections::BTreeSet,
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc,
         atomic::{AtomicUsize, Ordering, fence},
     },
     time::Instant,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use rmq_net::Connection;
 use rmq_pop::polls::{Arrival, PollFilter, PollId, PollKey, PollLimits, PollingFull, Polls};
 use rmq_store::Arrival as Stored;
@@ -19,10 +20,7 @@ use rmq_types::{GroupName, Moment, TopicName};
 use rustc_hash::FxHashMap;
 
 use super::Wish;
-use crate::{
-    shared::{Filter, NewMessages},
-    sync::lock,
-};
+use crate::shared::{Filter, NewMessages};
 
 /// Who waits, and for what.
 #[derive(Debug)]
@@ -74,7 +72,7 @@ impl Waits {
     }
 
     fn update<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let result = change(&mut state);
         self.count.store(state.held.len(), Ordering::Release);
         // See `arrival`: the caller looks for messages once more after this.
@@ -135,7 +133,7 @@ impl Waits {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     pub(super) fn next_deadline(&self) -> Option<Moment> {

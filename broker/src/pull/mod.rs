@@ -8,12 +8,13 @@ mod serve;
 
 use std::{
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicUsize, Ordering, fence},
     },
     time::Instant,
 };
 
+use parking_lot::Mutex;
 use rmq_net::Connection;
 use rmq_protocol::header::PullMessage;
 use rmq_store::Arrival;
@@ -22,7 +23,6 @@ use rmq_types::Timestamp;
 use crate::{
     metrics::{Answered, Outcome},
     shared::{Filter, NewMessage, NewMessages, Shared, Subsystem},
-    sync::lock,
 };
 use hold::{Holds, Unvisited, Waiter};
 
@@ -76,11 +76,11 @@ impl Pulls {
         if self.waiting() == 0 {
             return 0;
         }
-        lock(&self.holds).len_of(topic, queue)
+        self.holds.lock().len_of(topic, queue)
     }
 
     fn update<T>(&self, change: impl FnOnce(&mut Holds<HeldPull>) -> T) -> T {
-        let mut holds = lock(&self.holds);
+        let mut holds = self.holds.lock();
         let result = change(&mut holds);
         self.waiting.store(holds.len(), Ordering::Release);
         // Pairs with the fence of the store's listener, so that no wake-up is lost.
@@ -134,7 +134,7 @@ impl Pulls {
         pass: &mut Option<Unvisited>,
         limit: usize,
     ) -> bool {
-        let unvisited = pass.get_or_insert_with(|| lock(&self.holds).start_pass());
+        let unvisited = pass.get_or_insert_with(|| self.holds.lock().start_pass());
         let woken = self.update(|holds| {
             holds.take_slice(topic, queue, unvisited, limit, |waiter| {
                 messages.iter().any(|one| wants(waiter, one))
@@ -204,7 +204,9 @@ impl Subsystem for Pulls {
     }
 
     fn settings_changed(&self) {
-        lock(&self.holds).set_max(self.shared.settings.get().held_pulls_max.get() as usize);
+        self.holds
+            .lock()
+            .set_max(self.shared.settings.get().held_pulls_max.get() as usize);
     }
 }
 

@@ -23,7 +23,6 @@ use crate::{
     metadata::PERM_READ,
     metrics::{Answered, Outcome, Stat},
     shared::{Call, Failure, Filter, Shared, namespace, session::Found, write_failure},
-    sync::lock,
 };
 
 /// Room that the header of an answer may take beside its records.
@@ -315,7 +314,7 @@ fn filter_of(
     } else {
         let group = header.consumer_group.as_ref();
         let (found, model) = {
-            let consumers = lock(&shared.consumers);
+            let consumers = shared.consumers.lock();
             (
                 consumers.subscription(group, &header.topic),
                 consumers.model(group),

@@ -3,12 +3,9 @@
 //! **Invariant:** a NameServer that does not answer never makes a topic look smaller: the last answer
 //! stays in use, and without one there is none. With no NameServer configured this broker is alone.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use rmq_net::Client;
 use rmq_protocol::{
     body::{MessageQueue, TopicRouteData},
@@ -17,7 +14,7 @@ use rmq_protocol::{
 };
 use rmq_types::Timestamp;
 
-use crate::{config::parse_addresses, metadata::PERM_READ, shared::Shared, sync::lock};
+use crate::{config::parse_addresses, metadata::PERM_READ, shared::Shared};
 
 /// How long an answer counts.
 const FRESH_MILLIS: i64 = 5_000;
@@ -63,13 +60,13 @@ impl Routes {
             return own_queues(shared, topic);
         }
         let now = shared.now();
-        if let Some(kept) = lock(&self.kept).get(topic)
+        if let Some(kept) = self.kept.lock().get(topic)
             && (0..FRESH_MILLIS).contains(&now.since(kept.at))
         {
             return kept.queues.clone();
         }
         let asked = shared.workers.handle().block_on(self.ask(&servers, topic));
-        let mut kept = lock(&self.kept);
+        let mut kept = self.kept.lock();
         let Some(queues) = asked else {
             let last = kept
                 .get(topic)

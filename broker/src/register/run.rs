@@ -16,7 +16,6 @@ use super::{
 use crate::{
     config::parse_addresses,
     shared::{Shared, registrar::Ask},
-    sync::lock,
 };
 
 /// Longest sleep: a changed list of NameServers is noticed this often whoever changed it.
@@ -129,7 +128,7 @@ impl Loop {
             .collect();
         let count = reached.len();
         // First, so that a broker that was seen ready knows whom to leave.
-        *lock(&self.shared.registrar.registered) = reached;
+        *self.shared.registrar.registered.lock() = reached;
         self.shared.registrar.publish(self.links.len(), count);
     }
 

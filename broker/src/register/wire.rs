@@ -11,7 +11,7 @@ use rmq_protocol::{
 };
 use tokio::task::JoinSet;
 
-use crate::{shared::Shared, sync::lock};
+use crate::shared::Shared;
 
 /// Says that the topics are all there are, so that a NameServer of ours drops those deleted while it
 /// could not be reached. Java's NameServer does not know the field.
@@ -114,14 +114,14 @@ pub(super) async fn leave(client: &Client, server: &str, command: Command) {
 
 /// Leaves every NameServer by closing the connection, which cannot remove a successor that has the same id.
 pub(crate) fn disconnect_all(shared: &Shared, client: &Client) {
-    for server in std::mem::take(&mut *lock(&shared.registrar.registered)) {
+    for server in std::mem::take(&mut *shared.registrar.registered.lock()) {
         client.close(&server);
     }
 }
 
 /// Leaves every NameServer, for the shutdown.
 pub(crate) async fn unregister_all(shared: &Shared, client: &Client) {
-    let servers = std::mem::take(&mut *lock(&shared.registrar.registered));
+    let servers = std::mem::take(&mut *shared.registrar.registered.lock());
     let mut calls = JoinSet::new();
     for server in servers {
         let (client, command) = (client.clone(), unregistration(shared));

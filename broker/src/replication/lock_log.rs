@@ -17,12 +17,9 @@ use rmq_protocol::message::Record;
 use rmq_store::Boundary;
 use rmq_types::{CommitLogOffset, Timestamp};
 
-use crate::{
-    shared::{
-        QueueCursor, Replication, Shared, Stop, change_log,
-        session::{LOCK_MILLIS, LockChange, QueueLocks},
-    },
-    sync::lock,
+use crate::shared::{
+    QueueCursor, Replication, Shared, Stop, change_log,
+    session::{LOCK_MILLIS, LockChange, QueueLocks},
 };
 
 const QUEUE: u32 = 1;
@@ -64,7 +61,7 @@ pub(super) fn recover(shared: &Shared, replication: &Replication) {
         let age = newest.saturating_sub(at).max(0);
         locks.replay(Timestamp::from_millis(now.millis() - age), change);
     }
-    *lock(&shared.locks) = locks;
+    *shared.locks.lock() = locks;
 }
 
 /// The changes of the last lock period, each with its store time.

@@ -16,7 +16,6 @@ use crate::{
         Replication, Shared,
         role::{Options, random_id},
     },
-    sync::lock,
 };
 
 /// Reads the file. A volume whose file cannot be parsed joins as a new member and keeps its log.
@@ -70,7 +69,7 @@ pub(crate) fn remembered_members(settings: &Settings, identity: &Identity) -> Ve
 impl Replication {
     /// Writes the file if it has changed. Waits for the disk.
     pub(crate) fn save_membership(&self) -> Result<(), PersistError> {
-        let mut failure = lock(&self.membership_file);
+        let mut failure = self.membership_file.lock();
         let Some(record) = self.state().membership.unsaved() else {
             return Ok(());
         };
@@ -110,7 +109,7 @@ pub(super) fn maintain(shared: &Arc<Shared>, replication: &Replication) {
         }
         replication.state().membership.fenced(epoch);
     }
-    let failed_at = *lock(&replication.membership_file);
+    let failed_at = *replication.membership_file.lock();
     let rested = failed_at.is_none_or(|at| replication.now().since(at) >= RETRY_MILLIS);
     if fence.is_some() || rested {
         // A failure is logged, and heartbeats report it as one of the storage.

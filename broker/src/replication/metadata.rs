@@ -40,7 +40,6 @@ use crate::{
             replicate, replicate_progress,
         },
     },
-    sync::lock,
 };
 
 pub(crate) use rebuild::check_tables;
@@ -119,7 +118,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 
 /// The log begins anew, and changes were missed: the master is asked for everything.
 pub(super) fn forget_place(log: &ChangeLog) {
-    *lock(&log.taking) = Taking::default();
+    *log.taking.lock() = Taking::default();
 }
 
 /// The master whose whole tables are wanted.
@@ -127,7 +126,7 @@ fn whom_to_ask(replication: &Replication) -> Option<(String, MasterEpoch)> {
     let master = replication.master_address()?;
     let epoch = replication.epoch();
     let java = replication.follows_java.load(Ordering::Acquire);
-    let mut taking = lock(&replication.metadata.taking);
+    let mut taking = replication.metadata.taking.lock();
     let rest = match taking.whole_of == Some(epoch) {
         true if java => ASK_JAVA_EVERY,
         true => return None,
@@ -154,7 +153,7 @@ async fn take_whole(
     let tables = ask_tables(shared, master, request).await?;
     let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
     let taken = tokio::task::spawn_blocking(move || -> Result<(), AskError> {
-        let mut taking = lock(&replication.metadata.taking);
+        let mut taking = replication.metadata.taking.lock();
         if replication.is_master() || replication.epoch() != epoch {
             return Ok(());
         }
@@ -187,7 +186,7 @@ async fn take_ends(shared: &Arc<Shared>, replication: &Arc<Replication>) -> Resu
         return Ok(());
     };
     {
-        let mut taking = lock(&replication.metadata.taking);
+        let mut taking = replication.metadata.taking.lock();
         let rests = taking
             .ends_asked_at
             .is_some_and(|at| at.elapsed() < ASK_AGAIN);
@@ -201,7 +200,7 @@ async fn take_ends(shared: &Arc<Shared>, replication: &Arc<Replication>) -> Resu
     let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
     let taken = tokio::task::spawn_blocking(move || -> Result<(), AskError> {
         let log = &replication.metadata;
-        let mut taking = lock(&log.taking);
+        let mut taking = log.taking.lock();
         if replication.epoch() == epoch && shared.store.log_bounds().min == min {
             log.old_queues.take_over(&shared.store, ends)?;
             taking.ends_of = Some(epoch);
@@ -243,7 +242,7 @@ async fn call(shared: &Shared, master: &str, question: Command) -> Result<Comman
 
 /// Takes over the changes that are acknowledged.
 fn follow_changes(shared: &Shared, replication: &Replication) {
-    let mut taking = lock(&replication.metadata.taking);
+    let mut taking = replication.metadata.taking.lock();
     // The role may have changed while this waited.
     if !replication.is_master()
         && let Err(error) = take_changes(shared, &replication.metadata, &mut taking, OnDamage::Wait)
@@ -394,7 +393,7 @@ pub(super) fn lead(
     replication: &Replication,
     epoch: MasterEpoch,
 ) -> Result<(), PersistError> {
-    let mut taking = lock(&replication.metadata.taking);
+    let mut taking = replication.metadata.taking.lock();
     let log = &replication.metadata;
     take_changes(shared, log, &mut taking, OnDamage::Skip)?;
     // The first master of a group has nothing to lack.
@@ -407,7 +406,7 @@ pub(super) fn lead(
              consumers"
         );
     }
-    *lock(&log.snapshot) = None;
+    *log.snapshot.lock() = None;
     taking.parts = Parts::default();
     taking.whole_of = None;
     drop(taking);
@@ -447,7 +446,7 @@ fn begin_old_queues(shared: &Shared, old: &OldQueues) {
 pub(crate) fn mark(shared: &Shared) -> Option<i64> {
     let replication = shared.replication.as_ref()?;
     let log = &replication.metadata;
-    let mut taking = lock(&log.taking);
+    let mut taking = log.taking.lock();
     if replication.is_master() {
         // In its next role it need not take over what it changed itself.
         taking.next = shared.store.max_queue_offset(&log.topic, 0)?;
@@ -462,7 +461,7 @@ pub(crate) fn store_mark(shared: &Shared, mark: i64) -> Result<(), PersistError>
     };
     let log = &replication.metadata;
     let stamps = Stamps::of(shared, mark, log.is_incomplete());
-    let mut marked = lock(&log.marked);
+    let mut marked = log.marked.lock();
     if marked.as_ref() == Some(&stamps) {
         keep_log(shared, log, mark);
         return Ok(());

@@ -19,7 +19,6 @@ use crate::{
         role::{Role, State, Unstored, View},
         session::QueueLocks,
     },
-    sync::lock,
 };
 
 /// A master whose volume refused its epoch tries again this often.
@@ -142,7 +141,7 @@ fn leave(shared: &Arc<Shared>, replication: &Replication) {
     replication.close_links();
     if led {
         shared.each_subsystem(|it| it.demote());
-        *lock(&shared.locks) = QueueLocks::default();
+        *shared.locks.lock() = QueueLocks::default();
         let code = response_code::SERVICE_NOT_AVAILABLE;
         let reason = "this broker is not master any more: send again";
         commit::refuse_parked(shared, shared.parked.drain(), code, reason);

@@ -2,11 +2,8 @@
 //!
 //! **Invariant:** attempts become rarer, a reason is logged once a minute, and a new master is dialled at once.
 
-use std::sync::Mutex;
-
+use parking_lot::Mutex;
 use rmq_types::{MasterEpoch, Moment};
-
-use crate::sync::lock;
 
 const PAUSE_MIN_MILLIS: u64 = 100;
 const PAUSE_MAX_MILLIS: u64 = 3200;
@@ -28,7 +25,7 @@ struct Failed {
 impl Setback {
     /// Notes a failure; returns whether to log it.
     pub(super) fn note(&self, epoch: MasterEpoch, now: Moment, reason: String) -> bool {
-        let mut failed = lock(&self.0);
+        let mut failed = self.0.lock();
         let before = failed.take();
         let before = before.filter(|one| now.since(one.at) < REMIND_AFTER_MILLIS);
         let before = before.filter(|one| one.epoch == epoch);
@@ -50,7 +47,7 @@ impl Setback {
 
     /// Whether the master of `epoch` may be dialled.
     pub(super) fn is_over(&self, epoch: MasterEpoch, now: Moment) -> bool {
-        let failed = lock(&self.0);
+        let failed = self.0.lock();
         let failed = failed.as_ref().filter(|one| one.epoch == epoch);
         failed.is_none_or(|one| now.since(one.at) >= one.pause)
     }

@@ -10,7 +10,6 @@ use crate::{
         Replication, Shared,
         role::{EXCLUDED, Role},
     },
-    sync::lock,
 };
 
 /// A member's standing.
@@ -142,7 +141,7 @@ impl Replication {
     /// Makes each lag the age of the oldest byte that the replica has not acknowledged. The machine's own
     /// count begins when it hears of an append, and may be twice the truth while the log keeps growing.
     fn time_lags(&self, now: Moment, end: CommitLogOffset, replicas: &mut [Candidate]) {
-        let growth = lock(&self.growth);
+        let growth = self.growth.lock();
         for replica in replicas {
             let acked = CommitLogOffset::new(end.get().saturating_sub(replica.lag_bytes));
             replica.lag_millis = growth.age(now, acked).unwrap_or(replica.lag_millis);
@@ -151,7 +150,7 @@ impl Replication {
 
     /// Remembers where a reader that lags was sent, for people who ask.
     fn note_choice(&self, group: &str, broker: BrokerId, reason: Reason) {
-        let mut choices = lock(&self.choices);
+        let mut choices = self.choices.lock();
         if matches!(reason, Reason::Off | Reason::NotSlow) {
             if !choices.is_empty() {
                 choices.remove(group);
@@ -165,7 +164,7 @@ impl Replication {
 
     /// `group: 2 (Spread); …` of readers that lag.
     pub(crate) fn choices_text(&self) -> String {
-        let choices = lock(&self.choices);
+        let choices = self.choices.lock();
         let each = choices
             .iter()
             .map(|(group, (broker, reason))| format!("{group}: {broker} ({reason:?})"));

@@ -28,7 +28,6 @@ use crate::{
     metadata::PERM_WRITE,
     metrics::{Answered, MessageType, Outcome},
     shared::{Call, Capability, Failure, Shared},
-    sync::lock,
     timer, transaction,
 };
 
@@ -316,7 +315,7 @@ impl<'a> Group<'a> {
             return Err(Failure::no_group(group).into());
         };
         let max = send_back::retry_limit(call.header.version, header.max_reconsume_times, &config);
-        let ordered = || lock(&self.shared.locks).is_held(self.now, group);
+        let ordered = || self.shared.locks.lock().is_held(self.now, group);
         if reconsume <= max && !ordered() {
             return Ok(None);
         }

@@ -18,7 +18,6 @@ use crate::{
     metrics::MessageType,
     send,
     shared::{Answer, Call, Channel, Failure, KeptCall, Shared, success},
-    sync::lock,
 };
 
 /// How long the asking client may take to confirm.
@@ -131,7 +130,7 @@ fn push_of(
     let asker = properties::get_str(text, names::REPLY_TO_CLIENT)
         .ok_or_else(|| Failure::system("reply message has no REPLY_TO_CLIENT property"))?;
     let holds_id = |channel: &Channel| shared.access.may_get_replies(channel, asker);
-    let producer = lock(&shared.producers).by_client_id(asker, holds_id);
+    let producer = shared.producers.lock().by_client_id(asker, holds_id);
     let Some(producer) = producer else {
         return Err(Failure::system(format!(
             "push reply message to {asker} fail, channel is null"

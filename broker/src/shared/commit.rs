@@ -4,12 +4,9 @@
 //! in which it was stored.
 //! Bounded: beyond the limit such requests are refused before anything is appended.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Instant,
-};
+use std::{collections::VecDeque, sync::Arc, time::Instant};
 
+use parking_lot::Mutex;
 use rmq_net::{Connection, SendError};
 use rmq_protocol::remoting::{Command, request_code, response_code};
 use rmq_types::{CommitLogOffset, Timestamp};
@@ -109,13 +106,9 @@ impl Waiting {
 }
 
 impl Parked {
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Lets a group wait.
     pub(crate) fn park(&self, group: ParkedGroup) {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         waiting.replies += group.replies.count();
         waiting.groups.push_back(group);
     }
@@ -134,7 +127,7 @@ impl Parked {
     }
 
     fn take_while(&self, ready: impl Fn(&ParkedGroup) -> bool) -> Vec<ParkedGroup> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         let count = waiting
             .groups
             .iter()
@@ -146,7 +139,7 @@ impl Parked {
     /// Takes everything.
     #[must_use]
     pub(crate) fn drain(&self) -> Vec<ParkedGroup> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         let count = waiting.groups.len();
         waiting.take_front(count)
     }
@@ -154,7 +147,7 @@ impl Parked {
     /// Number of replies that wait.
     #[must_use]
     pub(crate) fn len(&self) -> usize {
-        self.lock().replies
+        self.waiting.lock().replies
     }
 }
 

@@ -6,18 +6,15 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Mutex,
-        atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering},
 };
 
+use parking_lot::Mutex;
 use rmq_protocol::remoting::response_code;
 use rmq_store::{DamagedRange, Patience, ReadOutcome, ReadRequest, ReadStatus};
 use rmq_types::{CommitLogOffset, MasterEpoch};
 
 use super::{Failure, Shared};
-use crate::sync::lock;
 
 /// What readers know about damage in the log.
 #[derive(Debug, Default)]
@@ -176,7 +173,7 @@ impl Shared {
         self.store
             .entry_of(topic, queue, index)
             .is_some_and(|(at, ..)| {
-                covers(&self.store.damage().ranges, at) && !lock(&self.damage.lost).covers(at)
+                covers(&self.store.damage().ranges, at) && !self.damage.lost.lock().covers(at)
             })
     }
 

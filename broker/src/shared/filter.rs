@@ -13,7 +13,6 @@ use rmq_store::{MessageStore, Patience, ReadOutcome, ReadRequest};
 use rmq_types::java_hash;
 
 use super::{Failure, Shared};
-use crate::sync::lock;
 
 /// Longest expression: every request that waits keeps its own.
 const BYTES_MAX: usize = 32 * 1024;
@@ -145,7 +144,7 @@ impl Shared {
         let remedy = match kind {
             "" | "TAG" => return Ok(Filter::parse(expression)?),
             "SQL92" if self.settings.get().enable_property_filter => {
-                return Ok(Filter::Sql(lock(&self.selectors).compile(expression)?));
+                return Ok(Filter::Sql(self.selectors.lock().compile(expression)?));
             }
             "SQL92" => "set enablePropertyFilter=true",
             _ => "use TAG or SQL92",

@@ -31,11 +31,12 @@ mod work;
 use std::{
     path::PathBuf,
     sync::{
-        Arc, Mutex, OnceLock, Weak,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering},
     },
 };
 
+use parking_lot::Mutex;
 use rmq_net::{Client, Connection};
 use rmq_protocol::{
     body::{SubscriptionGroupConfig, TopicConfig},
@@ -50,7 +51,6 @@ use crate::{
     files::PersistError,
     metadata::{Changed, ConfigTable, OffsetTable, RequestModes, WriteHealth},
     metrics::{CreateTimes, RpcLatency, Stats},
-    sync::lock,
 };
 use commit::Parked;
 use session::{Consumers, Producers, QueueLocks};
@@ -243,7 +243,7 @@ impl Shared {
         change: impl FnOnce() -> Result<Option<Changed>, PersistError>,
     ) -> Result<(), PersistError> {
         // One that is being deleted is made anew only when its messages are gone.
-        let writing = lock(&self.writing);
+        let writing = self.writing.lock();
         let Some(changed) = change()? else {
             return Ok(());
         };
@@ -326,9 +326,9 @@ impl Shared {
     /// Takes a closed connection out of every table.
     pub(crate) fn forget_connection(&self, connection: u64) {
         self.each_subsystem(|it| it.connection_closed(connection));
-        lock(&self.producers).leave_all(connection);
+        self.producers.lock().leave_all(connection);
         self.namespaces.set_client(connection, None);
-        let left = lock(&self.consumers).leave_all(connection);
+        let left = self.consumers.lock().leave_all(connection);
         for group in left {
             self.notify_members(&group);
         }
@@ -344,7 +344,7 @@ impl Shared {
             return;
         }
         // The time is read under the lock, or a slower thread would look like a clock that stepped back.
-        let channels = lock(&self.consumers).members_to_notify(group, self.now());
+        let channels = self.consumers.lock().members_to_notify(group, self.now());
         let notice = rmq_protocol::remoting::Command::oneway(
             rmq_protocol::remoting::request_code::NOTIFY_CONSUMER_IDS_CHANGED,
         );

@@ -2,13 +2,14 @@
 
 use std::{
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicUsize, Ordering},
         mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
     },
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use rmq_net::{Client, ClientOptions, Connection, Service};
 use rmq_protocol::body::DataVersion;
 use tokio::sync::mpsc;

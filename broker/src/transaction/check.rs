@@ -15,10 +15,7 @@ use rmq_transaction::{Ledger, Open, Outcome, Step};
 use rmq_types::system::{self, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
 
 use super::{Transactions, half::HalfRecord, keep, unavailable};
-use crate::{
-    shared::{Channel, Failure, Shared, copy, namespace},
-    sync::lock,
-};
+use crate::shared::{Channel, Failure, Shared, copy, namespace};
 
 /// The pause between rounds while half messages arrive or steps are due.
 pub(super) const SOON: Duration = Duration::from_millis(100);
@@ -116,7 +113,7 @@ pub(super) fn producers(shared: &Shared, topic: &str, group: &str) -> Vec<Channe
     let joined = topic
         .split_once('%')
         .and_then(|(namespace, _)| system::in_namespace(namespace, group));
-    let producers = lock(&shared.producers);
+    let producers = shared.producers.lock();
     let members = joined
         .and_then(|group| producers.members(&group))
         .or_else(|| producers.members(group));

@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashMap};
 use rmq_protocol::body::MessageModel;
 use rmq_types::pop::popped_topic;
 
-use crate::{features::Features, metadata::QueueProgress, shared::session::Subscribed, sync::lock};
+use crate::{features::Features, metadata::QueueProgress, shared::session::Subscribed};
 
 /// One group in one topic.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub(crate) struct Lag {
 /// Of every group that has progress or is online.
 pub(crate) fn all(features: &Features) -> Vec<Lag> {
     let online: HashMap<String, Subscribed> =
-        lock(&features.shared.consumers).subscribed().collect();
+        features.shared.consumers.lock().subscribed().collect();
     let mut lags = Vec::new();
     let mut seen: BTreeSet<(Box<str>, Box<str>)> = BTreeSet::new();
     for topic in features.shared.offsets.topics() {

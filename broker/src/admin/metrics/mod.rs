@@ -19,7 +19,6 @@ use crate::{
         is_system_group, rpc, traffic,
     },
     shared::Shared,
-    sync::lock,
 };
 
 /// Java's processors that are here. Only administration waits for a thread; all others are served
@@ -230,7 +229,7 @@ fn outgoing(page: &mut Page, stats: &Stats) {
 
 /// Clients that are online.
 fn connections(page: &mut Page, shared: &Shared) {
-    let producers = lock(&shared.producers).kinds();
+    let producers = shared.producers.lock().kinds();
     let about = gauge(
         "rocketmq_producer_connections",
         "Number of connected producers.",
@@ -245,7 +244,7 @@ fn connections(page: &mut Page, shared: &Shared) {
             family.sample(&labels, count);
         }
     });
-    let consumers = lock(&shared.consumers).kinds();
+    let consumers = shared.consumers.lock().kinds();
     let about = gauge(
         "rocketmq_consumer_connections",
         "Number of connected consumers.",

@@ -160,7 +160,7 @@ fn a_table_without_a_bound_counts_no_bytes() {
     let table = ConfigTable::<SubscriptionGroupConfig>::open(folder.path()).unwrap();
     let group = SubscriptionGroupConfig::named("g");
     table.put(vec![group], NOW).unwrap();
-    assert_eq!((table.len(), table.read().bytes), (1, 0));
+    assert_eq!((table.len(), table.state.read().bytes), (1, 0));
 }
 
 #[test]

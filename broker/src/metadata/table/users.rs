@@ -71,7 +71,7 @@ impl ConfigTable<StoredUser> {
 
     /// Puts users and records of deletions, and forgets expired ones; waits for the disk.
     pub(crate) fn store(&self, put: Vec<StoredUser>, now: Timestamp) -> Result<(), PersistError> {
-        let mut journal = self.journal();
+        let mut journal = self.journal.lock();
         let is_replaced = |name: &str| put.iter().any(|user| user.username == name);
         let all = self.snapshot().1;
         let expired = all
@@ -103,7 +103,7 @@ impl ConfigTable<StoredUser> {
 
     /// Prepares a master's first change. It is put off until then, so that a group without users logs nothing.
     pub(crate) fn lead(&self, epoch: i64, now: Timestamp) -> Result<(), PersistError> {
-        let is_copy = self.read().copy;
+        let is_copy = self.state.read().copy;
         if is_copy || self.version().state_version != epoch {
             self.begin_state(epoch, now)?;
         }
@@ -114,7 +114,14 @@ impl ConfigTable<StoredUser> {
     pub(crate) fn check_fits(&self, user: &StoredUser) -> Result<(), String> {
         let old = self.get(&user.username);
         let is_user = |record: &StoredUser| !record.revision().is_deleted();
-        let users = || self.read().map.values().filter(|one| is_user(one)).count();
+        let users = || {
+            self.state
+                .read()
+                .map
+                .values()
+                .filter(|one| is_user(one))
+                .count()
+        };
         let is_new = is_user(user) && !old.as_deref().is_some_and(is_user);
         if is_new && self.len() >= USERS_MAX && users() >= USERS_MAX {
             return Err(format!(
@@ -123,7 +130,7 @@ impl ConfigTable<StoredUser> {
         }
         let old_bytes = old.map_or(0, |old| bytes_of::<StoredUser>(&old));
         let growth = bytes_of::<StoredUser>(user).saturating_sub(old_bytes);
-        if growth > 0 && self.read().bytes + growth > BYTES_MAX {
+        if growth > 0 && self.state.read().bytes + growth > BYTES_MAX {
             return Err(format!(
                 "users and policies may take at most {BYTES_MAX} bytes; delete unused ones"
             ));

@@ -19,12 +19,11 @@ use crate::{
         FileState, Replication, Shared,
         change_log::{ChangeLog, Stamps, Taking, note_progress, replicate},
     },
-    sync::lock,
 };
 
 /// Compares the tables with their stamps, and has the log replayed if one has lost changes.
 pub(crate) fn check_tables(shared: &Shared, log: &ChangeLog) {
-    let mut taking = lock(&log.taking);
+    let mut taking = log.taking.lock();
     let earlier = Stamps::load(&log.folder);
     let is_unstamped = earlier.is_none() && taking.next > 0;
     let mut behind = Vec::new();
@@ -77,7 +76,7 @@ pub(super) fn snapshot_if_due(shared: &Shared, log: &ChangeLog) {
     let bounds = shared.store.log_bounds();
     let (min, end) = (bounds.min.get(), bounds.end.get());
     let file = shared.settings.get().mapped_file_size_commit_log.get() as u64;
-    let mut last = lock(&log.snapshot);
+    let mut last = log.snapshot.lock();
     // Files expire whole, so a snapshot is as old as the end of its file.
     let due = |(at, _): (u64, u64)| (at / file + 1) * file - 1;
     // Tables that are large beside the log must not fill it with copies of themselves.
@@ -90,7 +89,7 @@ pub(super) fn snapshot_if_due(shared: &Shared, log: &ChangeLog) {
     changes.push(SNAPSHOT_BEGIN, b"{}".to_vec());
     // First, because the offsets in the snapshot must not be ahead of the marks of pops.
     note_progress(shared);
-    let noting = lock(&log.noting);
+    let noting = log.noting.lock();
     shared.snapshot_tables(changes);
     drop(noting);
     changes.push(SNAPSHOT_END, b"{}".to_vec());
@@ -135,7 +134,7 @@ async fn merge_from(
                 return Err(AskError::Behind);
             }
         }
-        let _in_order = lock(&shared.writing);
+        let _in_order = shared.writing.lock();
         for (table, response) in tables {
             table.merge(&response.body, complete)?;
         }
@@ -151,7 +150,7 @@ async fn merge_from(
 async fn finish(shared: &Arc<Shared>, replication: &Arc<Replication>, term: u64, guess: bool) {
     let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
     let finished = tokio::task::spawn_blocking(move || {
-        let _in_order = lock(&shared.writing);
+        let _in_order = shared.writing.lock();
         if shared.term() != term {
             return;
         }

@@ -15,10 +15,7 @@ use rmq_net::Connection;
 use rmq_types::Timestamp;
 
 use super::{Access, Caller, Scope, Verdict};
-use crate::{
-    shared::{Call, Failure, Shared},
-    sync::lock,
-};
+use crate::shared::{Call, Failure, Shared};
 
 /// How long after its last heartbeat a user keeps a client id, so that nobody takes it during a reconnection.
 const HOLD_MILLIS: i64 = 120_000;
@@ -168,7 +165,7 @@ impl Scope<'_> {
     /// Refuses the id of a member of `group` that belongs to another user.
     pub(crate) fn member_id(&self, group: &str, client_id: &str) -> Verdict {
         let access = &self.shared.access;
-        let member = lock(&self.shared.consumers).member(group, client_id);
+        let member = self.shared.consumers.lock().member(group, client_id);
         let elsewhere = member.filter(|member| member.channel.id() != self.call.conn.id());
         match elsewhere.and_then(|member| access.client_user(&member.channel)) {
             Some(holder) if matches!(access.caller(self.call), Caller::Restricted { user, .. } if user.name() != holder) => {

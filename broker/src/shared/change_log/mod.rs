@@ -9,12 +9,13 @@ use std::{
     cell::Cell,
     path::PathBuf,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Instant,
 };
 
+use parking_lot::Mutex;
 use rmq_protocol::message::properties::{self, names};
 use rmq_store::AppendError;
 use rmq_types::{CommitLogOffset, MasterEpoch, system};
@@ -23,7 +24,7 @@ use super::Shared;
 use crate::{
     files::read_json,
     metadata::{Change, Changes},
-    sync::{lock, unless_nested},
+    sync::unless_nested,
 };
 use old_queues::OldQueues;
 
@@ -157,7 +158,7 @@ pub(crate) fn replicate(shared: &Shared) -> bool {
 }
 
 fn pass_on(shared: &Shared, log: &ChangeLog) -> bool {
-    let _one = lock(&log.passing);
+    let _one = log.passing.lock();
     while let Some(change) = log.changes.first() {
         if let Err(error) = append(shared, &log.topic, &change) {
             tracing::debug!(%error, "cannot append a metadata change to the log yet");
@@ -203,7 +204,7 @@ pub(crate) fn note_progress(shared: &Shared) {
         return;
     };
     let log = &replication.metadata;
-    let _noting = lock(&log.noting);
+    let _noting = log.noting.lock();
     for table in shared.tables() {
         table.queue_changes(&log.changes);
     }

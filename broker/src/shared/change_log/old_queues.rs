@@ -9,16 +9,13 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::Mutex,
 };
 
+use parking_lot::Mutex;
 use rmq_store::MessageStore;
 use rmq_types::CommitLogOffset;
 
-use crate::{
-    files::{self, Checksum, PersistError, read_json},
-    sync::lock,
-};
+use crate::files::{self, Checksum, PersistError, read_json};
 
 const FILE: &str = "oldQueues.json";
 
@@ -70,14 +67,14 @@ impl OldQueues {
 
     /// Where a queue ended; 0 if nobody said.
     pub(crate) fn end_of(&self, topic: &str, queue: u32) -> i64 {
-        let ends = lock(&self.ends);
+        let ends = self.ends.lock();
         let end = ends.get(topic).and_then(|queues| queues.get(&queue));
         end.copied().unwrap_or(0)
     }
 
     /// All of them.
     pub(crate) fn all(&self) -> Ends {
-        lock(&self.ends).clone()
+        self.ends.lock().clone()
     }
 
     /// Takes what a master told, as far as the store does not know it.
@@ -99,14 +96,14 @@ impl OldQueues {
     }
 
     fn change(&self, change: impl FnOnce(&mut Ends)) -> Result<(), PersistError> {
-        let _one = lock(&self.writing);
+        let _one = self.writing.lock();
         let mut ends = self.all();
         change(&mut ends);
-        if ends != *lock(&self.ends) {
+        if ends != *self.ends.lock() {
             // Older releases would take a checksum for a topic. Every start asks the master again.
             let text = serde_json::json!(ends).to_string();
             files::write(&self.file, text.as_bytes(), Checksum::None)?;
-            *lock(&self.ends) = ends;
+            *self.ends.lock() = ends;
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use rmq_protocol::body::{Expression, MessageModel, Subscribers, SubscriptionData, Subscriptions};
 use rmq_types::system;
 
-use crate::{shared::Shared, sync::lock};
+use crate::shared::Shared;
 
 /// The members of one group, by client ID. Some of them may have left.
 #[derive(Debug, Default)]
@@ -60,7 +60,7 @@ impl Shared {
             return;
         }
         self.history.subscribed(group, &new);
-        let mut groups = lock(&self.history.members);
+        let mut groups = self.history.members.lock();
         let members = groups.entry(group.to_owned()).or_default();
         if members.by_client.get(client) == Some(&new) {
             return;
@@ -70,7 +70,7 @@ impl Shared {
         if members.by_client.values().all(|other| *other == new) {
             return;
         }
-        let conflicts = members.conflicts(lock(&self.consumers).client_ids(group));
+        let conflicts = members.conflicts(self.consumers.lock().client_ids(group));
         drop(groups);
         // Only the first member that subscribes in a new way is logged.
         if conflicts.iter().any(|one| one.clients == [client])
@@ -90,8 +90,8 @@ impl Shared {
 
     /// The different ways in which the connected members of a group subscribe; empty if they agree.
     pub(crate) fn subscription_conflicts(&self, group: &str) -> Vec<Subscribers> {
-        let connected = lock(&self.consumers).client_ids(group);
-        let groups = lock(&self.history.members);
+        let connected = self.consumers.lock().client_ids(group);
+        let groups = self.history.members.lock();
         groups
             .get(group)
             .map(|members| members.conflicts(connected))
@@ -99,14 +99,14 @@ impl Shared {
     }
 
     pub(super) fn forget_departed_members(&self) {
-        lock(&self.history.members).retain(|group, members| {
+        self.history.members.lock().retain(|group, members| {
             if std::mem::take(&mut members.has_grown) {
-                let connected = lock(&self.consumers).client_ids(group);
+                let connected = self.consumers.lock().client_ids(group);
                 members
                     .by_client
                     .retain(|client, _| connected.binary_search(client).is_ok());
             }
-            lock(&self.consumers).model(group).is_some()
+            self.consumers.lock().model(group).is_some()
         });
     }
 }

@@ -11,14 +11,14 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     ops::Range,
     path::{Path, PathBuf},
-    sync::Mutex,
 };
 
+use parking_lot::Mutex;
 use rmq_protocol::body::{ResentRange, Subscriptions};
 use rmq_types::system;
 use serde::{Deserialize, Serialize};
 
-use crate::{files::read_json, sync::lock};
+use crate::files::read_json;
 use ranges::Ranges;
 
 pub(crate) use upkeep::HistoryUpkeep;
@@ -140,7 +140,7 @@ impl History {
     }
 
     fn mark(&self, (topic, group, queue): Place<'_>, change: impl FnOnce(&mut Marks)) {
-        lock(&self.state).change(group, |entry| {
+        self.state.lock().change(group, |entry| {
             let queues = entry.marks.entry(topic.to_owned()).or_default();
             change(queues.entry(queue).or_default());
             queues.retain(|_, marks| !marks.is_empty());
@@ -156,7 +156,7 @@ impl History {
     }
 
     pub(crate) fn was_skipped(&self, (topic, group, queue): Place<'_>, offset: i64) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let queues = state.groups.get(group).and_then(|it| it.marks.get(topic));
         queues
             .and_then(|queues| queues.get(&queue))
@@ -170,7 +170,7 @@ impl History {
     }
 
     pub(crate) fn resent(&self, group: &str) -> Vec<ResentRange> {
-        let (state, topic) = (lock(&self.state), system::dlq_topic(group));
+        let (state, topic) = (self.state.lock(), system::dlq_topic(group));
         let queues = state.groups.get(group).and_then(|it| it.marks.get(&topic));
         let ranges = queues.into_iter().flatten().flat_map(|(&queue, marks)| {
             let range = move |Range { start, end }| ResentRange { end, queue, start };
@@ -181,7 +181,7 @@ impl History {
 
     /// How a group subscribed last, without the topics that it does not filter.
     pub(crate) fn last_subscriptions(&self, group: &str) -> Subscriptions {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let last = state.groups.get(group).map(|entry| entry.last.clone());
         last.unwrap_or_default()
     }
@@ -197,7 +197,7 @@ impl History {
             }
         });
         if self.last_subscriptions(group) != last {
-            lock(&self.state).change(group, |entry| entry.last = last);
+            self.state.lock().change(group, |entry| entry.last = last);
         }
     }
 }

@@ -8,7 +8,7 @@ use rmq_replica::LinkId;
 use tokio::task::AbortHandle;
 
 use super::Role;
-use crate::{shared::Replication, sync::lock};
+use crate::shared::Replication;
 
 impl Replication {
     /// Whether a link to the master is to be made.
@@ -27,21 +27,21 @@ impl Replication {
 
     /// Remembers how to end a link.
     pub(crate) fn keep_link(&self, link: LinkId, task: AbortHandle) {
-        let mut links = lock(&self.links);
+        let mut links = self.links.lock();
         links.retain(|_, task| !task.is_finished());
         links.insert(link, task);
     }
 
     /// Closes a link.
     pub(crate) fn close_link(&self, link: LinkId) {
-        if let Some(task) = lock(&self.links).remove(&link) {
+        if let Some(task) = self.links.lock().remove(&link) {
             task.abort();
         }
     }
 
     /// Closes every link.
     pub(crate) fn close_links(&self) {
-        for (_, task) in std::mem::take(&mut *lock(&self.links)) {
+        for (_, task) in std::mem::take(&mut *self.links.lock()) {
             task.abort();
         }
     }

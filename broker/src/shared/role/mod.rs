@@ -17,19 +17,16 @@ mod wait;
 use std::{
     collections::BTreeMap,
     hash::{BuildHasher as _, RandomState},
-    sync::{
-        Mutex, MutexGuard,
-        atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering},
     time::Instant,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use rmq_replica::{AckRule, Epochs, Growth, LinkId, Master, Membership, Reason, Replica};
 use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Moment};
 use tokio::{sync::Notify, task::AbortHandle};
 
 use super::change_log::ChangeLog;
-use crate::sync::lock;
 
 pub(crate) use duties::{EXCLUDED, Needs};
 pub(crate) use options::Options;
@@ -244,7 +241,7 @@ impl Replication {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     /// See [`Shared::term`].
@@ -328,7 +325,7 @@ impl Replication {
                 state.confirmed = replica.confirmed();
             }
         }
-        *lock(&self.growth) = Growth::default();
+        *self.growth.lock() = Growth::default();
         self.fenced.store(false, Ordering::Release);
         self.waits.store(rule != AckRule::Async, Ordering::Release);
         self.released.store(0, Ordering::Release);

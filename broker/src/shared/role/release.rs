@@ -8,10 +8,7 @@ use std::sync::atomic::Ordering;
 use rmq_store::MessageStore;
 use rmq_types::CommitLogOffset;
 
-use crate::{
-    shared::{Replication, Shared, commit},
-    sync::lock,
-};
+use crate::shared::{Replication, Shared, commit};
 
 /// Tells the machine where the log begins and ends.
 fn look(store: &MessageStore, master: &mut rmq_replica::Master) {
@@ -24,7 +21,7 @@ impl Replication {
     pub(crate) fn log_grew(&self, shared: &Shared, end: CommitLogOffset) {
         if self.is_master() {
             let now = self.now();
-            lock(&self.growth).grew(now, end);
+            self.growth.lock().grew(now, end);
         }
         if self.is_alone() {
             self.advance(shared);

@@ -14,10 +14,7 @@ use rmq_types::{
 };
 
 use super::{Role, View, random_id};
-use crate::{
-    shared::{Replication, Shared},
-    sync::lock,
-};
+use crate::shared::{Replication, Shared};
 
 /// What a broker says of itself in a heartbeat.
 #[derive(Clone, Copy, Debug)]
@@ -335,13 +332,13 @@ impl Replication {
 
     /// Asks the controllers for another set.
     pub(crate) fn propose(&self, proposal: Proposal) {
-        *lock(&self.proposal) = Some(proposal);
+        *self.proposal.lock() = Some(proposal);
         self.proposed.notify_one();
     }
 
     /// What is to be asked for.
     pub(crate) fn take_proposal(&self) -> Option<Proposal> {
-        lock(&self.proposal).take()
+        self.proposal.lock().take()
     }
 
     /// A proposal will not be applied, or (`in_doubt`) nobody knows what became of it. It is known by

@@ -11,7 +11,7 @@ use crate::{
     register::routes::Routes,
     replication,
     send::Sends,
-    shared::{Registry, Shared},
+    shared::{Pulse, Registry, Shared},
     timer::Timers,
     transaction::Transactions,
     users::Users,
@@ -32,6 +32,8 @@ pub(crate) struct Features {
     pub(crate) forwarding: Arc<Forwarding>,
     /// Queues of topics on all brokers.
     pub(crate) routes: Routes,
+    /// The last run of the housekeeping loop.
+    pub(crate) pulse: Pulse,
 }
 
 impl std::fmt::Debug for Features {
@@ -45,14 +47,14 @@ impl Features {
     pub(crate) fn checkpoint(&self) {
         let shared = &self.shared;
         // The last write of a stop waits for one that still runs.
-        let _one_at_a_time = shared.writing.lock();
+        let _one_at_a_time = shared.tables.writing();
         self.integrity.count_tails(&shared.store);
         let mark = replication::mark(shared);
         let mut written = true;
         shared.each_subsystem(|it| {
             if let Err(error) = it.checkpoint() {
                 tracing::warn!(%error, "cannot write a metadata table; will retry");
-                shared.write_health.note(&error);
+                shared.tables.health().note(&error);
                 written = false;
             }
         });
@@ -60,11 +62,11 @@ impl Features {
             && let Err(error) = replication::store_mark(shared, mark)
         {
             tracing::warn!(%error, "cannot save the position of the applied metadata changes");
-            shared.write_health.note(&error);
+            shared.tables.health().note(&error);
             written = false;
         }
         if written {
-            shared.write_health.probe();
+            shared.tables.health().probe();
         }
     }
 }

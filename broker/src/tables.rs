@@ -39,9 +39,13 @@ impl Topics {
         }
     }
 
+    fn table(&self) -> &ConfigTable<TopicConfig> {
+        self.shared.tables.topics()
+    }
+
     /// The current epoch, if this broker copies or last copied a Java master.
     fn java_epoch(&self) -> Option<MasterEpoch> {
-        let replication = self.shared.replication.as_ref()?;
+        let replication = self.shared.role.member()?;
         let is_java = replication.follows_java.load(Ordering::Acquire);
         is_java.then(|| replication.epoch())
     }
@@ -50,7 +54,7 @@ impl Topics {
     /// topic of the same name.
     fn delete_queues(&self, topic: &str, at: CommitLogOffset) {
         let shared = &self.shared;
-        let old_queues = (shared.replication.as_ref()).map(|it| &it.metadata.old_queues);
+        let old_queues = shared.role.member().map(|it| &it.metadata.old_queues);
         if let Some(Err(error)) = old_queues.map(|it| it.keep(|old, _, _| old != topic)) {
             tracing::warn!(
                 topic, %error,
@@ -68,13 +72,13 @@ impl Topics {
 
     fn restore_from_queues(&self, since: Timestamp) -> Result<(), PersistError> {
         let shared = &self.shared;
-        restore_topics(&shared.topics, &shared.store, since, shared.now())
+        restore_topics(shared.tables.topics(), &shared.store, since, shared.now())
     }
 }
 
 impl Subsystem for Topics {
     fn checkpoint(&self) -> Result<(), PersistError> {
-        self.shared.topics.compact()
+        self.table().compact()
     }
 }
 
@@ -84,14 +88,14 @@ impl ReplicatedTable for Topics {
     }
 
     fn apply(&self, change: &[u8], at: CommitLogOffset) -> Result<(), TakeOverError> {
-        for deleted in self.shared.topics.follow(change)? {
+        for deleted in self.table().follow(change)? {
             self.delete_queues(&deleted, at);
         }
         Ok(())
     }
 
     fn snapshot(&self, out: &Changes) {
-        self.shared.topics.queue_whole(self.snapshot_name(), out);
+        self.table().queue_whole(self.snapshot_name(), out);
     }
 
     fn snapshot_name(&self) -> &'static str {
@@ -99,7 +103,7 @@ impl ReplicatedTable for Topics {
     }
 
     fn apply_snapshot(&self, whole: &[u8]) -> Result<(), TakeOverError> {
-        self.shared.topics.follow_whole(whole)
+        self.table().follow_whole(whole)
     }
 
     fn request_code(&self) -> Option<i32> {
@@ -107,7 +111,7 @@ impl ReplicatedTable for Topics {
     }
 
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
-        self.shared.topics.take_over(whole)?;
+        self.table().take_over(whole)?;
         if let Some(epoch) = self.java_epoch()
             && self.searched.lock().replace(epoch) != Some(epoch)
         {
@@ -122,7 +126,7 @@ impl ReplicatedTable for Topics {
     }
 
     fn merge(&self, whole: &[u8], is_complete: bool) -> Result<(), TakeOverError> {
-        (self.shared.topics).merge(whole, is_complete, self.shared.now())
+        self.table().merge(whole, is_complete, self.shared.now())
     }
 
     fn reconstruct(&self) -> Result<(), PersistError> {
@@ -130,7 +134,7 @@ impl ReplicatedTable for Topics {
     }
 
     fn lead(&self, epoch: MasterEpoch) -> Result<(), PersistError> {
-        let (topics, now) = (&self.shared.topics, self.shared.now());
+        let (topics, now) = (self.table(), self.shared.now());
         let known_until = Timestamp::from_millis(topics.version().timestamp);
         topics.begin_state(i64::from(epoch.get()), now)?;
         let settings = self.shared.settings.get();
@@ -144,19 +148,25 @@ impl ReplicatedTable for Topics {
     }
 
     fn stamp(&self) -> Option<(&'static str, Stamp)> {
-        Some(("topics", Stamp::Version(self.shared.topics.version())))
+        Some(("topics", Stamp::Version(self.table().version())))
     }
 
     fn check_file(&self, _is_unstamped: bool) -> FileState {
-        FileState::lost_if(self.shared.topics.rewind() || self.was_missing)
+        FileState::lost_if(self.table().rewind() || self.was_missing)
     }
 }
 
 pub(crate) struct Groups(pub(crate) Arc<Shared>);
 
+impl Groups {
+    fn table(&self) -> &ConfigTable<SubscriptionGroupConfig> {
+        self.0.tables.groups()
+    }
+}
+
 impl Subsystem for Groups {
     fn checkpoint(&self) -> Result<(), PersistError> {
-        self.0.groups.compact()
+        self.table().compact()
     }
 }
 
@@ -166,11 +176,11 @@ impl ReplicatedTable for Groups {
     }
 
     fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
-        self.0.groups.follow(change).map(drop)
+        self.table().follow(change).map(drop)
     }
 
     fn snapshot(&self, out: &Changes) {
-        self.0.groups.queue_whole(self.snapshot_name(), out);
+        self.table().queue_whole(self.snapshot_name(), out);
     }
 
     fn snapshot_name(&self) -> &'static str {
@@ -178,7 +188,7 @@ impl ReplicatedTable for Groups {
     }
 
     fn apply_snapshot(&self, whole: &[u8]) -> Result<(), TakeOverError> {
-        self.0.groups.follow_whole(whole)
+        self.table().follow_whole(whole)
     }
 
     fn request_code(&self) -> Option<i32> {
@@ -186,23 +196,24 @@ impl ReplicatedTable for Groups {
     }
 
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
-        self.0.groups.take_over(whole).map(drop)
+        self.table().take_over(whole).map(drop)
     }
 
     fn merge(&self, whole: &[u8], is_complete: bool) -> Result<(), TakeOverError> {
-        self.0.groups.merge(whole, is_complete, self.0.now())
+        self.table().merge(whole, is_complete, self.0.now())
     }
 
     fn lead(&self, epoch: MasterEpoch) -> Result<(), PersistError> {
-        (self.0.groups).begin_state(i64::from(epoch.get()), self.0.now())
+        self.table()
+            .begin_state(i64::from(epoch.get()), self.0.now())
     }
 
     fn stamp(&self) -> Option<(&'static str, Stamp)> {
-        Some(("groups", Stamp::Version(self.0.groups.version())))
+        Some(("groups", Stamp::Version(self.table().version())))
     }
 
     fn check_file(&self, is_unstamped: bool) -> FileState {
-        let groups = &self.0.groups;
+        let groups = self.table();
         // Every master begins with a change of the groups, so a member that has followed one has a version.
         FileState::lost_if(groups.rewind() || (is_unstamped && groups.version().state_version == 0))
     }
@@ -210,9 +221,15 @@ impl ReplicatedTable for Groups {
 
 pub(crate) struct Offsets(pub(crate) Arc<Shared>);
 
+impl Offsets {
+    fn table(&self) -> &OffsetTable {
+        self.0.tables.offsets()
+    }
+}
+
 impl Subsystem for Offsets {
     fn checkpoint(&self) -> Result<(), PersistError> {
-        self.0.offsets.flush(self.0.now())
+        self.table().flush(self.0.now())
     }
 }
 
@@ -222,16 +239,16 @@ impl ReplicatedTable for Offsets {
     }
 
     fn queue_changes(&self, out: &Changes) {
-        self.0.offsets.queue_changes(out);
+        self.table().queue_changes(out);
     }
 
     fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
-        self.0.offsets.follow(ConsumerOffsets::from_json(change)?);
+        self.table().follow(ConsumerOffsets::from_json(change)?);
         Ok(())
     }
 
     fn snapshot(&self, out: &Changes) {
-        self.0.offsets.queue_whole(out);
+        self.table().queue_whole(out);
     }
 
     fn request_code(&self) -> Option<i32> {
@@ -239,17 +256,17 @@ impl ReplicatedTable for Offsets {
     }
 
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
-        self.0.offsets.take_over(ConsumerOffsets::from_json(whole)?);
+        self.table().take_over(ConsumerOffsets::from_json(whole)?);
         Ok(())
     }
 
     fn merge(&self, whole: &[u8], _is_complete: bool) -> Result<(), TakeOverError> {
-        self.0.offsets.merge(ConsumerOffsets::from_json(whole)?);
+        self.table().merge(ConsumerOffsets::from_json(whole)?);
         Ok(())
     }
 
     fn truncate(&self) {
-        self.0.offsets.clip(|topic, queue| {
+        self.table().clip(|topic, queue| {
             let queue = u32::try_from(queue).ok()?;
             let end = self.0.store.next_queue_offset(topic, queue).unwrap_or(0);
             // For revive topics the table holds the last finished record, as in Java.
@@ -258,17 +275,18 @@ impl ReplicatedTable for Offsets {
     }
 
     fn positions(&self) -> Vec<(Box<str>, u32, i64)> {
-        self.0.offsets.furthest(|topic, queue| {
-            self.0.store.next_queue_offset(topic, queue) <= Some(0) && self.0.topics.contains(topic)
+        self.table().furthest(|topic, queue| {
+            self.0.store.next_queue_offset(topic, queue) <= Some(0)
+                && self.0.tables.topics().contains(topic)
         })
     }
 
     fn stamp(&self) -> Option<(&'static str, Stamp)> {
-        Some(("offsets", Stamp::Number(self.0.offsets.written_at())))
+        Some(("offsets", Stamp::Number(self.table().written_at())))
     }
 
     fn check_file(&self, is_unstamped: bool) -> FileState {
-        if is_unstamped && self.0.offsets.written_at() == 0 {
+        if is_unstamped && self.table().written_at() == 0 {
             return FileState::Doubtful;
         }
         FileState::Current

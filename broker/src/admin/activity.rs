@@ -17,6 +17,7 @@ use rmq_protocol::body::{
 use super::{is_left_behind, progress};
 use crate::{
     features::Features,
+    metrics::Stat,
     shared::{Answer, Call, Shared, success},
 };
 
@@ -25,42 +26,36 @@ pub(crate) fn summary(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
     let shared = &features.shared;
     // Offsets are stored by topic, so a search for each group's topics would be quadratic.
     let mut backlogs: HashMap<String, Vec<TopicBacklog>> = HashMap::new();
-    for topic in shared.offsets.topics() {
-        for group in shared.offsets.groups_of(&topic) {
+    for topic in shared.tables.offsets().topics() {
+        for group in shared.tables.offsets().groups_of(&topic) {
             let backlog = backlog(features, &group, topic.to_string());
             backlogs.entry(group).or_default().extend(backlog);
         }
     }
-    let groups = shared.groups.snapshot().1.into_iter().map(|config| {
+    let (_, groups) = shared.tables.groups().snapshot();
+    let (_, topics) = shared.tables.topics().snapshot();
+    let groups = groups.into_iter().map(|config| {
         let topics = backlogs.remove(&config.group_name).unwrap_or_default();
         group(features, &config, topics)
     });
     let activity = Activity {
-        topics: shared
-            .topics
-            .snapshot()
-            .1
-            .iter()
-            .map(|config| topic(shared, config))
-            .collect(),
+        topics: topics.iter().map(|config| topic(shared, config)).collect(),
         groups: groups.collect(),
     };
     Ok(success().with_body(activity.to_json()))
 }
 
 fn topic(shared: &Shared, config: &TopicConfig) -> TopicActivity {
+    let store = &shared.store;
     let name = config.topic_name.as_str();
     let queues = 0..config.read_queue_nums.max(config.write_queue_nums).max(0) as u32;
     let sizes = queues.filter_map(|queue| {
-        Some(
-            shared.store.max_queue_offset(name, queue)?
-                - shared.store.min_queue_offset(name, queue)?,
-        )
+        Some(store.max_queue_offset(name, queue)? - store.min_queue_offset(name, queue)?)
     });
-    let puts = shared.stats.view(shared.now(), "TOPIC_PUT_NUMS", name);
+    let (stats, now) = (&shared.stats, shared.now());
     TopicActivity {
         messages: Some(sizes.sum()),
-        rate: Some(puts.map_or(0.0, |puts| puts.stats_minute.tps)),
+        rate: Some(stats.minute_rate(now, Stat::TopicPutNums, name)),
         ..config.into()
     }
 }
@@ -71,13 +66,14 @@ fn group(
     topics: Vec<TopicBacklog>,
 ) -> GroupActivity {
     let (shared, name) = (&features.shared, config.group_name.as_str());
-    let online = shared.consumers.lock().view(name);
+    let history = shared.tables.history();
+    let online = shared.sessions.consumers().view(name);
 
     GroupActivity {
         name: name.to_owned(),
         enabled: config.consume_enable,
         broadcasting: online.as_ref().map_or_else(
-            || shared.history.last_subscriptions(name).broadcasting,
+            || history.last_subscriptions(name).broadcasting,
             |view| view.model == MessageModel::Broadcasting,
         ),
         pops: topics
@@ -90,8 +86,9 @@ fn group(
 
 fn backlog(features: &Features, group: &str, topic: String) -> Option<TopicBacklog> {
     let shared = &features.shared;
-    let config = shared
-        .topics
+    let store = &shared.store;
+    let topics = shared.tables.topics();
+    let config = topics
         .get(&topic)
         .filter(|_| !is_left_behind(shared, group, &topic))?;
     let mut stats = ConsumeStats::default();
@@ -107,9 +104,7 @@ fn backlog(features: &Features, group: &str, topic: String) -> Option<TopicBackl
         ..TopicBacklog::default()
     };
     for (queue, offsets) in &stats.offset_table {
-        let first = shared
-            .store
-            .min_queue_offset(&queue.topic, queue.queue_id as u32);
+        let first = store.min_queue_offset(&queue.topic, queue.queue_id as u32);
         let (ready, in_flight) = offsets.ready_and_in_flight(first.unwrap_or(0));
         backlog.ready += ready;
         backlog.in_flight += in_flight;
@@ -134,7 +129,7 @@ pub(crate) fn visible_names(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
             Resource::Cluster(shared.identity.cluster.as_str()),
             Actions::GET | Actions::LIST,
         );
-        for topic in shared.topics.snapshot().1 {
+        for topic in shared.tables.topics().snapshot().1 {
             if caller.may(
                 Resource::topic(&topic.topic_name),
                 Actions::GET | Actions::SUB | Actions::PUB,
@@ -142,7 +137,7 @@ pub(crate) fn visible_names(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
                 names.topics.insert(topic.topic_name.clone());
             }
         }
-        for group in shared.groups.snapshot().1 {
+        for group in shared.tables.groups().snapshot().1 {
             if caller.may(
                 Resource::Group(&group.group_name),
                 Actions::GET | Actions::SUB,
@@ -157,7 +152,8 @@ pub(crate) fn visible_names(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 /// The resources on which the caller has each action that changes something.
 fn changes(shared: &Shared, call: &Call<'_>) -> BTreeMap<String, BTreeSet<String>> {
-    let (topics, groups) = (shared.topics.snapshot().1, shared.groups.snapshot().1);
+    let (_, topics) = shared.tables.topics().snapshot();
+    let (_, groups) = shared.tables.groups().snapshot();
     let (caller, directory) = (shared.access.caller(call), shared.access.directory());
     let user = shared
         .access

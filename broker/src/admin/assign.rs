@@ -12,11 +12,10 @@ use rmq_protocol::body::{
 };
 use rmq_types::{TopicName, system};
 
-use super::body_of;
 use crate::{
     config::{RequestMode, Settings},
     features::Features,
-    shared::{Answer, Call, Failure, Shared, namespace, success},
+    shared::{Answer, Call, Failure, Shared, Tables, namespace, success},
 };
 
 /// Queue number that stands for all queues of a broker under pop.
@@ -64,8 +63,9 @@ impl Sharing {
 
 /// Code 400.
 pub(crate) fn query(features: &Arc<Features>, call: &Call<'_>) -> Answer {
+    let shared = &features.shared;
     let what = "topic, consumerGroup, clientId, strategyName, messageModel";
-    let mut asked = QueryAssignmentRequest::from_json(body_of(call, what)?)?;
+    let mut asked = QueryAssignmentRequest::from_json(call.body_of(what)?)?;
     for (name, value) in [
         ("topic", &asked.topic),
         ("consumerGroup", &asked.consumer_group),
@@ -78,15 +78,10 @@ pub(crate) fn query(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         }
     }
     let as_asked = asked.topic.clone();
-    namespace::pair(
-        &features.shared,
-        call,
-        &mut asked.topic,
-        &mut asked.consumer_group,
-    );
+    namespace::pair(shared, call, &mut asked.topic, &mut asked.consumer_group);
     TopicName::check(&asked.topic)?;
-    let settings = features.shared.settings.get();
-    let mode = mode_of(&features.shared, &settings, &asked);
+    let settings = shared.settings.get();
+    let mode = mode_of(&shared.tables, &settings, &asked);
     let share = share_of(features, &settings, &asked, &mode);
     let assignments = share.map(|queues| {
         let assigned = |queue: MessageQueue| MessageQueueAssignment {
@@ -107,11 +102,11 @@ pub(crate) fn query(features: &Arc<Features>, call: &Call<'_>) -> Answer {
 
 /// What was set for the topic and group, else the broker's default; retry topics are pulled.
 fn mode_of(
-    shared: &Shared,
+    tables: &Tables,
     settings: &Settings,
     asked: &QueryAssignmentRequest,
 ) -> SetMessageRequestMode {
-    if let Some(mode) = shared.modes.get(&asked.topic, &asked.consumer_group) {
+    if let Some(mode) = tables.modes().get(&asked.topic, &asked.consumer_group) {
         return mode;
     }
     let is_pop = settings.default_message_request_mode == RequestMode::Pop
@@ -140,12 +135,7 @@ fn share_of(
     mode: &SetMessageRequestMode,
 ) -> Option<Vec<MessageQueue>> {
     let all = if asked.topic.starts_with(system::LMQ_PREFIX) {
-        let broker_name = features.shared.identity.name.to_string();
-        Arc::new(vec![MessageQueue {
-            broker_name,
-            queue_id: 0,
-            topic: asked.topic.clone(),
-        }])
+        Arc::new(vec![features.shared.identity.queue(&asked.topic, 0)])
     } else {
         features.routes.queues(&features.shared, &asked.topic)?
     };
@@ -159,8 +149,8 @@ fn share_of(
     }
     let members = features
         .shared
-        .consumers
-        .lock()
+        .sessions
+        .consumers()
         .client_ids(&asked.consumer_group);
     let strategy = Sharing::from_strategy(&asked.strategy_name)?;
     if members.is_empty() || all.is_empty() {
@@ -219,22 +209,22 @@ fn shared_by_pop(
 /// Code 401.
 pub(crate) fn set_mode(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let what = "topic, consumerGroup, mode, popShareQueueNum";
-    let mut mode = SetMessageRequestMode::from_json(body_of(call, what)?)?;
+    let mut mode = SetMessageRequestMode::from_json(call.body_of(what)?)?;
     namespace::pair(shared, call, &mut mode.topic, &mut mode.consumer_group);
     if mode.topic.starts_with(system::RETRY_PREFIX) {
         return Err(Failure::no_permission(
             "retry topic is not allowed to set mode",
         ));
     }
-    shared.topic(&mode.topic)?;
+    shared.tables.topic(&mode.topic)?;
     shared.find_group(&mode.consumer_group)?;
-    shared.modes.set(mode)?;
+    shared.tables.modes().set(mode)?;
     Ok(success())
 }
 
 /// Code 402.
 pub(crate) fn all_modes(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
-    Ok(success().with_body(shared.modes.all().to_json()))
+    Ok(success().with_body(shared.tables.modes().all().to_json()))
 }
 
 #[cfg(test)]

@@ -7,38 +7,33 @@ use std::sync::Arc;
 
 use rmq_protocol::java_properties;
 
-use super::body_of;
 use crate::{
-    config::tuning,
+    config::{OVERRIDES_FILE, startup, tuning},
     metadata::align_template,
     shared::{Answer, Call, Failure, Shared, change_log, success},
 };
 
 /// Code 25.
 pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let text = body_of(call, "key=value lines")?;
+    let text = call.body_of("key=value lines")?;
     let now = shared.now();
-    let changed = shared
-        .settings
-        .update_durably(text, &shared.overrides_path, now)?;
+    let overrides = startup::folder(&shared.settings.get()).join(OVERRIDES_FILE);
+    let changed = shared.settings.update_durably(text, &overrides, now)?;
     tracing::info!(peer = %call.conn.peer_addr(), keys = ?changed, "configuration changed");
     if changed.contains_key("brokerPermission") {
         // NameServers take permissions of topics only from a newer table.
-        let _in_order = shared.writing.lock();
-        shared.topics.touch(now)?;
+        let _in_order = shared.tables.writing();
+        shared.tables.topics().touch(now)?;
         shared.registrar.refresh();
     } else if changed.contains_key("namesrvAddr") || changed.contains_key("advertisedListeners") {
         shared.registrar.refresh();
     }
     let template = ["autoCreateTopicEnable", "defaultTopicQueueNums"];
     // A replica has the topics of its master, until it is master itself.
-    let is_master = shared
-        .replication
-        .as_ref()
-        .is_none_or(|one| one.is_master());
+    let is_master = shared.role.follower().is_none();
     if is_master && template.iter().any(|key| changed.contains_key(*key)) {
-        let _in_order = shared.writing.lock();
-        align_template(&shared.topics, &shared.settings.get(), now)?;
+        let _in_order = shared.tables.writing();
+        align_template(shared.tables.topics(), &shared.settings.get(), now)?;
         change_log::replicate(shared);
         shared.registrar.refresh();
     }

@@ -29,7 +29,7 @@ pub(crate) fn of_message(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         &*header.consumer_group,
         header.queue_id as u32,
     );
-    let offsets = shared.offsets.of_group(topic, group);
+    let offsets = shared.tables.offsets().of_group(topic, group);
     let committed = offsets.get(&header.queue_id).copied().unwrap_or(0);
     let from_pops = features.pops.inspect(topic, group, id, |queue| {
         is_popping(queue, committed).then(|| popped(queue, header.offset))
@@ -48,7 +48,8 @@ pub(crate) fn of_message(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         oldest = first_selected(shared, (topic, group, id), oldest).unwrap_or(oldest);
     }
     delivery.skipped = shared
-        .history
+        .tables
+        .history()
         .was_skipped((topic, group, id), header.offset);
     delivery.oldest = oldest;
     delivery.ordered = delivery
@@ -63,7 +64,7 @@ pub(crate) fn of_message(features: &Arc<Features>, call: &Call<'_>) -> Answer {
 }
 
 /// A group may have changed to pulling and gone further since it last popped.
-fn is_popping(queue: &Queue, committed: i64) -> bool {
+pub(super) fn is_popping(queue: &Queue, committed: i64) -> bool {
     queue.committed().is_some() && queue.next().get() as i64 >= committed
 }
 
@@ -74,8 +75,8 @@ fn first_selected(
     from: i64,
 ) -> Option<i64> {
     let subscription = shared
-        .consumers
-        .lock()
+        .sessions
+        .consumers()
         .subscription(group, topic)
         .into_option()?;
     let filter = shared
@@ -96,10 +97,9 @@ fn first_selected(
 /// Records what moving a group to `to` skips. Call it before the group moves.
 pub(super) fn note_move(features: &Features, (topic, group, queue_id): (&str, &str, i32), to: i64) {
     let (shared, id) = (&features.shared, queue_id as u32);
-    let committed = shared
-        .offsets
-        .committed(topic, group, queue_id)
-        .unwrap_or(0);
+    let history = shared.tables.history();
+    let offsets = shared.tables.offsets();
+    let committed = offsets.committed(topic, group, queue_id).unwrap_or(0);
     let popped = features.pops.inspect(topic, group, id, |queue| {
         let oldest = queue.oldest_unfinished().get();
         let finished = (oldest..queue.next().get().min(oldest + POPPED_EXAMINED_MAX))
@@ -113,9 +113,7 @@ pub(super) fn note_move(features: &Features, (topic, group, queue_id): (&str, &s
         is_popping(queue, committed).then(|| (oldest as i64, finished.collect::<Vec<_>>()))
     });
     let (from, finished) = popped.flatten().unwrap_or((committed, Vec::new()));
-    shared
-        .history
-        .moved((topic, group, id), (from, to), &finished);
+    history.moved((topic, group, id), (from, to), &finished);
 }
 
 fn popped(queue: &Queue, offset: i64) -> QueueDelivery {
@@ -139,13 +137,11 @@ fn popped(queue: &Queue, offset: i64) -> QueueDelivery {
 }
 
 fn pulled(shared: &Shared, header: &GetDelivery<'_>, committed: i64) -> QueueDelivery {
+    let offsets = shared.tables.offsets();
     let (topic, group) = (&*header.topic, &*header.consumer_group);
-    let pulled = shared
-        .offsets
-        .pulled(topic, group, header.queue_id)
-        .unwrap_or(0);
+    let pulled = offsets.pulled(topic, group, header.queue_id).unwrap_or(0);
     let queue = (topic.to_owned(), header.queue_id);
-    let holder = shared.locks.lock().holder(shared.now(), group, &queue);
+    let holder = shared.sessions.locks().holder(shared.now(), group, &queue);
     QueueDelivery {
         oldest: committed,
         ordered: holder.map(|client_id| OrderedHead {

@@ -15,7 +15,7 @@ use rmq_protocol::{
 use rmq_types::{GroupName, TopicName, limits, system};
 
 use super::{
-    body_of, names_of,
+    names_of,
     page::{Asked, page},
 };
 use crate::{
@@ -25,37 +25,38 @@ use crate::{
 
 /// Code 200.
 pub(crate) fn create(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let body = body_of(call, "groupName and its settings")?;
+    let body = call.body_of("groupName and its settings")?;
     let mut config = SubscriptionGroupConfig::from_json(body)?;
     namespace::group(shared, call, &mut config.group_name);
     let system = system::is_system_group(&config.group_name);
-    shared.group_creation.measure(system, || {
+    shared.stats.group_creation().measure(system, || {
         prepare(shared, &mut config)?;
-        shared.groups.put(vec![config], shared.now())?;
+        shared.tables.groups().put(vec![config], shared.now())?;
         Ok(success())
     })
 }
 
 /// Code 225: all groups, or none.
 pub(crate) fn create_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let mut body = GroupConfigList::from_json(body_of(call, "groupConfigList")?)?;
+    let groups = shared.tables.groups();
+    let mut body = GroupConfigList::from_json(call.body_of("groupConfigList")?)?;
     if body.group_config_list.is_empty() {
         return Err(Failure::parameter("groupConfigList is empty"));
     }
     for config in &mut body.group_config_list {
         namespace::group(shared, call, &mut config.group_name);
     }
-    shared.group_creation.measure(false, || {
+    shared.stats.group_creation().measure(false, || {
         for config in &mut body.group_config_list {
             prepare(shared, config).map_err(|refused| refused.about(&config.group_name))?;
         }
-        shared.groups.put(body.group_config_list, shared.now())?;
+        groups.put(body.group_config_list, shared.now())?;
         Ok(success())
     })
 }
 
 fn prepare(shared: &Shared, config: &mut SubscriptionGroupConfig) -> Result<(), Failure> {
-    let current = shared.groups.get(&config.group_name);
+    let current = shared.tables.groups().get(&config.group_name);
     pop::priority::update_factor(config, current.as_deref(), |config| check(shared, config))
 }
 
@@ -63,7 +64,7 @@ fn check(shared: &Shared, config: &SubscriptionGroupConfig) -> Result<(), Failur
     let name = config.group_name.as_str();
     GroupName::check(name)?;
     // A store may hold longer names, because Java allowed 255 bytes in earlier releases.
-    if name.len() > limits::GROUP_BYTES_MAX && !shared.groups.contains(name) {
+    if name.len() > limits::GROUP_BYTES_MAX && !shared.tables.groups().contains(name) {
         return Err(Failure::parameter(format!(
             "the specified group is longer than group max length {}",
             limits::GROUP_BYTES_MAX
@@ -95,17 +96,14 @@ fn check(shared: &Shared, config: &SubscriptionGroupConfig) -> Result<(), Failur
 pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: GroupHeader<'_> = call.decode()?;
     namespace::group(shared, call, &mut header.group);
-    let group = shared
-        .groups
-        .get(&header.group)
-        .ok_or_else(|| Failure::no_group(&header.group))?;
+    let group = shared.tables.group(&header.group)?;
     Ok(success().with_body(group.to_json()))
 }
 
 /// Code 201.
 pub(crate) fn all(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let header: GetAllGroups<'_> = call.decode()?;
-    let (data_version, groups) = shared.groups.snapshot();
+    let (data_version, groups) = shared.tables.groups().snapshot();
     let asked = Asked {
         seq: call.header.ext.get("groupSeq").map(|_| header.group_seq),
         max: header.max_group_num,
@@ -122,7 +120,7 @@ pub(crate) fn all(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
             )
         })
         .collect();
-    let mut forbidden_table = shared.groups.forbidden();
+    let mut forbidden_table = shared.tables.groups().forbidden();
     forbidden_table.retain(|group, _| table.contains_key(group));
     let body = SubscriptionGroupWrapper {
         data_version,
@@ -147,7 +145,7 @@ pub(crate) fn delete(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 /// Code 5003.
 pub(crate) fn delete_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let body = DeleteGroupList::from_json(body_of(call, "groupNameList")?)?;
+    let body = DeleteGroupList::from_json(call.body_of("groupNameList")?)?;
     let groups = names_of("groupNameList", &body.group_name_list, |name| {
         namespace::group(shared, call, name);
     })?;
@@ -160,23 +158,24 @@ fn delete_all(shared: &Shared, groups: &[String], clean_offset: bool) -> Answer 
         GroupName::check(group).map_err(|error| Failure::from(error).about(group))?;
     }
     for group in groups {
-        shared.groups.remove(group, shared.now())?;
-        shared.groups.allow_all(group, shared.now())?;
+        shared.tables.groups().remove(group, shared.now())?;
+        shared.tables.groups().allow_all(group, shared.now())?;
         shared.each_subsystem(|it| it.group_deleted(group));
         if clean_offset {
-            shared.offsets.remove_group(group);
+            shared.tables.offsets().remove_group(group);
         }
         shared.stats.forget(group);
         tracing::info!(group, clean_offset, "group deleted");
     }
     if clean_offset {
-        shared.offsets.flush(shared.now())?;
+        shared.tables.offsets().flush(shared.now())?;
     }
     Ok(success())
 }
 
 /// Code 353: without `readable` it only tells.
 pub(crate) fn forbid(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let groups = shared.tables.groups();
     let mut header: header::GroupForbidden<'_> = call.decode()?;
     namespace::pair(shared, call, &mut header.topic, &mut header.group);
     let (group, topic) = (header.group.as_ref(), header.topic.as_ref());
@@ -184,17 +183,13 @@ pub(crate) fn forbid(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     TopicName::check(topic)?;
     if let Some(readable) = header.readable {
         // Only of groups that exist, so that the table cannot grow by made-up names.
-        if !shared.groups.contains(group) {
-            return Err(Failure::no_group(group));
-        }
-        shared.topic(topic)?;
-        shared
-            .groups
-            .set_readable((group, topic), readable, shared.now())?;
+        shared.tables.group(group)?;
+        shared.tables.topic(topic)?;
+        groups.set_readable((group, topic), readable, shared.now())?;
     }
     let body = GroupForbidden {
         group: group.to_owned(),
-        readable: Some(!shared.groups.is_unreadable(group, topic)),
+        readable: Some(!groups.is_unreadable(group, topic)),
         topic: topic.to_owned(),
     };
     Ok(success().with_body(body.to_json()))

@@ -17,9 +17,9 @@ pub(crate) fn clean_expired_queues(_shared: &Arc<Shared>, _call: &Call<'_>) -> A
 /// Code 316: data of topics that nobody knows any more.
 pub(crate) fn clean_unused_topics(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
     // A topic that the tables have lost is not unused.
-    shared.check_tables_complete()?;
+    shared.role.check_tables_complete()?;
     let is_wanted = |topic: &str| {
-        shared.topics.contains(topic)
+        shared.tables.topics().contains(topic)
             || system::is_system_topic(topic)
             || topic.starts_with(system::LMQ_PREFIX)
     };

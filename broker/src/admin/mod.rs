@@ -30,17 +30,7 @@ pub(crate) mod who;
 
 use rmq_types::{pop::popped_topic, system};
 
-use crate::shared::{Call, Failure, Shared};
-
-/// The body of a request that needs one; `what` names its fields.
-fn body_of<'a>(call: &Call<'a>, what: &str) -> Result<&'a [u8], Failure> {
-    if call.body.is_empty() {
-        return Err(Failure::system(format!(
-            "the request has no body; expected {what}"
-        )));
-    }
-    Ok(call.body)
-}
+use crate::shared::{Failure, Shared};
 
 /// Whether a topic is one that the broker needs for itself: clients neither alter nor delete it.
 fn is_system_topic(shared: &Shared, topic: &str) -> bool {
@@ -66,7 +56,7 @@ fn check_not_system(shared: &Shared, topic: &str) -> Result<(), Failure> {
 /// Whether a group that is online leaves a topic out of its subscriptions: then its offsets there
 /// are remains, which figures leave out. A retry topic of pops goes with the topic that is popped.
 fn is_left_behind(shared: &Shared, group: &str, topic: &str) -> bool {
-    shared.consumers.lock().view(group).is_some_and(|view| {
+    shared.sessions.consumers().view(group).is_some_and(|view| {
         !view.subscriptions.is_empty()
             && !view.subscriptions.contains_key(topic)
             && !view.subscriptions.contains_key(popped_topic(topic, group))

@@ -15,9 +15,10 @@ use rmq_protocol::{
 };
 use rmq_types::Timestamp;
 
-use super::is_left_behind;
+use super::{delivery::is_popping, is_left_behind};
 use crate::{
     features::Features,
+    metrics::Stat,
     pop::GroupFigures,
     replication::FOR_REPLICA_FIELD,
     shared::{Answer, Call, Failure, Shared, namespace, success},
@@ -43,7 +44,7 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         let mut topic = header.topic.unwrap_or_default();
         namespace::topic(&features.shared, call, &mut topic);
         if topic.trim().is_empty() {
-            topics.extend(features.shared.offsets.topics_of(group));
+            topics.extend(features.shared.tables.offsets().topics_of(group));
         } else {
             topics.insert(topic.into_owned());
         }
@@ -56,7 +57,7 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     }
     let mut stats = ConsumeStats::default();
     for topic in &topics {
-        let Some(config) = features.shared.topics.get(topic) else {
+        let Some(config) = features.shared.tables.topics().get(topic) else {
             continue;
         };
         add_queues(features, &mut stats, (topic, group), config.read_queue_nums);
@@ -77,26 +78,16 @@ pub(super) fn add_queues(
     (topic, group): (&str, &str),
     queues: i32,
 ) {
-    let committed = features.shared.offsets.of_group(topic, group);
+    let shared = &features.shared;
+    let offsets = shared.tables.offsets();
+    let committed = offsets.of_group(topic, group);
     let popped = features.pops.of_group(topic, group);
     for queue_id in 0..queues {
-        let queue = MessageQueue {
-            broker_name: features.shared.identity.name.to_string(),
-            queue_id,
-            topic: topic.to_owned(),
-        };
+        let queue = shared.identity.queue(topic, queue_id);
         let id = queue_id as u32;
         let consumer_offset = committed.get(&queue_id).copied().unwrap_or(0).max(0);
-        let pulled = features
-            .shared
-            .offsets
-            .pulled(topic, group, queue_id)
-            .unwrap_or(0);
-        let end = features
-            .shared
-            .store
-            .max_queue_offset(topic, id)
-            .unwrap_or(0);
+        let pulled = offsets.pulled(topic, group, queue_id).unwrap_or(0);
+        let end = shared.store.max_queue_offset(topic, id).unwrap_or(0);
         let popped = popped.iter().find(|one| one.queue == id);
         let (consumer_offset, pulled) = match popped {
             // What is in flight counts as not consumed, whether a record holds it or not.
@@ -104,10 +95,7 @@ pub(super) fn add_queues(
             // A client may commit any number, and tools would show a negative lag.
             None => (consumer_offset.min(end), pulled.min(end)),
         };
-        let last = features
-            .shared
-            .store
-            .store_time_of(topic, id, consumer_offset - 1);
+        let last = shared.store.store_time_of(topic, id, consumer_offset - 1);
         let entry = OffsetWrapper {
             broker_offset: end,
             consumer_offset,
@@ -117,11 +105,8 @@ pub(super) fn add_queues(
         stats.offset_table.insert(queue, entry);
     }
     let key = format!("{topic}@{group}");
-    let minute = features
-        .shared
-        .stats
-        .view(features.shared.now(), "GROUP_GET_NUMS", &key);
-    stats.consume_tps += minute.map_or(0.0, |data| data.stats_minute.tps);
+    let (counters, now) = (&shared.stats, shared.now());
+    stats.consume_tps += counters.minute_rate(now, Stat::GroupGetNums, &key);
 }
 
 /// The offsets whose differences are what a pop group has in flight and not consumed.
@@ -137,11 +122,11 @@ pub(crate) fn of_all_groups(features: &Arc<Features>, call: &Call<'_>) -> Answer
         broker_addr: features.shared.identity.advertised(),
         ..ConsumeStatsList::default()
     };
-    for group in features.shared.groups.snapshot().1 {
+    for group in features.shared.tables.groups().snapshot().1 {
         let group = group.group_name.as_str();
         let mut list = Vec::new();
-        for topic in features.shared.offsets.topics_of(group) {
-            let Some(config) = features.shared.topics.get(&topic) else {
+        for topic in features.shared.tables.offsets().topics_of(group) {
+            let Some(config) = features.shared.tables.topics().get(&topic) else {
                 continue;
             };
             if (header.is_order && !config.order) || is_left_behind(&features.shared, group, &topic)
@@ -172,31 +157,25 @@ pub(crate) fn time_span(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let mut header: QueryConsumeTimeSpan<'_> = call.decode()?;
     namespace::topic(&features.shared, call, &mut header.topic);
     namespace::group(&features.shared, call, &mut header.group);
-    let config = features.shared.topic(&header.topic)?;
+    let config = features.shared.tables.topic(&header.topic)?;
     let spans = (0..config.write_queue_nums)
         .map(|queue_id| span(features, &header.topic, &header.group, queue_id));
-    Ok(success().with_body(
-        ConsumeTimeSpan {
-            consume_time_span_set: spans.collect(),
-        }
-        .to_json(),
-    ))
+    let body = ConsumeTimeSpan {
+        consume_time_span_set: spans.collect(),
+    };
+    Ok(success().with_body(body.to_json()))
 }
 
 pub(super) fn span(features: &Features, topic: &str, group: &str, queue_id: i32) -> QueueTimeSpan {
     let shared = &features.shared;
+    let store = &shared.store;
+    let offsets = shared.tables.offsets();
     let id = queue_id as u32;
-    let time = |index: i64| {
-        shared
-            .store
-            .store_time_of(topic, id, index)
-            .map(Timestamp::millis)
-    };
-    let min = shared.store.min_queue_offset(topic, id).unwrap_or(0);
-    let max = shared.store.max_queue_offset(topic, id).unwrap_or(0);
+    let time = |index: i64| store.store_time_of(topic, id, index).map(Timestamp::millis);
+    let min = store.min_queue_offset(topic, id).unwrap_or(0);
+    let max = store.max_queue_offset(topic, id).unwrap_or(0);
     let oldest = time(min).unwrap_or(-1);
-    let committed = shared
-        .offsets
+    let committed = offsets
         .committed(topic, group, queue_id)
         .unwrap_or(0)
         .max(0);
@@ -207,8 +186,7 @@ pub(super) fn span(features: &Features, topic: &str, group: &str, queue_id: i32)
     };
     // A pop group's committed offset may lie before or after its oldest unfinished message.
     let popped = features.pops.inspect(topic, group, id, |queue| {
-        let is_current = queue.committed().is_some() && queue.next().get() as i64 >= committed;
-        is_current.then(|| queue.oldest_unfinished().get() as i64)
+        is_popping(queue, committed).then(|| queue.oldest_unfinished().get() as i64)
     });
     let unfinished = popped.flatten().unwrap_or(committed);
     let next = if unfinished < max {
@@ -220,11 +198,7 @@ pub(super) fn span(features: &Features, topic: &str, group: &str, queue_id: i32)
         consume_time_stamp: consumed.unwrap_or(oldest),
         delay_time: next.map_or(0, |next| shared.now().millis().saturating_sub(next).max(0)),
         max_time_stamp: time(max - 1).unwrap_or(-1),
-        message_queue: MessageQueue {
-            broker_name: shared.identity.name.to_string(),
-            queue_id,
-            topic: topic.to_owned(),
-        },
+        message_queue: shared.identity.queue(topic, queue_id),
         min_time_stamp: oldest,
     }
 }
@@ -232,6 +206,8 @@ pub(super) fn span(features: &Features, topic: &str, group: &str, queue_id: i32)
 /// Code 308: per queue the least offset of all groups; none is due where the compared group is
 /// behind it (Java's `Long.MAX_VALUE`).
 pub(crate) fn corrections(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let store = &shared.store;
+    let offsets = shared.tables.offsets();
     let mut header: QueryCorrectionOffset<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
     namespace::group(shared, call, &mut header.compare_group);
@@ -244,15 +220,12 @@ pub(crate) fn corrections(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         .map(str::trim)
         .collect();
     let mut least: BTreeMap<i32, i64> = BTreeMap::new();
-    for group in shared.offsets.groups_of(topic) {
+    for group in offsets.groups_of(topic) {
         if left_out.contains(group.as_str()) {
             continue;
         }
-        for (queue, offset) in shared.offsets.of_group(topic, &group) {
-            let min = shared
-                .store
-                .min_queue_offset(topic, queue as u32)
-                .unwrap_or(0);
+        for (queue, offset) in offsets.of_group(topic, &group) {
+            let min = store.min_queue_offset(topic, queue as u32).unwrap_or(0);
             if offset >= min {
                 least
                     .entry(queue)
@@ -261,36 +234,29 @@ pub(crate) fn corrections(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
             }
         }
     }
-    for (queue, offset) in shared.offsets.of_group(topic, &header.compare_group) {
+    for (queue, offset) in offsets.of_group(topic, &header.compare_group) {
         if let Some(least) = least.get_mut(&queue).filter(|least| **least > offset) {
             *least = i64::MAX;
         }
     }
-    Ok(success().with_body(
-        CorrectionOffsets {
-            correction_offsets: least,
-        }
-        .to_json(),
-    ))
+    let body = CorrectionOffsets {
+        correction_offsets: least,
+    };
+    Ok(success().with_body(body.to_json()))
 }
 
 /// Code 43. Java's replicas and tools know no pending resets: to them a reset is the group's place.
 pub(crate) fn all_offsets(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let for_replica = call.header.ext.is_true(FOR_REPLICA_FIELD);
-    if for_replica
-        && shared
-            .replication
-            .as_ref()
-            .is_some_and(|it| !it.is_master())
-    {
+    if for_replica && shared.role.follower().is_some() {
         return Err(Failure::system("this broker is not master"));
     }
     if for_replica {
-        shared.check_tables_complete()?;
+        shared.role.check_tables_complete()?;
     }
-    let member = shared.replication.as_ref();
+    let member = shared.role.member();
     let incomplete = member.is_some_and(|it| it.metadata.is_incomplete());
-    let mut table = shared.offsets.snapshot();
+    let mut table = shared.tables.offsets().snapshot();
     table.pull_offset_table.clear();
     if !for_replica {
         for (key, resets) in std::mem::take(&mut table.reset_offset_table) {

@@ -9,6 +9,7 @@ use rmq_protocol::{
     header::{QueryConsumeQueue, QueryMessage, QueryMessageResponse, ViewMessage},
     remoting::{Command, response_code},
 };
+use rmq_store::{MessageStore, RecordSlice};
 use rmq_types::{CommitLogOffset, Timestamp, limits};
 
 use crate::shared::{Answer, Call, Failure, Shared, access::READ, namespace, success};
@@ -62,39 +63,31 @@ pub(crate) fn by_key(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     Ok(success().with_header(&fields).with_body(body))
 }
 
+pub(super) fn record_at(store: &MessageStore, offset: i64) -> Result<RecordSlice, Failure> {
+    let none = || Failure::system(format!("can not find message by the offset, {offset}"));
+    let offset = u64::try_from(offset).map_err(|_| none())?;
+    let record = store.read_at(CommitLogOffset::new(offset));
+    record.map_err(|error| Failure::damaged(error).unwrap_or_else(none))
+}
+
 /// Code 33.
 pub(crate) fn by_offset(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let header: ViewMessage<'_> = call.decode()?;
-    let none = || {
-        Failure::system(format!(
-            "can not find message by the offset, {}",
-            header.offset
-        ))
-    };
-    let offset = u64::try_from(header.offset).map_err(|_| none())?;
-    let record = shared
-        .store
-        .read_at(CommitLogOffset::new(offset))
-        .map_err(|error| Failure::damaged(error).unwrap_or_else(none))?;
+    let record = record_at(&shared.store, header.offset)?;
     shared.authorize(call, |on| on.record(&record, READ))?;
     Ok(success().with_body(namespace::record(namespace::of(shared, call), &record).into_owned()))
 }
 
 /// Code 321.
 pub(crate) fn queue_entries(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let store = &shared.store;
     let mut header: QueryConsumeQueue<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
     let topic = header.topic.as_ref();
     let none = || Failure::system(format!("{}@{topic} is not exist!", header.queue_id));
     let queue = u32::try_from(header.queue_id).map_err(|_| none())?;
-    let max = shared
-        .store
-        .max_queue_offset(topic, queue)
-        .ok_or_else(none)?;
-    let min = shared
-        .store
-        .min_queue_offset(topic, queue)
-        .ok_or_else(none)?;
+    let max = store.max_queue_offset(topic, queue).ok_or_else(none)?;
+    let min = store.min_queue_offset(topic, queue).ok_or_else(none)?;
     let mut body = QueryConsumeQueueResponse {
         max_queue_index: max,
         min_queue_index: min,
@@ -102,7 +95,7 @@ pub(crate) fn queue_entries(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     };
     if let Some(group) = &mut header.consumer_group {
         namespace::group(shared, call, group);
-        let found = shared.consumers.lock().subscription(group, topic);
+        let found = shared.sessions.consumers().subscription(group, topic);
         body.subscription_data = found.into_option();
         if body.subscription_data.is_none() {
             body.filter_data = Some(format!("{group}@{topic} is not online!"));
@@ -114,7 +107,7 @@ pub(crate) fn queue_entries(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     }
     let count = header.count.clamp(0, ENTRIES_MAX);
     let end = header.index.saturating_add(i64::from(count)).min(max);
-    let entries = (header.index..end).map_while(|index| shared.store.entry_of(topic, queue, index));
+    let entries = (header.index..end).map_while(|index| store.entry_of(topic, queue, index));
     let entries = entries.map(|(offset, size, tags_code)| ConsumeQueueData {
         physic_offset: offset.get() as i64,
         physic_size: size as i32,

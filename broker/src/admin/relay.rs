@@ -16,11 +16,15 @@ use rmq_protocol::{
     message::OffsetId,
     remoting::{Command, request_code, response_code},
 };
-use rmq_types::CommitLogOffset;
+use rmq_store::MessageStore;
 
 use super::sessions::not_online;
 use crate::shared::{
-    Answer, Call, Channel, Failure, Shared, access::READ, namespace, session::Member, success,
+    Answer, Call, Channel, Failure, Shared,
+    access::READ,
+    namespace,
+    session::{Member, Sessions},
+    success,
 };
 
 /// How long one client may take to answer.
@@ -33,7 +37,7 @@ pub(crate) fn running_info(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: GetConsumerRunningInfo<'_> = call.decode()?;
     namespace::group(shared, call, &mut header.consumer_group);
     let request = passed_on(call);
-    let member = member_of(shared, &header.consumer_group, &header.client_id)?;
+    let member = member_of(&shared.sessions, &header.consumer_group, &header.client_id)?;
     ask(shared, &header.consumer_group, &member, request)
 }
 
@@ -48,9 +52,9 @@ pub(crate) fn consume_directly(shared: &Arc<Shared>, call: &Call<'_>) -> Answer 
         .as_deref()
         .ok_or_else(|| missing("clientId"))?;
     let id = header.msg_id.as_deref().ok_or_else(|| missing("msgId"))?;
-    let record = record_of(shared, id)?;
+    let record = record_of(&shared.store, id)?;
     shared.authorize(call, |on| on.record(&record, READ))?;
-    let member = member_of(shared, group, client_id)?;
+    let member = member_of(&shared.sessions, group, client_id)?;
     shared.authorize_receiver(call, &member.channel, |on| on.record(&record, Actions::SUB))?;
     let mut request = passed_on(call).with_body(record);
     request
@@ -58,13 +62,13 @@ pub(crate) fn consume_directly(shared: &Arc<Shared>, call: &Call<'_>) -> Answer 
         .set("brokerName", shared.identity.name.to_string());
     if let Some(topic) = &mut header.topic {
         namespace::topic(shared, call, topic);
-        if let Some(config) = shared.topics.get(topic) {
+        if let Some(config) = shared.tables.topics().get(topic) {
             request
                 .ext
                 .set("topicSysFlag", config.topic_sys_flag.to_string());
         }
     }
-    if let Some(config) = shared.groups.get(group) {
+    if let Some(config) = shared.tables.groups().get(group) {
         request
             .ext
             .set("groupSysFlag", config.group_sys_flag.to_string());
@@ -73,19 +77,13 @@ pub(crate) fn consume_directly(shared: &Arc<Shared>, call: &Call<'_>) -> Answer 
 }
 
 /// The record that an offset id names.
-fn record_of(shared: &Shared, id: &str) -> Result<Vec<u8>, Failure> {
+fn record_of(store: &MessageStore, id: &str) -> Result<Vec<u8>, Failure> {
     let id = OffsetId::parse(id).map_err(|error| {
         Failure::parameter(format!(
             "the custom field <msgId> is not an offset message id: {error}"
         ))
     })?;
-    let none = || Failure::system(format!("can not find message by the offset, {}", id.offset));
-    let offset = u64::try_from(id.offset).map_err(|_| none())?;
-    let record = shared
-        .store
-        .read_at(CommitLogOffset::new(offset))
-        .map_err(|error| Failure::damaged(error).unwrap_or_else(none))?;
-    Ok(record.to_vec())
+    Ok(super::query::record_at(store, id.offset)?.to_vec())
 }
 
 /// The same request with a number of its own.
@@ -105,8 +103,12 @@ fn passed_on(call: &Call<'_>) -> Command {
     request
 }
 
-fn member_of(shared: &Shared, group: &str, client_id: &str) -> Result<Member<Channel>, Failure> {
-    let member = shared.consumers.lock().member(group, client_id);
+fn member_of(
+    sessions: &Sessions,
+    group: &str,
+    client_id: &str,
+) -> Result<Member<Channel>, Failure> {
+    let member = sessions.consumers().member(group, client_id);
     member.ok_or_else(|| {
         Failure::new(
             response_code::CONSUMER_NOT_ONLINE,
@@ -138,7 +140,7 @@ fn wait(
     limit: Duration,
 ) -> Result<Command, CallError> {
     // A client with a namespace knows its groups and topics by their bare names.
-    if let Some(own) = shared.namespaces.of_client(member.channel.id().0) {
+    if let Some(own) = shared.sessions.namespace_of(&member.channel) {
         for field in ["consumerGroup", "group", "topic"] {
             if let Some(name) = request.ext.get(field) {
                 let name = namespace::shown(Some(&own), name);
@@ -162,8 +164,8 @@ pub(crate) fn consumer_status(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     namespace::group(shared, call, &mut header.group);
     let group = header.group.as_ref();
     let view = shared
-        .consumers
-        .lock()
+        .sessions
+        .consumers()
         .view(group)
         .ok_or_else(|| not_online(group))?;
     let wanted = header

@@ -7,33 +7,32 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use rmq_protocol::{
-    body::{MessageQueue, ResetOffsetBody},
+    body::ResetOffsetBody,
     header::{CloneGroupOffset, ResetOffset},
 };
-use rmq_store::Boundary;
+use rmq_store::{Boundary, MessageStore};
 use rmq_types::{GroupName, Timestamp};
 
 use super::{delivery, is_left_behind, reset_notice};
 use crate::{
     features::Features,
     pop,
-    shared::{Answer, Call, Failure, Shared, namespace, success},
+    shared::{Answer, Call, Failure, namespace, success},
 };
 
 /// Code 222.
 pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
+    let shared = &features.shared;
     let mut header: ResetOffset<'_> = call.decode()?;
-    let added = namespace::pair(&features.shared, call, &mut header.topic, &mut header.group);
-    if !features.shared.settings.get().use_server_side_reset_offset {
+    let added = namespace::pair(shared, call, &mut header.topic, &mut header.group);
+    if !shared.settings.get().use_server_side_reset_offset {
         return Err(Failure::system(
             "client-side offset resets are not supported: set useServerSideResetOffset=true",
         ));
     }
     let (topic, group) = (header.topic.as_ref(), header.group.as_ref());
-    let config = features.shared.topic(topic)?;
-    if !features.shared.groups.contains(group) {
-        return Err(Failure::no_group(group));
-    }
+    let config = shared.tables.topic(topic)?;
+    shared.tables.group(group)?;
     let count = config.read_queue_nums;
     if header.queue_id >= count {
         return Err(Failure::parameter(format!(
@@ -43,12 +42,12 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     }
     let targets: BTreeMap<i32, i64> = if header.queue_id < 0 {
         (0..count)
-            .map(|id| (id, offset_at(&features.shared, topic, id, header.timestamp)))
+            .map(|id| (id, offset_at(&shared.store, topic, id, header.timestamp)))
             .collect()
     } else {
         let offset = match header.offset.filter(|offset| *offset != -1) {
-            Some(offset) => checked(&features.shared, topic, header.queue_id, offset)?,
-            None => offset_at(&features.shared, topic, header.queue_id, header.timestamp),
+            Some(offset) => checked(&shared.store, topic, header.queue_id, offset)?,
+            None => offset_at(&shared.store, topic, header.queue_id, header.timestamp),
         };
         BTreeMap::from([(header.queue_id, offset)])
     };
@@ -58,11 +57,9 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let mut body = ResetOffsetBody::default();
     for (queue_id, offset) in targets {
         move_to(features, (topic, group, queue_id), offset);
-        let queue = MessageQueue {
-            broker_name: features.shared.identity.name.to_string(),
-            queue_id,
-            topic: namespace::shown(added, topic),
-        };
+        let queue = shared
+            .identity
+            .queue(namespace::shown(added, topic), queue_id);
         body.offset_table.insert(queue, offset);
     }
     tracing::info!(
@@ -72,7 +69,7 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         "offsets reset"
     );
     let response = success().with_body(body.to_json());
-    reset_notice::schedule(&features.shared, topic, group, body);
+    reset_notice::schedule(shared, topic, group, body);
     Ok(response)
 }
 
@@ -81,30 +78,29 @@ fn move_to(features: &Features, (topic, group, queue_id): (&str, &str, i32), off
     delivery::note_move(features, (topic, group, queue_id), offset);
     features
         .shared
-        .offsets
+        .tables
+        .offsets()
         .set_reset(topic, group, queue_id, offset);
     pop::reset(&features.pops, topic, group, queue_id as u32);
     features.pulls.reset(topic, group, queue_id as u32);
 }
 
 /// A time below 0 is the end of the queue.
-fn offset_at(shared: &Shared, topic: &str, queue_id: i32, time: i64) -> i64 {
+fn offset_at(store: &MessageStore, topic: &str, queue_id: i32, time: i64) -> i64 {
     let queue = queue_id as u32;
     let found = if time < 0 {
-        shared.store.max_queue_offset(topic, queue)
+        store.max_queue_offset(topic, queue)
     } else {
         let time = Timestamp::from_millis(time);
-        shared
-            .store
-            .offset_by_time(topic, queue, time, Boundary::Lower)
+        store.offset_by_time(topic, queue, time, Boundary::Lower)
     };
     found.unwrap_or(0)
 }
 
-fn checked(shared: &Shared, topic: &str, queue_id: i32, offset: i64) -> Result<i64, Failure> {
+fn checked(store: &MessageStore, topic: &str, queue_id: i32, offset: i64) -> Result<i64, Failure> {
     let queue = queue_id as u32;
-    let min = shared.store.min_queue_offset(topic, queue).unwrap_or(0);
-    let max = shared.store.max_queue_offset(topic, queue).unwrap_or(0);
+    let min = store.min_queue_offset(topic, queue).unwrap_or(0);
+    let max = store.max_queue_offset(topic, queue).unwrap_or(0);
     if (min..=max.saturating_add(1)).contains(&offset) {
         return Ok(offset);
     }
@@ -125,13 +121,13 @@ pub(crate) fn clone_offsets(features: &Arc<Features>, call: &Call<'_>) -> Answer
     let mut topic = header.topic.unwrap_or_default();
     namespace::topic(&features.shared, call, &mut topic);
     let topics = if topic.trim().is_empty() {
-        features.shared.offsets.topics_of(from)
+        features.shared.tables.offsets().topics_of(from)
     } else {
         vec![topic.into_owned()]
     };
     for topic in topics
         .iter()
-        .filter(|topic| features.shared.topics.contains(topic))
+        .filter(|topic| features.shared.tables.topics().contains(topic))
     {
         if header.offline || !is_left_behind(&features.shared, from, topic) {
             clone_topic(features, topic, from, to);
@@ -141,7 +137,8 @@ pub(crate) fn clone_offsets(features: &Arc<Features>, call: &Call<'_>) -> Answer
 }
 
 fn clone_topic(features: &Features, topic: &str, from: &str, to: &str) {
-    for (queue_id, offset) in features.shared.offsets.of_group(topic, from) {
+    let shared = &features.shared;
+    for (queue_id, offset) in shared.tables.offsets().of_group(topic, from) {
         // A queue that is popped has its own position, which no commit takes back.
         if from != to && features.pops.cell(topic, to, queue_id as u32).is_some() {
             move_to(features, (topic, to, queue_id), offset);
@@ -149,7 +146,7 @@ fn clone_topic(features: &Features, topic: &str, from: &str, to: &str) {
             if from != to {
                 delivery::note_move(features, (topic, to, queue_id), offset);
             }
-            features.shared.offsets.commit(topic, to, queue_id, offset);
+            shared.tables.offsets().commit(topic, to, queue_id, offset);
         }
     }
 }

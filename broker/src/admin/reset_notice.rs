@@ -18,24 +18,25 @@ use crate::shared::Shared;
 const PULL_WAIT: Duration = Duration::from_secs(3);
 
 pub(super) fn schedule(shared: &Arc<Shared>, topic: &str, group: &str, reset: ResetOffsetBody) {
-    if !shared.locks.lock().is_held(shared.now(), group) {
+    if !shared.sessions.locks().is_held(shared.now(), group) {
         return;
     }
     let (weak, topic, group) = (Arc::downgrade(shared), topic.to_owned(), group.to_owned());
     shared.workers.handle().spawn(async move {
         tokio::time::sleep(PULL_WAIT).await;
-        if let Some(shared) = weak.upgrade().filter(|shared| shared.leads()) {
+        if let Some(shared) = weak.upgrade().filter(|shared| shared.role.leads()) {
             notify(&shared, &topic, &group, reset);
         }
     });
 }
 
 fn notify(shared: &Shared, topic: &str, group: &str, reset: ResetOffsetBody) {
+    let offsets = shared.tables.offsets();
     let mut by_client: BTreeMap<String, ResetOffsetBody> = BTreeMap::new();
     for (queue, offset) in reset.offset_table {
         let key = (topic.to_owned(), queue.queue_id);
-        if shared.offsets.reset_pending(topic, group, queue.queue_id) == (true, Some(offset))
-            && let Some(client) = shared.locks.lock().holder(shared.now(), group, &key)
+        if offsets.reset_pending(topic, group, queue.queue_id) == (true, Some(offset))
+            && let Some(client) = shared.sessions.locks().holder(shared.now(), group, &key)
         {
             by_client
                 .entry(client)
@@ -45,7 +46,7 @@ fn notify(shared: &Shared, topic: &str, group: &str, reset: ResetOffsetBody) {
         }
     }
     for (client, body) in by_client {
-        let member = shared.consumers.lock().member(group, &client);
+        let member = shared.sessions.consumers().member(group, &client);
         // Clients in other languages expect other forms of the body.
         let Some(member) = member.filter(|member| member.language == Language::Java) else {
             continue;

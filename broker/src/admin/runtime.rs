@@ -14,15 +14,10 @@ use rmq_types::{Timestamp, build, system};
 
 use crate::{
     features::Features,
-    forward,
-    metrics::Counter,
-    replication,
+    forward, replication,
     shared::{Answer, Call, Capability, Failure, Shared, success},
     timer,
 };
-
-/// Samples of 10, 60 and 600 seconds.
-const WINDOWS: [usize; 3] = [1, 6, 60];
 
 /// Keys whose value is always 0 here.
 const ZEROES: [&str; 20] = [
@@ -54,7 +49,7 @@ pub(crate) fn info(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
     for key in ZEROES {
         table.put(key, 0);
     }
-    table.put("brokerActive", !features.shared.is_stopping());
+    table.put("brokerActive", !features.shared.role.is_stopping());
     table.put("brokerVersion", VERSION);
     table.put("brokerVersionDesc", version_name(VERSION));
     table.put("rmqVersion", build::VERSION);
@@ -62,8 +57,9 @@ pub(crate) fn info(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
         table.put("rmqCommit", commit);
     }
     times(&features.shared, &mut table);
-    rates(&features.shared, &mut table);
-    totals(&features.shared, &mut table);
+    for (key, value) in features.shared.stats.runtime(features.shared.now()) {
+        table.put(key, value);
+    }
     store(&features.shared, &mut table);
     queues(features, &mut table);
     delays(features, &mut table);
@@ -98,10 +94,9 @@ impl Table {
 
 /// How the broker stands among its replicas.
 fn group(features: &Features, table: &mut Table) {
-    let (Some(standing), Some(replication)) = (
-        replication::standing(&features.shared),
-        &features.shared.replication,
-    ) else {
+    let shared = &features.shared;
+    let (Some(standing), Some(replication)) = (replication::standing(shared), shared.role.member())
+    else {
         return;
     };
     let id = |id: Option<rmq_types::BrokerId>| id.map_or(-1, |id| id.get() as i64);
@@ -112,7 +107,7 @@ fn group(features: &Features, table: &mut Table) {
     table.put("masterBrokerId", id(standing.master));
     table.put(
         "servesOldRoutes",
-        forward::has_clients_with_old_routes(&features.forwarding, &features.shared),
+        forward::has_clients_with_old_routes(&features.forwarding, shared),
     );
     table.put("masterEpoch", standing.epoch);
     table.put("syncStateSet", standing.set_text());
@@ -147,44 +142,6 @@ fn times(shared: &Shared, table: &mut Table) {
     table.put("startAcceptSendRequestTimeStamp", start);
     let earliest = shared.store.earliest_time().map_or(-1, Timestamp::millis);
     table.put("earliestMessageTimeStamp", earliest);
-}
-
-fn rates(shared: &Shared, table: &mut Table) {
-    let now = shared.now();
-    let stats = &shared.stats;
-    let triple = |counters: &[&Counter]| {
-        WINDOWS
-            .map(|samples| {
-                let sum: f64 = counters
-                    .iter()
-                    .map(|counter| counter.per_second(now, samples))
-                    .sum();
-                sum.to_string()
-            })
-            .join(" ")
-    };
-    table.put("putTps", triple(&[&stats.puts]));
-    table.put("getTransferredTps", triple(&[&stats.gets]));
-    table.put("getFoundTps", triple(&[&stats.get_found]));
-    table.put("getMissTps", triple(&[&stats.get_miss]));
-    table.put("getTotalTps", triple(&[&stats.get_found, &stats.get_miss]));
-}
-
-fn totals(shared: &Shared, table: &mut Table) {
-    let stats = &shared.stats;
-    let (puts, bytes) = (stats.puts.total(), stats.put_bytes.total());
-    table.put("putMessageTimesTotal", puts);
-    table.put("putMessageSizeTotal", bytes);
-    table.put("putMessageAverageSize", bytes as f64 / puts.max(1) as f64);
-    table.put("putMessageFailedTimes", stats.put_failures.total());
-    table.put("putMessageDistributeTime", "not measured");
-    let days = stats.days();
-    table.put("msgPutTotalTodayNow", stats.user_puts.total());
-    table.put("msgPutTotalTodayMorning", days.today_morning.0);
-    table.put("msgPutTotalYesterdayMorning", days.yesterday_morning.0);
-    table.put("msgGetTotalTodayNow", stats.user_gets.total());
-    table.put("msgGetTotalTodayMorning", days.today_morning.1);
-    table.put("msgGetTotalYesterdayMorning", days.yesterday_morning.1);
 }
 
 fn store(shared: &Shared, table: &mut Table) {
@@ -235,16 +192,12 @@ fn queues(features: &Features, table: &mut Table) {
 
 /// Java tells of a level from its first delivery on. Whoever asks if messages still wait needs it before.
 fn delays(features: &Features, table: &mut Table) {
+    let shared = &features.shared;
     let delivered = features.delays.table.snapshot().offset_table;
     let last = delivered.keys().copied().max().unwrap_or(0);
     for level in 1..=features.delays.table.clamp(i32::MAX).max(last) {
         let max = crate::delay::queue_of(level)
-            .and_then(|queue| {
-                features
-                    .shared
-                    .store
-                    .max_queue_offset(system::SCHEDULE_TOPIC, queue)
-            })
+            .and_then(|queue| shared.store.max_queue_offset(system::SCHEDULE_TOPIC, queue))
             .unwrap_or(0);
         if let Some(offset) = delivered.get(&level).or((max > 0).then_some(&0)) {
             let key = format!("scheduleMessageOffset_{level}");
@@ -271,10 +224,9 @@ fn readable(bytes: u64) -> String {
 
 /// Code 315.
 pub(crate) fn view_stats(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let stats = &shared.stats;
     let header: ViewBrokerStats<'_> = call.decode()?;
-    let found = shared
-        .stats
-        .view(shared.now(), &header.stats_name, &header.stats_key);
+    let found = stats.view(shared.now(), &header.stats_name, &header.stats_key);
     let data = found.ok_or_else(|| {
         Failure::system(format!(
             "The stats <{}> <{}> not exist",

@@ -8,7 +8,7 @@ use rmq_protocol::{
     remoting::response_code,
 };
 
-use crate::shared::{Answer, Call, Failure, Shared, namespace, success};
+use crate::shared::{Answer, Call, Channel, Failure, Shared, namespace, session::Member, success};
 
 /// A group without online members.
 pub(super) fn not_online(group: &str) -> Failure {
@@ -18,18 +18,22 @@ pub(super) fn not_online(group: &str) -> Failure {
     )
 }
 
-/// Code 203.
-pub(crate) fn consumers(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let mut header: ConsumerGroupHeader<'_> = call.decode()?;
-    namespace::group(shared, call, &mut header.consumer_group);
-    let view = shared.consumers.lock().view(&header.consumer_group);
-    let view = view.ok_or_else(|| not_online(&header.consumer_group))?;
-    let members = view.members.into_iter().map(|member| Connection {
+fn connection(member: Member<Channel>) -> Connection {
+    Connection {
         client_addr: member.channel.peer_addr().to_string(),
         client_id: member.client_id,
         language: member.language.name().to_owned(),
         version: member.version,
-    });
+    }
+}
+
+/// Code 203.
+pub(crate) fn consumers(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let mut header: ConsumerGroupHeader<'_> = call.decode()?;
+    namespace::group(shared, call, &mut header.consumer_group);
+    let view = shared.sessions.consumers().view(&header.consumer_group);
+    let view = view.ok_or_else(|| not_online(&header.consumer_group))?;
+    let members = view.members.into_iter().map(connection);
     let body = ConsumerConnection {
         connection_set: members.collect(),
         consume_from_where: view.from_where,
@@ -46,31 +50,21 @@ pub(crate) fn producers(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let groups = namespace::producer_groups(shared, call, &header.producer_group);
     let members = groups
         .first()
-        .and_then(|group| shared.producers.lock().members(group));
+        .and_then(|group| shared.sessions.producers().members(group));
     let members = members.ok_or_else(|| {
         Failure::system(format!(
             "the producer group[{}] not exist",
             header.producer_group
         ))
     })?;
-    let members = members.into_iter().map(|member| Connection {
-        client_addr: member.channel.peer_addr().to_string(),
-        client_id: member.client_id,
-        language: member.language.name().to_owned(),
-        version: member.version,
-    });
-    Ok(success().with_body(
-        ProducerConnection {
-            connection_set: members.collect(),
-        }
-        .to_json(),
-    ))
+    let connection_set = members.into_iter().map(connection).collect();
+    Ok(success().with_body(ProducerConnection { connection_set }.to_json()))
 }
 
 /// Code 328.
 pub(crate) fn all_producers(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
     let mut body = ProducerTable::default();
-    for (group, members) in shared.producers.lock().iter() {
+    for (group, members) in shared.sessions.producers().iter() {
         let members = members.into_iter().map(|member| ProducerInfo {
             client_id: member.client_id.clone(),
             language: member.language.name().to_owned(),

@@ -11,10 +11,10 @@ use rmq_protocol::{
 };
 use rmq_types::{TopicName, system};
 
-use super::{body_of, check_not_system, names_of};
+use super::{check_not_system, names_of};
 use crate::{
     metadata::{check_attributes, check_settings},
-    shared::{Answer, Call, Failure, Shared, namespace, success},
+    shared::{Answer, Call, Failure, Shared, Tables, namespace, success},
 };
 
 /// Code 17.
@@ -23,7 +23,8 @@ pub(crate) fn create(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     namespace::topic(shared, call, &mut header.topic);
     let system = system::is_system_topic(&header.topic);
     shared
-        .topic_creation
+        .stats
+        .topic_creation()
         .measure(system, || create_one(shared, &header))
 }
 
@@ -58,7 +59,7 @@ fn create_one(shared: &Shared, header: &CreateTopic<'_>) -> Answer {
 
 /// Code 18: all topics, or none.
 pub(crate) fn create_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let mut body = TopicConfigList::from_json(body_of(call, "topicConfigList")?)?;
+    let mut body = TopicConfigList::from_json(call.body_of("topicConfigList")?)?;
     if body.topic_config_list.is_empty() {
         return Err(Failure::parameter("topicConfigList is empty"));
     }
@@ -66,7 +67,8 @@ pub(crate) fn create_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         namespace::topic(shared, call, &mut topic.topic_name);
     }
     shared
-        .topic_creation
+        .stats
+        .topic_creation()
         .measure(false, || create_all(shared, body.topic_config_list))
 }
 
@@ -102,7 +104,7 @@ fn merged(shared: &Shared, asked: TopicConfig, attributes: &str) -> Result<Topic
     }
     check_not_system(shared, name)?;
     check_settings(&asked)?;
-    let current = shared.topics.get(name);
+    let current = shared.tables.topics().get(name);
     let before = current.as_ref().map(|topic| &topic.attributes);
     let attributes = check_attributes(attributes, before)?;
     let is_mixed = |map: &BTreeMap<String, String>| {
@@ -133,7 +135,7 @@ pub(crate) fn delete(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 /// Code 5002. Deletes nothing if a name is illegal.
 pub(crate) fn delete_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let body = DeleteTopicList::from_json(body_of(call, "topicList")?)?;
+    let body = DeleteTopicList::from_json(call.body_of("topicList")?)?;
     let topics = names_of("topicList", &body.topic_list, |name| {
         namespace::topic(shared, call, name);
     })?;
@@ -148,22 +150,19 @@ pub(crate) fn delete_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 }
 
 fn delete_with_retries(shared: &Arc<Shared>, topic: &str) -> Result<(), Failure> {
+    let topics = shared.tables.topics();
     let mut doomed = vec![topic.to_owned()];
     if shared.settings.get().clear_retry_topic_on_delete {
-        for group in shared.offsets.groups_of(topic) {
+        for group in shared.tables.offsets().groups_of(topic) {
             let both = format!("{group}_{topic}");
-            if !is_of_another(shared, &both, &group) {
+            if !is_of_another(&shared.tables, &both, &group) {
                 doomed.push(system::retry_topic(&both));
             }
             doomed.push(format!("{}{group}+{topic}", system::RETRY_PREFIX));
         }
     }
     delete_one(shared, topic)?;
-    for retry in doomed
-        .iter()
-        .skip(1)
-        .filter(|name| shared.topics.contains(name))
-    {
+    for retry in doomed.iter().skip(1).filter(|name| topics.contains(name)) {
         delete_one(shared, retry)?;
     }
     shared.registrar.refresh();
@@ -172,32 +171,32 @@ fn delete_with_retries(shared: &Arc<Shared>, topic: &str) -> Result<(), Failure>
 
 /// Whether `group_topic`, as old retry topics of pops are named, also reads as the name of another
 /// group, or as another group with a topic that it consumes.
-fn is_of_another(shared: &Shared, both: &str, group: &str) -> bool {
+fn is_of_another(tables: &Tables, both: &str, group: &str) -> bool {
     let mut readings = both
         .match_indices('_')
         .filter_map(|(at, _)| both.get(..at).zip(both.get(at + 1..)));
-    shared.groups.contains(both)
+    tables.groups().contains(both)
         || readings.any(|(other, topic)| {
-            other != group && !shared.offsets.of_group(topic, other).is_empty()
+            other != group && !tables.offsets().of_group(topic, other).is_empty()
         })
 }
 
 /// First the settings, durably and for the whole group: from then on nobody can send, and no next master
 /// has the topic. Then all that hangs on it, its files last, so that a deletion cut short can be repeated.
 fn delete_one(shared: &Arc<Shared>, topic: &str) -> Result<(), Failure> {
-    let _nobody_makes_it = shared.writing.lock();
-    let term = shared.term();
-    let was_known = shared.topics.remove(topic, shared.now())?;
+    let _nobody_makes_it = shared.tables.writing();
+    let term = shared.role.term();
+    let was_known = shared.tables.topics().remove(topic, shared.now())?;
     shared.wait_until_kept(term)?;
     shared.each_subsystem(|it| it.topic_deleted(topic));
-    shared.offsets.remove_topic(topic);
+    shared.tables.offsets().remove_topic(topic);
     shared.stats.forget(topic);
 
     let had_files = shared.store.delete_topic(topic).map_err(|error| {
         Failure::system(format!("cannot delete the files of topic {topic}: {error}"))
     })?;
     // After a kill, old offsets would make groups skip the messages of a new topic of this name.
-    shared.offsets.flush(shared.now())?;
+    shared.tables.offsets().flush(shared.now())?;
     if was_known || had_files {
         tracing::info!(topic, "topic deleted");
     }

@@ -8,11 +8,12 @@ use std::{
 
 use rmq_protocol::{
     body::{
-        MessageQueue, TopicConfig, TopicConfigAndQueueMapping, TopicConfigWrapper, TopicList,
-        TopicOffset, TopicStatsTable,
+        TopicConfig, TopicConfigAndQueueMapping, TopicConfigWrapper, TopicList, TopicOffset,
+        TopicStatsTable,
     },
     header::{GetAllTopics, TopicHeader},
 };
+use rmq_store::MessageStore;
 use rmq_types::Timestamp;
 
 use super::{
@@ -21,6 +22,7 @@ use super::{
 };
 use crate::{
     metadata::system_topics,
+    metrics::Stat,
     shared::{Answer, Call, Shared, namespace, success},
 };
 
@@ -28,7 +30,7 @@ use crate::{
 pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
     let added = namespace::topic(shared, call, &mut header.topic);
-    let topic = shared.topic(&header.topic)?;
+    let topic = shared.tables.topic(&header.topic)?;
     let body = TopicConfigAndQueueMapping::from(TopicConfig {
         topic_name: namespace::shown(added, &topic.topic_name),
         ..TopicConfig::clone(&topic)
@@ -39,7 +41,7 @@ pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 21.
 pub(crate) fn all(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let header: GetAllTopics<'_> = call.decode()?;
-    let (data_version, topics) = shared.topics.snapshot();
+    let (data_version, topics) = shared.tables.topics().snapshot();
     let asked = Asked {
         seq: call.header.ext.get("topicSeq").map(|_| header.topic_seq),
         max: header.max_topic_num,
@@ -66,18 +68,16 @@ pub(crate) fn system_list(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
     let own = system_topics(&shared.settings.get())
         .into_iter()
         .map(|topic| topic.topic_name);
-    let (_, topics) = shared.topics.snapshot();
+    let (_, topics) = shared.tables.topics().snapshot();
     let more = topics.iter().map(|topic| topic.topic_name.clone());
     let topic_list: BTreeSet<String> = own
         .chain(more.filter(|topic| is_system_topic(shared, topic)))
         .collect();
-    Ok(success().with_body(
-        TopicList {
-            broker_addr: None,
-            topic_list,
-        }
-        .to_json(),
-    ))
+    let body = TopicList {
+        broker_addr: None,
+        topic_list,
+    };
+    Ok(success().with_body(body.to_json()))
 }
 
 /// Code 202.
@@ -85,34 +85,29 @@ pub(crate) fn stats(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
     let added = namespace::topic(shared, call, &mut header.topic);
     let topic = header.topic.as_ref();
-    let config = shared.topic(topic)?;
+    let config = shared.tables.topic(topic)?;
     let count = config.read_queue_nums.max(config.write_queue_nums);
     let mut offset_table = BTreeMap::new();
     for queue_id in 0..count {
-        let queue = MessageQueue {
-            broker_name: shared.identity.name.to_string(),
-            queue_id,
-            topic: namespace::shown(added, topic),
-        };
-        offset_table.insert(queue, bounds(shared, topic, queue_id as u32));
+        let queue = shared
+            .identity
+            .queue(namespace::shown(added, topic), queue_id);
+        offset_table.insert(queue, bounds(&shared.store, topic, queue_id as u32));
     }
-    let minute = shared.stats.view(shared.now(), "TOPIC_PUT_NUMS", topic);
-    let topic_put_tps = minute.map_or(0.0, |stats| stats.stats_minute.tps);
-    Ok(success().with_body(
-        TopicStatsTable {
-            offset_table,
-            topic_put_tps,
-        }
-        .to_json(),
-    ))
+    let (stats, now) = (&shared.stats, shared.now());
+    let body = TopicStatsTable {
+        offset_table,
+        topic_put_tps: stats.minute_rate(now, Stat::TopicPutNums, topic),
+    };
+    Ok(success().with_body(body.to_json()))
 }
 
-fn bounds(shared: &Shared, topic: &str, queue: u32) -> TopicOffset {
-    let max = shared.store.max_queue_offset(topic, queue).unwrap_or(0);
-    let last = shared.store.store_time_of(topic, queue, max - 1);
+fn bounds(store: &MessageStore, topic: &str, queue: u32) -> TopicOffset {
+    let max = store.max_queue_offset(topic, queue).unwrap_or(0);
+    let last = store.store_time_of(topic, queue, max - 1);
     TopicOffset {
         last_update_timestamp: last.map_or(0, Timestamp::millis),
         max_offset: max,
-        min_offset: shared.store.min_queue_offset(topic, queue).unwrap_or(0),
+        min_offset: store.min_queue_offset(topic, queue).unwrap_or(0),
     }
 }

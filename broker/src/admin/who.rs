@@ -13,8 +13,8 @@ use crate::shared::{Answer, Call, Shared, namespace, success};
 pub(crate) fn groups_of_topic(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
     let added = namespace::topic(shared, call, &mut header.topic);
-    let online = shared.consumers.lock().groups_of(&header.topic);
-    let stored = shared.offsets.groups_of(&header.topic);
+    let online = shared.sessions.consumers().groups_of(&header.topic);
+    let stored = shared.tables.offsets().groups_of(&header.topic);
     let groups = online.into_iter().chain(stored);
     let group_list = groups.map(|it| namespace::shown(added, &it)).collect();
     Ok(success().with_body(GroupList { group_list }.to_json()))
@@ -22,12 +22,12 @@ pub(crate) fn groups_of_topic(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 /// Code 343.
 pub(crate) fn topics_of_group(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let offsets = shared.tables.offsets();
     let mut header: GroupHeader<'_> = call.decode()?;
     namespace::group(shared, call, &mut header.group);
     let body = TopicList {
         broker_addr: Some(shared.identity.advertised()),
-        topic_list: shared
-            .offsets
+        topic_list: offsets
             .topics_of(&header.group)
             .into_iter()
             .map(|topic| namespace::shown(namespace::of(shared, call), &topic))
@@ -38,11 +38,12 @@ pub(crate) fn topics_of_group(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 /// Code 345.
 pub(crate) fn subscription(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let sessions = &shared.sessions;
     let mut header: QuerySubscription<'_> = call.decode()?;
     namespace::group(shared, call, &mut header.group);
     let mut topic = header.topic.unwrap_or_default();
     namespace::topic(shared, call, &mut topic);
-    let found = shared.consumers.lock().subscription(&header.group, &topic);
+    let found = sessions.consumers().subscription(&header.group, &topic);
     let body = QuerySubscriptionResponse {
         group: namespace::shown(namespace::of(shared, call), &header.group),
         subscription_data: found.into_option(),

@@ -21,12 +21,12 @@ pub struct Probe {
 impl Probe {
     /// See [`super::Broker::ready`].
     pub fn ready(&self) -> Result<(), String> {
-        ready(&self.features.shared)
+        ready(&self.features)
     }
 
     /// See [`super::Broker::live`].
     pub fn live(&self) -> Result<(), String> {
-        live(&self.features.shared)
+        live(&self.features)
     }
 
     /// Why the store takes no more writes until the process is restarted, if it does not.
@@ -52,11 +52,12 @@ impl Probe {
     }
 }
 
-fn ready(shared: &Shared) -> Result<(), String> {
-    if shared.is_stopping() {
+fn ready(features: &Features) -> Result<(), String> {
+    let shared = &features.shared;
+    if shared.role.is_stopping() {
         return Err("shutting down".to_owned());
     }
-    live(shared)?;
+    live(features)?;
     // Readers are still served: the Services of brokers also publish pods that are not ready.
     if let Some(fault) = shared.storage_fault()
         && !is_alone_above_disk_limit(shared)
@@ -64,7 +65,7 @@ fn ready(shared: &Shared) -> Result<(), String> {
         return Err(format!("the storage has failed: {fault}"));
     }
     check_appends(shared, STALL_UNREADY_SECONDS)?;
-    if let Some(replication) = &shared.replication {
+    if let Some(replication) = shared.role.member() {
         replication.ready()?;
     }
     if !shared.registrar.is_registered() {
@@ -79,23 +80,24 @@ fn ready(shared: &Shared) -> Result<(), String> {
 /// Such a broker has met no error and has nobody to hand over to. Were it not ready, `rocketmq up` and
 /// rolling restarts would wait for it while its consumers could be draining it.
 fn is_alone_above_disk_limit(shared: &Shared) -> bool {
-    shared.replication.is_none()
-        && shared.write_health.fault().is_none()
+    !shared.role.is_member()
+        && shared.tables.health().fault().is_none()
         && matches!(
             shared.store.state().not_writable,
             Some(NotWritable::DiskOverLimit { .. })
         )
 }
 
-fn live(shared: &Shared) -> Result<(), String> {
+fn live(features: &Features) -> Result<(), String> {
+    let shared = &features.shared;
     if let Some(reason) = shared.store.poison() {
         return Err(format!("the store has failed: {reason}"));
     }
     check_appends(shared, STALL_DEAD_SECONDS)?;
     // The loop takes the locks of waiting pulls and sends: one that nobody gives back stops it. While
     // the broker stops it has ended on purpose.
-    match shared.pulse.silence(Instant::now()) {
-        Some(silent) if !shared.is_stopping() => Err(format!(
+    match features.pulse.silence(Instant::now()) {
+        Some(silent) if !shared.role.is_stopping() => Err(format!(
             "the housekeeping loop has not run for {} s",
             silent.as_secs()
         )),

@@ -49,7 +49,7 @@ impl Arrivals {
 
     /// Connects the listener to the broker.
     pub(crate) fn attach(&self, features: &Arc<Features>) {
-        if let Some(replication) = &features.shared.replication {
+        if let Some(replication) = features.shared.role.member() {
             let _ = self.replication.set(Arc::clone(replication));
         }
         let _ = self.features.set(Arc::downgrade(features));
@@ -119,7 +119,7 @@ impl StoreListener for Arrivals {
             let reason = format!("the flush failed: {reason}");
             let code = response_code::SERVICE_NOT_AVAILABLE;
             refuse_parked(
-                &features.shared,
+                &features.shared.stats,
                 features.shared.parked.drain(),
                 code,
                 &reason,

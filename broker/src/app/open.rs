@@ -2,7 +2,7 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock, atomic::AtomicBool},
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
@@ -24,20 +24,17 @@ use crate::{
     features::Features,
     forward::Forwarding,
     integrity::Integrity,
-    metadata::{
-        ConfigTable, OffsetTable, RequestModes, WriteHealth, add_system_topics, align_template,
-        restore_topics,
-    },
-    metrics::{CreateTimes, RpcLatency, Stats},
+    metadata::{ConfigTable, add_system_topics, align_template, restore_topics},
+    metrics::Stats,
     pop::Pops,
     pull::Pulls,
     register::routes::Routes,
     replication,
     send::Sends,
     shared::{
-        Capabilities, Damage, History, HistoryUpkeep, OwnFields, Promotion, Pulse, Registrar,
-        Registry, ReplicatedTable, Shared, Subsystem as _, Workers, access::Access, commit::Parked,
-        registrar::Ask,
+        Damage, HistoryUpkeep, OwnFields, Promotion, Pulse, Registrar, Registry, ReplicatedTable,
+        RoleState, Shared, Subsystem as _, Tables, Workers, access::Access, commit::Parked,
+        registrar::Ask, session::Sessions,
     },
     static_topics,
     tables::{Groups, Offsets, Topics},
@@ -111,7 +108,7 @@ pub(super) fn open(opening: Opening) -> Result<(Arc<Features>, mpsc::Receiver<As
     )?;
     tracing::info!("the store is open: {report}");
     let folder = config_folder(&settings)?;
-    let overrides_path = folder.join(config::OVERRIDES_FILE);
+
     let now = clock.now();
     let (topics, no_topics) = open_topics(&folder, &settings, &store, now)?;
     let replication = replication::open(&settings, &identity, &folder, (&store, &report))?;
@@ -128,52 +125,30 @@ pub(super) fn open(opening: Opening) -> Result<(Arc<Features>, mpsc::Receiver<As
         access: Access::open(&settings, &forwarding.tls, &folder, Arc::clone(&clock))?,
         own_fields: OwnFields::new(&settings),
         settings: LiveSettings::new(settings),
-        overrides_path,
         identity,
         clock,
         store,
-        topics,
-        groups: ConfigTable::open(&folder)?,
-        offsets: OffsetTable::open(&folder)?,
-        history: History::open(&folder, replication.is_some()),
-        modes: Arc::new(RequestModes::open(&folder)?),
-        write_health: Arc::new(WriteHealth::new(&folder)),
-        consumers: Mutex::default(),
+        tables: Tables::open(&folder, topics, replication.is_some())?,
+        sessions: Sessions::default(),
         selectors: Mutex::default(),
-        producers: Mutex::default(),
-        namespaces: crate::shared::namespace::Namespaces::default(),
-        locks: Mutex::default(),
         parked: Parked::default(),
         stats,
-        rpc: RpcLatency::new(),
-        topic_creation: CreateTimes::new(),
-        group_creation: CreateTimes::new(),
         workers: Workers::new(tokio::runtime::Handle::current()),
         registrar,
-        replication,
-        gate: Arc::clone(&forwarding.gate),
-        capabilities: Capabilities::default(),
+        role: RoleState::new(replication, Arc::clone(&forwarding.gate)),
         damage: Damage::default(),
         registry: OnceLock::new(),
         peers: peer_client(&forwarding.tls),
         tls: forwarding.tls.clone(),
         memory_window,
         started_at: now,
-        writing: Mutex::default(),
-        pulse: Pulse::new(Instant::now()),
-        stopping: AtomicBool::new(false),
     });
     let features = open_features(&shared, &folder, &arrivals, forwarding, no_topics)?;
     arrivals.attach(&features);
-    shared.topics.report_to(&shared.write_health);
-    shared.groups.report_to(&shared.write_health);
+
     shared.apply_damage_policy();
-    if let Some(replication) = &shared.replication {
-        let changes = &replication.metadata.changes;
-        shared.topics.note_changes(changes);
-        shared.groups.note_changes(changes);
-        shared.modes.note_changes(changes);
-        shared.offsets.note_changes();
+    if let Some(replication) = shared.role.member() {
+        shared.tables.note_changes(&replication.metadata.changes);
         replication::check_tables(&shared, &replication.metadata);
     } else {
         lead_alone(&features, report.clean)?;
@@ -215,7 +190,7 @@ fn open_features(
         Arc::new(Offsets(shared.clone())),
         Arc::new(Topics::new(shared.clone(), no_topics)),
         Arc::new(Groups(shared.clone())),
-        shared.modes.clone(),
+        shared.tables.modes().clone(),
         // After pops, which import their records from the timer queue.
         timers.clone(),
         delays.clone(),
@@ -243,6 +218,7 @@ fn open_features(
         users,
         integrity: Arc::new(Integrity::open(shared.clone(), folder)),
         forwarding,
+        pulse: Pulse::new(Instant::now()),
         routes: Routes::new(Client::secured(shared.tls.client_security())),
     }))
 }
@@ -269,7 +245,7 @@ fn open_topics(
 /// What in a group comes with the role of a master.
 fn lead_alone(features: &Features, stopped_cleanly: bool) -> Result<(), StartError> {
     let shared = &features.shared;
-    align_template(&shared.topics, &shared.settings.get(), shared.now())?;
+    align_template(shared.tables.topics(), &shared.settings.get(), shared.now())?;
     if !stopped_cleanly {
         take_progress_back(shared, &features.delays);
     }
@@ -285,14 +261,14 @@ fn lead_alone(features: &Features, stopped_cleanly: bool) -> Result<(), StartErr
 fn take_progress_back(shared: &Shared, delays: &Delays) {
     shared.take_progress_back();
     // Before any message comes: after another crash the queues may be longer again.
-    let offsets = shared.offsets.flush(shared.now());
+    let offsets = shared.tables.offsets().flush(shared.now());
     if let Err(error) = offsets.and_then(|()| delays.checkpoint()) {
         tracing::warn!(%error, "cannot save the consumer and delay offsets that were rolled back");
     }
 }
 
 fn config_folder(settings: &Settings) -> Result<PathBuf, StartError> {
-    let folder = Path::new(&settings.store_path_root_dir).join("config");
+    let folder = config::startup::folder(settings);
     std::fs::create_dir_all(&folder).map_err(|source| StartError::Io {
         action: format!("create {}", folder.display()),
         source,

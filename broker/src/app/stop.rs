@@ -3,10 +3,7 @@
 //! **Invariant:** a member serves no client from its store once it has begun to hand its group over, because
 //! what it answered then would not move with the master. Its ports stay open until the store is closed.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use super::{Broker, upkeep};
 use crate::{error::StartError, forward::OldRoutes, register};
@@ -26,17 +23,16 @@ impl Broker {
     async fn stop(mut self, lingers: bool) -> Result<(), StartError> {
         let shared = Arc::clone(&self.features.shared);
         let old_routes = OldRoutes::follow(&self.features.forwarding, &shared);
-        let stopping = || shared.stopping.store(true, Ordering::Release);
-        shared.gate.between_requests(stopping);
-        if shared.replication.is_none() {
+        shared.role.begin_stop();
+        if shared.role.is_member() {
+            // Readers come again at once, and are forwarded.
+            shared.each_subsystem(|it| it.wake());
+        } else {
             // Requests are served meanwhile: a NameServer may hang for as long as a producer waits.
             register::unregister_all(&shared, &self.client).await;
             for listener in &self.listeners {
                 listener.pause();
             }
-        } else {
-            // Readers come again at once, and are forwarded.
-            shared.each_subsystem(|it| it.wake());
         }
         self.end_work().await;
         let old_routes = old_routes.filter(|_| lingers);
@@ -47,7 +43,7 @@ impl Broker {
         let closed = self.close_store().await;
         if let Some(old_routes) = old_routes {
             old_routes.await_successor().await;
-            register::disconnect_all(&shared, &self.client);
+            register::disconnect_all(&shared.registrar, &self.client);
             old_routes.await_clients().await;
             self.close_ports().await;
         }
@@ -99,7 +95,7 @@ impl Broker {
 impl Drop for Broker {
     fn drop(&mut self) {
         // First of all: whoever sees a connection end may elect another master.
-        if let Some(replication) = &self.features.shared.replication {
+        if let Some(replication) = self.features.shared.role.member() {
             replication.stop();
         }
         // Without an orderly shutdown the threads must still end.

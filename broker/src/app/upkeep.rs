@@ -36,7 +36,7 @@ pub(crate) async fn run(features: Arc<Features>) {
         answer_overdue(&features);
         send_postponed_notices(&features.shared);
         features.integrity.check(&features.shared.store);
-        features.shared.pulse.beat(Instant::now());
+        features.pulse.beat(Instant::now());
         let now = features.shared.now();
         if let Some(done) = writing.take_if(|writing| writing.is_finished())
             && let Err(error) = done.await
@@ -44,7 +44,7 @@ pub(crate) async fn run(features: Arc<Features>) {
             tracing::error!(%error, "writing the metadata tables panicked");
         }
         let retries =
-            ticks >= written_at + RETRY_TICKS && features.shared.write_health.fault().is_some();
+            ticks >= written_at + RETRY_TICKS && features.shared.tables.health().fault().is_some();
         if writing.is_none() && (now.millis() >= offsets_due || retries) {
             let period = features
                 .shared
@@ -74,7 +74,7 @@ fn answer_overdue(features: &Arc<Features>) {
 }
 
 fn send_postponed_notices(shared: &Shared) {
-    let groups = shared.consumers.lock().take_postponed();
+    let groups = shared.sessions.consumers().take_postponed();
     for group in groups {
         shared.notify_members(&group);
     }
@@ -87,12 +87,12 @@ fn expire(shared: &Arc<Shared>) {
         settings.channel_expired_timeout.get(),
         settings.subscription_expired_timeout.get(),
     );
-    let changed = shared.consumers.lock().expire(now, silent, old);
+    let changed = shared.sessions.consumers().expire(now, silent, old);
     for group in changed {
         shared.notify_members(&group);
     }
-    shared.producers.lock().expire(now, silent);
-    let mut locks = shared.locks.lock();
+    shared.sessions.producers().expire(now, silent);
+    let mut locks = shared.sessions.locks();
     // Without the record, the next master would give a client that is gone another lock period.
     for change in locks.expire(now) {
         replication::record_locks(shared, &change);

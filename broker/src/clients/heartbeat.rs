@@ -7,13 +7,13 @@ use rmq_protocol::{
     body::{CheckClientRequest, ConsumerData, ConsumerIdList, HeartbeatData, SubscriptionData},
     header::{ConsumerGroupHeader, UnregisterClient},
 };
-use rmq_types::{GroupName, system};
+use rmq_types::{GroupName, Timestamp, system};
 
 use crate::{
     metadata::{PERM_READ, PERM_WRITE},
     shared::{
-        Answer, Call, Failure, Shared, namespace,
-        session::{GROUPS_OF_A_CONNECTION_MAX, Heartbeat, Member, Producer},
+        Answer, Call, Channel, Failure, Shared, namespace,
+        session::{GROUPS_OF_A_CONNECTION_MAX, Heartbeat, Member},
         success,
     },
 };
@@ -67,29 +67,19 @@ pub(crate) fn heartbeat(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         return Err(Failure::system("the connection is closed"));
     }
     shared.access.note_client(call, &data.client_id);
-    let now = shared.now();
+    let (sessions, connection, now) = (&shared.sessions, call.conn.id().0, shared.now());
     // A member that forwards sends `ns` without `nsd`, because it has already resolved the names.
     if shared.settings.get().namespace_mode != NamespaceMode::Ignore {
         let namespace = call.header.ext.get("ns");
-        shared.namespaces.set_client(call.conn.id().0, namespace);
+        sessions.namespaces().set_client(connection, namespace);
     }
     let producers = data.producer_data_set.iter();
     for group in producers.flat_map(|it| namespace::producer_groups(shared, call, &it.group_name)) {
         if GroupName::check(&group).is_err() {
             continue;
         }
-        let entry = Producer {
-            client_id: data.client_id.clone(),
-            language: call.header.language,
-            version: call.header.version,
-            channel: Arc::clone(call.conn),
-            seen: now,
-        };
-        if !shared
-            .producers
-            .lock()
-            .heartbeat(&group, call.conn.id().0, entry)
-        {
+        let entry = member(call, &data, now);
+        if !sessions.producers().heartbeat(&group, connection, entry) {
             return Err(Failure::system(format!(
                 "this connection has reached the limit of {GROUPS_OF_A_CONNECTION_MAX} producer \
                  groups"
@@ -102,12 +92,22 @@ pub(crate) fn heartbeat(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     }
     // The connection may have closed in between; its `closed` call may then have come too early.
     if !call.conn.is_open() {
-        shared.forget_connection(call.conn.id().0);
+        shared.forget_connection(connection);
     }
     Ok(success()
         .with_ext("IS_SUPPORT_HEART_BEAT_V2", "true")
         .with_ext("IS_SUB_CHANGE", changed.to_string())
         .with_ext("version", rmq_protocol::remoting::VERSION.to_string()))
+}
+
+fn member(call: &Call<'_>, data: &HeartbeatData, seen: Timestamp) -> Member<Channel> {
+    Member {
+        client_id: data.client_id.clone(),
+        language: call.header.language,
+        version: call.header.version,
+        channel: Arc::clone(call.conn),
+        seen,
+    }
 }
 
 /// Takes one consumer in, under each name that its group has here.
@@ -124,11 +124,11 @@ fn consumer_beats(
             continue;
         }
         if lacks_subscriptions(data) {
-            let joined = shared.consumers.lock().memberships(connection);
+            let joined = shared.sessions.consumers().memberships(connection);
             if joined.iter().any(|(it, _)| it.group_name == other) {
                 groups.push((other, Vec::new()));
             }
-        } else if shared.consumers.lock().leave(&other, connection) {
+        } else if shared.sessions.consumers().leave(&other, connection) {
             shared.notify_members(&other);
         }
     }
@@ -164,7 +164,7 @@ fn consumer_beat(
     };
     let retry = system::retry_topic(group);
     if config.retry_queue_nums > 0
-        && shared.check_leads().is_ok()
+        && shared.role.check_leads().is_ok()
         && let Err(failure) =
             shared.own_topic(&retry, config.retry_queue_nums, PERM_READ | PERM_WRITE)
     {
@@ -175,17 +175,11 @@ fn consumer_beat(
         );
     }
     let without = lacks_subscriptions(data);
-    let change = shared.consumers.lock().heartbeat(
+    let change = shared.sessions.consumers().heartbeat(
         group,
         Heartbeat {
             connection: call.conn.id().0,
-            member: Member {
-                client_id: data.client_id.clone(),
-                language: call.header.language,
-                version: call.header.version,
-                channel: Arc::clone(call.conn),
-                seen: shared.now(),
-            },
+            member: member(call, data, shared.now()),
             consume_type: beat.consume_type,
             model: beat.message_model,
             from_where: beat.consume_from_where,
@@ -195,17 +189,14 @@ fn consumer_beat(
     );
     if !without {
         let member = (group, data.client_id.as_str());
-        shared.note_subscriptions(member, beat.message_model, subscriptions);
+        let history = shared.tables.history();
+        history.note_subscriptions(&shared.sessions, member, beat.message_model, subscriptions);
     }
     if change.any() {
         shared.notify_members(group);
     }
-    change.subscriptions
-        || (without
-            && !shared
-                .consumers
-                .lock()
-                .has_subscriptions(group, data.heartbeat_fingerprint))
+    let (sessions, fingerprint) = (&shared.sessions, data.heartbeat_fingerprint);
+    change.subscriptions || (without && !sessions.consumers().has_subscriptions(group, fingerprint))
 }
 
 /// Code 35.
@@ -217,10 +208,10 @@ pub(crate) fn unregister(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         group.map_or_else(Vec::new, |it| namespace::spellings(shared, call, it))
     };
     for group in spellings(header.producer_group.as_deref()) {
-        shared.producers.lock().leave(&group, connection);
+        shared.sessions.producers().leave(&group, connection);
     }
     for group in spellings(header.consumer_group.as_deref()) {
-        if shared.consumers.lock().leave(&group, connection) {
+        if shared.sessions.consumers().leave(&group, connection) {
             shared.notify_members(&group);
         }
     }
@@ -231,19 +222,13 @@ pub(crate) fn unregister(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 pub(crate) fn consumer_ids(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: ConsumerGroupHeader<'_> = call.decode()?;
     namespace::group(shared, call, &mut header.consumer_group);
-    let ids = shared.consumers.lock().client_ids(&header.consumer_group);
-    if ids.is_empty() {
-        return Err(Failure::system(format!(
-            "no consumer for this group, {}",
-            header.consumer_group
-        )));
+    let group = &header.consumer_group;
+    let consumer_id_list = shared.sessions.consumers().client_ids(group);
+    if consumer_id_list.is_empty() {
+        let remark = format!("no consumer for this group, {group}");
+        return Err(Failure::system(remark));
     }
-    Ok(success().with_body(
-        ConsumerIdList {
-            consumer_id_list: ids,
-        }
-        .to_json(),
-    ))
+    Ok(success().with_body(ConsumerIdList { consumer_id_list }.to_json()))
 }
 
 /// Code 46.

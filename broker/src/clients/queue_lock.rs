@@ -12,7 +12,7 @@ use super::heartbeat::check_client_id;
 use crate::{
     replication::record_locks,
     shared::{
-        Answer, Call, Failure, Replication, Shared,
+        Answer, Call, Failure, Shared,
         commit::{self, Position, no_room},
         namespace,
         session::{LockChange, QueueKey},
@@ -22,12 +22,7 @@ use crate::{
 
 /// Group and keys are those of the namespace; `mq_set` stays as the client knows its queues.
 fn read(shared: &Shared, call: &Call<'_>) -> Result<(LockBatchRequest, Vec<QueueKey>), Failure> {
-    if call.body.is_empty() {
-        return Err(Failure::system(
-            "the request has no body; expected clientId, consumerGroup, mqSet",
-        ));
-    }
-    let mut body = LockBatchRequest::from_json(call.body)?;
+    let mut body = LockBatchRequest::from_json(call.body_of("clientId, consumerGroup, mqSet")?)?;
     if body.client_id.is_empty() || body.consumer_group.is_empty() {
         return Err(Failure::system("clientId or consumerGroup is empty"));
     }
@@ -54,8 +49,8 @@ pub(crate) fn lock_batch(shared: &Shared, call: &Call<'_>) -> Result<Option<Comm
     let (body, queues) = read(shared, call)?;
     let settings = shared.settings.get();
     no_room(shared, &settings).map_or(Ok(()), Err)?;
-    let term = shared.term();
-    let mut locks = shared.locks.lock();
+    let term = shared.role.term();
+    let mut locks = shared.sessions.locks();
     let (group, client_id) = (body.consumer_group, body.client_id);
     let is_renewal = locks.holds_all(&group, &client_id, &queues);
     let won = locks.lock(shared.now(), &group, &client_id, queues.iter().cloned());
@@ -74,10 +69,7 @@ pub(crate) fn lock_batch(shared: &Shared, call: &Call<'_>) -> Result<Option<Comm
         lock_ok_mq_set: those_won(body.mq_set, &won),
     };
     let answer = success().with_body(answer.to_json());
-    // With too few replicas nothing is acknowledged, and consumers must still be able to go on.
-    let is_pending =
-        |one: &Arc<Replication>| one.waits() && one.admits() && one.acknowledged() < end;
-    if call.header.is_oneway() || !shared.replication.as_ref().is_some_and(is_pending) {
+    if call.header.is_oneway() || !shared.role.awaits(end) {
         return Ok(Some(answer));
     }
     commit::park_response(shared, call, Position { end, term }, answer);
@@ -94,7 +86,7 @@ fn those_won<T, C: FromIterator<T>>(queues: impl IntoIterator<Item = T>, won: &[
 /// Code 42.
 pub(crate) fn unlock_batch(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let (body, queues) = read(shared, call)?;
-    let mut locks = shared.locks.lock();
+    let mut locks = shared.sessions.locks();
     let change = LockChange {
         queues: locks.unlock(&body.consumer_group, &body.client_id, queues),
         group: body.consumer_group,

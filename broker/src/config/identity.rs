@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
+use rmq_protocol::body::MessageQueue;
 use rmq_types::{BrokerName, ClusterName};
 
 /// Name, id and addresses of a broker.
@@ -39,6 +40,15 @@ impl Identity {
             ),
         }
         self
+    }
+
+    /// A queue of this broker, as clients name it.
+    pub(crate) fn queue(&self, topic: impl Into<String>, queue_id: i32) -> MessageQueue {
+        MessageQueue {
+            broker_name: self.name.to_string(),
+            queue_id,
+            topic: topic.into(),
+        }
     }
 
     /// `host:port` as in routes.

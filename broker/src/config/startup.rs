@@ -2,7 +2,7 @@
 
 use std::{
     net::{IpAddr, SocketAddr},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use rmq_types::{BrokerName, ClusterName, limits::ZONE_BYTES_MAX};
@@ -19,11 +19,13 @@ pub(crate) fn apply_earlier_changes(settings: &mut Settings) -> Result<(), Start
     if settings.store_path_root_dir.is_empty() {
         return Ok(());
     }
-    let folder = Path::new(&settings.store_path_root_dir).join("config");
-    Ok(super::apply_overrides(
-        settings,
-        &folder.join(super::OVERRIDES_FILE),
-    )?)
+    let overrides = folder(settings).join(super::OVERRIDES_FILE);
+    Ok(super::apply_overrides(settings, &overrides)?)
+}
+
+/// The folder of the tables, and of the keys that were changed over the wire.
+pub(crate) fn folder(settings: &Settings) -> PathBuf {
+    Path::new(&settings.store_path_root_dir).join("config")
 }
 
 pub(crate) fn check(settings: &mut Settings) -> Result<(), StartError> {

@@ -11,7 +11,7 @@ use rmq_types::system;
 
 use super::{Delays, queue_of};
 use crate::{
-    metrics::{MessageType, Stat},
+    metrics::{MessageType, Stat, Stats},
     shared::{QueueCursor, Shared, Stop, copy},
 };
 
@@ -30,7 +30,7 @@ pub(crate) fn run(delays: &Delays) {
     while delays.scheduler.wait() {
         let mut wait = NAP;
         // A replica delivers nothing and keeps what its master told: it may be elected after a power cut.
-        let levels = if delays.shared.leads() {
+        let levels = if delays.shared.role.leads() {
             delays.table.levels.len()
         } else {
             0
@@ -44,7 +44,7 @@ pub(crate) fn run(delays: &Delays) {
         }
         if let Err(error) = delays.table.flush(&delays.shared.store) {
             tracing::warn!(%error, "cannot save the delay offsets");
-            delays.shared.write_health.note(&error);
+            delays.shared.tables.health().note(&error);
         }
         delays.scheduler.wake_in(wait);
     }
@@ -159,7 +159,7 @@ fn deliver(shared: &Shared, record: &Record<'_>) -> bool {
     let again = copy::of(record, (topic, queue_id), &text);
     match shared.store.append_one(&again) {
         Ok(appended) => {
-            count(shared, topic, u64::from(appended.bytes));
+            count(&shared.stats, topic, u64::from(appended.bytes));
             true
         }
         Err(error) => keep_or_drop(topic, &error),
@@ -167,10 +167,10 @@ fn deliver(shared: &Shared, record: &Record<'_>) -> bool {
 }
 
 /// Counts a delivery as Java does: the scheduler is a group that reads the schedule topic.
-fn count(shared: &Shared, topic: &str, bytes: u64) {
-    shared.stats.add(Stat::GroupGetNums, OWN_KEY, 1);
-    shared.stats.add(Stat::GroupGetSize, OWN_KEY, bytes);
-    shared.stats.stored(topic, MessageType::Delay, (1, bytes));
+fn count(stats: &Stats, topic: &str, bytes: u64) {
+    stats.add(Stat::GroupGetNums, OWN_KEY, 1);
+    stats.add(Stat::GroupGetSize, OWN_KEY, bytes);
+    stats.stored(topic, MessageType::Delay, (1, bytes));
 }
 
 fn keep_or_drop(topic: &str, error: &AppendError) -> bool {

@@ -30,11 +30,8 @@ pub(super) struct LastUse {
 
 /// Whether connected clients may still take this broker for the master, although it is not any more.
 pub(crate) fn has_clients_with_old_routes(forwarding: &Forwarding, shared: &Shared) -> bool {
-    let led_until = shared.replication.as_ref().and_then(|one| one.led_until());
-    let is_master = shared
-        .replication
-        .as_ref()
-        .is_some_and(|one| one.is_master());
+    let led_until = shared.role.member().and_then(|one| one.led_until());
+    let is_master = shared.role.elected().is_some();
     !is_master && is_recent(led_until, route_lifetime(shared)) && has_clients(forwarding, shared)
 }
 
@@ -53,9 +50,7 @@ fn is_recent(moment: Option<Instant>, within: Duration) -> bool {
 }
 
 fn has_clients(forwarding: &Forwarding, shared: &Shared) -> bool {
-    forwarding.relay_count() > 0
-        || !shared.consumers.lock().is_empty()
-        || !shared.producers.lock().is_empty()
+    forwarding.relay_count() > 0 || !shared.sessions.is_empty()
 }
 
 /// The routes that name a stopping broker, and the search for the master that serves them in its place.
@@ -71,7 +66,7 @@ impl OldRoutes {
     /// Starts the search; `None` for a broker that has no other member to forward to. To be called before the
     /// broker is marked as stopping.
     pub(crate) fn follow(forwarding: &Arc<Forwarding>, shared: &Arc<Shared>) -> Option<Self> {
-        let replication = shared.replication.as_ref()?;
+        let replication = shared.role.member()?;
         let members = replication.other_addresses();
         if members.is_empty() || !shared.settings.get().forward_to_master {
             return None;
@@ -119,7 +114,7 @@ impl OldRoutes {
             (last.read, last.relayed)
         };
         let is_busy = is_recent(relayed, QUIET) || forwarding.pending_bytes() > 0;
-        let led_until = shared.replication.as_ref().and_then(|one| one.led_until());
+        let led_until = shared.role.member().and_then(|one| one.led_until());
         let is_in_routes = self.was_master || is_recent(led_until.max(read), lifetime);
         has_clients(forwarding, shared) && (is_busy || is_in_routes)
     }

@@ -122,8 +122,8 @@ impl Link {
 
 /// A heartbeat with the groups that the client has joined on this broker.
 fn heartbeat_of(shared: &Shared, client: &Connection) -> Option<Command> {
-    let consumers = shared.consumers.lock().memberships(client.id().0);
-    let producers = shared.producers.lock().memberships(client.id().0);
+    let consumers = shared.sessions.consumers().memberships(client.id().0);
+    let producers = shared.sessions.producers().memberships(client.id().0);
     let as_consumer = consumers.first().map(|(_, member)| member);
     let as_consumer = as_consumer.map(|one| (one.client_id.clone(), one.language, one.version));
     let as_producer = producers.first().map(|(_, producer)| producer);
@@ -139,7 +139,7 @@ fn heartbeat_of(shared: &Shared, client: &Connection) -> Option<Command> {
         ..HeartbeatData::default()
     };
     let mut beat = Command::request(request_code::HEART_BEAT).with_body(data.to_json());
-    if let Some(namespace) = shared.namespaces.of_client(client.id().0) {
+    if let Some(namespace) = shared.sessions.namespace_of(client) {
         beat = beat.with_ext("ns", namespace.to_string());
     }
     // In this broker's name, the client could have any id at the master.
@@ -198,7 +198,7 @@ impl Service for Callbacks {
 pub(crate) fn introduce(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let header: ForwardFor<'_> = call.decode()?;
     let own = shared.identity.name.as_str();
-    if shared.replication.is_none() || header.broker_name != own {
+    if !shared.role.is_member() || header.broker_name != own {
         let remark = format!("this broker takes forwarded requests only from the group {own}");
         return Err(Failure::no_permission(remark));
     }

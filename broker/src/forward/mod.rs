@@ -214,8 +214,10 @@ pub(crate) fn are_direct(
     connections: impl IntoIterator<Item = ConnectionId>,
 ) -> bool {
     let has_relay = |connection| forwarding.has_relay(connection);
-    shared.replication.as_ref().is_none_or(|replication| {
-        replication.admits() && !shared.is_stopping() && !connections.into_iter().any(has_relay)
+    shared.role.member().is_none_or(|replication| {
+        replication.admits()
+            && !shared.role.is_stopping()
+            && !connections.into_iter().any(has_relay)
     })
 }
 
@@ -227,7 +229,7 @@ pub(crate) fn divert(
     fast: bool,
 ) -> Result<bool, Failure> {
     let class = rmq_requests::class(call.header.code);
-    let (Some(replication), true) = (&shared.replication, class.is_forwarded()) else {
+    let (Some(replication), true) = (shared.role.member(), class.is_forwarded()) else {
         return Ok(false);
     };
     let settings = shared.settings.get();
@@ -310,7 +312,7 @@ fn enqueue(
 fn can_serve(shared: &Shared, replication: &Replication, class: Class, call: &Call<'_>) -> bool {
     match class {
         Class::Session | Class::Local | Class::Always => true,
-        _ if shared.is_stopping() => false,
+        _ if shared.role.is_stopping() => false,
         Class::Message | Class::Progress | Class::Pop => replication.admits_progress(),
         _ if replication.is_master() => true,
         Class::GroupQuery => false,
@@ -328,8 +330,8 @@ fn suits_replica(shared: &Shared, replication: &Replication, call: &Call<'_>) ->
     namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     let is_subscribed = || {
         let found = shared
-            .consumers
-            .lock()
+            .sessions
+            .consumers()
             .subscription(&header.consumer_group, &header.topic);
         matches!(found, Found::Yes(known) if known.sub_version >= header.sub_version)
     };
@@ -340,9 +342,12 @@ fn suits_replica(shared: &Shared, replication: &Replication, call: &Call<'_>) ->
 
 fn destination(forwarding: &Forwarding) -> Destination {
     let reported = || forwarding.successor.lock().clone();
-    let master = match forwarding.shared().filter(|shared| !shared.is_stopping()) {
+    let master = match forwarding
+        .shared()
+        .filter(|shared| !shared.role.is_stopping())
+    {
         None => reported(),
-        Some(shared) => match &shared.replication {
+        Some(shared) => match shared.role.member() {
             Some(replication) if !replication.admits_progress() => {
                 let elected = replication.elected_address();
                 elected.or_else(|| reported().filter(|_| !replication.is_somebody()))

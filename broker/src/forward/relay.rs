@@ -325,7 +325,7 @@ impl Relay {
     fn is_stopping(&self) -> bool {
         self.forwarding
             .shared()
-            .is_some_and(|shared| shared.is_stopping())
+            .is_some_and(|shared| shared.role.is_stopping())
     }
 
     fn return_held(&mut self) {

@@ -54,12 +54,7 @@ pub(crate) async fn search_until_role(forwarding: Arc<Forwarding>, members: Vec<
     let _search = Search::start(&forwarding, members);
     let has_role = || {
         let shared = forwarding.shared();
-        shared.is_some_and(|shared| {
-            shared
-                .replication
-                .as_ref()
-                .is_none_or(|one| one.is_somebody())
-        })
+        shared.is_some_and(|shared| shared.role.member().is_none_or(|one| one.is_somebody()))
     };
     while !has_role() {
         sleep(ASK_EVERY).await;

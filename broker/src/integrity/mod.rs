@@ -37,7 +37,7 @@ pub(crate) use scrub::run as scrub;
 /// Keeps the log of a member whole with the help of the others; ends when its task is cancelled.
 pub(crate) async fn repair(integrity: Arc<Integrity>) {
     let shared = &integrity.shared;
-    if let Some(replication) = &shared.replication {
+    if let Some(replication) = shared.role.member() {
         tokio::join!(
             repair::run(Arc::clone(&integrity)),
             refill::run(shared, replication),

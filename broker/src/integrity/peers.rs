@@ -4,6 +4,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use rmq_net::Client;
 use rmq_protocol::{
     body::KvTable,
     remoting::{Command, request_code},
@@ -26,14 +27,14 @@ pub(super) async fn ask(shared: &Shared, address: &str) -> Option<PeerLog> {
     let used = (ratio.unwrap_or(1.0) * 100.0).round() as u8;
     Some(PeerLog {
         log: offset("commitLogMinOffset")?..offset("commitLogMaxOffset")?,
-        room: limit_of(shared, address).await?.saturating_sub(used),
+        room: limit_of(&shared.peers, address).await?.saturating_sub(used),
     })
 }
 
 /// The member's `diskSpaceCleanForciblyRatio`; 0 if it does not say.
-async fn limit_of(shared: &Shared, address: &str) -> Option<u8> {
+async fn limit_of(peers: &Client, address: &str) -> Option<u8> {
     let request = Command::request(request_code::GET_BROKER_CONFIG);
-    let answer = shared.peers.call(address, request, ASK_MAX).await.ok()?;
+    let answer = peers.call(address, request, ASK_MAX).await.ok()?;
     let text = String::from_utf8_lossy(&answer.body);
     let mut lines = text.lines();
     let limit = lines.find_map(|line| line.strip_prefix("diskSpaceCleanForciblyRatio="));

@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use rmq_net::Client;
 use rmq_protocol::{
     body::LogDamage,
     remoting::{Command, response_code},
@@ -41,7 +42,7 @@ const SCRUB_BYTES: u64 = 8 * 1024 * 1024;
 
 /// The file before the first one, if this member should have it. May wait for the disk.
 pub(super) fn missing_file(shared: &Shared) -> Option<Range<CommitLogOffset>> {
-    let replication = shared.replication.as_ref()?;
+    let replication = shared.role.member()?;
     // Such a member was told to do without the older files.
     (!replication.options.from_last_file).then(|| shared.store.missing_file())?
 }
@@ -59,7 +60,7 @@ pub(super) async fn look(shared: &Arc<Shared>) -> Option<(Range<CommitLogOffset>
 /// What this log lacks at its start and a running member holds.
 pub(super) async fn held_elsewhere(shared: &Arc<Shared>) -> Option<LogDamage> {
     let (file, has_room) = look(shared).await?;
-    let addresses = shared.replication.as_ref()?.other_addresses();
+    let addresses = shared.role.member()?.other_addresses();
     let peers = peers::ask_all(shared, &addresses).await;
     let holders = peers.into_iter().flatten();
     let holders = holders.filter(|peer| peer.log.contains(&file.start));
@@ -180,7 +181,7 @@ async fn fetch_file(
         if outcome == Attempt::NoCopy {
             refusals.by.insert(peer, Instant::now());
         } else if at >= end
-            && let Some(ends) = queue_ends(shared, &peer, end).await
+            && let Some(ends) = queue_ends(&shared.peers, &peer, end).await
         {
             on_disk(shared, move |store| adopt(store, base..end, &ends)).await?;
             tracing::warn!(start = %base, %end, peer, "restored an unexpired log file");
@@ -191,9 +192,9 @@ async fn fetch_file(
 }
 
 /// Where the queues ended in the log of `peer` at offset `at`.
-async fn queue_ends(shared: &Shared, peer: &str, at: CommitLogOffset) -> Option<Ends> {
+async fn queue_ends(peers: &Client, peer: &str, at: CommitLogOffset) -> Option<Ends> {
     let request = Command::request(QUEUE_ENDS).with_ext(LOG_MIN_FIELD, at.to_string());
-    let answer = shared.peers.call(peer, request, ASK_MAX).await.ok()?;
+    let answer = peers.call(peer, request, ASK_MAX).await.ok()?;
     (answer.code == response_code::SUCCESS).then(|| serde_json::from_slice(&answer.body).ok())?
 }
 

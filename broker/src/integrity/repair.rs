@@ -72,7 +72,7 @@ pub(crate) async fn run(integrity: Arc<Integrity>) {
 /// An unreadable record may be the last of its queue, and a master would give its queue offset out again.
 async fn before_leading(integrity: &Integrity) {
     let shared = &integrity.shared;
-    let Some(replication) = &shared.replication else {
+    let Some(replication) = shared.role.member() else {
         return;
     };
     let (elected, history) = {
@@ -102,7 +102,7 @@ async fn before_leading(integrity: &Integrity) {
 
 /// Tries every damaged range once, the lost ones only if `revisit`; gives how many still wait.
 pub(super) async fn round(integrity: &Arc<Integrity>, revisit: bool) -> usize {
-    let Some(replication) = &integrity.shared.replication else {
+    let Some(replication) = integrity.shared.role.member() else {
         return 0;
     };
     let _one_round = integrity.repairing.lock().await;
@@ -262,7 +262,7 @@ async fn fetch(
 /// Gives how many; waits for the disk.
 pub(super) fn discard_lost(shared: &Shared) -> Result<u64, RepairError> {
     let mut ranges = shared.store.damage().ranges;
-    if shared.replication.is_some() {
+    if shared.role.is_member() {
         let lost = shared.damage.lost.lock();
         ranges.retain(|range| lost.contains(range));
     }

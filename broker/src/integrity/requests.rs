@@ -50,7 +50,7 @@ pub(crate) fn verify(integrity: &Arc<Integrity>, call: &Call<'_>) -> Answer {
     let damaged = ranges.iter().take(RANGES_MAX).map(|range| LogDamage {
         start: range.start.get(),
         end: range.end.get(),
-        repairable: integrity.shared.replication.is_some() && !lost.contains(range),
+        repairable: integrity.shared.role.is_member() && !lost.contains(range),
     });
     let report = Verification {
         damaged: damaged.collect(),
@@ -67,7 +67,7 @@ pub(crate) fn fetch_range(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let same_group = header.cluster_name == shared.identity.cluster.as_str()
         && header.broker_name == shared.identity.name.as_str();
     // Another broker may have got the address of the member that was meant.
-    let Some(replication) = shared.replication.as_ref().filter(|_| same_group) else {
+    let Some(replication) = shared.role.member().filter(|_| same_group) else {
         return Err(Failure::system(
             "this broker is not a member of the requested group",
         ));
@@ -116,18 +116,15 @@ pub(crate) fn fetch_range(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 #[expect(clippy::unnecessary_wraps, reason = "all handlers have one signature")]
 pub(crate) fn list_tails(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
-    let tails = shared
-        .store
-        .saved_tails()
-        .into_iter()
-        .map(|tail| SavedTailInfo {
-            id: tail.id,
-            start: tail.start.get(),
-            end: tail.end.get(),
-            confirmed: tail.confirmed.get(),
-            saved_at: tail.saved_at.millis(),
-            records: tail.messages,
-        });
+    let store = &shared.store;
+    let tails = store.saved_tails().into_iter().map(|tail| SavedTailInfo {
+        id: tail.id,
+        start: tail.start.get(),
+        end: tail.end.get(),
+        confirmed: tail.confirmed.get(),
+        saved_at: tail.saved_at.millis(),
+        records: tail.messages,
+    });
     let body = SavedTails {
         broker_name: shared.identity.name.to_string(),
         tails: tails.collect(),

@@ -15,6 +15,7 @@ use std::{
 
 use parking_lot::Mutex;
 use rmq_protocol::body::Verification;
+use rmq_store::MessageStore;
 use rmq_types::CommitLogOffset;
 use serde::{Deserialize, Serialize};
 use tokio::{
@@ -97,7 +98,7 @@ impl Scrub {
         (requested.rate, requested.discard_lost) = (rate, discard_lost);
         if !requested.report.running {
             let log = shared.store.log_bounds();
-            requested.repaired_before = repairs(shared);
+            requested.repaired_before = repairs(&shared.store);
             requested.report = Verification {
                 pass: (requested.report.pass + 1).max(shared.now().millis().unsigned_abs()),
                 running: true,
@@ -112,7 +113,7 @@ impl Scrub {
     pub(super) fn report(&self, shared: &Shared) -> Verification {
         let requested = self.requested.lock();
         Verification {
-            repaired: repairs(shared).saturating_sub(requested.repaired_before),
+            repaired: repairs(&shared.store).saturating_sub(requested.repaired_before),
             ..requested.report.clone()
         }
     }
@@ -124,8 +125,8 @@ impl Scrub {
 }
 
 /// Ranges of the log that were repaired, and rebuilds of the key index.
-fn repairs(shared: &Shared) -> u64 {
-    shared.store.damage().repaired_total + shared.store.index_rebuilds()
+fn repairs(store: &MessageStore) -> u64 {
+    store.damage().repaired_total + store.index_rebuilds()
 }
 
 /// The task; ends when it is cancelled.
@@ -259,7 +260,7 @@ async fn compare_with_master(
     integrity: &Integrity,
 ) -> Result<Option<(String, Option<u64>)>, String> {
     let shared = &integrity.shared;
-    let Some(replication) = shared.replication.as_ref().filter(|one| !one.is_master()) else {
+    let Some(replication) = shared.role.follower() else {
         return Ok(None);
     };
     let master = replication.elected_address();
@@ -316,7 +317,7 @@ async fn save(integrity: &Arc<Integrity>, progress: Progress) {
     let saved = spawn_blocking(move || {
         let text = serde_json::json!(progress).to_string();
         if let Err(error) = write_json(&integrity.scrub.file, text.as_bytes()) {
-            integrity.shared.write_health.note(&error);
+            integrity.shared.tables.health().note(&error);
         }
     });
     if let Err(error) = saved.await {

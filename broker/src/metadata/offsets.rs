@@ -28,6 +28,13 @@ struct Progress {
     reset: Option<i64>,
 }
 
+impl Progress {
+    /// A pending reset counts over the committed offset.
+    fn offset(self) -> Option<i64> {
+        self.reset.or(self.committed)
+    }
+}
+
 type Queues = BTreeMap<i32, Progress>;
 
 /// How far a group has come in a queue.
@@ -85,15 +92,9 @@ impl OffsetTable {
             written_at: file.data_version.timestamp,
             ..State::default()
         };
-        fill(&mut state, file.offset_table, |progress, offset| {
-            progress.committed = Some(offset);
-        });
-        fill(&mut state, file.pull_offset_table, |progress, offset| {
-            progress.pulled = Some(offset);
-        });
-        fill(&mut state, file.reset_offset_table, |progress, offset| {
-            progress.reset = Some(offset);
-        });
+        fill(&mut state, file.offset_table, |it| &mut it.committed);
+        fill(&mut state, file.pull_offset_table, |it| &mut it.pulled);
+        fill(&mut state, file.reset_offset_table, |it| &mut it.reset);
         Ok(Self {
             path: Mutex::new(path),
             state: Mutex::new(state),
@@ -107,20 +108,13 @@ impl OffsetTable {
     /// What a group committed; a pending reset counts as its place.
     #[must_use]
     pub(crate) fn committed(&self, topic: &str, group: &str, queue: i32) -> Option<i64> {
-        let state = self.lock();
-        let progress = state.topics.get(topic)?.get(group)?.get(&queue)?;
-        progress.reset.or(progress.committed)
+        self.reset_pending(topic, group, queue).1
     }
 
     /// Where a group last pulled.
     #[must_use]
     pub(crate) fn pulled(&self, topic: &str, group: &str, queue: i32) -> Option<i64> {
-        self.lock()
-            .topics
-            .get(topic)?
-            .get(group)?
-            .get(&queue)?
-            .pulled
+        self.lock().find(topic, group, queue)?.pulled
     }
 
     /// Commits `offset`, unless a reset is pending.
@@ -154,17 +148,7 @@ impl OffsetTable {
     /// Takes the pending reset of a queue; from then on it is the committed offset.
     #[must_use]
     pub(crate) fn take_reset(&self, topic: &str, group: &str, queue: i32) -> Option<i64> {
-        let mut state = self.lock();
-        let progress = state
-            .topics
-            .get_mut(topic)?
-            .get_mut(group)?
-            .get_mut(&queue)?;
-        let offset = progress.reset.take()?;
-        progress.committed = Some(offset);
-        state.note(topic, group);
-        state.step();
-        Some(offset)
+        self.place_for_pop(topic, group, queue).0
     }
 
     /// For a pop: the pending reset, which is taken, and what is committed now.
@@ -199,15 +183,8 @@ impl OffsetTable {
         group: &str,
         queue: i32,
     ) -> (bool, Option<i64>) {
-        let state = self.lock();
-        let found = state.topics.get(topic).and_then(|groups| groups.get(group));
-        let Some(progress) = found.and_then(|queues| queues.get(&queue)) else {
-            return (false, None);
-        };
-        (
-            progress.reset.is_some(),
-            progress.reset.or(progress.committed),
-        )
+        let progress = self.lock().find(topic, group, queue).unwrap_or_default();
+        (progress.reset.is_some(), progress.offset())
     }
 
     /// All committed offsets of a group in a topic.
@@ -218,7 +195,7 @@ impl OffsetTable {
         queues
             .into_iter()
             .flatten()
-            .filter_map(|(id, p)| Some((*id, p.reset.or(p.committed)?)))
+            .filter_map(|(id, p)| Some((*id, p.offset()?)))
             .collect()
     }
 
@@ -253,7 +230,7 @@ impl OffsetTable {
             .filter(|(_, queues)| has_offset(queues))
             .map(|(group, queues)| {
                 let each = queues.iter().map(|(id, p)| {
-                    let (committed, pulled) = (p.reset.or(p.committed), p.pulled);
+                    let (committed, pulled) = (p.offset(), p.pulled);
                     (*id, QueueProgress { committed, pulled })
                 });
                 (group.clone(), each.collect::<QueuesProgress>())
@@ -416,12 +393,8 @@ impl OffsetTable {
     pub(crate) fn take_over(&self, whole: ConsumerOffsets) {
         let mut state = self.lock();
         state.topics.clear();
-        fill(&mut state, whole.offset_table, |progress, offset| {
-            progress.committed = Some(offset);
-        });
-        fill(&mut state, whole.reset_offset_table, |progress, offset| {
-            progress.reset = Some(offset);
-        });
+        fill(&mut state, whole.offset_table, |it| &mut it.committed);
+        fill(&mut state, whole.reset_offset_table, |it| &mut it.reset);
         state.version = whole.data_version;
         state.changed = true;
     }
@@ -520,6 +493,10 @@ impl State {
         out
     }
 
+    fn find(&self, topic: &str, group: &str, queue: i32) -> Option<Progress> {
+        self.topics.get(topic)?.get(group)?.get(&queue).copied()
+    }
+
     fn progress(&mut self, topic: &str, group: &str, queue: i32) -> &mut Progress {
         if !self.topics.contains_key(topic) {
             self.topics.insert(topic.into(), FxHashMap::default());
@@ -553,22 +530,20 @@ impl State {
 
 /// A group that only pulls, as monitoring tools do, is not a consumer of the topic.
 fn has_offset(queues: &Queues) -> bool {
-    queues
-        .values()
-        .any(|progress| progress.reset.or(progress.committed).is_some())
+    queues.values().any(|progress| progress.offset().is_some())
 }
 
 fn fill(
     state: &mut State,
     table: BTreeMap<String, BTreeMap<i32, i64>>,
-    set: impl Fn(&mut Progress, i64),
+    field: fn(&mut Progress) -> &mut Option<i64>,
 ) {
     for (key, queues) in table {
         let Some((topic, group)) = key.split_once('@') else {
             continue;
         };
         for (queue, offset) in queues {
-            set(state.progress(topic, group, queue), offset);
+            *field(state.progress(topic, group, queue)) = Some(offset);
         }
     }
 }

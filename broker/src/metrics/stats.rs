@@ -9,6 +9,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    time::Instant,
 };
 
 use parking_lot::{Mutex, RwLock};
@@ -16,7 +17,7 @@ use rmq_protocol::body::{BrokerStatsData, BrokerStatsItem};
 use rmq_types::{Timestamp, system};
 use rustc_hash::FxHashMap;
 
-use super::{Intake, MessageType, TopicTraffic};
+use super::{Answered, CreateTimes, Intake, MessageType, RpcLatency, TopicTraffic};
 
 /// Seconds between two samples.
 pub(crate) const SAMPLE_SECONDS: u64 = 10;
@@ -24,6 +25,8 @@ const MINUTE_SAMPLES: usize = 6;
 const LONG_SAMPLES: usize = 60;
 const HOUR_STEP: u64 = 60;
 const DAY_STEP: u64 = 360;
+/// Rates are reported over 10, 60 and 600 seconds.
+const RATE_SAMPLES: [usize; 3] = [1, 6, 60];
 
 macro_rules! names {
     ($($variant:ident = $text:literal,)*) => {
@@ -177,12 +180,12 @@ fn item(from: Option<&Sample>, to: Sample) -> BrokerStatsItem {
 
 /// Totals at the last two midnights (UTC), for the figures "today" and "yesterday".
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct DayMarks {
+struct DayMarks {
     day: i64,
     /// Stored and given out until yesterday's midnight.
-    pub yesterday_morning: (u64, u64),
+    yesterday_morning: (u64, u64),
     /// Stored and given out until today's midnight.
-    pub today_morning: (u64, u64),
+    today_morning: (u64, u64),
 }
 
 type Family = RwLock<FxHashMap<Box<str>, Arc<Counter>>>;
@@ -199,24 +202,27 @@ pub(crate) struct Stats {
     /// `TOPIC_PUT_NUMS` and `TOPIC_PUT_SIZE` of each topic and more, found at once.
     topics: RwLock<FxHashMap<Box<str>, Arc<TopicTraffic>>>,
     /// Messages stored, also found as `BROKER_PUT_NUMS`.
-    pub puts: Arc<Counter>,
+    puts: Arc<Counter>,
     /// Bytes of bodies stored.
-    pub put_bytes: Counter,
+    put_bytes: Counter,
     /// Messages given out, also found as `BROKER_GET_NUMS`.
-    pub gets: Arc<Counter>,
+    gets: Arc<Counter>,
     /// Bytes given out.
-    pub get_bytes: Counter,
+    get_bytes: Counter,
     /// Messages stored in topics that are not the system's.
-    pub user_puts: Arc<Counter>,
+    user_puts: Arc<Counter>,
     /// Messages given out of such topics.
-    pub user_gets: Arc<Counter>,
+    user_gets: Arc<Counter>,
     /// Reads that found something.
-    pub get_found: Counter,
+    get_found: Counter,
     /// Reads that found nothing.
-    pub get_miss: Counter,
+    get_miss: Counter,
     /// Sends that were refused.
-    pub put_failures: Counter,
+    put_failures: Counter,
     days: Mutex<DayMarks>,
+    rpc: RpcLatency,
+    topic_creation: CreateTimes,
+    group_creation: CreateTimes,
 }
 
 impl Stats {
@@ -240,7 +246,30 @@ impl Stats {
             get_miss: Counter::default(),
             put_failures: Counter::default(),
             days: Mutex::default(),
+            rpc: RpcLatency::new(),
+            topic_creation: CreateTimes::new(),
+            group_creation: CreateTimes::new(),
         }
+    }
+
+    /// How long requests take.
+    pub(crate) fn rpc(&self) -> &RpcLatency {
+        &self.rpc
+    }
+
+    /// Counts `times` requests that came at `since`.
+    pub(crate) fn answered(&self, answered: Answered, since: Instant, times: u64) {
+        self.rpc.record(answered, since.elapsed(), times);
+    }
+
+    /// How long tools wait for topics.
+    pub(crate) fn topic_creation(&self) -> &CreateTimes {
+        &self.topic_creation
+    }
+
+    /// How long tools wait for groups.
+    pub(crate) fn group_creation(&self) -> &CreateTimes {
+        &self.group_creation
     }
 
     fn family(&self, stat: Stat) -> &Family {
@@ -283,6 +312,30 @@ impl Stats {
         }
     }
 
+    /// Counts a send that was refused.
+    pub(crate) fn send_refused(&self) {
+        self.put_failures.add(1, 1);
+    }
+
+    /// Counts a read that found nothing.
+    pub(crate) fn missed(&self) {
+        self.get_miss.add(1, 1);
+    }
+
+    /// Counts a read that found messages. Returns the key of the group's counters.
+    pub(crate) fn delivered(&self, topic: &str, group: &str, count: u64, bytes: u64) -> String {
+        self.get_found.add(1, 1);
+        self.gets.add(count, 1);
+        if !system::is_system_topic(topic) {
+            self.user_gets.add(count, 1);
+        }
+        self.get_bytes.add(bytes, count);
+        let key = format!("{topic}@{group}");
+        self.add(Stat::GroupGetNums, &key, count);
+        self.add(Stat::GroupGetSize, &key, bytes);
+        key
+    }
+
     /// Every topic that took something in, sorted, for the metrics page.
     #[must_use]
     pub(crate) fn traffic(&self) -> Vec<Arc<TopicTraffic>> {
@@ -308,6 +361,13 @@ impl Stats {
         map.get(key).map(|counter| counter.data(now))
     }
 
+    /// The rate of one counter over the last minute.
+    pub(crate) fn minute_rate(&self, now: Timestamp, stat: Stat, key: &str) -> f64 {
+        let map = self.family(stat).read();
+        map.get(key)
+            .map_or(0.0, |counter| counter.data(now).stats_minute.tps)
+    }
+
     /// Every counter of a family, for the metrics page.
     #[must_use]
     pub(crate) fn list(&self, stat: Stat) -> Vec<(Box<str>, u64)> {
@@ -317,10 +377,37 @@ impl Stats {
             .collect()
     }
 
-    /// Totals at the last two midnights.
-    #[must_use]
-    pub(crate) fn days(&self) -> DayMarks {
-        *self.days.lock()
+    /// Rates and totals for the run-time table, by Java's keys.
+    pub(crate) fn runtime(&self, now: Timestamp) -> impl Iterator<Item = (&'static str, String)> {
+        let rates = |counters: &[&Counter]| {
+            let each = |samples| counters.iter().map(move |it| it.per_second(now, samples));
+            let sums = RATE_SAMPLES.map(|samples| each(samples).sum::<f64>().to_string());
+            sums.join(" ")
+        };
+        let (puts, bytes, days) = (self.puts.total(), self.put_bytes.total(), *self.days.lock());
+        let average = bytes as f64 / puts.max(1) as f64;
+        let texts = [
+            ("putTps", rates(&[&self.puts])),
+            ("getTransferredTps", rates(&[&self.gets])),
+            ("getFoundTps", rates(&[&self.get_found])),
+            ("getMissTps", rates(&[&self.get_miss])),
+            ("getTotalTps", rates(&[&self.get_found, &self.get_miss])),
+            ("putMessageAverageSize", average.to_string()),
+            ("putMessageDistributeTime", "not measured".to_owned()),
+        ];
+        let totals = [
+            ("putMessageTimesTotal", puts),
+            ("putMessageSizeTotal", bytes),
+            ("putMessageFailedTimes", self.put_failures.total()),
+            ("msgPutTotalTodayNow", self.user_puts.total()),
+            ("msgPutTotalTodayMorning", days.today_morning.0),
+            ("msgPutTotalYesterdayMorning", days.yesterday_morning.0),
+            ("msgGetTotalTodayNow", self.user_gets.total()),
+            ("msgGetTotalTodayMorning", days.today_morning.1),
+            ("msgGetTotalYesterdayMorning", days.yesterday_morning.1),
+        ];
+        let totals = totals.map(|(key, total)| (key, total.to_string()));
+        texts.into_iter().chain(totals)
     }
 
     fn turn_day(&self, now: Timestamp) {

@@ -54,6 +54,11 @@ impl Place {
         })
     }
 
+    /// The key of the group's offset in this queue.
+    pub(crate) fn key(&self) -> (&str, &str, i32) {
+        (self.stored.as_str(), self.group.as_str(), self.queue as i32)
+    }
+
     /// Of a stored topic.
     pub(super) fn of_stored(stored: &str, group: &str, queue: u32) -> Option<Self> {
         let topic = rmq_types::pop::popped_topic(stored, group);

@@ -19,14 +19,13 @@ use rmq_protocol::{
     },
 };
 use rmq_store::{Append, ReadRequest, ReadStatus, RecordSlice};
-use rmq_types::{CommitLogOffset, QueueOffset, pop::PopTopic, system::dlq_topic};
+use rmq_types::{QueueOffset, pop::PopTopic, system::dlq_topic};
 
 use super::{Cell, Pops, step::locked};
 use crate::{
     config::FlushDiskType,
     metadata::{PERM_READ, PERM_WRITE},
     metrics::{MessageType, Stat},
-    send,
     shared::{Shared, change_log, copy},
 };
 
@@ -106,7 +105,7 @@ pub(super) fn make(pops: &Pops, cell: &Arc<Cell>, copies: &[Copy], more: &mut Ac
 fn prepare(shared: &Shared, cell: &Cell, copy: Copy) -> Result<Ready, Copied> {
     let place = &cell.place;
     let (stored, group) = (place.stored.as_str(), place.group.as_str());
-    let Some(config) = shared.groups.get(group) else {
+    let Some(config) = shared.tables.groups().get(group) else {
         return Err(Copied::Gone);
     };
     let slice = read(shared, cell, copy.offset())?;
@@ -173,7 +172,7 @@ fn read(shared: &Shared, cell: &Cell, offset: QueueOffset) -> Result<RecordSlice
 
 /// The topic of copies: found or made. Nobody waits for the NameServers here.
 fn own_topic(shared: &Shared, cell: &Cell, topic: &str, dead: bool) -> Option<Arc<TopicConfig>> {
-    if let Some(found) = shared.topics.get(topic) {
+    if let Some(found) = shared.tables.topics().get(topic) {
         return Some(found);
     }
     let made = TopicConfig {
@@ -182,7 +181,7 @@ fn own_topic(shared: &Shared, cell: &Cell, topic: &str, dead: bool) -> Option<Ar
         perm: PERM_READ | PERM_WRITE,
         ..TopicConfig::named(topic)
     };
-    match shared.topics.put_if_absent(made, shared.now()) {
+    match shared.tables.topics().put_if_absent(made, shared.now()) {
         Ok(_) => {
             change_log::replicate(shared);
             shared.registrar.refresh();
@@ -195,11 +194,11 @@ fn own_topic(shared: &Shared, cell: &Cell, topic: &str, dead: bool) -> Option<Ar
     if !dead {
         // From its first message on, and known to whoever waits.
         let group = cell.place.group.as_str();
-        if shared.offsets.committed(topic, group, 0).is_none() {
-            shared.offsets.commit(topic, group, 0, 0);
+        if shared.tables.offsets().committed(topic, group, 0).is_none() {
+            shared.tables.offsets().commit(topic, group, 0, 0);
         }
     }
-    shared.topics.get(topic)
+    shared.tables.topics().get(topic)
 }
 
 fn properties_of(
@@ -219,12 +218,7 @@ fn properties_of(
         let time = message.pop_time.millis().to_string();
         properties::push(&mut text, names::FIRST_POP_TIME, time.as_bytes());
     }
-    if properties::get(record.properties, names::ORIGIN_MESSAGE_ID).is_none() {
-        let mut id = String::new();
-        let offset = CommitLogOffset::new(record.physical_offset as u64);
-        send::offset_id(shared, offset).write(&mut id);
-        properties::push(&mut text, names::ORIGIN_MESSAGE_ID, id.as_bytes());
-    }
+    copy::note_origin(&shared.identity, record, &mut text);
     if dead {
         copy::note_dead(&mut text, cell.place.topic.as_str().as_bytes());
     }
@@ -286,9 +280,8 @@ fn make_reader(pops: &Pops, cell: &Cell, retry: &str) {
 }
 
 fn count(pops: &Pops, cell: &Cell, one: &Ready, bytes: u64) {
-    pops.shared
-        .stats
-        .stored(&one.topic, MessageType::Normal, (1, bytes));
+    let stats = &pops.shared.stats;
+    stats.stored(&one.topic, MessageType::Normal, (1, bytes));
     match one.copy {
         Copy::Again(message) if !one.dead => {
             let late = pops.shared.now().since(message.due_at);
@@ -296,7 +289,7 @@ fn count(pops: &Pops, cell: &Cell, one: &Ready, bytes: u64) {
         }
         Copy::Again(_) | Copy::Dead(_) => {
             let key = format!("{}@{}", cell.place.topic, cell.place.group);
-            pops.shared.stats.add(Stat::DlqPutNums, &key, 1);
+            stats.add(Stat::DlqPutNums, &key, 1);
         }
     }
 }

@@ -153,24 +153,13 @@ impl Pops {
 pub(super) fn note_taken(shared: &Shared, wish: &Wish, taken: &Taken) {
     let (count, bytes) = (taken.count as u64, taken.bytes as u64);
     let stats = &shared.stats;
-    stats.get_found.add(1, 1);
-    stats.gets.add(count, 1);
     let (topic, group) = (&wish.topic.topic_name, &wish.group.group_name);
-    if !rmq_types::system::is_system_topic(topic) {
-        stats.user_gets.add(count, 1);
-    }
-    stats.get_bytes.add(bytes, count);
-    let key = format!("{topic}@{group}");
-    stats.add(Stat::GroupGetNums, &key, count);
-    stats.add(Stat::GroupGetSize, &key, bytes);
+    let key = stats.delivered(topic, group, count, bytes);
     if !wish.order {
         let checkpoints = taken.batches.len() as u64;
         stats.add(Stat::GroupCkNums, &key, checkpoints);
-        stats.add(
-            Stat::BrokerCkNums,
-            shared.identity.cluster.as_str(),
-            checkpoints,
-        );
+        let cluster = shared.identity.cluster.as_str();
+        stats.add(Stat::BrokerCkNums, cluster, checkpoints);
     }
 }
 

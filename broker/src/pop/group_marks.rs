@@ -162,7 +162,7 @@ impl GroupMarks {
     pub(crate) fn take_news(&self, pops: &Pops, epoch: MasterEpoch) -> Option<Vec<u8>> {
         let moved = std::mem::take(&mut *self.moved.lock());
         // The last word before another master is whole: the machine bounds what only memory holds.
-        let goes_on = pops.shared.leads() && !pops.shared.is_stopping();
+        let goes_on = pops.shared.role.leads() && !pops.shared.role.is_stopping();
         let blocks_max = if goes_on { BLOCKS_MAX } else { usize::MAX };
         let looked = moved.iter().map(|cell| look(pops, cell, blocks_max));
         self.news(pops, epoch, looked.collect(), goes_on)
@@ -193,7 +193,8 @@ impl GroupMarks {
     /// new master that missed it would block the queue for the rest of the invisible time.
     pub(super) fn report_batch(&self, pops: &Pops, cell: &Cell) -> Option<CommitLogOffset> {
         let shared = &pops.shared;
-        let replication = shared.replication.as_ref()?;
+        let offsets = shared.tables.offsets();
+        let replication = shared.role.member()?;
         cell.lock().told_batch?;
         let epoch = replication.with_master(|master, _| master.epoch())?;
         let noting = replication.metadata.noting.lock();
@@ -208,7 +209,7 @@ impl GroupMarks {
             replication.metadata.changes.push(pops.name(), news);
         }
         if is_finished {
-            shared.offsets.queue_changes(&replication.metadata.changes);
+            offsets.queue_changes(&replication.metadata.changes);
         }
         drop(noting);
         change_log::replicate(shared);

@@ -55,7 +55,10 @@ use rmq_pop::{Now, Options, polls::PollLimits};
 use rmq_store::Arrival;
 use rmq_types::{GroupName, Moment, QueueOffset, pop::PopTopic, system::RETRY_PREFIX};
 
-use crate::shared::{NewMessages, Shared};
+use crate::{
+    metadata::OffsetTable,
+    shared::{NewMessages, Shared},
+};
 use alarms::Alarms;
 use cell::Cells;
 use group_marks::GroupMarks;
@@ -141,6 +144,10 @@ impl Pops {
             wall: self.shared.now(),
             steady: Moment::from_millis(millis as u64),
         }
+    }
+
+    fn offsets(&self) -> &OffsetTable {
+        self.shared.tables.offsets()
     }
 
     /// A number that spreads pops over queues; chance is not needed, only evenness.
@@ -267,11 +274,7 @@ pub(crate) fn reset(pops: &Pops, topic: &str, group: &str, queue: u32) {
     if let Some(cell) = pops.cell(topic, group, queue) {
         step(pops, &cell, |machine, _, out| {
             // Under the lock: a pop may have taken it meanwhile.
-            if let (true, Some(to)) = pops
-                .shared
-                .offsets
-                .reset_pending(topic, group, queue as i32)
-            {
+            if let (true, Some(to)) = pops.offsets().reset_pending(topic, group, queue as i32) {
                 machine.reset(QueueOffset::new(to.max(0) as u64), out);
             }
         });

@@ -23,7 +23,7 @@ use rmq_types::{
 };
 
 use super::{Cell, Pops, step};
-use crate::{shared::Shared, sync::unless_nested};
+use crate::{config::Identity, sync::unless_nested};
 
 /// How the writing of a checkpoint went.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl Revive {
 }
 
 pub(super) fn write_checkpoint(pops: &Pops, cell: &Arc<Cell>, write: &CheckpointWrite) -> Recorded {
-    let record = checkpoint_record(&pops.shared, cell, write);
+    let record = checkpoint_record(&pops.shared.identity, cell, write);
     let deliver_at = record.revive_time().saturating_sub(CHECKPOINT_LEAD_MILLIS);
     let message = (CHECKPOINT_TAG, record.key(), deliver_at, record.to_json());
     match append(pops, write.revive_queue, &message, 1) {
@@ -117,12 +117,16 @@ pub(super) fn write_checkpoint(pops: &Pops, cell: &Arc<Cell>, write: &Checkpoint
     }
 }
 
-fn checkpoint_record(shared: &Shared, cell: &Cell, write: &CheckpointWrite) -> CheckpointRecord {
+fn checkpoint_record(
+    identity: &Identity,
+    cell: &Cell,
+    write: &CheckpointWrite,
+) -> CheckpointRecord {
     let start = write.start.get();
     let diff = |offset: &QueueOffset| i32::try_from(offset.get() - start).unwrap_or(i32::MAX);
     CheckpointRecord {
         bit_map: write.done_bits as i32,
-        broker_name: Some(shared.identity.name.to_string()),
+        broker_name: Some(identity.name.to_string()),
         group: cell.place.group.to_string(),
         offset_diffs: Some(write.messages.iter().map(diff).collect()),
         invisible_time: write.invisible_millis.into(),
@@ -237,8 +241,7 @@ pub(super) fn advance(pops: &Pops, queue: u8, noted: &mut ReviveQueue) {
         && let Some(offset) = noted.java_offset()
     {
         let topic = pops.revive.topic();
-        pops.shared
-            .offsets
+        pops.offsets()
             .commit(topic, REVIVE_GROUP, queue.into(), offset.get() as i64);
     }
 }

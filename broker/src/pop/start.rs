@@ -60,10 +60,7 @@ pub(crate) fn recover(pops: &Pops) -> Result<(), LoadError> {
     let mut cells = Recovered::default();
     for (number, noted) in pops.revive.queues() {
         let topic = pops.revive.topic();
-        let stored = pops
-            .shared
-            .offsets
-            .committed(topic, REVIVE_GROUP, number.into());
+        let stored = pops.offsets().committed(topic, REVIVE_GROUP, number.into());
         let stored = stored.and_then(|offset| u64::try_from(offset).ok());
         let from = ReviveQueue::from_java_offset(stored.map(QueueOffset::new));
         *noted.lock() = ReviveQueue::new(from);
@@ -101,7 +98,8 @@ fn cell_at(
     if let Some(known) = cells.cells.get(&key) {
         return Some(Arc::clone(known));
     }
-    if !pops.shared.topics.contains(stored) || !pops.shared.groups.contains(group) {
+    if !pops.shared.tables.topics().contains(stored) || !pops.shared.tables.groups().contains(group)
+    {
         return None;
     }
     let place = Place::of_stored(stored, group, queue)?;
@@ -275,17 +273,14 @@ fn finish(pops: &Pops, mut found: Recovered, marks: &[Former], orders: Vec<Saved
             .unwrap_or(0) as u64;
         let former = marks.get(&(topic.as_str(), group.as_str(), queue)).copied();
         let kept = before(end, former.map(|one| one.kept).unwrap_or_default());
-        let (reset, stored) = pops
-            .shared
-            .offsets
-            .reset_pending(topic, group, queue as i32);
+        let (reset, stored) = pops.offsets().reset_pending(topic, group, queue as i32);
         let stored = stored.and_then(|offset| u64::try_from(offset).ok());
         // The table is some seconds old after a kill; a reset that nobody took counts over both.
         let committed = match (stored, kept.committed) {
             (Some(one), Some(other)) if !reset => Some(one.max(other)),
             (one, other) => one.or(other),
         };
-        let ordered_group = pops.shared.groups.get(group);
+        let ordered_group = pops.shared.tables.groups().get(group);
         let ordered_group = ordered_group.is_some_and(|config| config.consume_message_orderly);
         let recovery = Recovery {
             committed: committed.map(QueueOffset::new),
@@ -304,8 +299,7 @@ fn finish(pops: &Pops, mut found: Recovered, marks: &[Former], orders: Vec<Saved
             machine.recovered(now, &recovery, out);
         });
         if let Some(committed) = committed.filter(|_| !reset) {
-            pops.shared
-                .offsets
+            pops.offsets()
                 .commit(topic, group, queue as i32, committed as i64);
         }
     }

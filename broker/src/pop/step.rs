@@ -16,7 +16,7 @@ use super::{
     marks::{BLOCKS_MAX, Kept, Slot},
     revive::{self, Recorded},
 };
-use crate::shared::Shared;
+use crate::shared::Tables;
 
 /// How long a committed offset may be ahead of the one that a killed process leaves, ms.
 const KEEP_AFTER_MILLIS: u64 = 100;
@@ -89,18 +89,18 @@ pub(super) fn locked<R>(
         _ => None,
     });
     if let Some(offset) = last.into_iter().next() {
-        commit(&pops.shared, cell, offset);
+        commit(&pops.shared.tables, cell, offset);
     }
     keep(pops, cell, &mut state, now);
-    if pops.shared.replication.is_some() {
+    if pops.shared.role.is_member() {
         pops.group_marks.note(cell, &mut state);
     }
     result
 }
 
-fn commit(shared: &Shared, cell: &Cell, offset: QueueOffset) {
+fn commit(tables: &Tables, cell: &Cell, offset: QueueOffset) {
     let place = &cell.place;
-    shared.offsets.commit(
+    tables.offsets().commit(
         place.stored.as_str(),
         place.group.as_str(),
         place.queue as i32,

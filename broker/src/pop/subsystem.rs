@@ -39,7 +39,7 @@ impl Subsystem for Pops {
 
     fn wake(&self) {
         for held in self.waits.drain() {
-            super::handler::answer_last(&self.shared, &held);
+            super::handler::answer_last(&self.shared.stats, &held);
         }
     }
 
@@ -82,7 +82,7 @@ impl ReplicatedTable for Pops {
     }
 
     fn queue_changes(&self, out: &Changes) {
-        if let Some(replication) = &self.shared.replication
+        if let Some(replication) = self.shared.role.member()
             && let Some(epoch) = replication.with_master(|master, _| master.epoch())
             && let Some(change) = self.group_marks.take_news(self, epoch)
         {

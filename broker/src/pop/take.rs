@@ -122,7 +122,7 @@ fn sources(shared: &Shared, wish: &Wish, random: u32) -> impl Iterator<Item = So
         if wish.order {
             return 0;
         }
-        let found = shared.topics.get(&kind.stored_topic(topic, group));
+        let found = shared.tables.topics().get(&kind.stored_topic(topic, group));
         let readable = found.filter(|found| found.perm & PERM_READ != 0);
         readable.map_or(0, |found| found.read_queue_nums.max(0) as u32)
     };
@@ -151,6 +151,7 @@ fn sources(shared: &Shared, wish: &Wish, random: u32) -> impl Iterator<Item = So
 /// The queues whose batches this attempt has popped before. They come first, because a client repeats an attempt
 /// only until it gets any message, and a batch that is left out then holds its queue for the whole invisible time.
 fn repeated_sources(pops: &Pops, wish: &Wish, random: u32) -> Vec<Source> {
+    let shared = &pops.shared;
     let Some(attempt) = wish.attempt.as_deref().filter(|_| wish.order) else {
         return Vec::new();
     };
@@ -159,9 +160,7 @@ fn repeated_sources(pops: &Pops, wish: &Wish, random: u32) -> Vec<Source> {
         let cell = pops.cell(topic, group, source.queue);
         cell.is_some_and(|cell| cell.lock().queue.has_attempt(attempt))
     };
-    sources(&pops.shared, wish, random)
-        .filter(is_repeated)
-        .collect()
+    sources(shared, wish, random).filter(is_repeated).collect()
 }
 
 fn cell_of(pops: &Pops, wish: &Wish, source: Source) -> Option<Arc<Cell>> {
@@ -211,7 +210,7 @@ fn place_all(pops: &Pops, wish: &Wish) {
     let (topic, group) = (&wish.topic.topic_name, &wish.group.group_name);
     for cell in cells.chain([Arc::clone(&first)]) {
         let id = cell.place.queue as i32;
-        if pops.shared.offsets.committed(topic, group, id).is_none() {
+        if pops.offsets().committed(topic, group, id).is_none() {
             let bounds = bounds(&pops.shared, &cell, None);
             step(pops, &cell, |queue, _, out| {
                 queue.start(Init::Max, &bounds, out);
@@ -223,6 +222,7 @@ fn place_all(pops: &Pops, wish: &Wish) {
 
 /// Pops. Waits for the disk only where `on_disk` says that it was come to before.
 pub(crate) fn take(pops: &Pops, wish: &Wish, on_disk: Option<OnDisk>) -> Result<Taken, OnDisk> {
+    let shared = &pops.shared;
     let turn = pops.turn.load(Ordering::Relaxed);
     let mut taken = Taken {
         batches: Vec::new(),
@@ -240,15 +240,10 @@ pub(crate) fn take(pops: &Pops, wish: &Wish, on_disk: Option<OnDisk>) -> Result<
         place_all(pops, wish);
     }
     let max = max.min(POP_MESSAGES_MAX);
-    let most_bytes = pops
-        .shared
-        .settings
-        .get()
-        .max_transfer_bytes_in_memory
-        .get() as usize;
+    let most_bytes = shared.settings.get().max_transfer_bytes_in_memory.get() as usize;
     let random = on_disk.map_or_else(|| pops.random(), |before| before.random);
     let repeated = repeated_sources(pops, wish, random);
-    let others = sources(&pops.shared, wish, random)
+    let others = sources(shared, wish, random)
         .filter(|source| !repeated.iter().any(|it| it.queue == source.queue));
     for source in repeated.iter().copied().chain(others) {
         let Some(cell) = cell_of(pops, wish, source) else {
@@ -261,7 +256,7 @@ pub(crate) fn take(pops: &Pops, wish: &Wish, on_disk: Option<OnDisk>) -> Result<
             if wish.order {
                 break;
             }
-            taken.rest += unread(&pops.shared, &cell);
+            taken.rest += unread(shared, &cell);
             continue;
         }
         let is_done = take_from(pops, wish, (&cell, source, on_disk.is_some()), &mut taken);
@@ -275,7 +270,7 @@ pub(crate) fn take(pops: &Pops, wish: &Wish, on_disk: Option<OnDisk>) -> Result<
         }
     }
     if taken.count > 0 {
-        note_taken(&pops.shared, wish, &taken);
+        note_taken(shared, wish, &taken);
     }
     Ok(taken)
 }
@@ -285,11 +280,10 @@ fn waits_for_refill(shared: &Shared, cell: &Cell, init: Init) -> bool {
     if !shared.damage.is_short() {
         return false;
     }
-    let place = &cell.place;
-    let (topic, group) = (place.stored.as_str(), place.group.as_str());
-    let committed = shared.offsets.committed(topic, group, place.queue as i32);
+    let (topic, group, id) = cell.place.key();
+    let committed = shared.tables.offsets().committed(topic, group, id);
     let from = committed.or(matches!(init, Init::Min).then_some(0));
-    from.is_some_and(|from| shared.waits_for_refill(topic, place.queue, from))
+    from.is_some_and(|from| shared.waits_for_refill(topic, cell.place.queue, from))
 }
 
 /// `false`: what comes next is on the disk only, and this pop does not wait.
@@ -368,12 +362,8 @@ fn take_from(
 
 /// How many messages a queue has not given out yet.
 fn unread(shared: &Shared, cell: &Cell) -> i64 {
-    let place = &cell.place;
-    let stored = shared.offsets.committed(
-        place.stored.as_str(),
-        place.group.as_str(),
-        place.queue as i32,
-    );
+    let (topic, group, id) = cell.place.key();
+    let stored = shared.tables.offsets().committed(topic, group, id);
     let bounds = bounds(shared, cell, stored);
     let next = cell.lock().queue.peek_from(&bounds);
     bounds.max.get().saturating_sub(next.get()) as i64
@@ -388,17 +378,12 @@ fn wake_missed(pops: &Pops, cell: &Cell) {
 
 /// Begins, a pending reset first; also says how many messages the queue has to give.
 fn begin(pops: &Pops, cell: &Arc<Cell>, ask: &PopAsk<'_>) -> (Begin, i64) {
-    let place = &cell.place;
-    let (topic, group) = (place.stored.as_str(), place.group.as_str());
-    let id = place.queue as i32;
-    let bounds = bounds(
-        &pops.shared,
-        cell,
-        pops.shared.offsets.committed(topic, group, id),
-    );
+    let (topic, group, id) = cell.place.key();
+    let committed = pops.offsets().committed(topic, group, id);
+    let bounds = bounds(&pops.shared, cell, committed);
     step(pops, cell, |queue, now, out| {
         // An offset from before the lock would undo a reset that another pop took meanwhile.
-        let (reset, stored) = pops.shared.offsets.place_for_pop(topic, group, id);
+        let (reset, stored) = pops.offsets().place_for_pop(topic, group, id);
         let bounds = Bounds {
             stored: stored.map(|offset| QueueOffset::new(offset.max(0) as u64)),
             ..bounds
@@ -462,7 +447,7 @@ fn finish(
         next: QueueOffset::new(outcome.next.max(0) as u64),
     };
     step(pops, cell, |queue, now, out| {
-        if !pops.shared.leads() {
+        if !pops.shared.role.leads() {
             queue.abandon(order.ticket);
             return None;
         }
@@ -498,12 +483,8 @@ pub(crate) fn is_ready(pops: &Pops, wish: &Wish) -> bool {
         let Some(cell) = cell_of(pops, wish, source) else {
             return false;
         };
-        let place = &cell.place;
-        let (topic, group) = (place.stored.as_str(), place.group.as_str());
-        let (pending, stored) = pops
-            .shared
-            .offsets
-            .reset_pending(topic, group, place.queue as i32);
+        let (topic, group, id) = cell.place.key();
+        let (pending, stored) = pops.offsets().reset_pending(topic, group, id);
         let init = match wish.kind {
             WishKind::Pop { init, .. } if !source.topic.is_retry() => init,
             _ => Init::Min,
@@ -524,7 +505,7 @@ pub(crate) fn is_ready(pops: &Pops, wish: &Wish) -> bool {
         let ready = state.queue.is_ready(now, &bounds, wish.order_ask());
         let next = ready.then(|| state.queue.peek_from(&bounds).get() as i64);
         drop(state);
-        next.is_some_and(|next| !pops.shared.waits_for_repair(topic, place.queue, next))
+        next.is_some_and(|next| !pops.shared.waits_for_repair(topic, cell.place.queue, next))
     })
 }
 
@@ -539,19 +520,15 @@ pub(crate) fn peek(pops: &Pops, wish: &Wish, waits: bool) -> Option<(Vec<RecordS
         let Some(cell) = cell_of(pops, wish, source) else {
             continue;
         };
-        let place = &cell.place;
-        let (topic, group) = (place.stored.as_str(), place.group.as_str());
-        let stored = pops
-            .shared
-            .offsets
-            .committed(topic, group, place.queue as i32);
+        let (topic, group, id) = cell.place.key();
+        let stored = pops.offsets().committed(topic, group, id);
         let from = {
             let bounds = bounds(&pops.shared, &cell, stored);
             cell.lock().queue.peek_from(&bounds)
         };
         let request = ReadRequest {
             topic,
-            queue_id: place.queue,
+            queue_id: cell.place.queue,
             offset: from.get() as i64,
             max_messages: max - records.len(),
             max_bytes: pull::ANSWER_BYTES_MAX.saturating_sub(bytes),

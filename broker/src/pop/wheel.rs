@@ -22,25 +22,18 @@ const BATCH: usize = 512;
 
 /// Copies what is of the revive topic.
 pub(super) fn deliver(pops: &Pops) {
-    let begin = pops
-        .shared
-        .store
-        .min_queue_offset(TIMER_TOPIC, 0)
-        .unwrap_or(0);
-    let end = pops
-        .shared
-        .store
-        .max_queue_offset(TIMER_TOPIC, 0)
-        .unwrap_or(0);
-    let done = pops.shared.offsets.committed(TIMER_TOPIC, REVIVE_GROUP, 0);
+    let shared = &pops.shared;
+    let begin = shared.store.min_queue_offset(TIMER_TOPIC, 0).unwrap_or(0);
+    let end = shared.store.max_queue_offset(TIMER_TOPIC, 0).unwrap_or(0);
+    let done = pops.offsets().committed(TIMER_TOPIC, REVIVE_GROUP, 0);
     let mut at = done.unwrap_or(0).max(begin);
     if at >= end {
         return;
     }
-    let delivered_before = timer::java::read_checkpoint(&pops.shared).map_or(0, |it| it.read_time);
+    let delivered_before = timer::java::read_checkpoint(shared).map_or(0, |it| it.read_time);
     let mut copied = 0_u64;
     while at < end {
-        let outcome = pops.shared.read_queue(&ReadRequest {
+        let outcome = shared.read_queue(&ReadRequest {
             topic: TIMER_TOPIC,
             queue_id: 0,
             offset: at,
@@ -72,9 +65,7 @@ pub(super) fn deliver(pops: &Pops) {
         }
         at = outcome.next;
     }
-    pops.shared
-        .offsets
-        .commit(TIMER_TOPIC, REVIVE_GROUP, 0, end);
+    pops.offsets().commit(TIMER_TOPIC, REVIVE_GROUP, 0, end);
     if copied > 0 {
         tracing::info!(
             records = copied,
@@ -85,6 +76,7 @@ pub(super) fn deliver(pops: &Pops) {
 
 /// Copies a record if it is one of pop consumption that was still to come.
 fn deliver_one(pops: &Pops, slice: &[u8], delivered_before: i64) -> Result<bool, AppendError> {
+    let store = &pops.shared.store;
     let Ok((record, _)) = Record::decode(slice) else {
         return Ok(false);
     };
@@ -96,8 +88,6 @@ fn deliver_one(pops: &Pops, slice: &[u8], delivered_before: i64) -> Result<bool,
     }
     let queue = text(names::REAL_QID).and_then(|queue| queue.parse().ok());
     let place = (topic, queue.unwrap_or(0));
-    pops.shared
-        .store
-        .append_one(&copy::of(&record, place, record.properties))?;
+    store.append_one(&copy::of(&record, place, record.properties))?;
     Ok(true)
 }

@@ -21,8 +21,8 @@ use rmq_store::Arrival;
 use rmq_types::Timestamp;
 
 use crate::{
-    metrics::{Answered, Outcome},
-    shared::{Filter, NewMessage, NewMessages, Shared, Subsystem},
+    metrics::Answered,
+    shared::{Filter, NewMessage, NewMessages, Shared, Subsystem, commit},
 };
 use hold::{Holds, Unvisited, Waiter};
 
@@ -96,16 +96,13 @@ impl Pulls {
 
     /// Lets a pull wait; `false` if too many do.
     fn hold(&self, topic: &str, queue: u32, waiter: Waiter<HeldPull>) -> bool {
+        let shared = &self.shared;
         let (conn, offset) = (Arc::clone(&waiter.what.conn), waiter.offset);
         if !self.update(|holds| holds.hold(topic, queue, waiter).is_ok()) {
             return false;
         }
         // A message, or the end of the connection, may have come since the pull read its queue.
-        let end = self
-            .shared
-            .store
-            .max_queue_offset(topic, queue)
-            .unwrap_or(0);
+        let end = shared.store.max_queue_offset(topic, queue).unwrap_or(0);
         if end > offset {
             self.answer(|holds| holds.take(topic, queue, |waiter| end > waiter.offset));
         }
@@ -221,12 +218,10 @@ fn wants(waiter: &Waiter<HeldPull>, message: NewMessage) -> bool {
 fn answer_pull(shared: &Shared, held: &HeldPull) {
     let (response, sent) = serve::answer_again(shared, held);
     let answered = Answered {
-        request: held.code,
-        response,
         held: true,
-        outcome: Outcome::written(&sent),
+        ..commit::answered(held.code, response, &sent)
     };
-    shared.rpc.record(answered, held.since.elapsed(), 1);
+    shared.stats.answered(answered, held.since, 1);
     if let Err(error) = sent {
         tracing::debug!(
             peer = %held.conn.peer_addr(), %error,

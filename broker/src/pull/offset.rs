@@ -28,16 +28,15 @@ fn queue_number(id: i32) -> u32 {
 
 /// Code 14.
 pub(crate) fn query(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let offsets = shared.tables.offsets();
     let mut header: QueryConsumerOffset<'_> = call.decode()?;
     namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
-    let stored = shared
-        .offsets
-        .committed(&header.topic, &header.consumer_group, header.queue_id);
+    let stored = offsets.committed(&header.topic, &header.consumer_group, header.queue_id);
     if let Some(offset) = stored {
         return Ok(offset_answer(offset));
     }
-    shared.check_knows_groups()?;
-    shared.check_tables_complete()?;
+    shared.role.check_knows_groups()?;
+    shared.role.check_tables_complete()?;
     if header.set_zero_if_not_found != Some(false) && begins_at_0(shared, &header)? {
         return Ok(offset_answer(0));
     }
@@ -56,7 +55,7 @@ fn begins_at_0(shared: &Shared, header: &QueryConsumerOffset<'_>) -> Result<bool
     let queue = queue_number(id);
     let next = shared.store.next_queue_offset(topic, queue).unwrap_or(0);
     if next == 0 {
-        let config = shared.topics.get(topic);
+        let config = shared.tables.topics().get(topic);
         return Ok(config.is_some_and(|config| (0..config.read_queue_nums).contains(&id)));
     }
     if shared.store.min_queue_offset(topic, queue) > Some(0) {
@@ -75,10 +74,8 @@ fn begins_at_0(shared: &Shared, header: &QueryConsumerOffset<'_>) -> Result<bool
 pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: UpdateConsumerOffset<'_> = call.decode()?;
     namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
-    if !shared.groups.contains(&header.consumer_group) {
-        return Err(Failure::no_group(&header.consumer_group));
-    }
-    let topic = shared.topic(&header.topic)?;
+    shared.tables.group(&header.consumer_group)?;
+    let topic = shared.tables.topic(&header.topic)?;
     if header.queue_id < 0 || header.commit_offset < 0 {
         return Err(Failure::parameter(format!(
             "queueId {} or commitOffset {} is negative",
@@ -92,14 +89,14 @@ pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
             header.topic, header.queue_id
         )));
     }
-    let outcome = shared.offsets.commit(
+    let outcome = shared.tables.offsets().commit(
         &header.topic,
         &header.consumer_group,
         header.queue_id,
         header.commit_offset,
     );
     // A fence that came meanwhile has handed the offsets over without this one.
-    if let Some(failure) = shared.refuses(Needs::Progress) {
+    if let Some(failure) = shared.role.refuses(Needs::Progress) {
         return Err(failure);
     }
     Ok(match outcome {
@@ -123,16 +120,16 @@ pub(crate) fn max(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 /// Code 31.
 pub(crate) fn min(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let store = &shared.store;
     let mut header: QueueHeader<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
-    let offset = shared
-        .store
-        .min_queue_offset(&header.topic, queue_number(header.queue_id));
+    let offset = store.min_queue_offset(&header.topic, queue_number(header.queue_id));
     Ok(offset_answer(offset.unwrap_or(0)))
 }
 
 /// Code 29.
 pub(crate) fn search(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let store = &shared.store;
     let mut header: SearchOffset<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
     let upper = header
@@ -145,19 +142,16 @@ pub(crate) fn search(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     };
     let time = Timestamp::from_millis(header.timestamp);
     let queue = queue_number(header.queue_id);
-    let offset = shared
-        .store
-        .offset_by_time(&header.topic, queue, time, boundary);
+    let offset = store.offset_by_time(&header.topic, queue, time, boundary);
     Ok(offset_answer(offset.unwrap_or(0)))
 }
 
 /// Code 32.
 pub(crate) fn earliest(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let store = &shared.store;
     let mut header: QueueHeader<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
-    let time = shared
-        .store
-        .earliest_time_of(&header.topic, queue_number(header.queue_id));
+    let time = store.earliest_time_of(&header.topic, queue_number(header.queue_id));
     let timestamp = time.map_or(-1, Timestamp::millis);
     Ok(success().with_header(&TimestampResponse { timestamp }))
 }

@@ -15,14 +15,16 @@ use rmq_protocol::{
 };
 use rmq_replica::Reader;
 use rmq_store::{Patience, ReadOutcome, ReadRequest, ReadStatus};
-use rmq_types::{GroupName, system};
+use rmq_types::system;
 
 use super::{HeldPull, Pulls, hold::Waiter};
 use crate::{
     config::Settings,
     metadata::PERM_READ,
-    metrics::{Answered, Outcome, Stat},
-    shared::{Call, Failure, Filter, Shared, namespace, session::Found, write_failure},
+    metrics::Stats,
+    shared::{
+        Call, Failure, Filter, Shared, commit::answered, namespace, session::Found, write_failure,
+    },
 };
 
 /// Room that the header of an answer may take beside its records.
@@ -55,7 +57,7 @@ pub(crate) fn serve(pulls: &Arc<Pulls>, call: &Call<'_>, out: &mut Outbox) {
             return;
         }
         Err(refused) => {
-            refuse(&pulls.shared, call, &refused, out.buffer());
+            refuse(&pulls.shared.stats, call, &refused, out.buffer());
             return;
         }
     };
@@ -70,28 +72,21 @@ fn answer(
     admitted: &Admitted<'_>,
     out: &mut BytesMut,
 ) {
+    let shared = &pulls.shared;
     let header = &admitted.header;
-    commit(&pulls.shared, header);
-    let outcome = read(&pulls.shared, settings, header, &admitted.filter);
+    commit(shared, header);
+    let outcome = read(shared, settings, header, &admitted.filter);
     if outcome.status == ReadStatus::NotInMemory {
-        fetch(&pulls.shared, settings, call, admitted, &outcome, out);
+        fetch(shared, settings, call, admitted, &outcome, out);
         return;
     }
-    if let Some(failure) =
-        pulls
-            .shared
-            .awaited_repair(&header.topic, header.queue_id as u32, &outcome)
-    {
-        refuse(&pulls.shared, call, &failure.into(), out);
+    if let Some(failure) = shared.awaited_repair(&header.topic, header.queue_id as u32, &outcome) {
+        refuse(&shared.stats, call, &failure.into(), out);
         return;
     }
     // Without a master the client would be back here at once.
     let masterless = is_left_to_master(&outcome, header.queue_offset)
-        && pulls
-            .shared
-            .replication
-            .as_ref()
-            .is_some_and(|it| !it.hears_master());
+        && shared.role.member().is_some_and(|it| !it.hears_master());
     let code = if masterless {
         response_code::PULL_NOT_FOUND
     } else {
@@ -103,9 +98,9 @@ fn answer(
     if waits && hold(pulls, settings, call, admitted, masterless) {
         return;
     }
-    note(&pulls.shared, header, &outcome);
+    note(shared, header, &outcome);
     let found = (code, &outcome);
-    let next = suggest(&pulls.shared, header, zone_of(call), &outcome);
+    let next = suggest(shared, header, zone_of(call), &outcome);
     write(
         (call.header.opaque, next),
         header,
@@ -113,10 +108,7 @@ fn answer(
         found,
         out,
     );
-    pulls
-        .shared
-        .rpc
-        .record(call.answered(code), call.since.elapsed(), 1);
+    call.count(&shared.stats, code);
 }
 
 /// Lets a worker read what the pull wants into memory, after which the client asks again at once.
@@ -142,70 +134,42 @@ fn fetch(
             held.filter.read(&owned.store, &request, Patience::Waits);
         }
         let code = code_of(&outcome, held.header.queue_offset);
-        let next = suggest(&owned, &held.header, held.zone.as_deref(), &outcome);
-        let mut buffer = BytesMut::new();
-        let found = (code, &outcome);
-        write(
-            (held.opaque, next),
-            &held.header,
-            (&topic, held.namespace.as_deref()),
-            found,
-            &mut buffer,
-        );
-        let answered = Answered {
-            request: held.code,
-            response: code,
-            held: false,
-            outcome: Outcome::written(&held.conn.send_frame(&buffer)),
-        };
-        owned.rpc.record(answered, held.since.elapsed(), 1);
+        let frame = frame(&owned, &held, &topic, code, &outcome);
+        let answered = answered(held.code, code, &held.conn.send_frame(&frame));
+        owned.stats.answered(answered, held.since, 1);
     });
     if let Err(failure) = begun {
-        refuse(shared, call, &failure.into(), out);
+        refuse(&shared.stats, call, &failure.into(), out);
     }
 }
 
-fn refuse(shared: &Shared, call: &Call<'_>, refused: &Refused, out: &mut BytesMut) {
+fn refuse(stats: &Stats, call: &Call<'_>, refused: &Refused, out: &mut BytesMut) {
     write_refused(out, call.header.opaque, refused);
-    let answered = call.answered(refused.failure.code);
-    shared.rpc.record(answered, call.since.elapsed(), 1);
+    call.count(stats, refused.failure.code);
 }
 
 /// A pull whose group must be made first.
 fn defer(pulls: &Arc<Pulls>, call: &Call<'_>, out: &mut Outbox) {
-    let (owned, conn) = (Arc::clone(pulls), Arc::clone(call.conn));
-    let (header, since) = (call.header.clone().into_owned(), call.since);
-    let queue_max = pulls.shared.settings.get().admin_queue_capacity.get() as usize;
-    let outcome = pulls.shared.workers.run(queue_max, move || {
-        let mut buffer = BytesMut::new();
-        let call = Call {
-            conn: &conn,
-            header: &header,
-            body: &[],
-            since,
-        };
-        let group = namespace::consumer_group(&owned.shared, &call);
-        let settings = owned.shared.settings.get();
-        let admitted = match owned.shared.find_group(&group) {
-            Ok(_) => admit(&owned.shared, &settings, &call),
-            Err(failure) => Err(failure.into()),
-        };
+    let owned = Arc::clone(pulls);
+    let outcome = pulls.shared.write_on_worker(call, move |call, buffer| {
+        let shared = &owned.shared;
+        let (group, settings) = (
+            namespace::consumer_group(shared, call),
+            shared.settings.get(),
+        );
+        let admitted = shared
+            .find_group(&group)
+            .map_err(Refused::from)
+            .and_then(|_| {
+                admit(shared, &settings, call)?.ok_or_else(|| Failure::no_group(&group).into())
+            });
         match admitted {
-            Ok(Some(admitted)) => answer(&owned, &settings, &call, &admitted, &mut buffer),
-            Ok(None) => refuse(
-                &owned.shared,
-                &call,
-                &Failure::no_group(&group).into(),
-                &mut buffer,
-            ),
-            Err(refused) => refuse(&owned.shared, &call, &refused, &mut buffer),
-        }
-        if !buffer.is_empty() {
-            let _ = conn.send_frame(&buffer);
+            Ok(admitted) => answer(&owned, &settings, call, &admitted, buffer),
+            Err(refused) => refuse(&shared.stats, call, &refused, buffer),
         }
     });
     if let Err(failure) = outcome {
-        refuse(&pulls.shared, call, &failure.into(), out.buffer());
+        refuse(&pulls.shared.stats, call, &failure.into(), out.buffer());
     }
 }
 
@@ -248,14 +212,8 @@ fn admit<'a>(
         return Err(forbidden(1, "the broker lite pulling message is forbidden"));
     }
     let group = header.consumer_group.as_ref();
-    let Some(config) = shared.groups.get(group) else {
-        let may_be_made =
-            settings.auto_create_subscription_group && GroupName::check(group).is_ok();
-        return if may_be_made {
-            Ok(None)
-        } else {
-            Err(Failure::no_group(group).into())
-        };
+    let Some(config) = shared.group_of_reader(group)? else {
+        return Ok(None);
     };
     if !config.consume_enable {
         return Err(forbidden(
@@ -263,7 +221,7 @@ fn admit<'a>(
             format!("subscription group no permission, {group}"),
         ));
     }
-    let topic = shared.topic(&header.topic)?;
+    let topic = shared.tables.topic(&header.topic)?;
     if topic.perm & PERM_READ == 0 {
         return Err(forbidden(
             3,
@@ -271,16 +229,9 @@ fn admit<'a>(
         ));
     }
     if header.queue_id < 0 || header.queue_id >= topic.read_queue_nums {
-        return Err(Failure::parameter(format!(
-            "queueId[{}] is illegal, topic:[{}] topicConfig.readQueueNums:[{}] consumer:[{}]",
-            header.queue_id,
-            header.topic,
-            topic.read_queue_nums,
-            call.conn.peer_addr()
-        ))
-        .into());
+        return Err(Failure::illegal_queue(call, &topic, header.queue_id).into());
     }
-    if shared.groups.is_unreadable(group, &header.topic) {
+    if shared.tables.groups().is_unreadable(group, &header.topic) {
         let remark = format!(
             "the consumer group[{group}] is forbidden for topic[{}]",
             header.topic
@@ -314,7 +265,7 @@ fn filter_of(
     } else {
         let group = header.consumer_group.as_ref();
         let (found, model) = {
-            let consumers = shared.consumers.lock();
+            let consumers = shared.sessions.consumers();
             (
                 consumers.subscription(group, &header.topic),
                 consumers.model(group),
@@ -356,11 +307,11 @@ fn filter_of(
 
 fn commit(shared: &Shared, header: &PullMessage<'_>) {
     // What a replica holds of it comes from its master.
-    if shared.keeps_progress()
+    if shared.role.keeps_progress()
         && header.sys_flag & PULL_COMMIT_OFFSET != 0
         && header.commit_offset >= 0
     {
-        shared.offsets.commit(
+        shared.tables.offsets().commit(
             &header.topic,
             &header.consumer_group,
             header.queue_id,
@@ -375,13 +326,13 @@ fn read(
     header: &PullMessage<'_>,
     filter: &Filter,
 ) -> ReadOutcome {
+    let offsets = shared.tables.offsets();
     let queue = header.queue_id as u32;
     // A replica leaves a reset to its master.
-    let reset = shared.keeps_progress().then(|| {
-        shared
-            .offsets
-            .take_reset(&header.topic, &header.consumer_group, header.queue_id)
-    });
+    let reset = shared
+        .role
+        .keeps_progress()
+        .then(|| offsets.take_reset(&header.topic, &header.consumer_group, header.queue_id));
     if let Some(offset) = reset.flatten() {
         let bound = |end: Option<i64>| end.unwrap_or(0);
         return ReadOutcome {
@@ -427,7 +378,8 @@ fn request<'a>(
 /// waits for messages that are on their way. It must not be moved back for that. Nor does a replica move
 /// it forward: the master's log may begin earlier.
 fn stay_in_place(shared: &Shared, header: &PullMessage<'_>, outcome: &mut ReadOutcome) {
-    let Some(replication) = &shared.replication else {
+    let store = &shared.store;
+    let Some(replication) = shared.role.member() else {
         return;
     };
     let too_early = match outcome.status {
@@ -449,9 +401,7 @@ fn stay_in_place(shared: &Shared, header: &PullMessage<'_>, outcome: &mut ReadOu
         _ => false,
     };
     let known = || {
-        let next = shared
-            .store
-            .next_queue_offset(&header.topic, header.queue_id as u32);
+        let next = store.next_queue_offset(&header.topic, header.queue_id as u32);
         header.queue_offset <= next.unwrap_or(0)
     };
     if ahead && (!replication.is_master() || known()) {
@@ -478,7 +428,7 @@ fn suggest(
     zone: Option<&str>,
     outcome: &ReadOutcome,
 ) -> i64 {
-    let Some(replication) = &shared.replication else {
+    let Some(replication) = shared.role.member() else {
         return 0;
     };
     let keeps_all = replication.is_master() && !shared.settings.get().slave_read_enable;
@@ -491,7 +441,7 @@ fn suggest(
         .log_offset_of(&header.topic, queue, outcome.next)
         .ok()
         .flatten();
-    let group = shared.groups.get(&header.consumer_group);
+    let group = shared.tables.groups().get(&header.consumer_group);
     let reader = Reader {
         group: &header.consumer_group,
         next: next.unwrap_or_else(|| shared.store.max_offset()),
@@ -593,6 +543,7 @@ fn to_held(header: &PullMessage<'_>) -> PullMessage<'static> {
 
 /// The end of the queue, if the SQL92 filter of a waiting pull rejects every message before it.
 pub(super) fn end_of_rejected(shared: &Shared, held: &HeldPull) -> Option<i64> {
+    let store = &shared.store;
     if !matches!(held.filter, Filter::Sql(_)) {
         return None;
     }
@@ -600,9 +551,7 @@ pub(super) fn end_of_rejected(shared: &Shared, held: &HeldPull) -> Option<i64> {
         max_messages: 1,
         ..request(&shared.settings.get(), &held.header, &|_| true)
     };
-    let outcome = held
-        .filter
-        .read(&shared.store, &first_match, Patience::InMemory);
+    let outcome = held.filter.read(store, &first_match, Patience::InMemory);
     (outcome.status == ReadStatus::NoMatchedMessage && outcome.next == outcome.max)
         .then_some(outcome.next)
 }
@@ -613,7 +562,7 @@ pub(super) fn end_of_rejected(shared: &Shared, held: &HeldPull) -> Option<i64> {
 /// and are then served as fast as the client reads.
 pub(crate) fn answer_again(shared: &Shared, held: &HeldPull) -> (i32, Result<(), SendError>) {
     let header = &held.header;
-    let topic = match shared.topic(&header.topic) {
+    let topic = match shared.tables.topic(&header.topic) {
         Ok(topic) => topic,
         Err(failure) => {
             let mut out = BytesMut::new();
@@ -621,18 +570,7 @@ pub(crate) fn answer_again(shared: &Shared, held: &HeldPull) -> (i32, Result<(),
             return (failure.code, held.conn.send_frame(&out));
         }
     };
-    let frame = |code, outcome: &ReadOutcome| {
-        let mut out = BytesMut::new();
-        let next = suggest(shared, header, held.zone.as_deref(), outcome);
-        write(
-            (held.opaque, next),
-            header,
-            (&topic, held.namespace.as_deref()),
-            (code, outcome),
-            &mut out,
-        );
-        out
-    };
+    let frame = |code, outcome: &ReadOutcome| frame(shared, held, &topic, code, outcome);
     let mut outcome = read(shared, &shared.settings.get(), header, &held.filter);
     let mut code = code_of(&outcome, header.queue_offset);
     // Before the client can have it and pull on; what finds no room counts as read all the same.
@@ -652,27 +590,37 @@ pub(crate) fn answer_again(shared: &Shared, held: &HeldPull) -> (i32, Result<(),
     (code, held.conn.send_frame(&frame(code, &outcome)))
 }
 
-fn note(shared: &Shared, header: &PullMessage<'_>, outcome: &ReadOutcome) {
-    shared.offsets.note_pull(
-        &header.topic,
-        &header.consumer_group,
-        header.queue_id,
-        outcome.next,
+/// The response to a pull that was not served at once.
+fn frame(
+    shared: &Shared,
+    held: &HeldPull,
+    topic: &TopicConfig,
+    code: i32,
+    outcome: &ReadOutcome,
+) -> BytesMut {
+    let (header, mut out) = (&held.header, BytesMut::new());
+    let next = suggest(shared, header, held.zone.as_deref(), outcome);
+    let topic = (topic, held.namespace.as_deref());
+    write(
+        (held.opaque, next),
+        header,
+        topic,
+        (code, outcome),
+        &mut out,
     );
+    out
+}
+
+fn note(shared: &Shared, header: &PullMessage<'_>, outcome: &ReadOutcome) {
+    let (topic, group) = (&header.topic, &header.consumer_group);
+    let offsets = shared.tables.offsets();
+    offsets.note_pull(topic, group, header.queue_id, outcome.next);
     if outcome.messages.is_empty() {
-        shared.stats.get_miss.add(1, 1);
+        shared.stats.missed();
         return;
     }
     let (count, bytes) = (outcome.messages.len() as u64, outcome.bytes as u64);
-    shared.stats.get_found.add(1, 1);
-    shared.stats.gets.add(count, 1);
-    if !system::is_system_topic(&header.topic) {
-        shared.stats.user_gets.add(count, 1);
-    }
-    shared.stats.get_bytes.add(bytes, count);
-    let key = format!("{}@{}", header.topic, header.consumer_group);
-    shared.stats.add(Stat::GroupGetNums, &key, count);
-    shared.stats.add(Stat::GroupGetSize, &key, bytes);
+    shared.stats.delivered(topic, group, count, bytes);
 }
 
 fn write(

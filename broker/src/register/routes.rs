@@ -127,7 +127,7 @@ impl Routes {
 }
 
 fn own_queues(shared: &Shared, topic: &str) -> Option<Queues> {
-    let config = shared.topics.get(topic)?;
+    let config = shared.tables.topics().get(topic)?;
     let readable = config.perm & PERM_READ != 0;
     let count = if readable { config.read_queue_nums } else { 0 };
     Some(Arc::new(

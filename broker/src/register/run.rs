@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     config::parse_addresses,
-    shared::{Shared, registrar::Ask},
+    shared::{RoleState, Shared, registrar::Ask},
 };
 
 /// Longest sleep: a changed list of NameServers is noticed this often whoever changed it.
@@ -51,10 +51,10 @@ pub(crate) async fn run(shared: Arc<Shared>, client: Client, mut asks: mpsc::Rec
         calls: JoinSet::new(),
         leaving: JoinSet::new(),
     };
-    while !state.shared.is_stopping() {
+    while !state.shared.role.is_stopping() {
         state.follow_list();
         // A member that gets a role or a broker id asks for a registration.
-        if let Some(left) = hand_over_left(&state.shared) {
+        if let Some(left) = hand_over_left(&state.shared.role) {
             tokio::time::sleep(left).await;
             continue;
         }
@@ -86,8 +86,8 @@ pub(crate) async fn run(shared: Arc<Shared>, client: Client, mut asks: mpsc::Rec
 
 /// How much longer a former master stays in the routes as master. Registered as a replica before its successor
 /// has registered, it would leave the group without a master there, and clients would keep that route.
-fn hand_over_left(shared: &Shared) -> Option<Duration> {
-    let replication = shared.replication.as_ref().filter(|one| !one.is_master())?;
+fn hand_over_left(role: &RoleState) -> Option<Duration> {
+    let replication = role.follower()?;
     let left = HAND_OVER.checked_sub(replication.led_until()?.elapsed());
     left.map(|left| left.min(HAND_OVER / 10))
 }

@@ -11,7 +11,7 @@ use rmq_protocol::{
 };
 use tokio::task::JoinSet;
 
-use crate::shared::Shared;
+use crate::shared::{Registrar, Shared};
 
 /// Says that the topics are all there are, so that a NameServer of ours drops those deleted while it
 /// could not be reached. Java's NameServer does not know the field.
@@ -23,7 +23,7 @@ const LEAVE_WAIT: Duration = Duration::from_secs(3);
 
 /// The whole topic table.
 pub(super) fn in_full(shared: &Shared, id: i64) -> Command {
-    let (version, all) = shared.topics.snapshot();
+    let (version, all) = shared.tables.topics().snapshot();
     registration(shared, id, version, &all).with_ext(COMPLETE_FIELD, "true")
 }
 
@@ -34,14 +34,15 @@ pub(super) fn in_part<'a>(
     version: DataVersion,
     names: impl Iterator<Item = &'a String>,
 ) -> Command {
-    let topics: Vec<_> = names.filter_map(|name| shared.topics.get(name)).collect();
+    let tables = &shared.tables;
+    let topics: Vec<_> = names.filter_map(|name| tables.topics().get(name)).collect();
     registration(shared, id, version, &topics)
 }
 
 /// The id that routes have of this broker: 0 of a master; a replica's own. A member has none while it has no
 /// role, or is between two broker ids.
 pub(super) fn route_id(shared: &Shared) -> Option<i64> {
-    match &shared.replication {
+    match shared.role.member() {
         None => Some(0),
         Some(replication) => replication.route_id().map(|id| id.get() as i64),
     }
@@ -113,8 +114,8 @@ pub(super) async fn leave(client: &Client, server: &str, command: Command) {
 }
 
 /// Leaves every NameServer by closing the connection, which cannot remove a successor that has the same id.
-pub(crate) fn disconnect_all(shared: &Shared, client: &Client) {
-    for server in std::mem::take(&mut *shared.registrar.registered.lock()) {
+pub(crate) fn disconnect_all(registrar: &Registrar, client: &Client) {
+    for server in std::mem::take(&mut *registrar.registered.lock()) {
         client.close(&server);
     }
 }

@@ -4,30 +4,30 @@
 //! the master may have begun with the newest file, or have deleted early for want of room. From before
 //! the first byte goes until it has caught up, the replica is not elected.
 
-use rmq_store::CutError;
+use rmq_store::{CutError, MessageStore};
 use rmq_types::CommitLogOffset;
 
 use super::metadata;
-use crate::shared::{Replication, Shared};
+use crate::shared::Replication;
 
 /// Gives the log up if it has to and may; says whether it did. After a handshake, which has shown that
 /// the master's log, beginning at `master_min`, continues this one.
 pub(super) fn give_up_log(
-    shared: &Shared,
+    store: &MessageStore,
     replication: &Replication,
     master_min: CommitLogOffset,
 ) -> Result<bool, CutError> {
-    let (nothing, end) = (CommitLogOffset::default(), shared.store.log_bounds().end);
-    if end == nothing || end >= master_min || !shared.store.is_expired() {
+    let (nothing, end) = (CommitLogOffset::default(), store.log_bounds().end);
+    if end == nothing || end >= master_min || !store.is_expired() {
         return Ok(false);
     }
     tracing::warn!(%end, %master_min,
         "this broker's log has expired and the master has deleted the data that follows it; \
          copying the master's log from its start");
-    shared.store.set_lacking()?;
+    store.set_lacking()?;
     replication.state().may_lack = true;
     replication.begin_anew();
-    shared.store.clear()?;
+    store.clear()?;
     metadata::forget_place(&replication.metadata);
     let mut state = replication.state();
     state.epochs.normalise(nothing);

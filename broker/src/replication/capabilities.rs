@@ -15,7 +15,7 @@ use rmq_protocol::{
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use crate::shared::{Capability, Replication, Shared};
+use crate::shared::{Capability, Replication, RoleState, Shared};
 
 const PAUSE: Duration = Duration::from_secs(1);
 const RESPONSE_MAX: Duration = Duration::from_secs(5);
@@ -31,7 +31,7 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
         let members = replication.other_addresses();
         missing.retain(|address, _| members.contains(address));
         trusted.retain(|address| round > 0 && members.contains(address));
-        publish(&shared, &missing);
+        publish(&shared.role, &missing);
         // All at once, so that a member that does not respond delays no other.
         let mut asked = JoinSet::new();
         for address in members.into_iter().filter(|it| !trusted.contains(it)) {
@@ -44,14 +44,14 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
                         trusted.insert(address.clone());
                     }
                     missing.insert(address, lacks);
-                    publish(&shared, &missing);
+                    publish(&shared.role, &missing);
                 }
             }
             sleep(PAUSE).await;
         };
         let is_outdated = tokio::select! {
             () = collect => false,
-            () = shared.capabilities.outdated.notified() => true,
+            () = shared.role.capabilities().outdated.notified() => true,
         };
         if is_outdated {
             trusted.clear();
@@ -59,9 +59,9 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
     }
 }
 
-fn publish(shared: &Shared, missing: &BTreeMap<String, Vec<Capability>>) {
+fn publish(role: &RoleState, missing: &BTreeMap<String, Vec<Capability>>) {
     let all = missing.values().flatten().copied();
-    shared.capabilities.set_missing(all);
+    role.capabilities().set_missing(all);
 }
 
 async fn ask(shared: Arc<Shared>, address: String) -> Option<(String, Vec<Capability>)> {

@@ -29,7 +29,7 @@ const QUEUES_MAX: usize = 256;
 /// Appends a change, and returns the end of the log behind it. `None` for a broker without replicas, and when
 /// the log takes nothing: consumers must be able to drain a full volume.
 pub(crate) fn record_locks(shared: &Shared, change: &LockChange) -> Option<CommitLogOffset> {
-    let replication = shared.replication.as_ref().filter(|one| one.is_master())?;
+    let replication = shared.role.elected()?;
     let mut end = None;
     for queues in change.queues.chunks(QUEUES_MAX) {
         let part = LockChange {
@@ -61,7 +61,7 @@ pub(super) fn recover(shared: &Shared, replication: &Replication) {
         let age = newest.saturating_sub(at).max(0);
         locks.replay(Timestamp::from_millis(now.millis() - age), change);
     }
-    *shared.locks.lock() = locks;
+    *shared.sessions.locks() = locks;
 }
 
 /// The changes of the last lock period, each with its store time.

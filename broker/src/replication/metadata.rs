@@ -20,11 +20,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use rmq_net::Client;
 use rmq_protocol::{
     message::Record,
     remoting::{Command, response_code},
 };
-use rmq_store::{ReadRequest, ReadStatus};
+use rmq_store::{MessageStore, ReadRequest, ReadStatus};
 use rmq_types::{CommitLogOffset, MasterEpoch};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -76,7 +77,7 @@ enum AskError {
 
 /// The loop of both roles; ends when its task is cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let Some(replication) = shared.replication.clone() else {
+    let Some(replication) = shared.role.member().cloned() else {
         return;
     };
     let mut tick = interval(EVERY);
@@ -196,7 +197,7 @@ async fn take_ends(shared: &Arc<Shared>, replication: &Arc<Replication>) -> Resu
         taking.ends_asked_at = Some(Instant::now());
     }
     let question = Command::request(QUEUE_ENDS).with_ext(LOG_MIN_FIELD, min.get().to_string());
-    let ends: Ends = serde_json::from_slice(&call(shared, &master, question).await?.body)?;
+    let ends: Ends = serde_json::from_slice(&call(&shared.peers, &master, question).await?.body)?;
     let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
     let taken = tokio::task::spawn_blocking(move || -> Result<(), AskError> {
         let log = &replication.metadata;
@@ -217,11 +218,11 @@ async fn ask_tables(
     request: fn(i32) -> Command,
 ) -> Result<Vec<(Arc<dyn ReplicatedTable>, Command)>, AskError> {
     let mut found = Vec::new();
-    for table in shared.tables() {
+    for table in shared.replicated() {
         let Some(code) = table.request_code() else {
             continue;
         };
-        match call(shared, member, request(code)).await {
+        match call(&shared.peers, member, request(code)).await {
             Ok(response) => found.push((table, response)),
             Err(AskError::Refused { answer, .. }) if table.is_absent(answer) => {}
             Err(error) => return Err(error),
@@ -230,9 +231,9 @@ async fn ask_tables(
     Ok(found)
 }
 
-async fn call(shared: &Shared, master: &str, question: Command) -> Result<Command, AskError> {
+async fn call(peers: &Client, master: &str, question: Command) -> Result<Command, AskError> {
     let code = question.code;
-    let answer = shared.peers.call(master, question, ASK_MAX).await?;
+    let answer = peers.call(master, question, ASK_MAX).await?;
     if answer.code != response_code::SUCCESS {
         let answer = answer.code;
         return Err(AskError::Refused { code, answer });
@@ -311,7 +312,7 @@ fn take_changes(
                 if outcome.status == ReadStatus::OffsetTooSmall || taking.next > end {
                     // Changes may have been passed over: the master is asked for everything.
                     taking.whole_of = None;
-                    for table in shared.tables() {
+                    for table in shared.replicated() {
                         table.missed();
                     }
                 }
@@ -411,7 +412,7 @@ pub(super) fn lead(
     taking.whole_of = None;
     drop(taking);
     replication.metadata.changes.clear();
-    for table in shared.tables() {
+    for table in shared.replicated() {
         table.lead(epoch)?;
     }
     begin_old_queues(shared, &replication.metadata.old_queues);
@@ -431,7 +432,7 @@ fn begin_old_queues(shared: &Shared, old: &OldQueues) {
             );
         }
     };
-    for (topic, queue, place) in shared.tables().iter().flat_map(|it| it.positions()) {
+    for (topic, queue, place) in shared.replicated().iter().flat_map(|it| it.positions()) {
         begin(&topic, queue, place);
     }
     // Of two beginnings the greater one counts.
@@ -444,7 +445,7 @@ fn begin_old_queues(shared: &Shared, old: &OldQueues) {
 
 /// Up to where the tables have the changes of the log; taken before they are written.
 pub(crate) fn mark(shared: &Shared) -> Option<i64> {
-    let replication = shared.replication.as_ref()?;
+    let replication = shared.role.member()?;
     let log = &replication.metadata;
     let mut taking = log.taking.lock();
     if replication.is_master() {
@@ -456,14 +457,14 @@ pub(crate) fn mark(shared: &Shared) -> Option<i64> {
 
 /// The tables are written: changes before `mark` are not needed at the next start.
 pub(crate) fn store_mark(shared: &Shared, mark: i64) -> Result<(), PersistError> {
-    let Some(replication) = &shared.replication else {
+    let Some(replication) = shared.role.member() else {
         return Ok(());
     };
     let log = &replication.metadata;
     let stamps = Stamps::of(shared, mark, log.is_incomplete());
     let mut marked = log.marked.lock();
     if marked.as_ref() == Some(&stamps) {
-        keep_log(shared, log, mark);
+        keep_log(&shared.store, log, mark);
         return Ok(());
     }
     if replication.is_master() {
@@ -475,17 +476,17 @@ pub(crate) fn store_mark(shared: &Shared, mark: i64) -> Result<(), PersistError>
     stamps.store(&log.folder)?;
     write_json(&log.folder.join(MARK_FILE), mark.to_string().as_bytes())?;
     *marked = Some(stamps);
-    keep_log(shared, log, mark);
+    keep_log(&shared.store, log, mark);
     Ok(())
 }
 
 /// Keeps log files from expiring that hold changes from `mark` on: the tables on the disk lack those.
-fn keep_log(shared: &Shared, log: &ChangeLog, mark: i64) {
+fn keep_log(store: &MessageStore, log: &ChangeLog, mark: i64) {
     // Taken first: a change that is appended meanwhile lies behind it.
-    let end = shared.store.max_offset();
-    let first = shared.store.min_queue_offset(&log.topic, 0).unwrap_or(0);
-    if let Ok(at) = shared.store.log_offset_of(&log.topic, 0, mark.max(first)) {
-        shared.store.keep_log_from(Some(at.unwrap_or(end)));
+    let end = store.max_offset();
+    let first = store.min_queue_offset(&log.topic, 0).unwrap_or(0);
+    if let Ok(at) = store.log_offset_of(&log.topic, 0, mark.max(first)) {
+        store.keep_log_from(Some(at.unwrap_or(end)));
     }
 }
 

@@ -28,7 +28,7 @@ pub(crate) const LOG_MIN_FIELD: &str = "rmqLogMin";
 
 pub(super) fn member(shared: &Shared) -> Result<&Arc<Replication>, Failure> {
     let none = || Failure::system("this broker is not in controller mode and has no replicas");
-    shared.replication.as_ref().ok_or_else(none)
+    shared.role.member().ok_or_else(none)
 }
 
 /// 1008: a controller says that there is a new master.
@@ -74,12 +74,13 @@ pub(crate) fn fence(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 /// 906: where replicas are served.
 pub(crate) fn exchange_ha(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
+    let store = &shared.store;
     let replication = member(shared)?;
     if !replication.is_master() {
         // As Java: a success that says nothing.
         return Ok(success());
     }
-    let flushed = shared.store.durable_offset().get();
+    let flushed = store.durable_offset().get();
     let java_until = replication.state().java_until;
     Ok(success()
         .with_ext("masterHaAddress", shared.identity.ha_address.to_string())
@@ -87,10 +88,7 @@ pub(crate) fn exchange_ha(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
         .with_ext("masterFlushOffset", flushed.to_string())
         .with_ext(HELLO_FIELD, "true")
         .with_ext(CREDENTIALS_FIELD, "true")
-        .with_ext(
-            LOG_MIN_FIELD,
-            shared.store.log_bounds().min.get().to_string(),
-        )
+        .with_ext(LOG_MIN_FIELD, store.log_bounds().min.get().to_string())
         .with_ext(JAVA_UNTIL_FIELD, java_until.to_string()))
 }
 
@@ -114,7 +112,7 @@ pub(crate) fn queue_ends(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// 907: master and replicas with their lag.
 #[expect(clippy::unnecessary_wraps, reason = "the signature of a handler")]
 pub(crate) fn ha_status(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
-    let status = match &shared.replication {
+    let status = match shared.role.member() {
         Some(member) => status::ha_info(shared, member),
         None => HaRuntimeInfo {
             master: true,

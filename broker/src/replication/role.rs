@@ -15,7 +15,7 @@ use super::{epoch_file, lock_log, metadata};
 use crate::{
     files::{LoadError, PersistError},
     shared::{
-        Promotion, Replication, Shared, change_log, commit,
+        Promotion, Replication, Shared, Tables, change_log, commit,
         role::{Role, State, Unstored, View},
         session::QueueLocks,
     },
@@ -74,7 +74,7 @@ pub(super) fn follow_view(shared: &Arc<Shared>, replication: &Replication) {
             if let Err(error) = lead(shared, replication, &view, me) {
                 tracing::error!(epoch = %view.epoch, %error, "cannot become master");
                 if let RoleError::Persist(error) = &error {
-                    shared.write_health.note(error);
+                    shared.tables.health().note(error);
                 }
                 replication.state().declined = Some(view.epoch);
                 follow(shared, replication, None, &view);
@@ -141,10 +141,10 @@ fn leave(shared: &Arc<Shared>, replication: &Replication) {
     replication.close_links();
     if led {
         shared.each_subsystem(|it| it.demote());
-        *shared.locks.lock() = QueueLocks::default();
+        *shared.sessions.locks() = QueueLocks::default();
         let code = response_code::SERVICE_NOT_AVAILABLE;
         let reason = "this broker is not master any more: send again";
-        commit::refuse_parked(shared, shared.parked.drain(), code, reason);
+        commit::refuse_parked(&shared.stats, shared.parked.drain(), code, reason);
     }
 }
 
@@ -169,7 +169,7 @@ fn lead(
         start,
     })?;
     replication.state().membership.adopt_history();
-    let stored = is_written(shared, view, store_epoch(replication, &epochs))?;
+    let stored = is_written(&shared.tables, view, store_epoch(replication, &epochs))?;
     let promotion = rmq_replica::Promotion {
         me,
         registered: members.union(&view.set).copied().collect(),
@@ -187,7 +187,7 @@ fn lead(
     shared.store.bound_reads(None);
     shared.store.take_appends(stored);
     let tables_stored = is_written(
-        shared,
+        &shared.tables,
         view,
         metadata::lead(shared, replication, view.epoch),
     )?;
@@ -230,13 +230,13 @@ fn store_epoch(replication: &Replication, epochs: &Epochs) -> Result<(), Persist
 /// Whether a write of a new master succeeded. After a failure it can still serve reads, provided that the
 /// controllers name the elected process: they then hear of the failure, and elect a healthy member if they can.
 fn is_written(
-    shared: &Shared,
+    tables: &Tables,
     view: &View,
     written: Result<(), PersistError>,
 ) -> Result<bool, PersistError> {
     match written {
         Err(error) if view.elected.is_some() => {
-            shared.write_health.note(&error);
+            tables.health().note(&error);
             tracing::error!(
                 epoch = %view.epoch, %error,
                 "this master serves only reads until it can write to its volume"

@@ -7,6 +7,7 @@
 use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 
 use rmq_replica::{FOLLOWERS_MAX, MasterAction};
+use rmq_store::MessageStore;
 use rmq_types::MasterEpoch;
 use tokio::{
     net::TcpListener,
@@ -85,11 +86,11 @@ async fn run(shared: Arc<Shared>, replication: Arc<Replication>, listener: TcpLi
             }
         }
         // Before a fence, so that its report says what this process has seen.
-        note_whole(&shared, &replication);
+        note_whole(&shared.store, &replication);
         membership::maintain(&shared, &replication);
         role::follow_view(&shared, &replication);
         lead(&replication);
-        replication.lift_fence(&shared);
+        replication.lift_fence(&shared.store);
         let epoch = replication.epoch();
         if replication.wants_link()
             && setback.is_over(epoch, replication.now())
@@ -160,7 +161,7 @@ fn lead(replication: &Replication) {
 }
 
 /// A log that lost bytes has them again.
-fn note_whole(shared: &Shared, replication: &Replication) {
+fn note_whole(store: &MessageStore, replication: &Replication) {
     let whole = {
         let mut state = replication.state();
         let holds = match &state.role {
@@ -179,7 +180,7 @@ fn note_whole(shared: &Shared, replication: &Replication) {
         state.may_lack && holds
     };
     if whole {
-        match shared.store.set_whole() {
+        match store.set_whole() {
             Ok(()) => {
                 replication.state().may_lack = false;
                 replication.beat.notify_one();

@@ -94,14 +94,9 @@ pub(crate) fn start(
     shared: &Arc<Shared>,
     listener: Option<std::net::TcpListener>,
 ) -> Result<Running, StartError> {
-    let (Some(replication), Some(listener)) = (&shared.replication, listener) else {
+    let (Some(replication), Some(listener)) = (shared.role.member(), listener) else {
         return Ok(Running::default());
     };
-    let changes = &replication.metadata.changes;
-    shared.topics.note_changes(changes);
-    shared.groups.note_changes(changes);
-    shared.modes.note_changes(changes);
-    shared.offsets.note_changes();
     let thread = run::start(shared, replication, listener);
     let thread = thread.map_err(|source| StartError::Io {
         action: "start the replication thread".into(),
@@ -125,7 +120,7 @@ impl Running {
     /// Hands the group over: everything that was taken reaches the replicas, then the controllers see
     /// this broker go and elect another master at once.
     pub(crate) async fn leave(&mut self, shared: &Arc<Shared>) {
-        let Some(replication) = shared.replication.clone() else {
+        let Some(replication) = shared.role.member().cloned() else {
             return;
         };
         let leaving = Arc::clone(shared);
@@ -148,7 +143,7 @@ impl Running {
 }
 
 fn hand_over(shared: &Shared) {
-    let Some(replication) = shared.replication.as_ref().filter(|one| one.admits()) else {
+    let Some(replication) = shared.role.member().filter(|one| one.admits()) else {
         return;
     };
     shared.each_subsystem(|it| it.close());

@@ -58,7 +58,7 @@ pub(crate) struct Standing {
 
 /// How this broker stands; `None` if it has no controllers.
 pub(crate) fn standing(shared: &Shared) -> Option<Standing> {
-    let replication = shared.replication.as_ref()?;
+    let replication = shared.role.member()?;
     let settings = shared.settings.get();
     let reads = match (settings.slave_read_enable, settings.slave_read_preferred) {
         (false, _) => "Off",

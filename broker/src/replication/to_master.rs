@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::{Buf, BytesMut};
-use rmq_net::{CallError, tls::HANDSHAKE_TIMEOUT, watch_for_silence};
+use rmq_net::{CallError, Client, tls::HANDSHAKE_TIMEOUT, watch_for_silence};
 use rmq_protocol::{
     ha::{
         Credentials, HaError, Hello, MasterFrame, ReplicaFrame, Taken, TransferHead,
@@ -36,6 +36,7 @@ use super::{
     transport::{Transport, is_tls_failure},
 };
 use crate::{
+    config::Identity,
     files::PersistError,
     shared::{Replication, Shared, role::Role},
 };
@@ -115,7 +116,7 @@ pub(super) async fn follow(
     replication.dials.store(true, Ordering::Release);
     let _dialling = Dialling(&replication, id);
     let Err(end) = run(&shared, &replication, id).await;
-    note_end(&shared, &replication, &end);
+    note_end(&shared.peers, &replication, &end);
     let pause_and_log = || {
         if setback.note(replication.epoch(), replication.now(), end.to_string()) {
             tracing::error!(reason = %end, "cannot follow the master; retrying every few seconds");
@@ -155,7 +156,7 @@ pub(super) async fn follow(
         End::Append(_) | End::Cut(_) | End::Persist(_) => {
             pause_and_log();
             if let End::Persist(error) = &end {
-                shared.write_health.note(error);
+                shared.tables.health().note(error);
             }
             // What the machine knows of the disk may be wrong now.
             replication.begin_anew();
@@ -168,7 +169,7 @@ pub(super) async fn follow(
 
 /// The end of a link says nothing about the master, since a proxy may have closed it. A failed attempt to
 /// make the next one does, and the controllers hear of it at once.
-fn note_end(shared: &Shared, replication: &Replication, end: &End) {
+fn note_end(peers: &Client, replication: &Replication, end: &End) {
     let master = replication.master_address();
     let mut state = replication.state();
     let was_linked = matches!(&state.role, Role::Replica(replica) if replica.hears_master());
@@ -185,7 +186,7 @@ fn note_end(shared: &Shared, replication: &Replication, end: &End) {
     drop(state);
     // The connection may date from a time when the master's address led to another member.
     if let Some(master) = master.filter(|_| !was_linked) {
-        shared.peers.close(&master);
+        peers.close(&master);
     }
 }
 
@@ -207,7 +208,7 @@ async fn run(shared: &Shared, replication: &Replication, id: LinkId) -> Result<N
     let master = replication.master_address().ok_or(End::Other)?;
     let following = replication.with_replica(|replica, _| replica.following());
     let (_, epoch) = following.flatten().ok_or(End::Other)?;
-    let port = port_of(shared, &master).await?;
+    let port = port_of(&shared.peers, &master).await?;
     let (address, master_min, told) = (&port.address, port.log_min, port.java_until);
     let ours = told.is_some();
     replication.follows_java.store(!ours, Ordering::Release);
@@ -215,7 +216,7 @@ async fn run(shared: &Shared, replication: &Replication, id: LinkId) -> Result<N
     let mut stream = dial(shared, address).await?;
     let me = replication.state().id.ok_or(End::Other)?;
     stream
-        .write(&greeting(shared, replication, (me, epoch), &port))
+        .write(&greeting(&shared.identity, replication, (me, epoch), &port))
         .await?;
     let linked = replication.with_replica(|replica, now| {
         let same = replica.following().is_some_and(|(_, now)| now == epoch);
@@ -260,9 +261,9 @@ async fn dial(shared: &Shared, address: &str) -> Result<Transport, End> {
     }
 }
 
-async fn port_of(shared: &Shared, master: &str) -> Result<Port, End> {
+async fn port_of(peers: &Client, master: &str) -> Result<Port, End> {
     let ask = Command::request(request_code::EXCHANGE_BROKER_HA_INFO);
-    let answer = shared.peers.call(master, ask, DIAL_MAX).await?;
+    let answer = peers.call(master, ask, DIAL_MAX).await?;
     let address = answer.ext.get("masterHaAddress").unwrap_or_default();
     if answer.code != response_code::SUCCESS || address.parse::<SocketAddr>().is_err() {
         return Err(End::NoPort);
@@ -282,7 +283,7 @@ async fn port_of(shared: &Shared, master: &str) -> Result<Port, End> {
 }
 
 fn greeting(
-    shared: &Shared,
+    identity: &Identity,
     replication: &Replication,
     (me, epoch): (BrokerId, MasterEpoch),
     port: &Port,
@@ -299,7 +300,7 @@ fn greeting(
         };
         let hello = Hello {
             credentials: port.takes_credentials.then_some(credentials),
-            group: shared.identity.name.clone(),
+            group: identity.name.clone(),
             broker_id,
             master_epoch: epoch.get(),
         };
@@ -423,7 +424,7 @@ impl Link<'_> {
         }
         self.perform(Some(next), &[])?;
         self.note_compared()?;
-        if behind::give_up_log(self.shared, self.replication, self.master_min)? {
+        if behind::give_up_log(&self.shared.store, self.replication, self.master_min)? {
             return Err(End::GivenUp);
         }
         Ok(())

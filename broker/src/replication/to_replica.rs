@@ -96,7 +96,7 @@ pub(super) async fn serve(
     let ended = match link.greet(peer.ip()).await {
         Ok(broker) => {
             tracing::info!(%broker, %peer, tls = link.stream.is_encrypted(), "replica connected");
-            link.shared.capabilities.outdated.notify_one();
+            link.shared.role.capabilities().outdated.notify_one();
             link.stream().await
         }
         Err(end) => Err(end),

@@ -47,13 +47,11 @@ pub(crate) fn topic_for_send(
     let header = decode(shared, call)?;
     let topic = header.topic.as_ref();
     check_name(topic)?;
-    if shared.topics.contains(topic) {
+    if shared.tables.topics().contains(topic) {
         return Ok(());
     }
     if let Some(group) = topic.strip_prefix(system::RETRY_PREFIX) {
-        if !shared.groups.contains(group) {
-            return Err(Failure::no_group(group));
-        }
+        shared.tables.group(group)?;
         shared.own_topic(topic, 1, PERM_READ | PERM_WRITE)?;
         return Ok(());
     }
@@ -61,14 +59,14 @@ pub(crate) fn topic_for_send(
         return Err(Failure::no_topic(topic));
     }
     // Other topics can be inherited from too, such as the one that is named after the broker.
-    let template = shared.topics.get(&header.default_topic);
+    let template = shared.tables.topics().get(&header.default_topic);
     let template = template
         .filter(|found| found.perm & PERM_INHERIT != 0 && settings.auto_create_topic_enable);
     let Some(template) = template else {
         return Err(Failure::no_topic(topic));
     };
     let max = settings.topics_of_clients_max.get() as usize;
-    if shared.topics.len() >= max {
+    if shared.tables.topics().len() >= max {
         return Err(Failure::no_topic(topic).beyond(max));
     }
     let queues = header

@@ -54,7 +54,7 @@ pub(crate) fn serve<'a>(
     calls: impl ExactSizeIterator<Item = (usize, Call<'a>)>,
     outs: &mut [&mut BytesMut],
 ) {
-    let mut tally = Tally::new(&sends.shared.rpc, since);
+    let mut tally = Tally::new(sends.shared.stats.rpc(), since);
     let settings = sends.shared.settings.get();
     let now = sends.shared.now();
     if let Some(failure) = refusal(&sends.shared, &settings, now) {
@@ -69,7 +69,7 @@ pub(crate) fn serve<'a>(
             Ok(()) => Ok(()),
             Err(Refusal::NeedsWork) => defer(sends, &call),
             Err(Refusal::Failure(failure)) => {
-                sends.shared.stats.put_failures.add(1, 1);
+                sends.shared.stats.send_refused();
                 Err(failure)
             }
         };
@@ -99,11 +99,12 @@ fn defer(sends: &Arc<Sends>, call: &Call<'_>) -> Result<(), Failure> {
 }
 
 fn serve_off_thread(sends: &Arc<Sends>, call: &Call<'_>) {
-    let settings = sends.shared.settings.get();
-    let mut tally = Tally::new(&sends.shared.rpc, call.since);
+    let shared = &sends.shared;
+    let settings = shared.settings.get();
+    let mut tally = Tally::new(shared.stats.rpc(), call.since);
     let mut out = BytesMut::new();
-    let mut group = Group::on_worker(sends, &settings, sends.shared.now());
-    let failure = topic_for_send(&sends.shared, &settings, call)
+    let mut group = Group::on_worker(sends, &settings, shared.now());
+    let failure = topic_for_send(shared, &settings, call)
         .and_then(|()| match group.add(call, 0) {
             Ok(()) => Ok(()),
             Err(Refusal::Failure(failure)) => Err(failure),
@@ -113,16 +114,11 @@ fn serve_off_thread(sends: &Arc<Sends>, call: &Call<'_>) {
         })
         .err();
     if let Some(failure) = failure {
-        sends.shared.stats.put_failures.add(1, 1);
+        shared.stats.send_refused();
         refuse(call, &failure, &mut tally, &mut out);
     } else {
         let outs = &mut [&mut out];
-        finish(
-            &sends.shared,
-            (&settings, &mut tally),
-            (group, call.since),
-            outs,
-        );
+        finish(shared, (&settings, &mut tally), (group, call.since), outs);
     }
     if !out.is_empty() {
         let _ = call.conn.send_frame(&out);
@@ -131,7 +127,7 @@ fn serve_off_thread(sends: &Arc<Sends>, call: &Call<'_>) {
 
 /// Why no send is taken at all right now.
 fn refusal(shared: &Shared, settings: &Settings, now: Timestamp) -> Option<Failure> {
-    if shared.is_stopping() {
+    if shared.role.is_stopping() {
         return Some(Failure::stopping());
     }
     if now.millis() < settings.start_accept_send_request_time_stamp.get() {
@@ -154,12 +150,12 @@ fn finish(
     (group, since): (Group<'_>, Instant),
     outs: &mut [&mut BytesMut],
 ) {
-    let term = shared.term();
+    let term = shared.role.term();
     let fields = shared.own_fields.of(settings);
     let appended = group.append(shared);
     let waits = shared.answers_late(settings);
     let is_late = |one: &Prepared<'_>| waits && one.wants_reply && one.wait;
-    let deposed = shared.may_not_answer();
+    let deposed = shared.role.may_not_answer();
     let mut late =
         SendReplies::with_capacity(appended.iter().filter(|(one, _)| is_late(one)).count());
     let mut late_end = None;
@@ -169,7 +165,7 @@ fn finish(
         let (first, last) = match outcome(results) {
             Ok(both) => both,
             Err(error) => {
-                shared.stats.put_failures.add(1, 1);
+                shared.stats.send_refused();
                 let failure = Failure::from(error);
                 tally.add(prepared.answered(failure.code));
                 if prepared.wants_reply {

@@ -216,7 +216,7 @@ impl<'a> Group<'a> {
         let is_known = |config: &Arc<TopicConfig>| config.topic_name == header.topic;
         if !self.topic.as_ref().is_some_and(is_known) {
             check::check_name(&header.topic)?;
-            self.topic = self.shared.topics.get(&header.topic);
+            self.topic = self.shared.tables.topics().get(&header.topic);
         }
         let Some(config) = &self.topic else {
             return Err(Refusal::NeedsWork);
@@ -301,26 +301,25 @@ impl<'a> Group<'a> {
         header: &SendMessageV2<'_>,
         reconsume: i32,
     ) -> Result<Option<String>, Refusal> {
+        let groups = self.shared.tables.groups();
         let topic = header.topic.as_ref();
         let group = topic.strip_prefix(system::RETRY_PREFIX).unwrap_or(topic);
         // `admin dlq resend` also sends to the retry topic of a pop group, `%RETRY%<group>_<topic>`.
         let of_pop_group = || {
             let origin =
                 properties::get_str(header.properties.as_deref()?.as_bytes(), names::RETRY_TOPIC)?;
-            self.shared
-                .groups
-                .get(group.strip_suffix(origin)?.strip_suffix('_')?)
+            groups.get(group.strip_suffix(origin)?.strip_suffix('_')?)
         };
-        let Some(config) = self.shared.groups.get(group).or_else(of_pop_group) else {
+        let Some(config) = groups.get(group).or_else(of_pop_group) else {
             return Err(Failure::no_group(group).into());
         };
         let max = send_back::retry_limit(call.header.version, header.max_reconsume_times, &config);
-        let ordered = || self.shared.locks.lock().is_held(self.now, group);
+        let ordered = || self.shared.sessions.locks().is_held(self.now, group);
         if reconsume <= max && !ordered() {
             return Ok(None);
         }
         let letter = system::dlq_topic(&config.group_name);
-        if !self.shared.topics.contains(&letter) {
+        if !self.shared.tables.topics().contains(&letter) {
             if !self.may_wait {
                 return Err(Refusal::NeedsWork);
             }
@@ -456,7 +455,7 @@ impl<'a> Group<'a> {
                 message.queue_id = rest.queue_id;
             }
             Target::Timer(slot) => {
-                self.shared.capabilities.require(Capability::Timers)?;
+                self.shared.role.require(Capability::Timers)?;
                 timer::request::push_target(
                     &mut self.texts,
                     slot,

@@ -130,7 +130,7 @@ fn push_of(
     let asker = properties::get_str(text, names::REPLY_TO_CLIENT)
         .ok_or_else(|| Failure::system("reply message has no REPLY_TO_CLIENT property"))?;
     let holds_id = |channel: &Channel| shared.access.may_get_replies(channel, asker);
-    let producer = shared.producers.lock().by_client_id(asker, holds_id);
+    let producer = shared.sessions.producers().by_client_id(asker, holds_id);
     let Some(producer) = producer else {
         return Err(Failure::system(format!(
             "push reply message to {asker} fail, channel is null"

@@ -24,7 +24,6 @@ use crate::{
     delay,
     metadata::{PERM_READ, PERM_WRITE},
     metrics::Stat,
-    send,
     shared::{Answer, Call, Failure, Shared, commit, copy, namespace, success},
 };
 
@@ -67,15 +66,12 @@ pub(crate) fn make_dead_letter_topic(
 
 /// Code 36.
 pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
+    let shared = &sends.shared;
     let mut header: SendBack<'_> = call.decode()?;
-    namespace::group(&sends.shared, call, &mut header.group);
+    namespace::group(shared, call, &mut header.group);
     let group = header.group.as_ref();
-    let config = sends
-        .shared
-        .groups
-        .get(group)
-        .ok_or_else(|| Failure::no_group(group))?;
-    if sends.shared.settings.get().broker_permission.get() as i32 & PERM_WRITE == 0 {
+    let config = shared.tables.group(group)?;
+    if shared.settings.get().broker_permission.get() as i32 & PERM_WRITE == 0 {
         return Err(Failure::no_permission("the broker is not writable"));
     }
     // A dead letter needs no retry queue, and who asks for one acks the message next.
@@ -85,16 +81,13 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
     let offset = u64::try_from(header.offset).map_err(|_| {
         Failure::system(format!("look message by offset failed, {}", header.offset))
     })?;
-    let slice = sends
-        .shared
+    let slice = shared
         .store
         .read_at(CommitLogOffset::new(offset))
         .map_err(|error| Failure::system(format!("look message by offset failed, {error}")))?;
     let (record, _) = Record::decode(&slice)
         .map_err(|error| Failure::system(format!("look message by offset failed, {error}")))?;
-    sends
-        .shared
-        .authorize(call, |on| on.record(&slice, Actions::SUB))?;
+    shared.authorize(call, |on| on.record(&slice, Actions::SUB))?;
     let limit = retry_limit(call.header.version, header.max_reconsume_times, &config);
     let dead = header.delay_level < 0
         || record.reconsume_times >= limit
@@ -104,9 +97,7 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
     } else {
         (system::retry_topic(group), config.retry_queue_nums)
     };
-    let target = sends
-        .shared
-        .own_topic(&topic, queues, PERM_READ | PERM_WRITE)?;
+    let target = shared.own_topic(&topic, queues, PERM_READ | PERM_WRITE)?;
     if target.perm & PERM_WRITE == 0 {
         return Err(Failure::no_permission(format!(
             "the topic[{topic}] sending message is forbidden"
@@ -122,12 +113,12 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
     )?;
     let origin = properties::get_str(record.properties, names::RETRY_TOPIC);
     let key = format!("{}@{group}", origin.unwrap_or(record.topic));
-    sends.shared.stats.add(Stat::SendBackNums, &key, 1);
+    shared.stats.add(Stat::SendBackNums, &key, 1);
     if dead {
-        sends.shared.stats.add(Stat::DlqPutNums, &key, 1);
+        shared.stats.add(Stat::DlqPutNums, &key, 1);
     }
     // The consumer forgets the message when it has the response.
-    commit::flush_if_sync(&sends.shared)?;
+    commit::flush_if_sync(shared)?;
     Ok(success())
 }
 
@@ -157,16 +148,12 @@ fn store_copy(
     (topic, queue_id): (&str, u32),
     level: Option<i32>,
 ) -> Result<(), Failure> {
+    let shared = &sends.shared;
     let mut text = Vec::with_capacity(record.properties.len() + 256);
     properties::copy_without(record.properties, &OF_THE_WAY, &mut text);
     let own = text.len();
     note_topic(record, &mut text);
-    if properties::get(record.properties, names::ORIGIN_MESSAGE_ID).is_none() {
-        let mut id = String::new();
-        let offset = CommitLogOffset::new(record.physical_offset as u64);
-        send::offset_id(&sends.shared, offset).write(&mut id);
-        properties::push(&mut text, names::ORIGIN_MESSAGE_ID, id.as_bytes());
-    }
+    copy::note_origin(&shared.identity, record, &mut text);
     if level.is_none() {
         let origin = properties::get(record.properties, names::RETRY_TOPIC);
         copy::note_dead(&mut text, origin.unwrap_or(record.topic.as_bytes()));
@@ -199,7 +186,7 @@ fn store_copy(
         append.topic = rest.topic;
         append.queue_id = rest.queue_id;
     }
-    let appended = sends.shared.store.append_one(&append).map_err(|error| {
+    let appended = shared.store.append_one(&append).map_err(|error| {
         tracing::warn!(
             topic, peer = %call.conn.peer_addr(), %error,
             "cannot store a message that a consumer sent back for retry"
@@ -207,12 +194,9 @@ fn store_copy(
         Failure::new(response_code::SYSTEM_ERROR, error.to_string())
     })?;
     if let Some(rest) = rest {
-        sends.shared.stats.add(Stat::TopicPutNums, rest.topic, 1);
+        shared.stats.add(Stat::TopicPutNums, rest.topic, 1);
         let bytes = u64::from(appended.bytes);
-        sends
-            .shared
-            .stats
-            .add(Stat::TopicPutSize, rest.topic, bytes);
+        shared.stats.add(Stat::TopicPutSize, rest.topic, bytes);
     }
     Ok(())
 }

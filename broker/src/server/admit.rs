@@ -41,6 +41,7 @@ impl<'a> Admission<'a> {
         if row.needs != self.granted {
             self.features
                 .shared
+                .role
                 .refuses(row.needs)
                 .map_or(Ok(()), Err)?;
             self.granted = row.needs;

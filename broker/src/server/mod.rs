@@ -37,8 +37,8 @@ impl Server {
 
     /// Keeps fences out while requests are admitted and served. A broker without replicas has none.
     fn enter(&self) -> Option<RwLockReadGuard<'_, ()>> {
-        let is_member = self.features.shared.replication.is_some();
-        is_member.then(|| self.features.shared.gate.enter())
+        let is_member = self.features.shared.role.is_member();
+        is_member.then(|| self.features.shared.role.gate().enter())
     }
 
     /// Serves the requests of a connection of which some may belong to the master.
@@ -64,7 +64,7 @@ impl Server {
     }
 
     fn serve_here(&self, conn: &Arc<Connection>, request: &Request<'_>, out: &mut Outbox) {
-        if self.features.shared.is_stopping()
+        if self.features.shared.role.is_stopping()
             && !rmq_requests::class(request.header.code).is_served_while_stopping()
         {
             let call = Call::new(conn, request, Instant::now());

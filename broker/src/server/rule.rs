@@ -242,10 +242,16 @@ fn put_actions(exists: bool) -> Actions {
 
 fn put_topic(on: &Scope<'_>, name: &str) -> Verdict {
     let name = on.topic_name(name);
-    on.topic(&name, put_actions(on.shared.topics.contains(&name)))
+    on.topic(
+        &name,
+        put_actions(on.shared.tables.topics().contains(&name)),
+    )
 }
 
 fn put_group(on: &Scope<'_>, name: &str) -> Verdict {
     let name = on.group_name(name);
-    on.group(&name, put_actions(on.shared.groups.contains(&name)))
+    on.group(
+        &name,
+        put_actions(on.shared.tables.groups().contains(&name)),
+    )
 }

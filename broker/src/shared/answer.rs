@@ -4,6 +4,7 @@
 
 use bytes::BytesMut;
 use rmq_protocol::{
+    body::TopicConfig,
     header::FieldError,
     json::JsonError,
     remoting::{Command, response_code},
@@ -11,7 +12,7 @@ use rmq_protocol::{
 use rmq_store::{AppendError, ReadAtError};
 use rmq_types::NameError;
 
-use super::filter::TagExpressionError;
+use super::{Call, filter::TagExpressionError};
 use crate::{config::UpdateError, files::PersistError, metadata::TopicProblem};
 
 /// A refused request.
@@ -111,6 +112,16 @@ impl Failure {
             self.remark
         );
         Self { remark, ..self }
+    }
+
+    /// A reader named a queue that the topic does not have.
+    pub(crate) fn illegal_queue(call: &Call<'_>, config: &TopicConfig, queue: i32) -> Self {
+        let (topic, queues) = (&config.topic_name, config.read_queue_nums);
+        Self::parameter(format!(
+            "queueId[{queue}] is illegal, topic:[{topic}] topicConfig.readQueueNums:[{queues}] \
+             consumer:[{}]",
+            call.conn.peer_addr()
+        ))
     }
 
     /// Code 1 for a record that is there but damaged; `None` for other errors.

@@ -14,7 +14,7 @@ use rmq_types::{CommitLogOffset, Timestamp};
 use super::{Call, Failure, Shared};
 use crate::{
     config::{FlushDiskType, Settings},
-    metrics::{Answered, Outcome, Tally},
+    metrics::{Answered, Outcome, Stats, Tally},
 };
 
 /// Responses to requests that were appended together.
@@ -34,7 +34,7 @@ pub(crate) trait Replies: Send + std::fmt::Debug {
 pub(crate) struct Position {
     /// The end of the log behind the request's records.
     pub(crate) end: CommitLogOffset,
-    /// [`Shared::term`] before they were appended.
+    /// [`RoleState::term`] before they were appended.
     pub(crate) term: u64,
 }
 
@@ -71,7 +71,7 @@ impl Replies for Response {
 pub(crate) struct ParkedGroup {
     /// Kept from here on.
     pub end: CommitLogOffset,
-    /// Under which role it was stored; see [`Shared::term`].
+    /// Under which role it was stored; see [`RoleState::term`].
     pub term: u64,
     /// When its requests were read.
     pub since: Instant,
@@ -92,17 +92,6 @@ pub(crate) struct Parked {
 struct Waiting {
     groups: VecDeque<ParkedGroup>,
     replies: usize,
-}
-
-impl Waiting {
-    fn take_front(&mut self, count: usize) -> Vec<ParkedGroup> {
-        let taken: Vec<ParkedGroup> = self.groups.drain(..count).collect();
-        self.replies -= taken
-            .iter()
-            .map(|group| group.replies.count())
-            .sum::<usize>();
-        taken
-    }
 }
 
 impl Parked {
@@ -128,20 +117,16 @@ impl Parked {
 
     fn take_while(&self, ready: impl Fn(&ParkedGroup) -> bool) -> Vec<ParkedGroup> {
         let mut waiting = self.waiting.lock();
-        let count = waiting
-            .groups
-            .iter()
-            .take_while(|group| ready(group))
-            .count();
-        waiting.take_front(count)
+        let count = waiting.groups.iter().take_while(|it| ready(it)).count();
+        let taken: Vec<ParkedGroup> = waiting.groups.drain(..count).collect();
+        waiting.replies -= taken.iter().map(|it| it.replies.count()).sum::<usize>();
+        taken
     }
 
     /// Takes everything.
     #[must_use]
     pub(crate) fn drain(&self) -> Vec<ParkedGroup> {
-        let mut waiting = self.waiting.lock();
-        let count = waiting.groups.len();
-        waiting.take_front(count)
+        self.take_while(|_| true)
     }
 
     /// Number of replies that wait.
@@ -159,7 +144,7 @@ pub(crate) fn park(
     Position { end, term }: Position,
     replies: Box<dyn Replies>,
 ) {
-    let longest = if shared.replication.is_some() {
+    let longest = if shared.role.is_member() {
         settings.slave_timeout
     } else {
         settings.sync_flush_timeout
@@ -187,29 +172,28 @@ pub(crate) fn answer_parked(shared: &Shared, groups: Vec<ParkedGroup>) {
 /// Answers requests that waited too long: stored, but not known to be on the disk or on replicas.
 pub(crate) fn answer_late(shared: &Shared, groups: Vec<ParkedGroup>) {
     let durable = shared.store.durable_offset();
-    let by_replicas = |group: &ParkedGroup| shared.replication.is_some() && group.end <= durable;
+    let by_replicas = |group: &ParkedGroup| shared.role.is_member() && group.end <= durable;
     let sync = shared.settings.get().flush_disk_type == FlushDiskType::Sync;
     let (replicas, disk): (Vec<_>, Vec<_>) = groups
         .into_iter()
-        .partition(|group| by_replicas(group) || (shared.replication.is_some() && !sync));
+        .partition(|group| by_replicas(group) || (shared.role.is_member() && !sync));
     answer_stored(shared, replicas, response_code::FLUSH_SLAVE_TIMEOUT);
     answer_stored(shared, disk, response_code::FLUSH_DISK_TIMEOUT);
 }
 
 fn answer_stored(shared: &Shared, groups: Vec<ParkedGroup>, code: i32) {
-    let term = shared.term();
+    let term = shared.role.term();
     let (groups, gone): (Vec<_>, Vec<_>) = groups.into_iter().partition(|group| group.term == term);
     let refused = response_code::SERVICE_NOT_AVAILABLE;
     refuse_parked(
-        shared,
+        &shared.stats,
         gone,
         refused,
         "the master changed while the request was waiting; send the message again",
     );
     for group in groups {
-        group
-            .replies
-            .complete(shared, code, &mut Tally::new(&shared.rpc, group.since));
+        let mut tally = Tally::new(shared.stats.rpc(), group.since);
+        group.replies.complete(shared, code, &mut tally);
     }
 }
 
@@ -226,9 +210,9 @@ fn not_confirmed(request: i32) -> &'static str {
 }
 
 /// Refuses requests whose messages were stored and are not known to stay.
-pub(crate) fn refuse_parked(shared: &Shared, groups: Vec<ParkedGroup>, code: i32, reason: &str) {
+pub(crate) fn refuse_parked(stats: &Stats, groups: Vec<ParkedGroup>, code: i32, reason: &str) {
     for group in groups {
-        let mut tally = Tally::new(&shared.rpc, group.since);
+        let mut tally = Tally::new(stats.rpc(), group.since);
         group
             .replies
             .refuse(&Failure::new(code, reason), &mut tally);

@@ -1,13 +1,14 @@
 //! A stored message put again under another topic: redelivery after a delay, retry, dead letter.
 
 use rmq_protocol::message::{
-    Record,
+    OffsetId, Record,
     properties::{self, names},
 };
-use rmq_store::Append;
+use rmq_store::{Append, MessageStore};
 use rmq_types::limits::PROPERTIES_BYTES_MAX;
 
 use super::Shared;
+use crate::config::Identity;
 
 /// Room for the handle that a pop puts among the properties of a copy.
 const HANDLE_BYTES: usize = 256;
@@ -41,8 +42,8 @@ pub(crate) fn target_queue(
     topic: &str,
     queue_id: u32,
 ) -> Option<u32> {
-    let config = shared.topics.get(topic)?;
-    if is_for_deleted_topic(shared, held, topic) {
+    let config = shared.tables.topics().get(topic)?;
+    if is_for_deleted_topic(&shared.store, held, topic) {
         return None;
     }
     let queues = config.read_queue_nums.max(config.write_queue_nums).max(1);
@@ -50,8 +51,8 @@ pub(crate) fn target_queue(
 }
 
 /// Whether `topic` was deleted after this record was stored for it.
-pub(crate) fn is_for_deleted_topic(shared: &Shared, record: &Record<'_>, topic: &str) -> bool {
-    record.physical_offset.unsigned_abs() < shared.store.deleted_below(topic).get()
+pub(crate) fn is_for_deleted_topic(store: &MessageStore, record: &Record<'_>, topic: &str) -> bool {
+    record.physical_offset.unsigned_abs() < store.deleted_below(topic).get()
 }
 
 /// A record that the broker itself produces.
@@ -74,6 +75,15 @@ pub(crate) fn own<'a>(
         prepared_transaction_offset: 0,
         body,
         properties: text,
+    }
+}
+
+/// Notes the id of the message that is copied, unless it is a copy itself.
+pub(crate) fn note_origin(identity: &Identity, record: &Record<'_>, text: &mut Vec<u8>) {
+    if properties::get(record.properties, names::ORIGIN_MESSAGE_ID).is_none() {
+        let (host, offset, mut id) = (identity.address, record.physical_offset, String::new());
+        OffsetId { host, offset }.write(&mut id);
+        properties::push(text, names::ORIGIN_MESSAGE_ID, id.as_bytes());
     }
 }
 

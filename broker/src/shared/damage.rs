@@ -98,7 +98,7 @@ impl Shared {
     }
 
     fn holds_at_damage(&self) -> bool {
-        self.replication.is_some() && !self.settings.get().skip_damaged_records
+        self.role.is_member() && !self.settings.get().skip_damaged_records
     }
 
     /// Reads a queue.
@@ -182,7 +182,7 @@ impl Shared {
     pub(crate) fn waits_for_refill(&self, topic: &str, queue: u32, index: i64) -> bool {
         self.damage.is_short()
             && self.holds_at_damage()
-            && self.replication.as_ref().is_some_and(|one| one.is_master())
+            && self.role.elected().is_some()
             && self.store.min_queue_offset(topic, queue) > Some(index)
     }
 

@@ -9,7 +9,8 @@ use rmq_protocol::{
     remoting::{Command, Header},
 };
 
-use crate::metrics::{Answered, Outcome};
+use super::Failure;
+use crate::metrics::{Answered, Outcome, Stats};
 
 /// One request as a handler sees it.
 #[derive(Clone, Copy, Debug)]
@@ -84,6 +85,19 @@ impl<'a> Call<'a> {
             held: false,
             outcome: Outcome::of(self.header.is_oneway()),
         }
+    }
+
+    /// Counts it as responded to at once, with this code.
+    pub(crate) fn count(&self, stats: &Stats, response: i32) {
+        stats.answered(self.answered(response), self.since, 1);
+    }
+
+    /// The body, which must not be empty; `what` says what it should hold.
+    pub(crate) fn body_of(&self, what: &str) -> Result<&'a [u8], Failure> {
+        let missing = || Failure::system(format!("the request has no body; expected {what}"));
+        (!self.body.is_empty())
+            .then_some(self.body)
+            .ok_or_else(missing)
     }
 
     /// The typed header.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::BytesMut;
 use rmq_net::Outbox;
 use rmq_protocol::remoting::{Command, request_code};
 
@@ -15,8 +16,7 @@ impl Shared {
         if !call.header.is_oneway() {
             out.send(&response);
         }
-        self.rpc
-            .record(call.answered(response.code), call.since.elapsed(), 1);
+        call.count(&self.stats, response.code);
     }
 
     /// Responds from another thread.
@@ -26,7 +26,7 @@ impl Shared {
         if !call.header.is_oneway() {
             answered.outcome = Outcome::written(&call.conn.send(&response));
         }
-        self.rpc.record(answered, call.since.elapsed(), 1);
+        self.stats.answered(answered, call.since, 1);
     }
 
     /// Lets a worker run `handler` and respond. Fails if too many requests are waiting.
@@ -51,6 +51,24 @@ impl Shared {
                 };
                 shared.reply_later(&call, answer);
             })
+    }
+
+    /// Lets a worker serve a request that has no body; `job` writes the response, if there is one yet. Fails
+    /// if too many requests are waiting.
+    pub(crate) fn write_on_worker(
+        &self,
+        call: &Call<'_>,
+        job: impl FnOnce(&Call<'_>, &mut BytesMut) + Send + 'static,
+    ) -> Result<(), Failure> {
+        let kept = Call { body: &[], ..*call }.kept();
+        self.workers.run(self.worker_bounds(&kept).0, move || {
+            let mut buffer = BytesMut::new();
+            job(&kept.call(), &mut buffer);
+            if !buffer.is_empty() {
+                // A connection that has closed needs no response.
+                let _ = kept.conn.send_frame(&buffer);
+            }
+        })
     }
 
     /// How many requests may wait, and the bytes that this one holds meanwhile.

@@ -125,14 +125,14 @@ impl Shared {
     }
 
     /// The replicated tables, in the order in which they are written to the log and requested.
-    pub(crate) fn tables(&self) -> Vec<Arc<dyn ReplicatedTable>> {
+    pub(crate) fn replicated(&self) -> Vec<Arc<dyn ReplicatedTable>> {
         self.registry().tables.clone()
     }
 
     /// Queues a snapshot of all tables, in any role and without replicas too. Applied in order, the changes
     /// rebuild the tables.
     pub(crate) fn snapshot_tables(&self, out: &Changes) {
-        for table in self.tables() {
+        for table in self.replicated() {
             table.snapshot(out);
         }
     }
@@ -144,7 +144,7 @@ impl Shared {
         text: &[u8],
         at: CommitLogOffset,
     ) -> Result<(), TakeOverError> {
-        for table in self.tables() {
+        for table in self.replicated() {
             if name == table.name() {
                 return table.apply(text, at);
             }
@@ -162,7 +162,7 @@ impl Shared {
     /// Takes back whatever progress lies beyond the end of its queue: the log has lost those messages, and
     /// others will get their offsets.
     pub(crate) fn take_progress_back(&self) {
-        for table in self.tables() {
+        for table in self.replicated() {
             table.truncate();
         }
     }

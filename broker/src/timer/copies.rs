@@ -112,6 +112,7 @@ fn plan<'a>(
     to: Destination,
     texts: &mut Vec<u8>,
 ) -> Result<Vec<Planned<'a>>, Unavailable> {
+    let role = &shared.role;
     let now = shared.now().millis();
     let (mut planned, mut orphans) = (Vec::with_capacity(slices.len()), Vec::new());
     let mut text = Vec::new();
@@ -125,8 +126,7 @@ fn plan<'a>(
         };
         let Some(queue_id) = copy::target_queue(shared, &record, timer.topic, timer.queue_id)
         else {
-            shared
-                .check_tables_complete()
+            role.check_tables_complete()
                 .map_err(|failure| Unavailable(failure.remark))?;
             orphans.push(timer.topic);
             continue;
@@ -192,6 +192,7 @@ fn rolled_properties(record: &Record<'_>, rolls: u32, text: &mut Vec<u8>) {
 }
 
 fn store(shared: &Shared, reader: &mut Reader, appends: &[Append<'_>]) -> Result<(), Unavailable> {
+    let stats = &shared.stats;
     let mut results = Vec::new();
     shared.store.append(appends, &mut results);
     for (append, mut result) in appends.iter().zip(results) {
@@ -202,9 +203,7 @@ fn store(shared: &Shared, reader: &mut Reader, appends: &[Append<'_>]) -> Result
         match result {
             Ok(_) if topic == TIMER_TOPIC => {}
             Ok(appended) => {
-                shared
-                    .stats
-                    .stored(topic, MessageType::Delay, (1, appended.bytes.into()));
+                stats.stored(topic, MessageType::Delay, (1, appended.bytes.into()));
                 reader.totals.entry(topic.into()).or_default().delivered += 1;
             }
             Err(error) if error.class() == ErrorClass::Caller => {

@@ -17,7 +17,7 @@ use crate::{
     files::{self, Checksum, PersistError},
     metadata::TakeOverError,
     replication::FOR_REPLICA_FIELD,
-    shared::{Answer, Call, Failure, ReplicatedTable, Shared, success},
+    shared::{Answer, Call, Failure, ReplicatedTable, Shared, Tables, success},
 };
 
 fn checkpoint_path(shared: &Shared) -> PathBuf {
@@ -63,7 +63,7 @@ pub(super) fn leave_checkpoint(shared: &Shared, state: &State) {
         .timers
         .needs_log_from()
         .unwrap_or(state.timers.indexed());
-    if shared.replication.is_none()
+    if !shared.role.is_member()
         && log::bounds(shared, 0).next > 0
         && let Some(checkpoint) = checkpoint_below(shared, state, oldest)
         && let Err(error) = shared
@@ -134,9 +134,9 @@ impl ReplicatedTable for Timers {
     }
 }
 
-fn pop_import_position(shared: &Shared) -> i64 {
-    shared
-        .offsets
+fn pop_import_position(tables: &Tables) -> i64 {
+    tables
+        .offsets()
         .committed(TIMER_TOPIC, REVIVE_GROUP, 0)
         .unwrap_or(0)
 }
@@ -144,14 +144,14 @@ fn pop_import_position(shared: &Shared) -> i64 {
 /// Whether pop has searched the whole timer queue for Java's checkpoints, as it does at a promotion.
 pub(super) fn pop_import_is_complete(shared: &Shared) -> bool {
     let bounds = log::bounds(shared, 0);
-    pop_import_position(shared).max(bounds.min) >= bounds.next
+    pop_import_position(&shared.tables).max(bounds.min) >= bounds.next
 }
 
 /// Spares the next promotion that search in the records that this master wrote.
-pub(super) fn skip_pop_import_to(shared: &Shared, position: i64) {
-    if position > pop_import_position(shared) {
-        shared
-            .offsets
+pub(super) fn skip_pop_import_to(tables: &Tables, position: i64) {
+    if position > pop_import_position(tables) {
+        tables
+            .offsets()
             .commit(TIMER_TOPIC, REVIVE_GROUP, 0, position);
     }
 }

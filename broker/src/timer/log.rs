@@ -8,7 +8,7 @@ use rmq_protocol::{
     message::Record,
     timer::{PROGRESS_QUEUE, TimerCheckpoint},
 };
-use rmq_store::{QueueBounds, ReadAtError};
+use rmq_store::{MessageStore, QueueBounds, ReadAtError};
 use rmq_timer::{Anchor, Chunk, Destination, Log, Progress, Timer, TimerKind, Unavailable};
 use rmq_types::{CommitLogOffset, system::TIMER_TOPIC};
 
@@ -48,7 +48,8 @@ impl Reader {
     /// The queue offset of the first timer record at the log offset `from` or above. Where the queue
     /// cannot be read, the result is too low rather than too high.
     pub(super) fn position(&self, shared: &Shared, from: u64) -> i64 {
-        let is_before = |index| offset_of(shared, 0, index).is_some_and(|offset| offset < from);
+        let is_before =
+            |index| offset_of(&shared.store, 0, index).is_some_and(|offset| offset < from);
         let QueueBounds {
             min: mut low,
             next: mut high,
@@ -69,7 +70,7 @@ impl Reader {
 
     fn timer_of(&mut self, shared: &Shared, record: &Record<'_>) -> Option<Timer> {
         let parsed = TimerRecord::parse(record.properties)?;
-        if copy::is_for_deleted_topic(shared, record, parsed.topic) {
+        if copy::is_for_deleted_topic(&shared.store, record, parsed.topic) {
             return None;
         }
         let known = self.totals.get_key_value(parsed.topic);
@@ -97,15 +98,16 @@ pub(super) fn bounds(shared: &Shared, queue_id: u32) -> QueueBounds {
         .unwrap_or_default()
 }
 
-fn offset_of(shared: &Shared, queue_id: u32, index: i64) -> Option<u64> {
-    Some(shared.store.entry_of(TIMER_TOPIC, queue_id, index)?.0.get())
+fn offset_of(store: &MessageStore, queue_id: u32, index: i64) -> Option<u64> {
+    Some(store.entry_of(TIMER_TOPIC, queue_id, index)?.0.get())
 }
 
 /// Where the timer records from a queue offset on start in the log, confirmed or not.
 pub(super) fn first_record_from(shared: &Shared, index: i64) -> Option<CommitLogOffset> {
     let bounds = bounds(shared, 0);
     let index = index.max(bounds.min);
-    (index < bounds.next).then(|| CommitLogOffset::new(offset_of(shared, 0, index).unwrap_or(0)))
+    (index < bounds.next)
+        .then(|| CommitLogOffset::new(offset_of(&shared.store, 0, index).unwrap_or(0)))
 }
 
 /// What every rolled copy keeps of a message, for copies that do not state which record they replace.
@@ -146,7 +148,7 @@ impl Log for TimerLog<'_> {
     fn end(&self) -> u64 {
         let end_of = |queue_id| match bounds(self.shared, queue_id) {
             QueueBounds { min, next, .. } if min == next => 0,
-            QueueBounds { next, .. } => offset_of(self.shared, queue_id, next - 1)
+            QueueBounds { next, .. } => offset_of(&self.shared.store, queue_id, next - 1)
                 .map_or_else(|| self.shared.store.max_offset().get(), |last| last + 1),
         };
         end_of(0).max(end_of(PROGRESS_QUEUE))
@@ -223,7 +225,7 @@ impl Log for TimerLog<'_> {
         let end = Some(checkpoint.queue_offset.min(bounds.next)).filter(|end| *end > bounds.min)?;
         Some(Progress::until(
             checkpoint.read_time,
-            offset_of(self.shared, 0, end - 1)? + 1,
+            offset_of(&self.shared.store, 0, end - 1)? + 1,
         ))
     }
 

@@ -149,13 +149,13 @@ impl Timers {
         followed?;
 
         let delivering = self.delivering.lock();
-        let pause = if *delivering && shared.leads() {
+        let pause = if *delivering && shared.role.leads() {
             if self.pop_records_imported.load(Ordering::Acquire) {
-                java::skip_pop_import_to(shared, position);
+                java::skip_pop_import_to(&shared.tables, position);
             }
             *self.delivery_time.write() = now;
             let lead = Lead {
-                generation: shared.term(),
+                generation: shared.role.term(),
                 now: now - now.rem_euclid(TICK_MILLIS),
                 roll_below: shared.store.expiry_waits_for().get(),
             };
@@ -235,7 +235,7 @@ impl Subsystem for Timers {
             state
                 .reader
                 .totals
-                .retain(|topic, _| self.shared.topics.contains(topic));
+                .retain(|topic, _| self.shared.tables.topics().contains(topic));
         }
         // Keeps the clock check current while no timer is pending.
         self.scheduler.wake();

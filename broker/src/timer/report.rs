@@ -32,10 +32,8 @@ const TEXT_CHARS_MAX: usize = 256;
 impl State {
     /// The messages of a deleted topic are left out: they are dropped when they are due.
     fn by_topic(&self, shared: &Shared) -> BTreeMap<String, u64> {
-        let existing = self
-            .timers
-            .topics()
-            .filter(|it| shared.topics.contains(&it.topic));
+        let topics = shared.tables.topics();
+        let existing = self.timers.topics().filter(|it| topics.contains(&it.topic));
         existing.map(|it| (it.topic.clone(), it.pending)).collect()
     }
 

@@ -105,7 +105,8 @@ pub(crate) fn recall_handle(shared: &Shared, topic: &str, slot: Slot, unique_key
 /// Code 370. As in Java, a recall of a message that does not exist, or was recalled before, succeeds.
 pub(crate) fn recall(timers: &Arc<Timers>, call: &Call<'_>) -> Result<Option<Command>, Failure> {
     let shared = &timers.shared;
-    let (settings, term) = (shared.settings.get(), shared.term());
+    let store = &shared.store;
+    let (settings, term) = (shared.settings.get(), shared.role.term());
     let handle = checked_handle(shared, &settings, call)?;
     let patience = settings.wait_time_mills_in_send_queue.get().unsigned_abs();
     let patience = Duration::from_millis(patience);
@@ -146,9 +147,7 @@ pub(crate) fn recall(timers: &Arc<Timers>, call: &Call<'_>) -> Result<Option<Com
         return Err(refusal(ALREADY_DUE));
     }
     let mut results = Vec::new();
-    shared
-        .store
-        .append_within(patience, &[marker], &mut results);
+    store.append_within(patience, &[marker], &mut results);
     drop(delivery_time);
     let appended = results.pop().ok_or_else(Failure::stopping)?;
     let end = appended.map_err(|error| Failure::from(&error))?.end;
@@ -159,7 +158,7 @@ pub(crate) fn recall(timers: &Arc<Timers>, call: &Call<'_>) -> Result<Option<Com
         commit::park_response(shared, call, Position { end, term }, response);
         return Ok(None);
     }
-    shared.may_not_answer().map_or(Ok(Some(response)), Err)
+    shared.role.may_not_answer().map_or(Ok(Some(response)), Err)
 }
 
 fn checked_handle(
@@ -173,7 +172,7 @@ fn checked_handle(
             "recall failed: recallMessageEnable is false",
         ));
     }
-    if shared.is_stopping() {
+    if shared.role.is_stopping() {
         return Err(Failure::stopping());
     }
     let writable = settings.broker_permission.get() as i32 & PERM_WRITE != 0;
@@ -185,7 +184,7 @@ fn checked_handle(
     }
     let mut topic = header.topic.to_string();
     namespace::topic(shared, call, &mut topic);
-    shared.topic(&topic)?;
+    shared.tables.topic(&topic)?;
     let handle = RecallHandle::decode(&header.recall_handle).map_err(refusal)?;
     if handle.topic != topic {
         return Err(refusal("the handle belongs to another topic"));

@@ -125,7 +125,7 @@ pub(crate) fn resume(transactions: &Transactions, call: &Call<'_>) -> Answer {
             "msgId is not the offset id of a message in {TRANS_CHECK_MAX_TIME_TOPIC} on this broker"
         ))
     })?;
-    shared.topic(half.topic)?;
+    shared.tables.topic(half.topic)?;
     transactions.admit(&shared.settings.get())?;
     let mut state = transactions.state.lock();
     if transactions

@@ -35,7 +35,7 @@ pub(super) fn run(transactions: &Transactions) {
             .refresh(&mut state)
             .map_or(0, |ledger| ledger.open().len());
         // Also on a volume that refuses sends: old files go only after copies and progress are written.
-        let leads = shared.leads() && !shared.is_stopping();
+        let leads = shared.role.leads() && !shared.role.is_stopping();
         let moves_more = state.ledger.as_mut().filter(|_| leads).is_some_and(|ledger| {
             keep::move_oldest(transactions.queues(), ledger).unwrap_or_else(|error| {
                 tracing::warn!(%error, "cannot move an open transaction out of an old log file; will retry");
@@ -73,11 +73,8 @@ struct Due {
 /// Returns whether more steps may be due.
 fn take_steps(transactions: &Transactions) -> bool {
     let shared = &transactions.shared;
-    let (rules, now, term) = (
-        transactions.rules(),
-        transactions.clock.now(),
-        shared.term(),
-    );
+    let role = &shared.role;
+    let (rules, now, term) = (transactions.rules(), transactions.clock.now(), role.term());
     let next = || {
         let mut state = transactions.state.lock();
         let ledger = state.ledger.as_mut()?;
@@ -113,7 +110,7 @@ pub(super) fn producers(shared: &Shared, topic: &str, group: &str) -> Vec<Channe
     let joined = topic
         .split_once('%')
         .and_then(|(namespace, _)| system::in_namespace(namespace, group));
-    let producers = shared.producers.lock();
+    let producers = shared.sessions.producers();
     let members = joined
         .and_then(|group| producers.members(&group))
         .or_else(|| producers.members(group));
@@ -122,7 +119,7 @@ pub(super) fn producers(shared: &Shared, topic: &str, group: &str) -> Vec<Channe
         .flatten()
         .map(|member| member.channel)
         .filter(|channel| {
-            let own = shared.namespaces.of_client(channel.id().0);
+            let own = shared.sessions.namespace_of(channel);
             own.is_none_or(|own| namespace::is_topic_of(shared, &own, topic, group))
         })
         .filter(|channel| shared.access.may_be_asked(channel, topic))
@@ -154,7 +151,7 @@ fn take_step(
     let Some(ledger) = state
         .ledger
         .as_mut()
-        .filter(|it| shared.term() == due.term && it.is_open(due.offset))
+        .filter(|it| shared.role.term() == due.term && it.is_open(due.offset))
     else {
         return Ok(());
     };
@@ -206,7 +203,7 @@ fn request(
     };
     let mut body = vec![0; record.encoded_len()];
     record.encode_into(&mut body).map_err(unavailable)?;
-    let namespace = shared.namespaces.of_client(producer.id().0);
+    let namespace = shared.sessions.namespace_of(producer);
     let body = namespace::record(namespace.as_deref(), &body).into_owned();
     // Java's client repeats `topic` and `bname` in its response, and a proxy finds this broker by them.
     Ok(Command::oneway(request_code::CHECK_TRANSACTION_STATE)

@@ -122,7 +122,7 @@ pub(crate) fn end(
         return Ok(Some(success()));
     };
     let shared = &transactions.shared;
-    let (settings, term) = (shared.settings.get(), shared.term());
+    let (settings, term) = (shared.settings.get(), shared.role.term());
     let waits = !call.header.is_oneway() && shared.answers_late(&settings);
     if waits {
         commit::no_room(shared, &settings).map_or(Ok(()), Err)?;
@@ -149,7 +149,10 @@ pub(crate) fn end(
         commit::park_response(shared, call, Position { end, term }, success());
         return Ok(None);
     }
-    shared.may_not_answer().map_or(Ok(Some(success())), Err)
+    shared
+        .role
+        .may_not_answer()
+        .map_or(Ok(Some(success())), Err)
 }
 
 fn defer(transactions: &Arc<Transactions>, call: &Call<'_>) -> Result<Option<Command>, Failure> {
@@ -171,7 +174,7 @@ fn end_on_worker(transactions: &Transactions, call: &Call<'_>) -> Answer {
         return Err(not_found());
     }
     // A new master cannot read the last records of its predecessor until a replica has confirmed them again.
-    shared.wait_until_kept(shared.term())?;
+    shared.wait_until_kept(shared.role.term())?;
     let read = |offset| queues.read(TRANS_HALF_TOPIC, offset).map_err(unavailable);
     let bytes = match read(decision.offset)? {
         Some(bytes) => bytes,
@@ -204,6 +207,7 @@ fn apply(
     half: &HalfRecord<'_>,
 ) -> Result<(), Failure> {
     let shared = &transactions.shared;
+    let store = &shared.store;
     let ledger = state.ledger.as_mut();
     let ledger = ledger.ok_or_else(|| unavailable("this broker is not master"))?;
     let identity = || {
@@ -224,13 +228,11 @@ fn apply(
                 let mut message = half.committed(queue_id, &mut text);
                 // Recovery recognises a commit by the record under which the transaction was open.
                 if offset != decision.offset
-                    && let Some((copy_at, ..)) =
-                        shared.store.entry_of(TRANS_HALF_TOPIC, 0, offset as i64)
+                    && let Some((copy_at, ..)) = store.entry_of(TRANS_HALF_TOPIC, 0, offset as i64)
                 {
                     message.prepared_transaction_offset = copy_at.get() as i64;
                 }
-                let stored = shared
-                    .store
+                let stored = store
                     .append_one(&message)
                     .map_err(|error| Failure::from(&error))?;
                 shared.stats.stored(

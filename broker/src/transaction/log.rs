@@ -86,7 +86,7 @@ impl Queues<'_> {
         let of = |topic| {
             let first = self.0.store.min_queue_offset(topic, 0);
             first
-                .max(self.0.offsets.committed(topic, PROGRESS_GROUP, 0))
+                .max(self.0.tables.offsets().committed(topic, PROGRESS_GROUP, 0))
                 .unwrap_or(0)
                 .max(0) as u64
         };
@@ -98,12 +98,9 @@ impl Queues<'_> {
 
     /// In this order: op records may be skipped only after the half records that they name.
     pub(super) fn publish(self, progress: Offsets) {
-        self.0
-            .offsets
-            .commit(TRANS_HALF_TOPIC, PROGRESS_GROUP, 0, progress.half as i64);
-        self.0
-            .offsets
-            .commit(TRANS_OP_HALF_TOPIC, PROGRESS_GROUP, 0, progress.op as i64);
+        let offsets = self.0.tables.offsets();
+        offsets.commit(TRANS_HALF_TOPIC, PROGRESS_GROUP, 0, progress.half as i64);
+        offsets.commit(TRANS_OP_HALF_TOPIC, PROGRESS_GROUP, 0, progress.op as i64);
     }
 
     fn end_of(self, topic: &str, queue_id: u32) -> u64 {

@@ -102,7 +102,7 @@ impl Transactions {
             );
             return Err(Failure::new(response_code::SYSTEM_BUSY, remark));
         }
-        self.shared.capabilities.require(Capability::Transactions)
+        self.shared.role.require(Capability::Transactions)
     }
 
     /// Half messages have become readable.
@@ -176,10 +176,8 @@ impl Transactions {
 
     /// The offset table is written apart from the log. Progress that outlived a commit would lose its message.
     fn publish(&self, state: &mut State) {
-        let safe = self
-            .shared
-            .kept_offset()
-            .min(self.shared.store.durable_offset());
+        let shared = &self.shared;
+        let safe = shared.kept_offset().min(shared.store.durable_offset());
         if let Some((_, progress)) = state.unpublished.take_if(|(end, _)| *end <= safe) {
             self.queues().publish(progress);
         }

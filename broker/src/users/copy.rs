@@ -24,7 +24,7 @@ use tokio::{
 
 use super::{Users, invalid};
 use crate::{
-    config::parse_addresses,
+    config::{Identity, parse_addresses},
     metadata::ConfigTable,
     shared::{Answer, Failure, Scheduler, Shared, change_log, success},
 };
@@ -89,8 +89,8 @@ impl OtherGroups {
     }
 }
 
-fn purpose(shared: &Shared) -> String {
-    format!("the users of {}", shared.identity.cluster)
+fn purpose(identity: &Identity) -> String {
+    format!("the users of {}", identity.cluster)
 }
 
 /// The response to another group, which has read the version `known`.
@@ -107,7 +107,7 @@ pub(super) fn offer(shared: &Shared, known: &str) -> Answer {
     }
     let (whole, random) = (table.whole(), &SystemRandom::new());
     let proof = Sealer { keys, random }
-        .prove(&purpose(shared), &whole)
+        .prove(&purpose(&shared.identity), &whole)
         .map_err(invalid)?;
     Ok(success()
         .with_ext(VERSION, version)
@@ -147,12 +147,8 @@ impl Users {
         let scheduler = &self.others.scheduler;
         scheduler.wake();
         while scheduler.wait() {
-            let is_elected = self
-                .shared
-                .replication
-                .as_ref()
-                .is_some_and(|one| one.is_master());
-            scheduler.wake_in(if self.shared.leads() {
+            let is_elected = self.shared.role.elected().is_some();
+            scheduler.wake_in(if self.shared.role.leads() {
                 PAUSE.max(PAUSE_PER_GROUP * self.catch_up() as u32)
             } else if is_elected {
                 SOON
@@ -235,7 +231,7 @@ impl Users {
             _ => return Err(response.remark.as_deref().unwrap_or_default().to_owned()),
         };
         let keys = &self.shared.access.directory().keys;
-        if !keys.verifies(&purpose(&self.shared), &response.body, proof) {
+        if !keys.verifies(&purpose(&self.shared.identity), &response.body, proof) {
             return Err("it has another key; give all groups the same authKeyFile".to_owned());
         }
         let records =
@@ -253,7 +249,7 @@ impl Users {
     }
 
     fn merge_records(&self, group: &str, records: &[StoredUser]) -> Result<(), Failure> {
-        self.shared.check_tables_complete()?;
+        self.shared.role.check_tables_complete()?;
         let _editing = self.editing.lock();
         let (directory, now) = (self.shared.access.directory(), self.shared.now());
         let sealer = Sealer {
@@ -276,7 +272,7 @@ impl Users {
         if newer.is_empty() {
             return outcome;
         }
-        if self.shared.is_stopping() {
+        if self.shared.role.is_stopping() {
             return Err(Failure::stopping());
         }
         let users = newer.len();
@@ -291,7 +287,7 @@ impl Users {
     /// For a master's runtime table: which groups are known to have all its changes, and what keeps it from reading others.
     pub(crate) fn runtime(&self) -> Vec<(&'static str, String)> {
         let ((version, own), now) = (self.table().snapshot(), self.shared.now());
-        if !self.shared.leads() || own.iter().all(|user| user.revision().latest() == 0) {
+        if !self.shared.role.leads() || own.iter().all(|user| user.revision().latest() == 0) {
             return Vec::new();
         }
         let (mut copied, mut problems) = (Vec::new(), BTreeMap::new());

@@ -46,8 +46,8 @@ pub(crate) struct Users {
 impl Users {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
         let table = &shared.access.table;
-        table.report_to(&shared.write_health);
-        if let Some(replication) = &shared.replication {
+        table.report_to(shared.tables.health());
+        if let Some(replication) = shared.role.member() {
             table.note_changes(&replication.metadata.changes);
             // A file that is older than its journal then falls behind its stamp, and is rebuilt from the log.
             table.rewind();
@@ -78,7 +78,7 @@ impl Users {
         change: impl FnOnce(Option<&StoredUser>, Sealer<'_>) -> Result<Option<StoredUser>, Failure>,
     ) -> Answer {
         rmq_auth::check_username(name).map_err(invalid)?;
-        self.shared.check_tables_complete()?;
+        self.shared.role.check_tables_complete()?;
         let (_editing, access) = (self.editing.lock(), &self.shared.access);
         let directory = access.directory();
         if directory.is_configured(name) {
@@ -116,10 +116,10 @@ impl Users {
     }
 
     fn begin_change(&self) -> Result<(), Failure> {
-        if let Some(replication) = &self.shared.replication {
+        if let Some(replication) = self.shared.role.member() {
             let epoch = i64::from(replication.epoch().get());
-            self.shared.check_leads()?;
-            self.shared.capabilities.require(Capability::Users)?;
+            self.shared.role.check_leads()?;
+            self.shared.role.require(Capability::Users)?;
             self.table().lead(epoch, self.shared.now())?;
         }
         Ok(())
@@ -143,7 +143,7 @@ impl Users {
     }
 
     fn reseal(&self) -> Result<(), Failure> {
-        self.shared.check_tables_complete()?;
+        self.shared.role.check_tables_complete()?;
         let _editing = self.editing.lock();
         let (directory, random) = (self.shared.access.directory(), SystemRandom::new());
         let mut changed = Vec::new();
@@ -193,7 +193,7 @@ impl Subsystem for Users {
         self.needs_resealing.store(true, Ordering::Relaxed);
         self.others.read_again();
         // Its ports are still closed, so it serves nobody with outdated users. An election must not wait for this.
-        if self.shared.replication.is_none() && self.has_keys() {
+        if !self.shared.role.is_member() && self.has_keys() {
             self.catch_up();
         }
         Ok(())
@@ -211,8 +211,8 @@ impl Subsystem for Users {
         // The overlap of a password ends without a request.
         self.shared.access.close_revoked();
         self.reload_keys();
-        if self.shared.leads()
-            && !self.shared.is_stopping()
+        if self.shared.role.leads()
+            && !self.shared.role.is_stopping()
             && self.needs_resealing.swap(false, Ordering::Relaxed)
             && let Err(failure) = self.reseal()
         {

@@ -105,8 +105,8 @@ pub(crate) fn authenticate(shared: &Shared, call: &Call<'_>) -> Answer {
             .with_ext(USER_REVISION, revision.latest().to_string()))
     };
     let is_behind = shared
-        .replication
-        .as_ref()
+        .role
+        .member()
         .is_some_and(|one| !one.is_master() && !one.has_caught_up());
     match signed.and_then(|signed| directory.authenticate(&signed, shared.clock.as_ref())) {
         _ if is_behind => Err(Failure::new(
@@ -124,7 +124,7 @@ pub(crate) fn authenticate(shared: &Shared, call: &Call<'_>) -> Answer {
 
 /// [`rmq_requests::peer::GET_USER_TABLE`].
 pub(crate) fn table(shared: &Shared, call: &Call<'_>) -> Answer {
-    shared.check_tables_complete()?;
+    shared.role.check_tables_complete()?;
     if let Some(known) = call.header.ext.get(copy::VERSION) {
         return copy::offer(shared, known);
     }

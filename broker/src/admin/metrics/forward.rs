@@ -7,7 +7,7 @@ use crate::{
 
 /// Adds nothing for a broker without controllers.
 pub(super) fn render(page: &mut Page, features: &Features) {
-    if features.shared.replication.is_none() {
+    if !features.shared.role.is_member() {
         return;
     }
     let (forwarding, counters) = (&features.forwarding, &features.forwarding.counters);

@@ -12,7 +12,7 @@ use rmq_types::pop::popped_topic;
 use crate::{features::Features, metadata::QueueProgress, shared::session::Subscribed};
 
 /// One group in one topic.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Lag {
     /// The topic.
     pub(crate) topic: Box<str>,
@@ -33,14 +33,14 @@ pub(crate) struct Lag {
 /// Of every group that has progress or is online.
 pub(crate) fn all(features: &Features) -> Vec<Lag> {
     let online: HashMap<String, Subscribed> =
-        features.shared.consumers.lock().subscribed().collect();
+        features.shared.sessions.consumers().subscribed().collect();
     let mut lags = Vec::new();
     let mut seen: BTreeSet<(Box<str>, Box<str>)> = BTreeSet::new();
-    for topic in features.shared.offsets.topics() {
-        if !features.shared.topics.contains(&topic) {
+    for topic in features.shared.tables.offsets().topics() {
+        if !features.shared.tables.topics().contains(&topic) {
             continue;
         }
-        for (group, queues) in features.shared.offsets.progress_in(&topic) {
+        for (group, queues) in features.shared.tables.offsets().progress_in(&topic) {
             let wanted = match online.get(&*group) {
                 Some(of) => {
                     of.model != MessageModel::Broadcasting
@@ -48,7 +48,7 @@ pub(crate) fn all(features: &Features) -> Vec<Lag> {
                             || of.topics.contains(&*topic)
                             || of.topics.contains(popped_topic(&topic, &group)))
                 }
-                None => features.shared.groups.contains(&group),
+                None => features.shared.tables.groups().contains(&group),
             };
             if wanted {
                 lags.push(of_queues(features, &topic, &group, &queues));
@@ -62,7 +62,7 @@ pub(crate) fn all(features: &Features) -> Vec<Lag> {
         }
         for topic in of.topics {
             let key = (topic.into_boxed_str(), group.clone().into_boxed_str());
-            if features.shared.topics.contains(&key.0) && !seen.contains(&key) {
+            if features.shared.tables.topics().contains(&key.0) && !seen.contains(&key) {
                 // As in Java a group that never committed is behind by nothing.
                 lags.push(of_queues(features, &key.0, &key.1, &[]));
             }
@@ -78,28 +78,21 @@ fn of_queues(
     group: &str,
     queues: &[(i32, QueueProgress)],
 ) -> Lag {
+    let shared = &features.shared;
     let mut lag = Lag {
         topic: topic.into(),
         group: group.into(),
-        behind: 0,
-        behind_millis: 0,
-        inflight: 0,
-        ready: 0,
-        ready_millis: 0,
+        ..Lag::default()
     };
     let popped = features.pops.of_group(topic, group);
     for (queue, progress) in queues {
         let Ok(queue) = u32::try_from(*queue) else {
             continue;
         };
-        let Some(end) = features.shared.store.max_queue_offset(topic, queue) else {
+        let Some(end) = shared.store.max_queue_offset(topic, queue) else {
             continue;
         };
-        let start = features
-            .shared
-            .store
-            .min_queue_offset(topic, queue)
-            .unwrap_or(0);
+        let start = shared.store.min_queue_offset(topic, queue).unwrap_or(0);
         let place = Place::of(*progress, (start, end));
         let popped = popped.iter().find(|one| one.queue == queue);
         let (inflight, ready) = match popped {
@@ -117,11 +110,10 @@ fn of_queues(
             None => place,
         };
         let age = |from: i64| {
-            let oldest =
-                (from < end).then(|| features.shared.store.store_time_of(topic, queue, from));
+            let oldest = (from < end).then(|| shared.store.store_time_of(topic, queue, from));
             oldest
                 .flatten()
-                .map_or(0, |at| features.shared.now().since(at).max(0))
+                .map_or(0, |at| shared.now().since(at).max(0))
         };
         lag.behind_millis = lag.behind_millis.max(age(place.committed));
         lag.ready_millis = lag.ready_millis.max(if place.given == place.committed {

@@ -18,7 +18,7 @@ use crate::{
         MessageType, Page, Stat, Stats, counter, flag, gauge, group_labels, histogram, is_system,
         is_system_group, rpc, traffic,
     },
-    shared::Shared,
+    shared::{Shared, session::Sessions},
 };
 
 /// Java's processors that are here. Only administration waits for a thread; all others are served
@@ -51,10 +51,10 @@ pub(crate) fn render(features: &Features) -> String {
     let mut text = String::with_capacity(32 * 1024);
     let mut page = Page::with_labels(&mut text, &common);
     sizes(&mut page, features);
-    requests(&mut page, &features.shared);
+    requests(&mut page, &features.shared.stats);
     incoming(&mut page, &features.shared.stats);
     outgoing(&mut page, &features.shared.stats);
-    connections(&mut page, &features.shared);
+    connections(&mut page, &features.shared.sessions);
     storage(&mut page, &features.shared);
     integrity::figures(&mut page, features);
     lags(&mut page, features);
@@ -67,20 +67,17 @@ pub(crate) fn render(features: &Features) -> String {
 /// Counts of topics, groups and waiting requests.
 fn sizes(page: &mut Page, features: &Features) {
     let shared = &features.shared;
+    let topics = shared.tables.topics();
     page.gauge(
         "rocketmq_broker_permission",
         "Permission bits of the broker: 4 allows reads, 2 allows writes.",
         shared.settings.get().broker_permission.get(),
     );
-    page.gauge(
-        "rocketmq_topic_number",
-        "Number of topics.",
-        shared.topics.len(),
-    );
+    page.gauge("rocketmq_topic_number", "Number of topics.", topics.len());
     page.gauge(
         "rocketmq_consumer_group_number",
         "Number of subscription groups.",
-        shared.groups.len(),
+        shared.tables.groups().len(),
     );
     let about = gauge(
         "rocketmq_processor_watermark",
@@ -102,8 +99,8 @@ fn sizes(page: &mut Page, features: &Features) {
 }
 
 /// How long requests take.
-fn requests(page: &mut Page, shared: &Shared) {
-    let views: Vec<rpc::View> = shared.rpc.views().collect();
+fn requests(page: &mut Page, stats: &Stats) {
+    let views: Vec<rpc::View> = stats.rpc().views().collect();
     let about = histogram(
         "rocketmq_rpc_latency",
         "Time from request to response, in milliseconds.",
@@ -124,12 +121,12 @@ fn requests(page: &mut Page, shared: &Shared) {
         (
             "rocketmq_topic_create_execution_time",
             "Time taken to create or update topics, in milliseconds.",
-            &shared.topic_creation,
+            stats.topic_creation(),
         ),
         (
             "rocketmq_consumer_group_create_execution_time",
             "Time taken to create or update subscription groups, in milliseconds.",
-            &shared.group_creation,
+            stats.group_creation(),
         ),
     ] {
         page.family(histogram(name, help).unit("milliseconds"), |family| {
@@ -149,30 +146,24 @@ fn incoming(page: &mut Page, stats: &Stats) {
     let rows: Vec<(&str, traffic::View)> = shown
         .flat_map(|of| of.views().map(|view| (of.topic(), view)))
         .collect();
-    page.family(
-        counter("rocketmq_messages_in_total", "Number of messages stored."),
-        |family| {
-            for (topic, view) in &rows {
-                family.sample(&topic_labels(topic, view.kind), view.messages);
-            }
-        },
-    );
-    page.family(
-        counter("rocketmq_throughput_in_total", "Bytes of messages stored."),
-        |family| {
-            for (topic, view) in &rows {
-                family.sample(&topic_labels(topic, view.kind), view.bytes);
-            }
-        },
-    );
-    page.family(
-        histogram("rocketmq_message_size", "Size of stored messages in bytes."),
-        |family| {
-            for (topic, view) in &rows {
-                family.distribution(&topic_labels(topic, view.kind), &view.sizes);
-            }
-        },
-    );
+    let about = counter("rocketmq_messages_in_total", "Number of messages stored.");
+    page.family(about, |family| {
+        for (topic, view) in &rows {
+            family.sample(&topic_labels(topic, view.kind), view.messages);
+        }
+    });
+    let about = counter("rocketmq_throughput_in_total", "Bytes of messages stored.");
+    page.family(about, |family| {
+        for (topic, view) in &rows {
+            family.sample(&topic_labels(topic, view.kind), view.bytes);
+        }
+    });
+    let about = histogram("rocketmq_message_size", "Size of stored messages in bytes.");
+    page.family(about, |family| {
+        for (topic, view) in &rows {
+            family.distribution(&topic_labels(topic, view.kind), &view.sizes);
+        }
+    });
 }
 
 fn topic_labels(topic: &str, kind: MessageType) -> [(&'static str, &str); 3] {
@@ -228,8 +219,8 @@ fn outgoing(page: &mut Page, stats: &Stats) {
 }
 
 /// Clients that are online.
-fn connections(page: &mut Page, shared: &Shared) {
-    let producers = shared.producers.lock().kinds();
+fn connections(page: &mut Page, sessions: &Sessions) {
+    let producers = sessions.producers().kinds();
     let about = gauge(
         "rocketmq_producer_connections",
         "Number of connected producers.",
@@ -244,7 +235,7 @@ fn connections(page: &mut Page, shared: &Shared) {
             family.sample(&labels, count);
         }
     });
-    let consumers = shared.consumers.lock().kinds();
+    let consumers = sessions.consumers().kinds();
     let about = gauge(
         "rocketmq_consumer_connections",
         "Number of connected consumers.",
@@ -321,43 +312,31 @@ fn lags(page: &mut Page, features: &Features) {
             }
         });
     };
-    figure(
-        gauge(
-            "rocketmq_consumer_lag_messages",
-            "Number of messages not yet consumed.",
-        ),
-        |lag| lag.behind,
+    let about = gauge(
+        "rocketmq_consumer_lag_messages",
+        "Number of messages not yet consumed.",
     );
-    figure(
-        gauge(
-            "rocketmq_consumer_lag_latency",
-            "Age of the oldest message not yet consumed, in milliseconds.",
-        )
-        .unit("milliseconds"),
-        |lag| lag.behind_millis,
+    figure(about, |lag| lag.behind);
+    let about = gauge(
+        "rocketmq_consumer_lag_latency",
+        "Age of the oldest message not yet consumed, in milliseconds.",
     );
-    figure(
-        gauge(
-            "rocketmq_consumer_inflight_messages",
-            "Number of messages delivered but not yet consumed.",
-        ),
-        |lag| lag.inflight,
+    figure(about.unit("milliseconds"), |lag| lag.behind_millis);
+    let about = gauge(
+        "rocketmq_consumer_inflight_messages",
+        "Number of messages delivered but not yet consumed.",
     );
-    figure(
-        gauge(
-            "rocketmq_consumer_queueing_latency",
-            "Age of the oldest message not yet delivered, in milliseconds.",
-        )
-        .unit("milliseconds"),
-        |lag| lag.ready_millis,
+    figure(about, |lag| lag.inflight);
+    let about = gauge(
+        "rocketmq_consumer_queueing_latency",
+        "Age of the oldest message not yet delivered, in milliseconds.",
     );
-    figure(
-        gauge(
-            "rocketmq_consumer_ready_messages",
-            "Number of messages not yet delivered.",
-        ),
-        |lag| lag.ready,
+    figure(about.unit("milliseconds"), |lag| lag.ready_millis);
+    let about = gauge(
+        "rocketmq_consumer_ready_messages",
+        "Number of messages not yet delivered.",
     );
+    figure(about, |lag| lag.ready);
 }
 
 fn is_retry_or_dead(topic: &str) -> bool {

@@ -24,6 +24,7 @@ use rmq_types::{
 };
 
 use crate::{
+    metrics::Stats,
     pop::{Cell, Pops, note_acks, step, stored_topic},
     shared::{
         Answer, Call, Failure, Shared,
@@ -60,30 +61,20 @@ pub(super) fn named<'a>(
     (queue, offset, extra_info): (i32, i64, &'a str),
     end: i64,
 ) -> Result<Named<'a>, Failure> {
-    let config = pops.shared.topic(topic)?;
+    let shared = &pops.shared;
+    let config = shared.tables.topic(topic)?;
     let receipt = ReceiptHandle::parse(extra_info)?;
-    receipt.check(pops.shared.identity.name.as_str())?;
+    receipt.check(shared.identity.name.as_str())?;
     let stored = stored(receipt.topic, topic, group);
     let id = queue as u32;
     let cell = pops.cell(&stored, group, id);
     // A queue that is not read any more may still have messages in flight.
     if queue < 0 || queue >= config.read_queue_nums && cell.is_none() {
-        return Err(Failure::new(
-            response_code::MESSAGE_ILLEGAL,
-            format!(
-                "queueId[{queue}] is illegal, topic:[{topic}] topicConfig.readQueueNums:[{}] \
-                 consumer:[{}]",
-                config.read_queue_nums,
-                call.conn.peer_addr()
-            ),
-        ));
+        let remark = Failure::illegal_queue(call, &config, queue).remark;
+        return Err(Failure::new(response_code::MESSAGE_ILLEGAL, remark));
     }
     // What a new master may not show yet was popped from the one before it.
-    let seen = pops
-        .shared
-        .store
-        .queue_bounds(&stored, id)
-        .unwrap_or_default();
+    let seen = shared.store.queue_bounds(&stored, id).unwrap_or_default();
     let (min, max) = (seen.min, seen.next);
     if offset < min || offset > max + end {
         return Err(Failure::new(
@@ -152,7 +143,7 @@ impl<'a> Run<'a> {
         step(pops, cell, |queue, _, out| {
             queue.ack_each(handles, |outcome| outcomes.push(outcome), out);
         });
-        let leads = pops.shared.leads();
+        let leads = pops.shared.role.leads();
         let mut done = 0;
         let mut last = None;
         for (call, outcome) in self.calls.drain(..).zip(self.outcomes.drain(..)) {
@@ -170,7 +161,7 @@ impl<'a> Run<'a> {
         if let Some(call) = last {
             note_acks(&pops.shared, cell, done);
             let answered = call.answered(response_code::SUCCESS);
-            pops.shared.rpc.record(answered, call.since.elapsed(), done);
+            pops.shared.stats.answered(answered, call.since, done);
         }
     }
 }
@@ -230,56 +221,39 @@ fn answer_success(out: &mut BytesMut, opaque: i32) {
 
 /// An ack with all its checks.
 fn ack(pops: &Pops, call: &Call<'_>, out: &mut BytesMut) {
-    let term = pops.shared.term();
+    let term = pops.shared.role.term();
     match ack_checked(pops, call) {
         Ok(Some(end)) if !call.header.is_oneway() => {
             commit::park_response(&pops.shared, call, Position { end, term }, success());
         }
-        outcome => answer(&pops.shared, call, outcome.map(drop), out),
+        outcome => answer(&pops.shared.stats, call, outcome.map(drop), out),
     }
 }
 
 /// Tells replicas of a change to an ordered batch. Returns the offset that the response must wait for, if any.
 pub(super) fn report_order(pops: &Pops, cell: &Cell) -> Option<CommitLogOffset> {
     let end = pops.group_marks.report_batch(pops, cell)?;
-    let replication = pops.shared.replication.as_ref()?;
-    // With too few replicas nothing is acknowledged, and consumers must still be able to go on.
-    let is_pending =
-        replication.waits() && replication.admits() && replication.acknowledged() < end;
     let has_room = || commit::no_room(&pops.shared, &pops.shared.settings.get()).is_none();
-    (is_pending && has_room()).then_some(end)
+    (pops.shared.role.awaits(end) && has_room()).then_some(end)
 }
 
-fn answer(shared: &Shared, call: &Call<'_>, outcome: Result<(), Failure>, out: &mut BytesMut) {
-    let wants_reply = !call.header.is_oneway();
-    let code = match outcome {
-        Ok(()) => {
-            if wants_reply {
-                answer_success(out, call.header.opaque);
-            }
-            response_code::SUCCESS
-        }
-        Err(failure) => {
-            if wants_reply {
-                write_failure(out, call.header.opaque, &failure);
-            }
-            failure.code
-        }
-    };
-    shared
-        .rpc
-        .record(call.answered(code), call.since.elapsed(), 1);
+fn answer(stats: &Stats, call: &Call<'_>, outcome: Result<(), Failure>, out: &mut BytesMut) {
+    match &outcome {
+        _ if call.header.is_oneway() => {}
+        Ok(()) => answer_success(out, call.header.opaque),
+        Err(failure) => write_failure(out, call.header.opaque, failure),
+    }
+    call.count(
+        stats,
+        outcome.map_or_else(|failure| failure.code, |()| response_code::SUCCESS),
+    );
 }
 
 /// An unordered ack that comes here is of nothing in flight, and changes nothing.
 fn ack_checked(pops: &Pops, call: &Call<'_>) -> Result<Option<CommitLogOffset>, Failure> {
+    let shared = &pops.shared;
     let mut header: AckMessage<'_> = call.decode()?;
-    namespace::pair(
-        &pops.shared,
-        call,
-        &mut header.topic,
-        &mut header.consumer_group,
-    );
+    namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     let named = named(
         pops,
         call,
@@ -292,10 +266,10 @@ fn ack_checked(pops: &Pops, call: &Call<'_>) -> Result<Option<CommitLogOffset>, 
         && named.receipt.is_order()
     {
         let done = ack_order(pops, cell, named.handle)?;
-        note_acks(&pops.shared, cell, u64::from(done));
+        note_acks(shared, cell, u64::from(done));
         late = report_order(pops, cell);
     }
-    pops.shared.leads().then_some(late).ok_or_else(fenced)
+    shared.role.leads().then_some(late).ok_or_else(fenced)
 }
 
 /// The topic that a handle's message lies in: clients name either the popped topic or that one.
@@ -346,7 +320,7 @@ pub(crate) fn batch_ack(pops: &Arc<Pops>, call: &Call<'_>) -> Answer {
         namespace::pair(&pops.shared, call, &mut ack.topic, &mut ack.group);
         ack_many(pops, &ack);
     }
-    pops.shared.leads().then(success).ok_or_else(fenced)
+    pops.shared.role.leads().then(success).ok_or_else(fenced)
 }
 
 /// Offsets outside the queue are passed over.

@@ -11,12 +11,12 @@ use rmq_protocol::{
     header::{Notification, POP_INIT_MAX, PeekMessage, PopMessage},
     remoting::{request_code, response_code},
 };
-use rmq_types::{GroupName, pop::POP_MESSAGES_MAX};
+use rmq_types::pop::POP_MESSAGES_MAX;
 
 use crate::{
     metadata::PERM_READ,
     pop::{Pops, Wish, WishKind},
-    shared::{Call, Failure, Filter, Shared, namespace},
+    shared::{Call, Failure, Filter, Shared, Tables, namespace},
 };
 
 /// Official clients send a UUID. It is kept with an ordered batch, on disk and at every replica.
@@ -34,19 +34,15 @@ pub(super) struct Admitted {
 
 /// `None`: the group does not exist yet but may be made.
 pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Failure> {
+    let shared = &pops.shared;
     if call.header.code == request_code::NOTIFICATION {
-        return notification(&pops.shared, call);
+        return notification(shared, call);
     }
     let mut header: PopMessage<'_> = call.decode()?;
-    let namespace = namespace::pair(
-        &pops.shared,
-        call,
-        &mut header.topic,
-        &mut header.consumer_group,
-    );
+    let namespace = namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     check_late(pops, header.born_time, header.poll_time)?;
     let Some((topic, group)) = check(
-        &pops.shared,
+        shared,
         call,
         (&header.topic, &header.consumer_group),
         (header.queue_id, header.max_msg_nums),
@@ -64,7 +60,7 @@ pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Fa
         topic,
         group,
         queue: u32::try_from(header.queue_id).ok(),
-        filter: pops.shared.filter(
+        filter: shared.filter(
             header.exp_type.as_deref().unwrap_or_default(),
             header.exp.as_deref().unwrap_or_default(),
         )?,
@@ -114,20 +110,11 @@ fn notification(shared: &Shared, call: &Call<'_>) -> Result<Option<Admitted>, Fa
 
 /// A peek takes nothing, so its group must be there.
 pub(super) fn peek(pops: &Pops, call: &Call<'_>) -> Result<Wish, Failure> {
+    let shared = &pops.shared;
     let mut header: PeekMessage<'_> = call.decode()?;
-    let namespace = namespace::pair(
-        &pops.shared,
-        call,
-        &mut header.topic,
-        &mut header.consumer_group,
-    );
+    let namespace = namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     let names = (&*header.topic, &*header.consumer_group);
-    let found = check(
-        &pops.shared,
-        call,
-        names,
-        (header.queue_id, header.max_msg_nums),
-    )?;
+    let found = check(shared, call, names, (header.queue_id, header.max_msg_nums))?;
     let (topic, group) = found.ok_or_else(|| Failure::no_group(&header.consumer_group))?;
     let invisible = Invisible::of_pop(1).map_err(|error| Failure::system(error.to_string()))?;
     Ok(Wish {
@@ -171,29 +158,18 @@ fn check(
             "maxMsgNums {messages} must be between 1 and {POP_MESSAGES_MAX}"
         )));
     }
-    let config = shared.topic(topic)?;
+    let config = shared.tables.topic(topic)?;
     check_topic(&config)?;
     if queue >= config.read_queue_nums {
-        return Err(Failure::parameter(format!(
-            "queueId[{queue}] is illegal, topic:[{topic}] topicConfig.readQueueNums:[{}] \
-             consumer:[{}]",
-            config.read_queue_nums,
-            call.conn.peer_addr()
-        )));
+        return Err(Failure::illegal_queue(call, &config, queue));
     }
-    let Some(group_config) = shared.groups.get(group) else {
-        let may_be_made =
-            shared.settings.get().auto_create_subscription_group && GroupName::check(group).is_ok();
-        return if may_be_made {
-            Ok(None)
-        } else {
-            Err(Failure::no_group(group))
-        };
+    let Some(group_config) = shared.group_of_reader(group)? else {
+        return Ok(None);
     };
-    check_group(shared, &group_config, topic)?;
+    check_group(&shared.tables, &group_config, topic)?;
     // A group whose offsets were lost would start at the end of its queues.
-    if let Err(failure) = shared.check_tables_complete()
-        && shared.offsets.of_group(topic, group).is_empty()
+    if let Err(failure) = shared.role.check_tables_complete()
+        && shared.tables.offsets().of_group(topic, group).is_empty()
     {
         return Err(failure);
     }
@@ -204,7 +180,7 @@ fn check(
 pub(super) fn check_again(shared: &Shared, wish: &Wish) -> Result<(), Failure> {
     check_broker(shared)?;
     check_topic(&wish.topic)?;
-    check_group(shared, &wish.group, &wish.topic.topic_name)
+    check_group(&shared.tables, &wish.group, &wish.topic.topic_name)
 }
 
 fn check_broker(shared: &Shared) -> Result<(), Failure> {
@@ -229,7 +205,7 @@ fn check_topic(config: &TopicConfig) -> Result<(), Failure> {
 }
 
 fn check_group(
-    shared: &Shared,
+    tables: &Tables,
     config: &SubscriptionGroupConfig,
     topic: &str,
 ) -> Result<(), Failure> {
@@ -239,7 +215,7 @@ fn check_group(
             "subscription group no permission, {group}"
         )));
     }
-    if shared.groups.is_unreadable(group, topic) {
+    if tables.groups().is_unreadable(group, topic) {
         return Err(Failure::no_permission(format!(
             "the consumer group[{group}] is forbidden for topic[{topic}]"
         )));

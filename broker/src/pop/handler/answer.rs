@@ -20,8 +20,10 @@ use rmq_store::RecordSlice;
 use rmq_types::{QueueOffset, Timestamp, pop::PopTopic};
 
 use crate::{
+    config::Identity,
+    metrics::flag,
     pop::{Taken, TakenBatch, Wish, WishKind},
-    shared::{Shared, namespace},
+    shared::namespace,
 };
 
 /// A record as it goes out.
@@ -41,7 +43,7 @@ impl AsRef<[u8]> for Part<'_> {
 
 /// The answer with messages.
 pub(super) fn messages(
-    shared: &Shared,
+    identity: &Identity,
     opaque: i32,
     wish: &Wish,
     taken: &Taken,
@@ -92,7 +94,7 @@ pub(super) fn messages(
                 if plain {
                     return Part::AsStored(record);
                 }
-                let again = with_handle(shared, wish, one, (record, *offset));
+                let again = with_handle(identity, wish, one, (record, *offset));
                 again.map_or(Part::AsStored(record), Part::Again)
             })
         })
@@ -106,7 +108,7 @@ pub(super) fn messages(
 
 /// The record with its handle in it, and under the topic that was popped.
 fn with_handle(
-    shared: &Shared,
+    identity: &Identity,
     wish: &Wish,
     of: &TakenBatch,
     (slice, offset): (&[u8], QueueOffset),
@@ -118,7 +120,7 @@ fn with_handle(
         invisible_time: of.batch.invisible_millis.into(),
         revive_queue_id: of.batch.revive_queue,
         topic: of.topic,
-        broker_name: shared.identity.name.as_str().into(),
+        broker_name: identity.name.as_str().into(),
         queue_id: of.queue as i32,
         queue_offset: Some(offset.get() as i64),
         commit_log_offset: None,
@@ -140,13 +142,14 @@ fn with_handle(
 }
 
 /// The answer of a peek.
+/// Returns the response code.
 pub(super) fn peeked(
     now: Timestamp,
     (records, namespace): (&[RecordSlice], Option<&str>),
     rest: i64,
     opaque: i32,
     out: &mut BytesMut,
-) {
+) -> i32 {
     let code = if records.is_empty() {
         response_code::PULL_NOT_FOUND
     } else {
@@ -160,11 +163,11 @@ pub(super) fn peeked(
         .number("reviveQid", 0);
     let records = namespace::records(namespace, records.iter().map(|record| &**record));
     writer.finish(None, [&records[..]]);
+    code
 }
 
 /// The answer of a notification.
 pub(super) fn notification(opaque: i32, (has_msg, polling_full): (bool, bool), out: &mut BytesMut) {
-    let flag = |value| if value { "true" } else { "false" };
     let mut writer = ResponseWriter::new(out, opaque, response_code::SUCCESS);
     writer
         .text("hasMsg", flag(has_msg))

@@ -4,6 +4,8 @@
 //! record speaks for the message, the new one is written before, and kept as a message in its place
 //! would be. Nobody waits for that on an io thread: the answer is parked.
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
 use rmq_pop::{ChangeAsk, ChangeError, Changed, Invisible};
 use rmq_protocol::{
@@ -12,9 +14,9 @@ use rmq_protocol::{
 };
 use rmq_types::CommitLogOffset;
 
-use super::ack::{Named, fenced, named};
+use super::ack::{fenced, named};
 use crate::{
-    pop::{Carried, Pops, step_on},
+    pop::{Carried, Cell, Pops, step_on},
     shared::{
         Call, Failure,
         commit::{self, Position, no_room},
@@ -38,7 +40,7 @@ impl From<ChangeError> for Failure {
 /// Code 200053.
 pub(super) fn change_invisible(pops: &Pops, call: &Call<'_>, out: &mut BytesMut) {
     let settings = pops.shared.settings.get();
-    let term = pops.shared.term();
+    let term = pops.shared.role.term();
     let outcome = match no_room(&pops.shared, &settings) {
         Some(failure) => Err(failure),
         None => change(pops, call),
@@ -64,9 +66,7 @@ pub(super) fn change_invisible(pops: &Pops, call: &Call<'_>, out: &mut BytesMut)
             failure.code
         }
     };
-    pops.shared
-        .rpc
-        .record(call.answered(code), call.since.elapsed(), 1);
+    call.count(&pops.shared.stats, code);
 }
 
 fn change(pops: &Pops, call: &Call<'_>) -> Outcome {
@@ -98,26 +98,19 @@ fn change(pops: &Pops, call: &Call<'_>) -> Outcome {
         suspend: call.header.ext.get("suspend") == Some("true"),
     };
     if named.receipt.is_order() {
-        return change_order(pops, &named, ask);
+        return change_order(pops, cell, ask);
     }
     let (changed, carried) = step_on(pops, cell, |queue, now, out| {
-        pops.shared
-            .leads()
-            .then(|| queue.change_invisible(now, ask, out))
+        let leads = pops.shared.role.leads();
+        leads.then(|| queue.change_invisible(now, ask, out))
     });
     told(&changed.ok_or_else(fenced)??, &carried)
 }
 
-fn change_order(pops: &Pops, named: &Named<'_>, ask: ChangeAsk) -> Outcome {
-    let Some(cell) = &named.cell else {
-        return Err(ChangeError::NotInFlight {
-            offset: ask.handle.offset,
-        }
-        .into());
-    };
+fn change_order(pops: &Pops, cell: &Arc<Cell>, ask: ChangeAsk) -> Outcome {
     pops.note_order();
     let (changed, carried) = step_on(pops, cell, |queue, now, out| {
-        if !pops.shared.leads() {
+        if !pops.shared.role.leads() {
             return Err(fenced());
         }
         if queue.committed().is_some_and(|at| ask.handle.offset < at) {

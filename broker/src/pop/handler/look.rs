@@ -7,14 +7,11 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use rmq_net::Outbox;
-use rmq_protocol::{
-    header::{NOW_FIELD, PollingInfo, PollingInfoResponse},
-    remoting::response_code,
-};
+use rmq_protocol::header::{NOW_FIELD, PollingInfo, PollingInfoResponse};
 use rmq_store::RecordSlice;
 use rmq_types::{GroupName, TopicName};
 
-use super::{admit, answer, on_worker, refuse};
+use super::{admit, answer, refuse};
 use crate::{
     metadata::PERM_READ,
     pop::{self, Pops},
@@ -26,7 +23,7 @@ pub(super) fn peek(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
     let wish = match admit::peek(pops, call) {
         Ok(wish) => wish,
         Err(failure) => {
-            refuse(&pops.shared, call, &failure, out.buffer());
+            refuse(&pops.shared.stats, call, &failure, out.buffer());
             return;
         }
     };
@@ -34,12 +31,13 @@ pub(super) fn peek(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
         write_peeked(&pops.shared, call, &wish, found, out.buffer());
         return;
     }
-    let begun = on_worker(pops, call, move |pops, call, buffer| {
-        let found = pop::peek(pops, &wish, true).unwrap_or_default();
-        write_peeked(&pops.shared, call, &wish, found, buffer);
+    let owned = Arc::clone(pops);
+    let begun = pops.shared.write_on_worker(call, move |call, buffer| {
+        let found = pop::peek(&owned, &wish, true).unwrap_or_default();
+        write_peeked(&owned.shared, call, &wish, found, buffer);
     });
     if let Err(failure) = begun {
-        refuse(&pops.shared, call, &failure, out.buffer());
+        refuse(&pops.shared.stats, call, &failure, out.buffer());
     }
 }
 
@@ -51,27 +49,16 @@ fn write_peeked(
     out: &mut BytesMut,
 ) {
     let found = (&records[..], wish.namespace.as_deref());
-    answer::peeked(shared.now(), found, rest, call.header.opaque, out);
-    let code = if records.is_empty() {
-        response_code::PULL_NOT_FOUND
-    } else {
-        response_code::SUCCESS
-    };
-    shared
-        .rpc
-        .record(call.answered(code), call.since.elapsed(), 1);
+    let code = answer::peeked(shared.now(), found, rest, call.header.opaque, out);
+    call.count(&shared.stats, code);
 }
 
 /// Code 200055. Ours in the answer: the time by which handles expire, for gateways.
 pub(crate) fn polling_info(pops: &Arc<Pops>, call: &Call<'_>) -> Answer {
+    let shared = &pops.shared;
     let mut header: PollingInfo<'_> = call.decode()?;
-    namespace::pair(
-        &pops.shared,
-        call,
-        &mut header.topic,
-        &mut header.consumer_group,
-    );
-    let config = pops.shared.topic(&header.topic)?;
+    namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
+    let config = shared.tables.topic(&header.topic)?;
     if config.perm & PERM_READ == 0 {
         return Err(Failure::no_permission(format!(
             "the topic[{}] is not readable",
@@ -84,16 +71,14 @@ pub(crate) fn polling_info(pops: &Arc<Pops>, call: &Call<'_>) -> Answer {
             header.queue_id, header.topic, config.read_queue_nums
         )));
     }
-    if !pops.shared.groups.contains(&header.consumer_group) {
-        return Err(Failure::no_group(&header.consumer_group));
-    }
+    shared.tables.group(&header.consumer_group)?;
     let topic = TopicName::parse(&header.topic)?;
     let group = GroupName::parse(&header.consumer_group)?;
     let queue = u32::try_from(header.queue_id).ok();
     let waiting = pops.waits.waiting_for(&topic, &group, queue);
     let polling_num = i32::try_from(waiting).unwrap_or(i32::MAX);
     let answer = success().with_header(&PollingInfoResponse { polling_num });
-    Ok(answer.with_ext(NOW_FIELD, pops.shared.now().millis().to_string()))
+    Ok(answer.with_ext(NOW_FIELD, shared.now().millis().to_string()))
 }
 
 /// Code 200056: there are no records of another kind to move.

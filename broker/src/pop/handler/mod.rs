@@ -17,14 +17,14 @@ use std::{cell::RefCell, sync::Arc, time::Instant};
 
 use bytes::BytesMut;
 use rmq_net::{Connection, Outbox};
-use rmq_pop::polls::{Patience, PollingFull, patience};
+use rmq_pop::polls::{Patience, patience};
 use rmq_protocol::remoting::{request_code, response_code};
 use rmq_types::Moment;
 
 use super::{Held, OnDisk, Pops, Wish, WishKind, is_ready, take};
 use crate::{
-    metrics::{Answered, Outcome},
-    shared::{Call, Failure, Shared, namespace, write_failure},
+    metrics::{Answered, Outcome, Stats},
+    shared::{Call, Failure, namespace, write_failure},
 };
 use admit::{Admitted, admit, check_again};
 use change::change_invisible;
@@ -65,7 +65,7 @@ fn serve(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
     match admit(pops, call) {
         Ok(Some(admitted)) => begin(pops, call, admitted, out.buffer()),
         Ok(None) => defer(pops, call, out),
-        Err(failure) => refuse(&pops.shared, call, &failure, out.buffer()),
+        Err(failure) => refuse(&pops.shared.stats, call, &failure, out.buffer()),
     }
 }
 
@@ -80,21 +80,22 @@ fn begin(pops: &Pops, call: &Call<'_>, admitted: Admitted, out: &mut BytesMut) {
     };
     let now = pops.now();
     let until = match patience(now, admitted.born, admitted.poll_millis) {
-        Patience::Until(deadline) if !pops.shared.is_stopping() => Some(deadline),
+        Patience::Until(deadline) if !pops.shared.role.is_stopping() => Some(deadline),
         Patience::Until(_) | Patience::None => None,
     };
     attempt(pops, &asker, admitted.wish, until, out);
 }
 
-fn refuse(shared: &Shared, call: &Call<'_>, failure: &Failure, out: &mut BytesMut) {
+fn refuse(stats: &Stats, call: &Call<'_>, failure: &Failure, out: &mut BytesMut) {
     write_failure(out, call.header.opaque, failure);
-    let answered = call.answered(failure.code);
-    shared.rpc.record(answered, call.since.elapsed(), 1);
+    call.count(stats, failure.code);
 }
 
 /// A pop whose group must be made first.
 fn defer(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
-    let outcome = on_worker(pops, call, |pops, call, buffer| {
+    let owned = Arc::clone(pops);
+    let outcome = pops.shared.write_on_worker(call, move |call, buffer| {
+        let pops = &owned;
         let group = namespace::consumer_group(&pops.shared, call);
         let admitted = pops.shared.find_group(&group).and_then(|_| {
             let admitted = admit(pops, call)?;
@@ -102,37 +103,12 @@ fn defer(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
         });
         match admitted {
             Ok(admitted) => begin(pops, call, admitted, buffer),
-            Err(failure) => refuse(&pops.shared, call, &failure, buffer),
+            Err(failure) => refuse(&pops.shared.stats, call, &failure, buffer),
         }
     });
     if let Err(failure) = outcome {
-        refuse(&pops.shared, call, &failure, out.buffer());
+        refuse(&pops.shared.stats, call, &failure, out.buffer());
     }
-}
-
-/// Runs `job` on a worker, since it may wait for the disk, and sends what it writes; an error if too
-/// many wait already.
-fn on_worker(
-    pops: &Arc<Pops>,
-    call: &Call<'_>,
-    job: impl FnOnce(&Arc<Pops>, &Call<'_>, &mut BytesMut) + Send + 'static,
-) -> Result<(), Failure> {
-    let (owned, conn) = (Arc::clone(pops), Arc::clone(call.conn));
-    let (header, since) = (call.header.clone().into_owned(), call.since);
-    let queue_max = pops.shared.settings.get().admin_queue_capacity.get() as usize;
-    pops.shared.workers.run(queue_max, move || {
-        let call = Call {
-            conn: &conn,
-            header: &header,
-            body: &[],
-            since,
-        };
-        let mut buffer = BytesMut::new();
-        job(&owned, &call, &mut buffer);
-        if !buffer.is_empty() {
-            let _ = conn.send_frame(&buffer);
-        }
-    })
 }
 
 /// Answers with what there is, or lets the request wait.
@@ -159,7 +135,8 @@ fn attempt(pops: &Pops, asker: &Asker, wish: Wish, until: Option<Moment>, out: &
         let id = match pops.waits.hold(held) {
             Ok(id) => id,
             Err((_, full)) => {
-                answer_full(&pops.shared, asker, &wish, full, out);
+                let failure = Failure::new(response_code::POLLING_FULL, full.to_string());
+                answer_empty(&pops.shared.stats, asker, &wish, &failure, out);
                 return;
             }
         };
@@ -177,7 +154,7 @@ fn attempt(pops: &Pops, asker: &Asker, wish: Wish, until: Option<Moment>, out: &
         };
         wish = held.wish;
     }
-    answer_nothing(&pops.shared, asker, &wish, out);
+    answer_nothing(&pops.shared.stats, asker, &wish, out);
 }
 
 /// Lets a worker serve a pop that comes to messages on the disk only: others wait for this thread.
@@ -189,7 +166,7 @@ fn leave_to_worker(
     out: &mut BytesMut,
 ) {
     let Some(owned) = pops.this.upgrade() else {
-        answer_nothing(&pops.shared, asker, &wish, out);
+        answer_nothing(&pops.shared.stats, asker, &wish, out);
         return;
     };
     let patient = Asker {
@@ -198,12 +175,11 @@ fn leave_to_worker(
     };
     let queue_max = pops.shared.settings.get().admin_queue_capacity.get() as usize;
     let begun = pops.shared.workers.run(queue_max, move || {
-        let until = until.filter(|_| !owned.shared.is_stopping());
+        let until = until.filter(|_| !owned.shared.role.is_stopping());
         look_again(&owned, &patient, wish, until);
     });
     if let Err(failure) = begun {
-        write_failure(out, asker.opaque, &failure);
-        note(&pops.shared, asker, failure.code);
+        fail(&pops.shared.stats, asker, &failure, out);
     }
 }
 
@@ -224,7 +200,7 @@ fn try_answer(pops: &Pops, asker: &Asker, wish: &Wish, out: &mut BytesMut) -> Re
             if wish.order {
                 pops.note_order();
             }
-            answer::messages(&pops.shared, asker.opaque, wish, &taken, out);
+            answer::messages(&pops.shared.identity, asker.opaque, wish, &taken, out);
             if taken.rest > 0 {
                 // There is something for another one too.
                 let (topic, group) = (&wish.topic.topic_name, &wish.group.group_name);
@@ -233,51 +209,41 @@ fn try_answer(pops: &Pops, asker: &Asker, wish: &Wish, out: &mut BytesMut) -> Re
             }
         }
     }
-    note(&pops.shared, asker, response_code::SUCCESS);
+    note(&pops.shared.stats, asker, response_code::SUCCESS);
     Ok(true)
 }
 
-fn answer_nothing(shared: &Shared, asker: &Asker, wish: &Wish, out: &mut BytesMut) {
-    let code = match wish.kind {
-        WishKind::Notification => {
-            answer::notification(asker.opaque, (false, false), out);
-            response_code::SUCCESS
-        }
-        WishKind::Pop { .. } => {
-            let failure = Failure::new(
-                response_code::POLLING_TIMEOUT,
-                "no message arrived within the polling time",
-            );
-            write_failure(out, asker.opaque, &failure);
-            failure.code
-        }
-    };
-    note(shared, asker, code);
+fn answer_nothing(stats: &Stats, asker: &Asker, wish: &Wish, out: &mut BytesMut) {
+    let remark = "no message arrived within the polling time";
+    let failure = Failure::new(response_code::POLLING_TIMEOUT, remark);
+    answer_empty(stats, asker, wish, &failure, out);
 }
 
-fn answer_full(shared: &Shared, asker: &Asker, wish: &Wish, full: PollingFull, out: &mut BytesMut) {
-    let code = match wish.kind {
+/// A pop fails for `reason`. A notification succeeds, and says whether too many requests are waiting.
+fn answer_empty(stats: &Stats, asker: &Asker, wish: &Wish, reason: &Failure, out: &mut BytesMut) {
+    match wish.kind {
         WishKind::Notification => {
-            answer::notification(asker.opaque, (false, true), out);
-            response_code::SUCCESS
+            let is_full = reason.code == response_code::POLLING_FULL;
+            answer::notification(asker.opaque, (false, is_full), out);
+            note(stats, asker, response_code::SUCCESS);
         }
-        WishKind::Pop { .. } => {
-            let failure = Failure::new(response_code::POLLING_FULL, full.to_string());
-            write_failure(out, asker.opaque, &failure);
-            failure.code
-        }
-    };
-    note(shared, asker, code);
+        WishKind::Pop { .. } => fail(stats, asker, reason, out),
+    }
 }
 
-fn note(shared: &Shared, asker: &Asker, response: i32) {
+fn fail(stats: &Stats, asker: &Asker, failure: &Failure, out: &mut BytesMut) {
+    write_failure(out, asker.opaque, failure);
+    note(stats, asker, failure.code);
+}
+
+fn note(stats: &Stats, asker: &Asker, response: i32) {
     let answered = Answered {
         request: asker.code,
         response,
         held: asker.held,
         outcome: Outcome::Success,
     };
-    shared.rpc.record(answered, asker.since.elapsed(), 1);
+    stats.answered(answered, asker.since, 1);
 }
 
 thread_local! {
@@ -319,9 +285,9 @@ pub(crate) fn answer_now(pops: &Pops, held: Held) {
 }
 
 /// Answers one without looking, for the shutdown.
-pub(crate) fn answer_last(shared: &Shared, held: &Held) {
+pub(crate) fn answer_last(stats: &Stats, held: &Held) {
     let mut out = BytesMut::new();
-    answer_nothing(shared, &asker_of(held), &held.wish, &mut out);
+    answer_nothing(stats, &asker_of(held), &held.wish, &mut out);
     let _ = held.conn.send_frame(&out);
 }
 
@@ -337,6 +303,7 @@ fn asker_of(held: &Held) -> Asker {
 }
 
 fn look_again(pops: &Pops, asker: &Asker, mut wish: Wish, until: Option<Moment>) {
+    let shared = &pops.shared;
     // Nobody is there to take what it would get.
     if !asker.conn.is_open() {
         return;
@@ -344,17 +311,16 @@ fn look_again(pops: &Pops, asker: &Asker, mut wish: Wish, until: Option<Moment>)
     let mut out = BytesMut::new();
     let name = &wish.topic.topic_name;
     match (
-        pops.shared.topics.get(name),
-        pops.shared.groups.get(&wish.group.group_name),
+        shared.tables.topics().get(name),
+        shared.tables.groups().get(&wish.group.group_name),
     ) {
         // What is taken cannot be put back, and an answer beyond the bound closes the connection. The
         // client's next pop is served when it has read; meanwhile another one may have the messages.
         (Some(_), Some(_))
             if matches!(wish.kind, WishKind::Pop { .. })
-                && (!asker.conn.has_room()
-                    || pops.shared.access.has_changed_since(asker.since)) =>
+                && (!asker.conn.has_room() || shared.access.has_changed_since(asker.since)) =>
         {
-            answer_nothing(&pops.shared, asker, &wish, &mut out);
+            answer_nothing(&shared.stats, asker, &wish, &mut out);
             if until.is_some() {
                 let group = &wish.group.group_name;
                 serve_woken(pops, pops.waits.wake(name, group, wish.queue));
@@ -362,23 +328,15 @@ fn look_again(pops: &Pops, asker: &Asker, mut wish: Wish, until: Option<Moment>)
         }
         (Some(topic), Some(group)) => {
             (wish.topic, wish.group) = (topic, group);
-            match check_again(&pops.shared, &wish) {
+            match check_again(shared, &wish) {
                 Ok(()) => attempt(pops, asker, wish, until, &mut out),
-                Err(failure) => {
-                    write_failure(&mut out, asker.opaque, &failure);
-                    note(&pops.shared, asker, failure.code);
-                }
+                Err(failure) => fail(&shared.stats, asker, &failure, &mut out),
             }
         }
-        (None, _) => {
-            let failure = Failure::no_topic(name);
-            write_failure(&mut out, asker.opaque, &failure);
-            note(&pops.shared, asker, failure.code);
-        }
+        (None, _) => fail(&shared.stats, asker, &Failure::no_topic(name), &mut out),
         (_, None) => {
             let failure = Failure::no_group(&wish.group.group_name);
-            write_failure(&mut out, asker.opaque, &failure);
-            note(&pops.shared, asker, failure.code);
+            fail(&shared.stats, asker, &failure, &mut out);
         }
     }
     if !out.is_empty()

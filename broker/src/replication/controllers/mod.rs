@@ -104,7 +104,7 @@ struct Loop {
 
 /// Joins the group and stays in touch; ends when its task is cancelled. Nothing without controllers.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let Some(replication) = shared.replication.clone() else {
+    let Some(replication) = shared.role.member().cloned() else {
         return;
     };
     let client = || {

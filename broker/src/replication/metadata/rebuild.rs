@@ -27,7 +27,7 @@ pub(crate) fn check_tables(shared: &Shared, log: &ChangeLog) {
     let earlier = Stamps::load(&log.folder);
     let is_unstamped = earlier.is_none() && taking.next > 0;
     let mut behind = Vec::new();
-    for table in shared.tables() {
+    for table in shared.replicated() {
         let state = table.check_file(is_unstamped);
         if state == FileState::Lost || earlier.as_ref().is_some_and(|it| it.is_ahead_of(&*table)) {
             behind.push(table.name());
@@ -45,14 +45,14 @@ pub(crate) fn check_tables(shared: &Shared, log: &ChangeLog) {
              the other members");
     }
     log.set_incomplete(!behind.is_empty() || earlier.is_some_and(|it| it.incomplete));
-    keep_log(shared, log, taking.next);
+    keep_log(&shared.store, log, taking.next);
 }
 
 impl Taking {
     /// Goes on at `next` without the records before it, which are damaged or discarded.
     pub(super) fn skipped_to(&mut self, shared: &Shared, log: &ChangeLog, next: i64) {
         self.missed(log);
-        for table in shared.tables() {
+        for table in shared.replicated() {
             table.missed();
         }
         self.next = next;
@@ -99,7 +99,7 @@ pub(super) fn snapshot_if_due(shared: &Shared, log: &ChangeLog) {
 
 /// Asks the other members for their tables while those of this master are incomplete.
 pub(super) async fn complete_from_peers(shared: &Arc<Shared>, replication: &Arc<Replication>) {
-    let (term, epoch) = (shared.term(), replication.epoch());
+    let (term, epoch) = (shared.role.term(), replication.epoch());
     let mut all_answered = shared.knows_all_members();
     for peer in replication.peer_addresses() {
         match merge_from(shared, &peer, epoch).await {
@@ -134,7 +134,7 @@ async fn merge_from(
                 return Err(AskError::Behind);
             }
         }
-        let _in_order = shared.writing.lock();
+        let _in_order = shared.tables.writing();
         for (table, response) in tables {
             table.merge(&response.body, complete)?;
         }
@@ -150,12 +150,16 @@ async fn merge_from(
 async fn finish(shared: &Arc<Shared>, replication: &Arc<Replication>, term: u64, guess: bool) {
     let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
     let finished = tokio::task::spawn_blocking(move || {
-        let _in_order = shared.writing.lock();
-        if shared.term() != term {
+        let _in_order = shared.tables.writing();
+        if shared.role.term() != term {
             return;
         }
         if guess {
-            if let Err(error) = shared.tables().iter().try_for_each(|it| it.reconstruct()) {
+            if let Err(error) = shared
+                .replicated()
+                .iter()
+                .try_for_each(|it| it.reconstruct())
+            {
                 tracing::warn!(%error, "cannot reconstruct the metadata tables from the store");
                 return;
             }

@@ -165,7 +165,7 @@ impl Scope<'_> {
     /// Refuses the id of a member of `group` that belongs to another user.
     pub(crate) fn member_id(&self, group: &str, client_id: &str) -> Verdict {
         let access = &self.shared.access;
-        let member = self.shared.consumers.lock().member(group, client_id);
+        let member = self.shared.sessions.consumers().member(group, client_id);
         let elsewhere = member.filter(|member| member.channel.id() != self.call.conn.id());
         match elsewhere.and_then(|member| access.client_user(&member.channel)) {
             Some(holder) if matches!(access.caller(self.call), Caller::Restricted { user, .. } if user.name() != holder) => {

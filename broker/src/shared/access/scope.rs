@@ -141,9 +141,9 @@ impl<'a> Scope<'a> {
         let name = name.unwrap_or_default();
         let splits = name
             .match_indices('_')
-            .filter(move |(at, _)| self.shared.topics.contains(&name[at + 1..]));
+            .filter(move |(at, _)| self.shared.tables.topics().contains(&name[at + 1..]));
         let groups = splits.map(move |(at, _)| &name[..at]).chain([name]);
-        groups.filter(|group| self.shared.groups.contains(group))
+        groups.filter(|group| self.shared.tables.groups().contains(group))
     }
 
     /// For a record that was found by its offset in the log.

@@ -149,7 +149,7 @@ impl ChangeLog {
 /// Puts what changed into the log, and says whether it is there. Whoever answers a change, or appends a
 /// message that needs it, does this before. Does nothing without replicas, and on a replica.
 pub(crate) fn replicate(shared: &Shared) -> bool {
-    let Some(replication) = shared.replication.as_ref().filter(|one| one.is_master()) else {
+    let Some(replication) = shared.role.elected() else {
         return false;
     };
     let mut in_log = false;
@@ -200,12 +200,12 @@ pub(crate) fn append_record(
 
 /// Queues the changes of the tables that collect them, such as the consumer offsets.
 pub(crate) fn note_progress(shared: &Shared) {
-    let Some(replication) = &shared.replication else {
+    let Some(replication) = shared.role.member() else {
         return;
     };
     let log = &replication.metadata;
     let _noting = log.noting.lock();
-    for table in shared.tables() {
+    for table in shared.replicated() {
         table.queue_changes(&log.changes);
     }
 }

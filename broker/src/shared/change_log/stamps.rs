@@ -54,7 +54,7 @@ impl Stamps {
             mark,
             incomplete,
             tables: shared
-                .tables()
+                .replicated()
                 .iter()
                 .filter_map(|it| it.stamp())
                 .map(|(key, version)| (key.to_owned(), version))

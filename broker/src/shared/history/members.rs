@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, HashMap};
 use rmq_protocol::body::{Expression, MessageModel, Subscribers, SubscriptionData, Subscriptions};
 use rmq_types::system;
 
-use crate::shared::Shared;
+use super::History;
+use crate::shared::session::Sessions;
 
 /// The members of one group, by client ID. Some of them may have left.
 #[derive(Debug, Default)]
@@ -39,10 +40,11 @@ impl Members {
     }
 }
 
-impl Shared {
+impl History {
     /// Takes the subscriptions of a member's heartbeat, and warns if they begin to conflict with another's.
     pub(crate) fn note_subscriptions(
         &self,
+        sessions: &Sessions,
         (group, client): (&str, &str),
         model: MessageModel,
         list: &[SubscriptionData],
@@ -59,8 +61,8 @@ impl Shared {
         if new.topics.is_empty() {
             return;
         }
-        self.history.subscribed(group, &new);
-        let mut groups = self.history.members.lock();
+        self.subscribed(group, &new);
+        let mut groups = self.members.lock();
         let members = groups.entry(group.to_owned()).or_default();
         if members.by_client.get(client) == Some(&new) {
             return;
@@ -70,7 +72,7 @@ impl Shared {
         if members.by_client.values().all(|other| *other == new) {
             return;
         }
-        let conflicts = members.conflicts(self.consumers.lock().client_ids(group));
+        let conflicts = members.conflicts(sessions.consumers().client_ids(group));
         drop(groups);
         // Only the first member that subscribes in a new way is logged.
         if conflicts.iter().any(|one| one.clients == [client])
@@ -89,24 +91,24 @@ impl Shared {
     }
 
     /// The different ways in which the connected members of a group subscribe; empty if they agree.
-    pub(crate) fn subscription_conflicts(&self, group: &str) -> Vec<Subscribers> {
-        let connected = self.consumers.lock().client_ids(group);
-        let groups = self.history.members.lock();
+    pub(crate) fn conflicts(&self, sessions: &Sessions, group: &str) -> Vec<Subscribers> {
+        let connected = sessions.consumers().client_ids(group);
+        let groups = self.members.lock();
         groups
             .get(group)
             .map(|members| members.conflicts(connected))
             .unwrap_or_default()
     }
 
-    pub(super) fn forget_departed_members(&self) {
-        self.history.members.lock().retain(|group, members| {
+    pub(super) fn forget_departed_members(&self, sessions: &Sessions) {
+        self.members.lock().retain(|group, members| {
             if std::mem::take(&mut members.has_grown) {
-                let connected = self.consumers.lock().client_ids(group);
+                let connected = sessions.consumers().client_ids(group);
                 members
                     .by_client
                     .retain(|client, _| connected.binary_search(client).is_ok());
             }
-            self.consumers.lock().model(group).is_some()
+            sessions.consumers().model(group).is_some()
         });
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct HistoryUpkeep(pub(crate) Arc<Shared>);
 impl HistoryUpkeep {
     /// Every member does this for its own log, so it is not replicated.
     fn remove(&self, gone: impl Fn(&str, u32) -> Range<i64>) {
-        let mut state = self.0.history.state.lock();
+        let mut state = self.0.tables.history().state.lock();
         let State {
             groups, is_unsaved, ..
         } = &mut *state;
@@ -36,8 +36,8 @@ impl HistoryUpkeep {
 
 impl Subsystem for HistoryUpkeep {
     fn checkpoint(&self) -> Result<(), PersistError> {
-        let (history, store) = (&self.0.history, &self.0.store);
-        self.0.forget_departed_members();
+        let (history, store) = (self.0.tables.history(), &self.0.store);
+        history.forget_departed_members(&self.0.sessions);
         self.remove(|topic, queue| 0..store.min_queue_offset(topic, queue).unwrap_or(0));
         let mut state = history.state.lock();
         if !std::mem::take(&mut state.is_unsaved) {
@@ -49,7 +49,7 @@ impl Subsystem for HistoryUpkeep {
     }
 
     fn topic_deleted(&self, topic: &str) {
-        let mut state = self.0.history.state.lock();
+        let mut state = self.0.tables.history().state.lock();
         let affected = state
             .groups
             .iter()
@@ -61,7 +61,7 @@ impl Subsystem for HistoryUpkeep {
     }
 
     fn group_deleted(&self, group: &str) {
-        let mut state = self.0.history.state.lock();
+        let mut state = self.0.tables.history().state.lock();
         if state.groups.contains_key(group) {
             // Dead letters can outlive their group.
             state.change(group, |entry| {
@@ -80,7 +80,7 @@ impl ReplicatedTable for HistoryUpkeep {
     }
 
     fn queue_changes(&self, out: &Changes) {
-        let mut state = self.0.history.state.lock();
+        let mut state = self.0.tables.history().state.lock();
         let unsent = state.unsent.as_mut().map(std::mem::take);
         let entry = |group: String| {
             let entry = state.groups.get(&group).cloned().unwrap_or_default();
@@ -91,7 +91,7 @@ impl ReplicatedTable for HistoryUpkeep {
 
     fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
         let groups: Groups = serde_json::from_slice(change)?;
-        let mut state = self.0.history.state.lock();
+        let mut state = self.0.tables.history().state.lock();
         for (group, entry) in groups {
             state.put(group, entry);
         }
@@ -99,7 +99,7 @@ impl ReplicatedTable for HistoryUpkeep {
     }
 
     fn snapshot(&self, out: &Changes) {
-        queue(&self.0.history.state.lock().groups, out);
+        queue(&self.0.tables.history().state.lock().groups, out);
     }
 
     fn truncate(&self) {

@@ -147,7 +147,7 @@ pub(crate) fn is_topic_of(shared: &Shared, namespace: &str, topic: &str, group: 
     let is_foreign = topic
         .split_once('%')
         .is_some_and(|(other, _)| in_namespace(other, group).is_some());
-    !is_foreign && !shared.topics.contains(&prefixed)
+    !is_foreign && !shared.tables.topics().contains(&prefixed)
 }
 
 /// Resolves the names of one request. `None` from a method means that the name stays as it is.
@@ -171,8 +171,8 @@ impl<'s, 'a> Resolver<'s, 'a> {
     }
 
     fn has_topics(self) -> bool {
-        let namespaces = &self.shared.namespaces;
-        namespaces.has_topics(&self.shared.topics, self.namespace)
+        let namespaces = self.shared.sessions.namespaces();
+        namespaces.has_topics(self.shared.tables.topics(), self.namespace)
     }
 
     /// The prefixed form of `name`, if `applies` says that it is the one to use.
@@ -183,7 +183,7 @@ impl<'s, 'a> Resolver<'s, 'a> {
         applies: impl FnOnce(&str) -> bool,
     ) -> Option<String> {
         let prefixed = in_namespace(self.namespace, name)?;
-        let namespaces = &self.shared.namespaces;
+        let namespaces = self.shared.sessions.namespaces();
         (self.is_forced || namespaces.decide(question, &prefixed, self.since, applies))
             .then_some(prefixed)
     }
@@ -191,13 +191,15 @@ impl<'s, 'a> Resolver<'s, 'a> {
     fn topic(self, name: &str) -> Option<String> {
         match name.strip_prefix(RETRY_PREFIX) {
             Some(group) => self.group(group).map(|group| system::retry_topic(&group)),
-            None => self.prefixed(Question::Topic, name, |it| self.shared.topics.contains(it)),
+            None => self.prefixed(Question::Topic, name, |it| {
+                self.shared.tables.topics().contains(it)
+            }),
         }
     }
 
     /// A prefixed group counts only beside a prefixed topic: earlier releases created one for every heartbeat.
     fn group(self, name: &str) -> Option<String> {
-        let groups = &self.shared.groups;
+        let groups = self.shared.tables.groups();
         self.prefixed(Question::Group, name, |prefixed| {
             (groups.contains(prefixed) || !groups.contains(name)) && self.has_topics()
         })
@@ -238,7 +240,7 @@ impl<'s, 'a> Resolver<'s, 'a> {
             return in_namespace(self.namespace, group);
         }
         self.prefixed(Question::Subscriber, group, |prefixed| {
-            self.shared.groups.contains(prefixed) && self.has_topics()
+            self.shared.tables.groups().contains(prefixed) && self.has_topics()
         })
     }
 }

@@ -3,12 +3,21 @@
 //! **Invariant:** a replica changes nothing by itself: what it holds comes from its master. Whoever is
 //! refused is told who the master is, with a code on which stock clients try again.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use rmq_protocol::remoting::response_code;
 use rmq_replica::NotWritable;
+use rmq_types::CommitLogOffset;
 
-use crate::shared::{Answer, Failure, Replication, Shared, change_log};
+use crate::shared::{
+    Answer, Capabilities, Capability, Failure, Gate, Replication, Shared, change_log,
+};
 
 /// Why a member serves nobody.
 pub(crate) const EXCLUDED: &str =
@@ -31,13 +40,158 @@ pub(crate) enum Needs {
     Sender,
 }
 
+/// What this broker may do now, with or without a group.
+pub(crate) struct RoleState {
+    replication: Option<Arc<Replication>>,
+    capabilities: Capabilities,
+    gate: Arc<Gate>,
+    stopping: AtomicBool,
+}
+
+impl RoleState {
+    pub(crate) fn new(replication: Option<Arc<Replication>>, gate: Arc<Gate>) -> Self {
+        Self {
+            replication,
+            capabilities: Capabilities::default(),
+            gate,
+            stopping: AtomicBool::new(false),
+        }
+    }
+
+    /// This broker in its group; none without controllers.
+    pub(crate) fn member(&self) -> Option<&Arc<Replication>> {
+        self.replication.as_ref()
+    }
+
+    /// Whether it runs with controllers, and so may have replicas.
+    pub(crate) fn is_member(&self) -> bool {
+        self.replication.is_some()
+    }
+
+    /// The member, if it is the elected master.
+    pub(crate) fn elected(&self) -> Option<&Arc<Replication>> {
+        self.member().filter(|one| one.is_master())
+    }
+
+    /// The member, unless it is the elected master.
+    pub(crate) fn follower(&self) -> Option<&Arc<Replication>> {
+        self.member().filter(|one| !one.is_master())
+    }
+
+    /// Features that another member of the group lacks.
+    pub(crate) fn capabilities(&self) -> &Capabilities {
+        &self.capabilities
+    }
+
+    /// Fails while another member lacks a feature.
+    pub(crate) fn require(&self, capability: Capability) -> Result<(), Failure> {
+        self.capabilities.require(capability)
+    }
+
+    /// Lets a fence or a stop begin between two requests.
+    pub(crate) fn gate(&self) -> &Gate {
+        &self.gate
+    }
+
+    /// The first step of a stop: from now on, sends are refused with a code that clients retry elsewhere.
+    pub(crate) fn begin_stop(&self) {
+        let stopping = || self.stopping.store(true, Ordering::Release);
+        self.gate.between_requests(stopping);
+    }
+
+    /// Whether the broker is going down.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
+
+    /// Counts the roles of this broker: what was stored under an earlier one may be gone.
+    pub(crate) fn term(&self) -> u64 {
+        self.member().map_or(0, |one| one.term())
+    }
+
+    /// Whether replicas will still acknowledge the log up to `end`. With too few replicas nothing is acknowledged,
+    /// and consumers must still be able to go on.
+    pub(crate) fn awaits(&self, end: CommitLogOffset) -> bool {
+        self.member()
+            .is_some_and(|one| one.waits() && one.admits() && one.acknowledged() < end)
+    }
+
+    /// Why a message that was just stored may not be answered with success, if it may not.
+    pub(crate) fn may_not_answer(&self) -> Option<Failure> {
+        let replication = self.member()?;
+        (!replication.may_answer()).then(|| {
+            Failure::new(
+                response_code::SERVICE_NOT_AVAILABLE,
+                "this broker is no longer confirmed as master by a controller; send the message \
+                 again",
+            )
+        })
+    }
+
+    /// Why a request is not taken by this broker in its present role, if it is not.
+    pub(crate) fn refuses(&self, needs: Needs) -> Option<Failure> {
+        let replication = self.member()?;
+        match needs {
+            Needs::Log if !replication.is_somebody() => Some(nobody_yet()),
+            Needs::Log if replication.is_excluded() => Some(excluded()),
+            Needs::Any | Needs::Log => None,
+            _ if replication.admits() => None,
+            Needs::Progress if replication.admits_progress() => None,
+            Needs::Sender => not_writable(replication, response_code::SERVICE_NOT_AVAILABLE),
+            _ => not_writable(replication, response_code::SYSTEM_ERROR),
+        }
+    }
+
+    /// Fails where this broker may not change anything by itself.
+    pub(crate) fn check_leads(&self) -> Result<(), Failure> {
+        self.refuses(Needs::Sender).map_or(Ok(()), Err)
+    }
+
+    /// Fails where a group may have committed offsets that this broker has not heard of: only a master
+    /// says that a group is new. On a replica's word its readers would skip messages.
+    pub(crate) fn check_knows_groups(&self) -> Result<(), Failure> {
+        let refusal = self.member().and_then(|it| it.refusal());
+        match refusal {
+            None
+            | Some(
+                NotWritable::Fenced
+                | NotWritable::InSyncReplicas { .. }
+                | NotWritable::EpochNotStored,
+            ) => Ok(()),
+            Some(NotWritable::NoLease | NotWritable::Deposed) => self.check_leads(),
+        }
+    }
+
+    /// Whether this broker does what only a master does: delays, pops, deletions.
+    pub(crate) fn leads(&self) -> bool {
+        self.member().is_none_or(|one| one.admits())
+    }
+
+    /// Whether this broker is the one that keeps the offsets of readers now.
+    pub(crate) fn keeps_progress(&self) -> bool {
+        self.member().is_none_or(|one| one.admits_progress())
+    }
+
+    /// Fails on a master that cannot tell a new topic, group or reader from one that it has lost.
+    pub(crate) fn check_tables_complete(&self) -> Result<(), Failure> {
+        match self.member() {
+            Some(one) if one.metadata.is_incomplete() && one.is_master() => Err(Failure::new(
+                response_code::SERVICE_NOT_AVAILABLE,
+                "this master has lost topics, groups or offsets and is waiting for the \
+                 tables of the other members: start them, then try again",
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
 impl Shared {
     /// Carries a request out, and waits until what it changed cannot be lost with this broker. Not on an io
     /// thread.
     pub(crate) fn keep(&self, needs: Needs, change: impl FnOnce() -> Answer) -> Answer {
         // The role may be another one than when the request came, and again when it is done.
-        let term = self.term();
-        self.refuses(needs).map_or(Ok(()), Err)?;
+        let term = self.role.term();
+        self.role.refuses(needs).map_or(Ok(()), Err)?;
         let answer = change()?;
 
         if needs == Needs::Tables {
@@ -49,10 +203,10 @@ impl Shared {
         Ok(answer)
     }
 
-    /// Waits until enough brokers of the group have what was changed since [`Shared::term`] was `term`. Not on
+    /// Waits until enough brokers of the group have what was changed since [`RoleState::term`] was `term`. Not on
     /// an io thread.
     pub(crate) fn wait_until_kept(&self, term: u64) -> Result<(), Failure> {
-        let Some(replication) = &self.replication else {
+        let Some(replication) = self.role.member() else {
             return Ok(());
         };
         let in_log = change_log::replicate(self);
@@ -75,57 +229,9 @@ impl Shared {
             .ok_or_else(lost)
     }
 
-    /// Why a request is not taken by this broker in its present role, if it is not.
-    pub(crate) fn refuses(&self, needs: Needs) -> Option<Failure> {
-        let replication = self.replication.as_ref()?;
-        match needs {
-            Needs::Log if !replication.is_somebody() => Some(nobody_yet()),
-            Needs::Log if replication.is_excluded() => Some(excluded()),
-            Needs::Any | Needs::Log => None,
-            _ if replication.admits() => None,
-            Needs::Progress if replication.admits_progress() => None,
-            Needs::Sender => not_writable(replication, response_code::SERVICE_NOT_AVAILABLE),
-            _ => not_writable(replication, response_code::SYSTEM_ERROR),
-        }
-    }
-
-    /// Fails where this broker may not change anything by itself.
-    pub(crate) fn check_leads(&self) -> Result<(), Failure> {
-        self.refuses(Needs::Sender).map_or(Ok(()), Err)
-    }
-
-    /// Fails where a group may have committed offsets that this broker has not heard of: only a master
-    /// says that a group is new. On a replica's word its readers would skip messages.
-    pub(crate) fn check_knows_groups(&self) -> Result<(), Failure> {
-        let refusal = self.replication.as_ref().and_then(|it| it.refusal());
-        match refusal {
-            None
-            | Some(
-                NotWritable::Fenced
-                | NotWritable::InSyncReplicas { .. }
-                | NotWritable::EpochNotStored,
-            ) => Ok(()),
-            Some(NotWritable::NoLease | NotWritable::Deposed) => self.check_leads(),
-        }
-    }
-
-    /// Whether this broker does what only a master does: delays, pops, deletions.
-    pub(crate) fn leads(&self) -> bool {
-        self.replication
-            .as_ref()
-            .is_none_or(|replication| replication.admits())
-    }
-
-    /// Whether this broker is the one that keeps the offsets of readers now.
-    pub(crate) fn keeps_progress(&self) -> bool {
-        self.replication
-            .as_ref()
-            .is_none_or(|replication| replication.admits_progress())
-    }
-
     /// Why a reader is not served by this broker in its present role, if it is not.
     pub(crate) fn refuses_reads(&self) -> Option<Failure> {
-        let replication = self.replication.as_ref()?;
+        let replication = self.role.member()?;
         if replication.is_master() {
             return None;
         }

@@ -28,7 +28,7 @@ use tokio::{sync::Notify, task::AbortHandle};
 
 use super::change_log::ChangeLog;
 
-pub(crate) use duties::{EXCLUDED, Needs};
+pub(crate) use duties::{EXCLUDED, Needs, RoleState};
 pub(crate) use options::Options;
 pub(crate) use told::{Heard, Proposal, Report};
 pub(crate) use view::View;
@@ -244,7 +244,7 @@ impl Replication {
         self.state.lock()
     }
 
-    /// See [`Shared::term`].
+    /// See [`RoleState::term`].
     pub(crate) fn term(&self) -> u64 {
         self.term.load(Ordering::Acquire)
     }

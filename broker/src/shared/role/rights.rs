@@ -8,6 +8,7 @@ use std::{
 };
 
 use rmq_replica::{FenceError, NotWritable};
+use rmq_store::MessageStore;
 use rmq_types::{BrokerId, CommitLogOffset, MASTER_ID, MasterEpoch};
 
 use super::{Role, SERVES_MASTER, SERVES_NOBODY, SERVES_REPLICA};
@@ -66,7 +67,7 @@ impl Replication {
         millis: u64,
     ) -> Option<Result<CommitLogOffset, FenceError>> {
         let fence = || self.with_master(|master, now| master.fence(now, operation, epoch, millis));
-        let fenced = shared.gate.between_requests(fence)?;
+        let fenced = shared.role.gate().between_requests(fence)?;
         if fenced.is_ok() && millis > 0 {
             // No pop, ack or commit is taken any more; those that were answered go to the next master.
             if !self.fenced.load(Ordering::Acquire) {
@@ -92,11 +93,11 @@ impl Replication {
     }
 
     /// Takes writes again when a fence is over and the right to write was confirmed since.
-    pub(crate) fn lift_fence(&self, shared: &Shared) {
+    pub(crate) fn lift_fence(&self, store: &MessageStore) {
         if self.fenced.load(Ordering::Acquire) && self.is_confirmed() {
             self.publish(&mut self.state());
             let stored = self.state().unstored.is_none();
-            shared.store.take_appends(stored);
+            store.take_appends(stored);
             self.fenced.store(false, Ordering::Release);
             tracing::info!("the fence has ended; accepting writes again");
         }

@@ -1,12 +1,87 @@
 //! Who is connected: producers and consumers by group, and the queue locks of ordered consumers.
 //!
-//! Pure tables: the connection is an opaque handle, time is an argument. **Invariant:** every entry
+//! The tables are pure: the connection is an opaque handle, time is an argument. **Invariant:** every entry
 //! has a last sign of life and goes when it is too old, whatever else its client still does.
 
 mod consumers;
 mod locks;
 mod producers;
 
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
+use rmq_net::Connection;
+use rmq_protocol::remoting::{Command, request_code};
+use rmq_types::Clock;
+
+use super::{
+    Channel,
+    namespace::{self, Namespaces},
+};
+
 pub(crate) use consumers::{Consumers, Found, Heartbeat, Member, Subscribed};
 pub(crate) use locks::{LOCK_MILLIS, LockChange, QueueKey, QueueLocks};
-pub(crate) use producers::{GROUPS_OF_A_CONNECTION_MAX, Producer, Producers};
+pub(crate) use producers::{GROUPS_OF_A_CONNECTION_MAX, Producers};
+
+/// The clients of this broker. Each table has its own lock.
+#[derive(Default)]
+pub(crate) struct Sessions {
+    consumers: Mutex<Consumers<Channel>>,
+    producers: Mutex<Producers<Channel>>,
+    locks: Mutex<QueueLocks>,
+    namespaces: Namespaces,
+}
+
+impl Sessions {
+    pub(crate) fn consumers(&self) -> MutexGuard<'_, Consumers<Channel>> {
+        self.consumers.lock()
+    }
+
+    pub(crate) fn producers(&self) -> MutexGuard<'_, Producers<Channel>> {
+        self.producers.lock()
+    }
+
+    pub(crate) fn locks(&self) -> MutexGuard<'_, QueueLocks> {
+        self.locks.lock()
+    }
+
+    /// The namespaces of clients and topics.
+    pub(crate) fn namespaces(&self) -> &Namespaces {
+        &self.namespaces
+    }
+
+    /// The namespace in the last heartbeat of a client.
+    pub(crate) fn namespace_of(&self, client: &Connection) -> Option<Arc<str>> {
+        self.namespaces.of_client(client.id().0)
+    }
+
+    /// Whether no consumer and no producer is connected.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.consumers().is_empty() && self.producers().is_empty()
+    }
+
+    /// Forgets a closed connection. Returns the consumer groups that it has left.
+    pub(super) fn leave_all(&self, connection: u64) -> Vec<String> {
+        self.producers().leave_all(connection);
+        self.namespaces.set_client(connection, None);
+        self.consumers().leave_all(connection)
+    }
+
+    /// Asks the members of a group to rebalance.
+    pub(super) fn notify(&self, group: &str, clock: &dyn Clock) {
+        // The time is read under the lock, or a slower thread would look like a clock that stepped back.
+        let channels = self.consumers().members_to_notify(group, clock.now());
+        let notice = Command::oneway(request_code::NOTIFY_CONSUMER_IDS_CHANGED);
+        for channel in channels {
+            let namespace = self.namespace_of(&channel);
+            let name = namespace::shown(namespace.as_deref(), group);
+            let notice = notice.clone().with_ext("consumerGroup", name);
+            if let Err(error) = channel.send(&notice) {
+                tracing::debug!(
+                    group, peer = %channel.peer_addr(), %error,
+                    "cannot notify a consumer that its group has changed"
+                );
+            }
+        }
+    }
+}

@@ -2,23 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use rmq_protocol::remoting::Language;
 use rmq_types::Timestamp;
 
-/// One producer.
-#[derive(Clone, Debug)]
-pub(crate) struct Producer<C> {
-    /// Its client id.
-    pub client_id: String,
-    /// What it is written in.
-    pub language: Language,
-    /// Its version's ordinal.
-    pub version: i32,
-    /// How to reach it.
-    pub channel: C,
-    /// Last heartbeat.
-    pub seen: Timestamp,
-}
+use super::Member;
 
 /// Most groups that one connection may be in.
 pub(crate) const GROUPS_OF_A_CONNECTION_MAX: usize = 1024;
@@ -26,7 +12,7 @@ pub(crate) const GROUPS_OF_A_CONNECTION_MAX: usize = 1024;
 /// All groups.
 #[derive(Debug)]
 pub(crate) struct Producers<C> {
-    groups: HashMap<String, BTreeMap<u64, Producer<C>>>,
+    groups: HashMap<String, BTreeMap<u64, Member<C>>>,
     /// The groups of each connection.
     of: HashMap<u64, BTreeSet<String>>,
     /// Connection and group of the members with each client id.
@@ -46,12 +32,7 @@ impl<C> Default for Producers<C> {
 impl<C: Clone> Producers<C> {
     /// Takes a heartbeat of one group; `false` if the connection is in as many groups as it may be.
     #[must_use]
-    pub(crate) fn heartbeat(
-        &mut self,
-        group: &str,
-        connection: u64,
-        producer: Producer<C>,
-    ) -> bool {
+    pub(crate) fn heartbeat(&mut self, group: &str, connection: u64, producer: Member<C>) -> bool {
         let own = self.of.entry(connection).or_default();
         if !own.contains(group) {
             if own.len() >= GROUPS_OF_A_CONNECTION_MAX {
@@ -78,7 +59,7 @@ impl<C: Clone> Producers<C> {
     }
 
     /// The groups that a connection is in.
-    pub(crate) fn memberships(&self, connection: u64) -> Vec<(String, Producer<C>)> {
+    pub(crate) fn memberships(&self, connection: u64) -> Vec<(String, Member<C>)> {
         let groups = self.of.get(&connection).into_iter().flatten();
         let membership =
             |group: &String| Some((group.clone(), self.member(group, connection)?.clone()));
@@ -98,7 +79,7 @@ impl<C: Clone> Producers<C> {
         self.forget(group, connection);
     }
 
-    fn member(&self, group: &str, connection: u64) -> Option<&Producer<C>> {
+    fn member(&self, group: &str, connection: u64) -> Option<&Member<C>> {
         self.groups.get(group)?.get(&connection)
     }
 
@@ -145,7 +126,7 @@ impl<C: Clone> Producers<C> {
 
     /// The members of a group; `None`: nobody is online.
     #[must_use]
-    pub(crate) fn members(&self, group: &str) -> Option<Vec<Producer<C>>> {
+    pub(crate) fn members(&self, group: &str) -> Option<Vec<Member<C>>> {
         self.groups
             .get(group)
             .map(|members| members.values().cloned().collect())
@@ -157,7 +138,7 @@ impl<C: Clone> Producers<C> {
         &self,
         client_id: &str,
         is_allowed: impl Fn(&C) -> bool,
-    ) -> Option<Producer<C>> {
+    ) -> Option<Member<C>> {
         let places = self.named.get(client_id)?.iter().rev();
         let mut producers =
             places.filter_map(|(connection, group)| self.member(group, *connection));
@@ -165,7 +146,7 @@ impl<C: Clone> Producers<C> {
     }
 
     /// Every group with its members.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, Vec<&Producer<C>>)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, Vec<&Member<C>>)> {
         self.groups
             .iter()
             .map(|(name, members)| (name.as_str(), members.values().collect()))
@@ -185,10 +166,12 @@ impl<C: Clone> Producers<C> {
 
 #[cfg(test)]
 mod tests {
+    use rmq_protocol::remoting::Language;
+
     use super::*;
 
-    fn producer(seen: i64) -> Producer<()> {
-        Producer {
+    fn producer(seen: i64) -> Member<()> {
+        Member {
             client_id: "c".to_owned(),
             language: Language::Java,
             version: 479,
@@ -232,7 +215,7 @@ mod tests {
     #[test]
     fn a_producer_that_changes_its_client_id_is_found_by_the_new_one_only() {
         let mut table = Producers::default();
-        let renamed = Producer {
+        let renamed = Member {
             client_id: "d".to_owned(),
             ..producer(0)
         };

@@ -325,11 +325,11 @@ async fn the_successor_of_a_lost_java_master_restores_a_topic_that_it_had_not_co
     group.brokers[0].kill();
     // A Java master writes no change of a table to the log, so its replica has only the last copy.
     let shared = group.brokers[1].shared();
-    shared.topics.take_over(&last_copy).unwrap();
-    let replication = shared.replication.as_ref().unwrap();
+    shared.tables.topics().take_over(&last_copy).unwrap();
+    let replication = shared.role.member().unwrap();
     (replication.follows_java).store(true, std::sync::atomic::Ordering::Release);
     group.start_controller().await;
     assert_eq!(group.master().await, 1);
-    assert!(group.brokers[1].shared().topics.contains("Young"));
+    assert!(group.brokers[1].shared().tables.topics().contains("Young"));
     group.has_all(1, "Young", 0..3).await;
 }

@@ -1,0 +1,96 @@
+//! Topics, groups, offsets and the other metadata that every member of a group holds.
+
+use std::{path::Path, sync::Arc};
+
+use parking_lot::{Mutex, MutexGuard};
+use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
+
+use super::{Failure, History};
+use crate::{
+    files::LoadError,
+    metadata::{Changes, ConfigTable, OffsetTable, RequestModes, WriteHealth},
+};
+
+/// The tables that more than one feature uses. Each has its own lock.
+pub(crate) struct Tables {
+    topics: ConfigTable<TopicConfig>,
+    groups: ConfigTable<SubscriptionGroupConfig>,
+    offsets: OffsetTable,
+    history: History,
+    modes: Arc<RequestModes>,
+    health: Arc<WriteHealth>,
+    writing: Mutex<()>,
+}
+
+impl Tables {
+    /// Reads the other tables from `folder`.
+    pub(crate) fn open(
+        folder: &Path,
+        topics: ConfigTable<TopicConfig>,
+        has_replicas: bool,
+    ) -> Result<Self, LoadError> {
+        let tables = Self {
+            topics,
+            groups: ConfigTable::open(folder)?,
+            offsets: OffsetTable::open(folder)?,
+            history: History::open(folder, has_replicas),
+            modes: Arc::new(RequestModes::open(folder)?),
+            health: Arc::new(WriteHealth::new(folder)),
+            writing: Mutex::default(),
+        };
+        tables.topics.report_to(&tables.health);
+        tables.groups.report_to(&tables.health);
+        Ok(tables)
+    }
+
+    /// Notes every change from now on for replicas.
+    pub(crate) fn note_changes(&self, changes: &Arc<Changes>) {
+        self.topics.note_changes(changes);
+        self.groups.note_changes(changes);
+        self.modes.note_changes(changes);
+        self.offsets.note_changes();
+    }
+
+    /// Held while the tables are written, while a topic is deleted, and from a change of topics until the
+    /// registrar has it.
+    pub(crate) fn writing(&self) -> MutexGuard<'_, ()> {
+        self.writing.lock()
+    }
+
+    /// The settings of a topic, or code 17.
+    pub(crate) fn topic(&self, name: &str) -> Result<Arc<TopicConfig>, Failure> {
+        self.topics.get(name).ok_or_else(|| Failure::no_topic(name))
+    }
+
+    /// The settings of a subscription group, or code 26.
+    pub(crate) fn group(&self, name: &str) -> Result<Arc<SubscriptionGroupConfig>, Failure> {
+        self.groups.get(name).ok_or_else(|| Failure::no_group(name))
+    }
+
+    pub(crate) fn topics(&self) -> &ConfigTable<TopicConfig> {
+        &self.topics
+    }
+
+    pub(crate) fn groups(&self) -> &ConfigTable<SubscriptionGroupConfig> {
+        &self.groups
+    }
+
+    pub(crate) fn offsets(&self) -> &OffsetTable {
+        &self.offsets
+    }
+
+    /// What resets skipped, what was resent, and how members subscribe.
+    pub(crate) fn history(&self) -> &History {
+        &self.history
+    }
+
+    /// Pull or pop.
+    pub(crate) fn modes(&self) -> &Arc<RequestModes> {
+        &self.modes
+    }
+
+    /// Whether the files of the tables can be written.
+    pub(crate) fn health(&self) -> &Arc<WriteHealth> {
+        &self.health
+    }
+}

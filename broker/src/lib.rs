@@ -13,6 +13,8 @@ mod error;
 mod features;
 mod files;
 mod forward;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod integrity;
 mod metadata;
 mod metrics;

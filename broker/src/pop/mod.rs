@@ -26,6 +26,8 @@ mod alarms;
 mod cell;
 mod copies;
 mod figures;
+#[cfg(feature = "fuzz")]
+pub(crate) mod fuzz;
 mod group_marks;
 pub(crate) mod handler;
 mod marks;

@@ -1,6 +1,7 @@
 //! Project chores: `cargo xtask tidy` checks what the compiler does not, `cargo xtask test` runs
-//! the tests, `cargo xtask version` changes the version, `cargo xtask image` makes the container image,
-//! `cargo xtask release` publishes it with the charts, and `cargo xtask dist` makes the release archives.
+//! the tests, `cargo xtask fuzz` runs the fuzz targets, `cargo xtask version` changes the version,
+//! `cargo xtask image` makes the container image, `cargo xtask release` publishes it with the charts,
+//! and `cargo xtask dist` makes the release archives.
 //!
 //! **Invariant:** a chore that finds something says what to do about it, and exits with 1. The last
 //! line of `test` is `N passed, N failed`.
@@ -9,6 +10,7 @@
 mod archive;
 mod charts;
 mod dist;
+mod fuzz;
 mod image;
 // Not by way of its crate, which every chore would then have to wait for.
 #[path = "../../../e2e/src/lanes.rs"]
@@ -26,6 +28,8 @@ const USAGE: &str = "\
 usage: cargo xtask tidy
        cargo xtask test [--only unit|kill|failover|durability|upgrade|java|go|mqadmin|admin-java|security|swap|clients|first-run|portable|charts|kubernetes|kubernetes-soak|all]
        cargo xtask test --full
+       cargo xtask fuzz [--seconds N] [TARGET...]
+       cargo xtask fuzz --replay TARGET FILE
        cargo xtask charts
        cargo xtask version X.Y.Z
        cargo xtask image [--profile image-dev] [--arch amd64,arm64] [--program FILE,FILE] [--name NAME:TAG] [--out FILE]
@@ -42,6 +46,7 @@ test   unit and property tests, then kills under load (25 times in each way to f
        for the next run, E2E_KIND=NAME or E2E_KUBECONFIG=FILE with E2E_IMAGE=NAME:TAG take another).
        kubernetes-soak takes more than half an hour and runs only when it is named. upgrade
        builds an earlier commit (E2E_EARLIER_BIN=FILE names a ready binary instead)
+fuzz   runs each target, or the named ones, under libFuzzer for N seconds [60]; needs a C++ compiler
 charts copies crds/ into their chart, and generates the schema of the cluster chart's values and the
        CRD and chart value references in docs/reference/
 version sets the version in the Cargo files, the charts, the examples, the Dockerfile and the manual
@@ -60,6 +65,7 @@ fn main() -> ExitCode {
         ["test"] => test::run("usual"),
         ["test", "--full"] => test::run("all"),
         ["test", "--only", what] => test::run(what),
+        ["fuzz", options @ ..] => fuzz::run(options),
         ["charts"] => charts::run(),
         ["version", number] => version::set(number),
         ["image", options @ ..] => image::Options::parse(options).and_then(|o| image::run(&o)),

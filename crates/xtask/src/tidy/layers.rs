@@ -41,7 +41,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("rocketmq", 4),
 ];
 /// Not part of the product: they may use any crate, and no crate may use them.
-const DEVELOPMENT: &[&str] = &["xtask", "rmq-e2e", "rmq-sim"];
+const DEVELOPMENT: &[&str] = &["xtask", "rmq-e2e", "rmq-fuzz", "rmq-sim"];
 const SAME_LAYER: &[(&str, &str)] = &[
     // Java properties are a wire format too.
     ("rmq-config", "rmq-protocol"),

@@ -1,0 +1,37 @@
+//! Fuzz targets, which `cargo xtask fuzz` runs under libFuzzer and the unit tests replay.
+//!
+//! `main.rs` adds those that the protocol, auth and selector crates own and replay themselves.
+//! **Invariant:** a target takes any bytes, keeps nothing, and panics only if the product is wrong.
+#![forbid(unsafe_code)]
+
+#[cfg(feature = "broker")]
+mod broker;
+mod files;
+#[cfg(feature = "operator")]
+mod operator;
+mod target;
+#[cfg(test)]
+mod tests;
+mod timer;
+mod wire;
+
+use Seeds::{Golden, Made, Texts};
+pub use target::{Seeds, Target};
+
+/// The targets of this crate.
+#[rustfmt::skip]
+pub const TARGETS: &[Target] = &[
+    Target::new("replication-frames", wire::replication_frames, Made(wire::replication_seeds)),
+    Target::new("pop-handles", wire::pop_handles, Golden(wire::POP_HANDLES)),
+    Target::new("pop-records", wire::pop_records, Golden(&["pop."])),
+    Target::new("transaction-checkpoints", wire::transaction_checkpoints, Texts(wire::TRANSACTIONS)),
+    Target::new("timer-runs", timer::runs, Made(timer::seeds)),
+    Target::new("checksummed-files", files::checksummed, Made(files::checksummed_seeds)),
+    Target::new("config-files", files::config, Texts(files::CONFIG)),
+    #[cfg(feature = "broker")]
+    Target::new("broker-pop-marks", broker::pop_marks, Made(broker::pop_mark_seeds)),
+    #[cfg(feature = "broker")]
+    Target::new("broker-journal", broker::journal, Texts(&[broker::JOURNAL])),
+    #[cfg(feature = "operator")]
+    Target::new("operator-manifests", operator::manifests, Texts(operator::MANIFESTS)),
+];

@@ -1,0 +1,34 @@
+//! Every target under its seeds, whole and truncated. Nothing here is random.
+
+use super::*;
+
+#[test]
+fn every_target_takes_its_seeds_whole_and_truncated() {
+    for target in TARGETS {
+        // Shown only if the target fails.
+        println!("{}", target.name);
+        for seed in target.seeds.inputs() {
+            for eighths in 0..=8 {
+                (target.run)(&seed[..seed.len() * eighths / 8]);
+            }
+        }
+    }
+}
+
+/// Otherwise a change of format would leave a target that tests nothing but a checksum.
+#[test]
+fn the_timer_index_reads_the_seeds_of_its_runs() {
+    let left = |seed: &Vec<u8>| timer::exercise(timer::sealed(seed).unwrap()).unwrap();
+    let left: Vec<u64> = timer::seeds().iter().map(left).collect();
+    assert_eq!(left, [1, 128, 14]);
+}
+
+#[cfg(feature = "broker")]
+#[test]
+fn the_broker_reads_the_seeds_of_its_files() {
+    let marks = broker::sealed_marks(&broker::pop_mark_seeds()[0]);
+    let lists = rmq_broker::fuzz::pop_marks(broker::folder().path(), &marks);
+    assert_eq!(lists.unwrap(), 1);
+    let topics = rmq_broker::fuzz::journal(broker::folder().path(), broker::JOURNAL);
+    assert_eq!(topics.unwrap(), 1);
+}

@@ -3,7 +3,7 @@
 //! Invariant: a read that fills less than it could has emptied the socket (edge-triggered events
 //! come again only for new bytes). It does not know what the frames mean.
 
-use std::io::{self};
+use std::io::{self, Write as _};
 
 use mio::net::TcpStream;
 use rmq_protocol::remoting::{RawFrame, Split, split_frame};

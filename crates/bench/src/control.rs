@@ -3,10 +3,11 @@
 //! Invariant: requests are answered in any order but every one is answered, or there is an error.
 
 use std::collections::HashMap;
-use std::net::{SocketAddr, TcpStream};
+use std::io::Write as _;
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
 
-use anyhow::{Result, bail};
-use bytes::BytesMut;
+use anyhow::{Context as _, Result, bail};
+use bytes::{Buf as _, BytesMut};
 use rmq_protocol::remoting::{Command, Serializer, Split, request_code, split_frame};
 
 use crate::conn::FRAME_BYTES_MAX;

@@ -6,7 +6,7 @@ use super::config::render;
 use super::labels::Component;
 use super::pod::{CONFIG_DIR, DATA_DIR, Pod, SMALL, container_port, scratch, server_arguments};
 use super::set::{Set, claim};
-use super::{Build, Object, overlay};
+use super::{Build, Object};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_operator_api::keys::{ANNOTATION_CONFIG_HASH, ANNOTATION_RESTART};

@@ -10,7 +10,7 @@ use super::object::hash;
 use super::pod::{
     CONFIG_DIR, DATA_DIR, Pod, SMALL, attach, scratch, secret_volume, server_arguments,
 };
-use super::{Build, Object, PROXY_PORT, PROXY_REMOTING_PORT, overlay};
+use super::{Build, Object, PROXY_PORT, PROXY_REMOTING_PORT};
 use k8s_openapi::api::apps::v1::{DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;

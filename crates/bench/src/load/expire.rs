@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use rmq_protocol::message::Record;
 use rmq_protocol::message::properties::{self, names};
 use rmq_protocol::remoting::request_code;

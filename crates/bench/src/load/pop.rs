@@ -9,7 +9,7 @@
 use std::collections::VecDeque;
 use std::fmt::Write as _;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use rmq_protocol::remoting::response_code::{POLLING_FULL, POLLING_TIMEOUT, PULL_NOT_FOUND};
 use rmq_protocol::remoting::{Command, request_code};
 

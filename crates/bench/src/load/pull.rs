@@ -2,7 +2,7 @@
 //!
 //! Invariant: messages are counted in the answer's body, not taken from what was asked for.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use rmq_protocol::remoting::request_code::PULL_MESSAGE;
 use rmq_protocol::remoting::response_code::{
     PULL_NOT_FOUND, PULL_OFFSET_MOVED, PULL_RETRY_IMMEDIATELY, SYSTEM_BUSY,

@@ -11,7 +11,7 @@ use crate::plan::Step;
 use crate::run::runtime::context::ReconcileError;
 use crate::status::{self, About, Facts, Note};
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::{Resource as _, ResourceExt as _};
+use kube::Resource as _;
 use rmq_operator_api::{BrokerGroup, BrokerGroupStatus};
 use std::collections::BTreeMap;
 

@@ -3,10 +3,10 @@
 //! Invariant: a step returns only when the broker has taken it for every client.
 
 use std::collections::VecDeque;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use rmq_protocol::remoting::{Split, request_code, response_code, split_frame};
 

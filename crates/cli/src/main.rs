@@ -25,14 +25,11 @@ mod text_table;
 mod up;
 
 use clap::{Parser, Subcommand};
+use rmq_allocator as _;
 use rmq_types::build;
 use say::say;
 use std::process::ExitCode;
 use std::sync::LazyLock;
-
-/// Allocates from one thread and frees on another, as the roles do, without a shared lock.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// What `--version` prints after the name.
 static VERSION_LINE: LazyLock<String> =

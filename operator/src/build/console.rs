@@ -6,8 +6,7 @@
 use super::labels::Component;
 use super::pod::{CONFIG_DIR, DATA, Pod, attach, container_port, secret_volume};
 use super::{
-    Build, CONSOLE_PORT, Kind, Names, Object, WEB_PORT_NAME, account, deployment, network,
-    service,
+    Build, CONSOLE_PORT, Kind, Names, Object, WEB_PORT_NAME, account, deployment, network, service,
 };
 use crate::owners::OwnersFile;
 use k8s_openapi::api::core::v1::{Container, PodSpec, PodTemplateSpec};

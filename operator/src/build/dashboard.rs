@@ -6,9 +6,7 @@
 use super::labels::Component;
 use super::pod::{DATA, Pod, mount, scratch};
 use super::security::variable;
-use super::{
-    Build, DASHBOARD_PORT, Object, WEB_PORT_NAME, account, deployment, network, service,
-};
+use super::{Build, DASHBOARD_PORT, Object, WEB_PORT_NAME, account, deployment, network, service};
 use k8s_openapi::api::core::v1::{Container, PodTemplateSpec, Probe, TCPSocketAction};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

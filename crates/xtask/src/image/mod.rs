@@ -20,7 +20,7 @@ use std::time::Instant;
 pub(crate) use processor::{PROCESSORS, Processor};
 
 /// What a node may have to pull.
-const PULLED_BYTES_MAX: usize = 25 << 20;
+const PULLED_BYTES_MAX: usize = 32 << 20;
 /// What the charts of the sources call the image.
 pub(crate) const DEFAULT_NAME: &str = "localhost/rocketmq";
 

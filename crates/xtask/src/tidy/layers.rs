@@ -25,6 +25,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("rmq-transaction", 1),
     ("rmq-controller-fsm", 1),
     ("rmq-operator-api", 1),
+    ("rmq-allocator", 2),
     ("rmq-files", 2),
     ("rmq-net", 2),
     ("rmq-http", 2),

@@ -26,8 +26,7 @@ use std::process::ExitCode;
 
 const USAGE: &str = "\
 usage: cargo xtask tidy
-       cargo xtask test [--only unit|kill|failover|durability|upgrade|java|go|mqadmin|admin-java|security|swap|clients|first-run|portable|charts|kubernetes|kubernetes-soak|all]
-       cargo xtask test --full
+       cargo xtask test [--full | --only PART]
        cargo xtask fuzz [--seconds N] [TARGET...]
        cargo xtask fuzz --replay TARGET FILE
        cargo xtask charts
@@ -37,15 +36,10 @@ usage: cargo xtask tidy
        cargo xtask release HOST/PATH [--tag vVERSION] [--public] [--profile image-dev] [--program AMD64,ARM64]
 
 tidy   layers, sizes, headers, names, ignored tests, generated files, versions, links, machine paths
-test   unit and property tests, then kills under load (25 times in each way to flush;
-       E2E_KILL_ROUNDS=50 for more) and the official clients against the program as the unit
-       tests built it (ROCKETMQ_BIN=target/release/rocketmq for another build); installs a JDK, Maven and Go on Debian if it may, else says what is missing.
-       It runs a core set of the Kubernetes tests; --full runs all of them, and the upgrade test.
-       Among them are charts (helm's judgement of charts/) and kubernetes (the operator on a
-       cluster of containers; alone it builds and tests the image; E2E_KEEP=1 keeps the cluster
-       for the next run, E2E_KIND=NAME or E2E_KUBECONFIG=FILE with E2E_IMAGE=NAME:TAG take another).
-       kubernetes-soak takes more than half an hour and runs only when it is named. upgrade
-       builds an earlier commit (E2E_EARLIER_BIN=FILE names a ready binary instead)
+test   unit and property tests, failover, kills under load, every official client, the console, the charts
+       and a core set on Kubernetes. On Debian it installs what it needs; elsewhere it names what is missing.
+       --full adds the long suites, and --only rest runs those alone. CONTRIBUTING.md lists the other parts
+       and the variables, such as ROCKETMQ_BIN=FILE to test another binary
 fuzz   runs each target, or the named ones, under libFuzzer for N seconds [60]; needs a C++ compiler
 charts copies crds/ into their chart, and generates the schema of the cluster chart's values and the
        CRD and chart value references in docs/reference/

@@ -18,17 +18,18 @@ use step::{Outcome, Step};
 const UNIT: Step = Step::tests(
     "unit and property tests",
     &["test", "--workspace", "--no-fail-fast"],
-);
+)
+.in_turn(Turn::Alone);
 const SIMULATION: Step = Step::tests(
     "simulation",
     &["test", "--profile", "sim", "--package", "rmq-sim"],
 )
 .with(&[("SIM_SEEDS", "2000")])
 .in_turn(Turn::Background);
-// With the tests of the whole workspace: then dependencies have the features that the unit tests built
-// them with, and little is left to build. The unoptimised program also checks its own arithmetic.
+// With the tests of the whole workspace, so that dependencies are built once, with the features that the unit tests
+// need. The unoptimised binary also checks its own arithmetic.
 const PROGRAMS: Step = Step::cargo(
-    "program and runner of the clients",
+    "build of the binary and the tests",
     &["build", "--workspace", "--bins", "--tests"],
 );
 const JAVA: Step = Step::suite("Java client", "java");
@@ -42,7 +43,7 @@ const PYTHON_GRPC: Step = Step::suite("Python client, gRPC", "python-grpc");
 const NODE_GRPC: Step = Step::suite("Node client, gRPC", "node-grpc");
 const GO_GRPC: Step = Step::suite("Go client, gRPC", "go-grpc");
 const RUST_GRPC: Step = Step::suite("Rust client, gRPC", "rust-grpc");
-/// Compiled while the failover suites leave the processors idle.
+/// Compiled while other tests leave the processors idle.
 const RUST_GRPC_BUILD: Step = Step::cargo(
     "build of the Rust client",
     &[
@@ -60,7 +61,6 @@ const SECURITY_OTHERS: Step =
 const FIRST_RUN: Step = Step::suite("release archive and examples", "first-run");
 const CONSOLE: Step = Step::suite("console in Chromium", "console");
 const SWAP: Step = Step::suite("store folders, Java and ours", "swap");
-/// Waits for timers that outlast the restart of a JVM, so it is not part of the usual run.
 const SWAP_TIMERS: Step = Step::suite("timers in store folders", "swap-timers");
 const SWAP_TRANSACTIONS: Step = Step::suite("transactions in store folders", "swap-transactions");
 const KILL: Step = Step::own_suite("kills under load", "kill");
@@ -89,7 +89,6 @@ const FAILOVER_JAVA: Step =
 const UNNOTICED: Step = Step::suite("default clients, failovers", "unnoticed");
 const DURABILITY: Step =
     Step::own_suite("volumes and controllers lost", "durability").in_turn(Turn::Alone);
-/// Builds an earlier commit, so it is not part of the usual run.
 const UPGRADE: Step = Step::own_suite("upgrade under load", "upgrade").in_turn(Turn::Alone);
 const CHARTS: Step = Step::own_suite("charts", "charts");
 const IMAGE: Step = Step::cargo(
@@ -123,68 +122,65 @@ const KUBERNETES_IPV6: Step = Step::own_suite("Kubernetes with IPv6", "kubernete
         ("E2E_PROMISES", "platform-"),
     ]);
 
-/// The same with the tests that show installation, failover, recovery, a roll under load and the other kinds.
+/// The same with the tests that show installation, failover, switchover, a roll under load and topics.
 const KUBERNETES_CORE: Step = KUBERNETES.with(&[
     ("E2E_IMAGE_ARCHIVE", "program"),
     ("E2E_PATIENCE", "3"),
     ("E2E_OFFER", "1"),
     (
         "E2E_PROMISES",
-        "readme,replicas-ready,failover-without-operator,switchover,roll-under-load,controller-volumes-deleted,\
-         master-volume-emptied,evict-master,force-elect,topics-and-groups,proxy-service,invalid-specs",
+        "readme,replicas-ready,failover-without-operator,switchover,roll-under-load,topics-and-groups",
     ),
 ]);
 
 /// What the usual and the full run share.
 const COMMON: &[Step] = &[
-    UNIT,
     PROGRAMS,
     NODE_PARTS,
-    SIMULATION,
     RUST_GRPC_BUILD,
+    UNIT,
     FAILOVER,
+    JAVA,
+    CONSOLE,
+    GO,
+    JAVA_GRPC,
+    KILL,
+    GO_GRPC,
+    PYTHON_GRPC,
+    MQADMIN,
+    RUST_GRPC,
+    NODE_GRPC,
+    CHARTS,
+    SECURITY,
+];
+
+/// What only the full run has.
+const REST: &[Step] = &[
+    SIMULATION,
     DURABILITY,
     FAILOVER_NETWORK,
     FAILOVER_JAVA,
+    UPGRADE,
     UNNOTICED,
     SWAP,
-    JAVA,
-    GO,
-    RUST_GRPC,
-    JAVA_GRPC,
-    KILL,
-    CONSOLE,
-    FIRST_RUN,
+    SWAP_TIMERS,
+    SWAP_TRANSACTIONS,
     STORE_PORTABLE,
-    PYTHON_GRPC,
-    NODE_GRPC,
-    ADMIN_JAVA,
-    MQADMIN,
-    GO_GRPC,
+    FIRST_RUN,
     JAVA_BINARY,
-    SECURITY,
+    ADMIN_JAVA,
     SQL,
-    CHARTS,
+    SECURITY_OTHERS,
+    KUBERNETES_OFFERED,
+    KUBERNETES_IPV6,
 ];
 
 /// The steps that `--only` means; of those that run together, the longest first.
 fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
     let steps: &[Step] = match only {
         "usual" => return Ok([COMMON, &[KUBERNETES_CORE]].concat()),
-        "all" => {
-            return Ok([
-                COMMON,
-                &[
-                    SWAP_TIMERS,
-                    SWAP_TRANSACTIONS,
-                    UPGRADE,
-                    SECURITY_OTHERS,
-                    KUBERNETES_OFFERED,
-                    KUBERNETES_IPV6,
-                ],
-            ]
-            .concat());
-        }
+        "all" => return Ok([COMMON, REST].concat()),
+        "rest" => return Ok([&[PROGRAMS], REST].concat()),
         "clients" => &[
             PROGRAMS,
             JAVA,
@@ -232,7 +228,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
             "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, java, mqadmin, \
-             admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak and all"
+             admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, rest and all"
         ),
     };
     Ok(steps.to_vec())

@@ -206,7 +206,7 @@ settings! {
     Live allow_recall_when_broker_not_writeable: bool = true, "allowRecallWhenBrokerNotWriteable", "Whether a broker without write permission accepts recalls.";
     Restart message_delay_level: String = "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h".to_owned(), "messageDelayLevel", "Delay of each delay level, separated by spaces.";
     Restart server_channel_max_idle_time_seconds: Int<1, 86_400> = int(120), "serverChannelMaxIdleTimeSeconds", "Seconds after which an idle connection is closed.";
-    Restart server_selector_threads: Int<0, 64> = int(0), "serverSelectorThreads", "Number of I/O threads; 0 means half the CPU cores.";
+    Restart server_selector_threads: Int<0, 64> = int(0), "serverSelectorThreads", "Number of I/O threads; 0 means half the CPU cores, at most 8.";
     Restart authentication_enabled: bool = false, "authenticationEnabled", "Whether every request must be signed by a user or come from a server.";
     Restart authorization_enabled: bool = false, "authorizationEnabled", "Whether normal users are limited to their policies.";
     Restart auth_audit_only: bool = false, "authAuditOnly", "Whether requests that would be denied are logged and served. Changes of users still need a Super user.";

@@ -58,7 +58,7 @@ const VARIABLES: &[(&str, &str, &str)] = &[
     ),
     (
         "RUST_LOG",
-        "servers, `operator`",
+        "servers, `operator`, `console`",
         "Log filter, such as `debug` or `info,rmq_broker=debug`; the default is `info`",
     ),
     (

@@ -6,6 +6,8 @@
 
 use super::object::hash;
 use super::{Build, GroupFacts, KeyClass, KeyTable, Site};
+use crate::owners::OwnersFile;
+use crate::security::stage;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_operator_api::{RocketMQCluster, parse_manifest};
 use std::collections::BTreeMap;
@@ -34,8 +36,13 @@ fn strict_site(cluster: &RocketMQCluster) -> Site {
     site
 }
 
-fn revisions(manifest: &str) -> Vec<String> {
+/// With `is_secured`, the cluster has reached the last stage of its security, as a new one does at once.
+fn revisions(manifest: &str, is_secured: bool) -> Vec<String> {
     let mut cluster = parse_manifest(&read(&format!("{manifest}.yaml"))).expect("it still parses");
+    if is_secured {
+        let status = cluster.status.get_or_insert_default();
+        status.security.get_or_insert_default().stage = stage::target(&cluster.spec, true);
+    }
     cluster.metadata.namespace = Some("mq".to_owned());
     let (site, owner) = (strict_site(&cluster), OwnerReference::default());
     let build = Build {
@@ -46,6 +53,7 @@ fn revisions(manifest: &str) -> Vec<String> {
     objects.extend(build.name_server_objects(&owner));
     objects.extend(build.controller_objects(&owner));
     objects.extend(build.proxy_objects(&owner));
+    objects.extend(build.console_objects(&owner, OwnersFile::default));
     for index in 0..cluster.spec.brokers.groups {
         objects.extend(build.group_workload(index, &owner, &GroupFacts::default()));
     }
@@ -61,10 +69,26 @@ fn revisions(manifest: &str) -> Vec<String> {
 #[test]
 fn an_operator_upgrade_changes_no_pod_template() {
     let manifests = ["minimal", "plain", "replicas", "balanced", "full"];
-    let now: String = manifests.into_iter().flat_map(revisions).collect();
+    let now: String = manifests
+        .map(|name| revisions(name, false))
+        .concat()
+        .concat();
     assert!(
         now == read("revisions.txt"),
         "this change would restart running pods; compare golden/released/revisions.txt with:\n{now}"
+    );
+}
+
+#[test]
+fn an_operator_upgrade_changes_no_pod_template_of_a_cluster_with_tls() {
+    let manifests = ["minimal", "replicas", "secured"];
+    let now: String = manifests
+        .map(|name| revisions(name, true))
+        .concat()
+        .concat();
+    assert!(
+        now == read("revisions-with-tls.txt"),
+        "this change would restart running pods; compare golden/released/revisions-with-tls.txt with:\n{now}"
     );
 }
 

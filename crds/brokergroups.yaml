@@ -337,6 +337,10 @@ spec:
                       format: int64
                       nullable: true
                       type: integer
+                    commit:
+                      description: Commit that the member was built from. Absent if it reports none.
+                      nullable: true
+                      type: string
                     inSync:
                       description: Whether the member is in sync with the master.
                       type: boolean
@@ -459,7 +463,7 @@ spec:
                           type: boolean
                       type: object
                     version:
-                      description: Version that the member runs.
+                      description: Version that the member reports, or else that of its pod's template.
                       nullable: true
                       type: string
                     zone:

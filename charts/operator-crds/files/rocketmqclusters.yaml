@@ -7753,7 +7753,7 @@ spec:
                 - message: updateStrategy.canary.soak must be at most 24h
                   rule: duration(self.canary.soak) <= duration('24h')
               version:
-                description: Version of the servers to run, such as `0.1.0`.
+                description: Version of the servers to run, in the form `1.2.3`.
                 maxLength: 64
                 pattern: ^[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.-]+)?$
                 type: string

@@ -157,7 +157,9 @@ fn the_cluster_map_shows_the_version_that_a_broker_reports() {
     let cluster = Cluster::start(false);
     let version = env!("CARGO_PKG_VERSION");
     eventually("the map has the broker's version", || {
-        cluster.view("/")["cluster"]["brokers"][0]["members"][0]["version"] == version
+        let (_, json) = cluster.request("GET /api/v1/overview", "");
+        let overview: Value = serde_json::from_str(&json).unwrap();
+        overview["cluster"]["brokers"][0]["members"][0]["version"] == version
     });
     let (_, page) = cluster.request("GET /", "");
     assert!(page.contains(&format!("Version {version}")), "{page}");

@@ -265,6 +265,11 @@ pub(super) const TOGETHER: &[Promise] = &[
         security::running::failed_over,
     ),
     promise(
+        "production-example",
+        "official clients lose nothing when a master of the production example is killed",
+        security::running::production_example,
+    ),
+    promise(
         "security-manifest",
         "one manifest makes a secured cluster, whose users are rotated and revoked",
         security::manifest::check,

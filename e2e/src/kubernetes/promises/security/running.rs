@@ -1,6 +1,7 @@
 //! Changes to the security of a replicated cluster while official clients use it.
 //!
-//! **Invariant:** the clients start before the change, are never told of it, and no send of theirs fails.
+//! **Invariant:** the clients start before the change and are never told of it. No send of theirs fails in a
+//! planned change, and no acknowledged message is lost in any.
 
 use super::super::replicas::{FAILOVER, Group, kill};
 use super::super::under_load::tools;
@@ -10,12 +11,18 @@ use super::{
 use crate::kubernetes::cluster::KubeCluster;
 use crate::kubernetes::docker::{docker, is_root};
 use crate::kubernetes::rocketmq::{CHANGE, RocketMq, is};
+use crate::kubernetes::tools::workspace;
 use crate::kubernetes::{Found, NotHere};
-use crate::suite::unnoticed::{AFTERMATH, Applications, Endpoints, Login};
+use crate::suite::unnoticed::{AFTERMATH, Applications, Endpoints, EventReport, Login};
 use anyhow::Context as _;
 use serde_json::{Value, json};
 
 const TOPICS: [&str; 2] = ["java5-plain", "grpc-plain"];
+
+/// What the clients must have seen of an event.
+type Verdict = fn(&EventReport) -> Found;
+const PLANNED: Verdict = EventReport::no_send_failed;
+const UNPLANNED: Verdict = EventReport::nothing_lost_or_reordered;
 
 /// A pair with a proxy. There are `servers` NameServers and as many controllers.
 fn spec(security: &Value, servers: u32) -> String {
@@ -40,7 +47,7 @@ pub(in super::super) fn turned_on(kube: &KubeCluster) -> Found {
     let group = Group::up_as(kube, "securing", (&plain, "2/2"))?;
     let cluster = &group.cluster;
     until_secured(cluster, "Open")?;
-    let figures = under_load(cluster, false, "turning security on", || {
+    let figures = under_load(cluster, false, "turning security on", PLANNED, || {
         cluster
             .patch(r#"{"spec":{"security":{"internalTls":true,"accessControl":"Enforced"}}}"#)?;
         let status = &until_secured(cluster, "Enforced")?["status"];
@@ -55,7 +62,7 @@ pub(in super::super) fn ca_rotated(group: &Group<'_>) -> Found {
     let cluster = &group.cluster;
     let trusted = |object: &Value| object["status"]["security"]["trustedCas"].clone();
     let (pods, old) = (cluster.pods()?, trusted(&cluster.object()?));
-    let figures = under_load(cluster, true, "rotation of the CA", || {
+    let figures = under_load(cluster, true, "rotation of the CA", PLANNED, || {
         kubectl(
             cluster,
             &["annotate", "rmq", cluster.name(), "rocketmq.rs/rotate-ca=1"],
@@ -110,11 +117,37 @@ pub(in super::super) fn failed_over(group: &Group<'_>) -> Found {
     Ok(String::new())
 }
 
+/// `examples/production.yaml` with one group, one proxy and small volumes.
+pub(in super::super) fn production_example(kube: &KubeCluster) -> Found {
+    let example = std::fs::read_to_string(workspace().join("examples/production.yaml"))?;
+    let mut objects: Vec<Value> = serde_saphyr::from_multiple(&example)?;
+    let mut spec = objects.remove(0)["spec"].take();
+    spec["brokers"]["groups"] = 1.into();
+    spec["brokers"]["storage"]["size"] = "1Gi".into();
+    spec["proxy"]["replicas"] = 1.into();
+    spec.as_object_mut().context("no spec")?.remove("version");
+    let group = Group::up_as(kube, "production", (&spec.to_string(), "3/3"))?;
+    let cluster = &group.cluster;
+    for object in &mut objects {
+        object["metadata"]["namespace"] = cluster.namespace().into();
+    }
+    apply(cluster, &objects)?;
+    until_applied(cluster, "rmqt", "orders")?;
+    Account::of(cluster, "shop")?.may(&["send", "orders", "hello"])?;
+    under_load(cluster, true, "master killed", UNPLANNED, || {
+        let before = group.master()?;
+        kill(kube, cluster.namespace(), &before)?;
+        group.until_moved(2 * FAILOVER, &before)?;
+        group.until_in_sync("3/3").map(drop)
+    })
+}
+
 /// Runs `change` while a remoting and a gRPC client send and consume as a user with just those permissions.
 fn under_load(
     cluster: &RocketMq<'_>,
     tls: bool,
     event: &'static str,
+    verdict: Verdict,
     change: impl FnOnce() -> anyhow::Result<()>,
 ) -> Found {
     tools(cluster.kube)?;
@@ -145,7 +178,7 @@ fn under_load(
     let mut load = Applications::start_signed(&endpoints(cluster)?, &login)?;
     load.through(event, AFTERMATH, || change().map(|()| None))?;
     let report = load.finish()?.pop().context("no event was recorded")?;
-    let figures = report.no_send_failed().with_context(|| load.logs())?;
+    let figures = verdict(&report).with_context(|| load.logs())?;
     load.discard_logs()?;
     Ok(format!("\n{figures}"))
 }

@@ -50,7 +50,9 @@ impl<'a> Group<'a> {
         (spec, in_sync): (&str, &str),
     ) -> anyhow::Result<Self> {
         let ready_after = cluster.begin(spec)?;
-        let name = format!("{name}-broker-0");
+        let object = cluster.object()?;
+        let prefix = object["spec"]["brokers"]["namePrefix"].as_str();
+        let name = format!("{name}-{}-0", prefix.unwrap_or("broker"));
         let group = Self {
             cluster,
             ready_after,

@@ -52,7 +52,11 @@ impl World {
         let mut strangers = waiting.missing;
         strangers.retain(|id| node_at(&registered[id].address).is_none());
         let has_empty = self.brokers.iter().any(|one| one.volume.log.is_empty());
-        let needs_all = [WaitCause::Rebuilding, WaitCause::UntrustedMembers];
+        let needs_all = [
+            WaitCause::Rebuilding,
+            WaitCause::UntrustedMembers,
+            WaitCause::MembersDown,
+        ];
         (needs_all.contains(&waiting.cause) && has_empty && !strangers.is_empty()).then_some(())?;
         self.env
             .narrate(format_args!("PERSON forgets {strangers:?}"));

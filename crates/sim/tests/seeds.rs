@@ -77,6 +77,18 @@ fn the_cluster_keeps_its_word_over_all_seeds() {
 }
 
 #[test]
+fn a_group_whose_last_member_in_sync_is_wiped_recovers_once_a_foreign_id_is_forgotten() {
+    let plan = Plan {
+        timers: false,
+        transactions: true,
+        ..Plan::seeded(5825, AckPolicy::Quorum(2))
+    };
+    let report = run(&plan);
+    assert!(report.violation.is_none(), "{:?}", report.violation);
+    assert!(report.counts.interventions > 0);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
     let of_seed = |seed| run(&Plan::seeded(seed, AckPolicy::Quorum(2)));
     for seed in 0..3 {

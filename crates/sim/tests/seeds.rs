@@ -89,6 +89,17 @@ fn a_group_whose_last_member_in_sync_is_wiped_recovers_once_a_foreign_id_is_forg
 }
 
 #[test]
+fn a_twin_that_takes_the_id_of_the_master_is_not_elected_over_a_newer_log() {
+    let plan = Plan {
+        timers: false,
+        transactions: true,
+        ..Plan::seeded(7135, AckPolicy::Quorum(2))
+    };
+    let report = run(&plan);
+    assert!(report.violation.is_none(), "{:?}", report.violation);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
     let of_seed = |seed| run(&Plan::seeded(seed, AckPolicy::Quorum(2)));
     for seed in 0..3 {

@@ -47,6 +47,27 @@ pub(super) fn weigh(group: &BrokerGroup, members: &mut Members) {
     }
     rank_by_start(group, members);
     name_unrelated_logs(group, members);
+    doubt_twin_of_master(group, members);
+}
+
+/// A process on a copy of the master's volume can take the master's id without ever having restarted. It gives
+/// itself away if it lacks the master's epoch although another member has copied it.
+fn doubt_twin_of_master(group: &BrokerGroup, members: &mut Members) {
+    // Losing a master without a successor takes one epoch, and keeps its set.
+    let epoch = group.epoch().get() - i32::from(group.master().is_none());
+    let alone = group.set().first().filter(|_| group.set().len() == 1);
+    let has_copied = |facts: &ReplicaFacts| {
+        facts.epoch == epoch && facts.max_offset > 0 && !facts.is_foreign(group)
+    };
+    let was_led = members.values().any(has_copied);
+    let master = group.master().or(alone.copied());
+    let master = master.and_then(|id| members.get_mut(&id));
+    let twin = master.filter(|facts| was_led && facts.fresh && facts.epoch < epoch);
+    if let Some(report) = twin.and_then(|facts| facts.member.as_mut())
+        && report.continuity == Continuity::Unbroken
+    {
+        report.continuity = Continuity::Moved;
+    }
 }
 
 /// Controllers without a record take a log that has lost its history id for a part of the other logs. If all of

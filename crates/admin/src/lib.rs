@@ -30,6 +30,7 @@ mod history;
 mod lag;
 mod message;
 mod metadata;
+mod migration;
 mod offset;
 mod order;
 mod problem;
@@ -86,6 +87,9 @@ pub use history::ResentLetters;
 pub use lag::{GroupLag, GroupLags, TopicLags};
 pub use message::{BodyForm, Message, Unreadable};
 pub use metadata::{Metadata, is_own_topic};
+pub use migration::{
+    CutOverError, GroupMigration, MigrationRoute, MigrationView, OldConsumer, OldConsumers,
+};
 pub use offset::{ResetOutcome, ResetTo};
 pub use problem::{Fault, Problem, ends_by_itself};
 pub use progress::{BrokerProgress, GroupProgress, Members, QueueProgress};

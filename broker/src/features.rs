@@ -7,6 +7,7 @@ use crate::{
     delay::Delays,
     forward::Forwarding,
     integrity::Integrity,
+    migrate::follow::Follower,
     pop::Pops,
     pull::Pulls,
     register::routes::Routes,
@@ -30,6 +31,7 @@ pub(crate) struct Features {
     pub(crate) transactions: Arc<Transactions>,
     pub(crate) users: Arc<Users>,
     pub(crate) archive: Arc<Archive>,
+    pub(crate) follower: Arc<Follower>,
     pub(crate) integrity: Arc<Integrity>,
     pub(crate) forwarding: Arc<Forwarding>,
     /// Queues of topics on all brokers.

@@ -19,6 +19,7 @@ pub mod fuzz;
 mod integrity;
 mod metadata;
 mod metrics;
+mod migrate;
 mod pop;
 mod pull;
 mod register;

@@ -31,7 +31,8 @@ pub(crate) fn report_of_master(table: &[u8]) {
     }
 }
 
-fn names_in(table: &[u8]) -> Vec<String> {
+/// The static topics in a master's table.
+pub(crate) fn names_in(table: &[u8]) -> Vec<String> {
     TopicConfigWrapper::from_json(table)
         .map(|table| table.topic_queue_mapping_detail_map.into_keys().collect())
         .unwrap_or_default()

@@ -12,6 +12,8 @@ pub mod peer {
     pub const QUEUE_ENDS: i32 = 10_905;
     /// The whole table of users, with its passwords encrypted.
     pub const GET_USER_TABLE: i32 = 10_971;
+    /// Has a replica copy the state of a migration from its master now.
+    pub const SYNC_MIGRATION: i32 = 10_989;
 }
 
 /// What a request needs from the broker that serves it, which decides whether it is forwarded to the master.

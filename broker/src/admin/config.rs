@@ -25,12 +25,15 @@ pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         let _in_order = shared.tables.writing();
         shared.tables.topics().touch(now)?;
         shared.registrar.refresh();
-    } else if changed.contains_key("namesrvAddr") || changed.contains_key("advertisedListeners") {
+    } else if ["namesrvAddr", "migrateNamesrvAddr", "advertisedListeners"]
+        .iter()
+        .any(|key| changed.contains_key(*key))
+    {
         shared.registrar.refresh();
     }
     let template = ["autoCreateTopicEnable", "defaultTopicQueueNums"];
     // A replica has the topics of its master, until it is master itself.
-    let is_master = shared.role.follower().is_none();
+    let is_master = shared.role.follower().is_none() && !shared.role.is_migrating();
     if is_master && template.iter().any(|key| changed.contains_key(*key)) {
         let _in_order = shared.tables.writing();
         align_template(shared.tables.topics(), &shared.settings.get(), now)?;

@@ -68,6 +68,10 @@ fn ready(features: &Features) -> Result<(), String> {
     if let Some(replication) = shared.role.member() {
         replication.ready()?;
     }
+    if shared.role.is_migrating() {
+        // It is in no route on purpose.
+        return Ok(shared.settings.get().check_may_follow()?);
+    }
     if !shared.registrar.is_registered() {
         let (reached, known) = shared.registrar.reach();
         return Err(format!(

@@ -27,7 +27,7 @@ use crate::{
     error::StartError,
     features::Features,
     forward::{self, Forwarding},
-    integrity, register, replication,
+    integrity, migrate, register, replication,
 };
 use listener::Arrivals;
 use open::{Opening, store_options};
@@ -140,6 +140,7 @@ impl Broker {
         tasks.spawn(integrity::scrub(Arc::clone(&features.integrity)));
         tasks.spawn(integrity::repair(Arc::clone(&features.integrity)));
         let group = replication::start(&shared, for_replicas)?;
+        tasks.spawn(migrate::follow::run(Arc::clone(&features.follower)));
         let threads = start_threads(&features)?;
         tracing::info!(
             broker = %shared.identity.name, cluster = %shared.identity.cluster,
@@ -191,6 +192,11 @@ impl Broker {
     #[cfg(test)]
     pub(crate) fn shared(&self) -> &crate::shared::Shared {
         &self.features.shared
+    }
+
+    #[cfg(test)]
+    pub(crate) fn features(&self) -> &Arc<Features> {
+        &self.features
     }
 
     /// The metrics page.

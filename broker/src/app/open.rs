@@ -27,6 +27,7 @@ use crate::{
     integrity::Integrity,
     metadata::{ConfigTable, add_system_topics, align_template, restore_topics},
     metrics::Stats,
+    migrate::follow::{self, Follower},
     pop::Pops,
     pull::Pulls,
     register::routes::Routes,
@@ -39,6 +40,7 @@ use crate::{
         change_log::{ChangeLog, snapshot::replace_tables},
         commit::Parked,
         registrar::Ask,
+        role::MigrationState,
         session::Sessions,
     },
     static_topics,
@@ -143,6 +145,11 @@ fn assemble(
     tracing::info!("the store is open: {report}");
     let folder = config_folder(&settings)?;
 
+    let migration = MigrationState::open(&folder)?;
+    if purpose == Purpose::Serve {
+        follow::begin(&migration, &settings, &store)?;
+    }
+
     let now = clock.now();
     let ((topics, no_topics), replication) = match purpose {
         Purpose::Serve => (
@@ -177,7 +184,12 @@ fn assemble(
         stats,
         workers: Workers::new(tokio::runtime::Handle::current()),
         registrar,
-        role: RoleState::new(replication, own_changes, Arc::clone(&forwarding.gate)),
+        role: RoleState::new(
+            replication,
+            own_changes,
+            migration,
+            Arc::clone(&forwarding.gate),
+        ),
         damage: Damage::default(),
         registry: OnceLock::new(),
         peers: peer_client(&forwarding.tls),
@@ -220,6 +232,7 @@ fn open_features(
         source,
     })?;
     let users = Arc::new(Users::new(shared.clone()));
+    let follower = Arc::new(Follower::new(shared.clone()));
     let tables: Vec<Arc<dyn ReplicatedTable>> = vec![
         // Marks of pops must reach the log before the consumer offsets of the same moment.
         pops.clone(),
@@ -237,7 +250,7 @@ fn open_features(
     ];
     let registry = Arc::new(Registry::new(
         tables,
-        vec![pulls.clone(), transactions.clone()],
+        vec![pulls.clone(), transactions.clone(), follower.clone()],
     ));
     let _ = shared.registry.set(Arc::downgrade(&registry));
     Ok(Arc::new(Features {
@@ -255,6 +268,7 @@ fn open_features(
         transactions,
         users,
         archive,
+        follower,
         integrity: Arc::new(Integrity::open(shared.clone(), folder)),
         forwarding,
         pulse: Pulse::new(Instant::now()),
@@ -286,6 +300,10 @@ fn lead_alone(features: &Features, stopped_cleanly: bool) -> Result<(), StartErr
     let shared = &features.shared;
     if let Some(log) = shared.role.change_log() {
         shared.tables.note_own_changes(&log.changes);
+    }
+    if shared.role.is_migrating() {
+        shared.store.take_appends(false);
+        return Ok(());
     }
     align_template(shared.tables.topics(), &shared.settings.get(), shared.now())?;
     if !stopped_cleanly {

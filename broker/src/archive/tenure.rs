@@ -76,9 +76,12 @@ pub(super) fn stored_at(store: &MessageStore, offset: u64) -> Option<i64> {
 }
 
 impl<'a> Tenure<'a> {
-    /// `None` unless this broker is master or has no replicas.
+    /// `None` unless this broker is master or has no replicas, and during a migration.
     pub(super) fn begin(archive: &'a Archive) -> Option<Self> {
         let role = &archive.shared.role;
+        if role.is_migrating() {
+            return None;
+        }
         let (term, history) = if role.is_member() {
             let replication = role.elected()?;
             let (term, epochs) =

@@ -49,6 +49,10 @@ pub(crate) fn lock_batch(shared: &Shared, call: &Call<'_>) -> Result<Option<Comm
     let (body, queues) = read(shared, call)?;
     let settings = shared.settings.get();
     no_room(shared, &settings).map_or(Ok(()), Err)?;
+    if shared.role.migration().withholds_locks(shared.now()) {
+        let none = LockBatchResponse::default();
+        return Ok(Some(success().with_body(none.to_json())));
+    }
     let term = shared.role.term();
     let mut locks = shared.sessions.locks();
     let (group, client_id) = (body.consumer_group, body.client_id);

@@ -141,6 +141,7 @@ impl LiveSettings {
 fn check_together(next: &Settings) -> Result<(), UpdateError> {
     parse_addresses(&next.namesrv_addr).map_err(UpdateError::Syntax)?;
     delete_hours(&next.delete_when).map_err(UpdateError::Syntax)?;
+    super::migrate::check(next).map_err(UpdateError::Syntax)?;
     Ok(())
 }
 

@@ -36,6 +36,7 @@ pub(super) static TABLE: Table<Settings> = Table {
         "inSyncReplicas",
         "mappedFileSizeCommitLog",
         "mappedFileSizeConsumeQueue",
+        "migrateNamesrvAddr",
         "minInSyncReplicas",
         "restoreAcceptGaps",
         "restoreMode",
@@ -179,6 +180,10 @@ settings! {
     Restart restore_time: String = String::new(), "restoreTime", "Moment to restore, as an RFC 3339 time; the latest when empty.";
     Restart restore_mode: RestoreMode = RestoreMode::Restore, "restoreMode", "Restore ends at restoreTime. Standby follows the archive. Promote follows it to a sealed end. ForcePromote ends with what can still be read. Wait leaves the restore to another member of the group.";
     Restart restore_accept_gaps: bool = false, "restoreAcceptGaps", "Whether a restore goes on past gaps and damaged objects, whose messages are then missing.";
+    Live migrate_namesrv_addr: String = String::new(), "migrateNamesrvAddr", "NameServers of a Java cluster, separated by semicolons. An empty store follows the master of the same brokerName there and serves nobody until a cut-over. Afterwards the broker also registers with them, for as long as this key is set.";
+    Restart migrate_credentials_dir: Option<PathBuf> = None, "migrateCredentialsDir", "Folder with the files accessKey and secretKey of an administrator of that cluster. Changes apply without a restart.";
+    Restart migrate_ha_address: String = String::new(), "migrateHaAddress", "Host and port of the old master's replication port; its registered host and its haListenPort when empty.";
+    Live migrate_max_bytes_per_second: Int<0, { 1 << 40 }> = int(0), "migrateMaxBytesPerSecond", "Bytes of the old master's log that are copied per second at most, except for the last ones of a cut-over; 0 means no limit.";
     Restart saved_tails_max_bytes: Int<1_048_576, { i64::MAX }> = int(1 << 30), "savedTailsMaxBytes", "Maximum bytes of truncated log that are kept for resending.";
     Restart cached_log_bytes_min: Int<67_108_864, { i64::MAX }> = int(268_435_456), "cachedLogBytesMin", "Bytes at the end of the commit log whose page cache is never reused for new messages. Older log is reused only on hosts that are slow to supply fresh memory.";
     Restart access_message_in_memory_max_ratio: Int<0, 100> = int(40), "accessMessageInMemoryMaxRatio", "Percentage of memory; a consumer further behind the end of the log than this counts as lagging.";

@@ -43,6 +43,7 @@ pub(crate) fn check(settings: &mut Settings) -> Result<(), StartError> {
         settings.broker_name = host_name();
     }
     super::archive::check(settings).map_err(StartError::Setting)?;
+    super::migrate::check(settings).map_err(StartError::Setting)?;
     if settings.store_path_root_dir.is_empty() {
         return wrong(
             "storePathRootDir is not set: set it in the configuration or use --data".into(),

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     config::parse_addresses,
-    shared::{RoleState, Shared, registrar::Ask},
+    shared::{RoleState, Shared, registrar::Ask, role::Stage},
 };
 
 /// Longest sleep: a changed list of NameServers is noticed this often whoever changed it.
@@ -37,6 +37,8 @@ struct Loop {
     client: Client,
     began: Instant,
     links: BTreeMap<String, Link>,
+    /// Those of the links that lead to the cluster that this broker migrated from.
+    old: Vec<String>,
     calls: JoinSet<Done>,
     leaving: JoinSet<()>,
 }
@@ -48,6 +50,7 @@ pub(crate) async fn run(shared: Arc<Shared>, client: Client, mut asks: mpsc::Rec
         client,
         began: Instant::now(),
         links: BTreeMap::new(),
+        old: Vec::new(),
         calls: JoinSet::new(),
         leaving: JoinSet::new(),
     };
@@ -100,13 +103,20 @@ impl Loop {
     /// Links to the NameServers that the settings name, and leaves those that they dropped.
     fn follow_list(&mut self) {
         let settings = self.shared.settings.get();
-        let servers = parse_addresses(&settings.namesrv_addr).unwrap_or_default();
+        let mut servers = parse_addresses(&settings.namesrv_addr).unwrap_or_default();
+        let is_promoted = self.shared.role.migration().stage() == Stage::Promoted;
+        let mut old = settings.old_name_servers();
+        old.retain(|server| is_promoted && !servers.contains(server));
+        servers.extend(old.iter().cloned());
+        let were_old = std::mem::replace(&mut self.old, old);
         while self.leaving.try_join_next().is_some() {}
         for (server, link) in self
             .links
             .extract_if(.., |server, _| !servers.contains(server))
         {
-            if link.is_reached() {
+            if were_old.contains(&server) {
+                self.shared.registrar.old_client.close(&server);
+            } else if link.is_reached() {
                 let (client, command) = (self.client.clone(), wire::unregistration(&self.shared));
                 self.leaving
                     .spawn(async move { wire::leave(&client, &server, command).await });
@@ -120,16 +130,21 @@ impl Loop {
 
     /// Lets the rest of the broker see who has it.
     fn publish(&self) {
-        let reached: Vec<String> = self
+        let (old, reached): (Vec<String>, Vec<String>) = self
             .links
             .iter()
             .filter(|(_, link)| link.is_reached())
             .map(|(server, _)| server.clone())
-            .collect();
-        let count = reached.len();
+            .partition(|server| self.old.contains(server));
+        // The old NameServers may be shut down at any time, so they count only where there are no others.
+        let (known, count) = match self.links.len().saturating_sub(self.old.len()) {
+            0 => (self.links.len(), old.len()),
+            own => (own, reached.len()),
+        };
+        *self.shared.registrar.registered_old.lock() = old;
         // First, so that a broker that was seen ready knows whom to leave.
         *self.shared.registrar.registered.lock() = reached;
-        self.shared.registrar.publish(self.links.len(), count);
+        self.shared.registrar.publish(known, count);
     }
 
     fn take(&mut self, ask: Ask) {
@@ -171,7 +186,12 @@ impl Loop {
                     waiters,
                 ),
             };
-            let (client, server) = (self.client.clone(), server.clone());
+            let client = if self.old.contains(server) {
+                &self.shared.registrar.old_client
+            } else {
+                &self.client
+            };
+            let (client, server) = (client.clone(), server.clone());
             self.calls.spawn(async move {
                 let outcome = ask(&client, &server, command, timeout).await;
                 drop::<Waiters>(waiters);

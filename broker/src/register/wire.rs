@@ -40,9 +40,10 @@ pub(super) fn in_part<'a>(
 }
 
 /// The id that routes have of this broker: 0 of a master; a replica's own. A member has none while it has no
-/// role, or is between two broker ids.
+/// role, or is between two broker ids, and no broker has one before the end of its migration.
 pub(super) fn route_id(shared: &Shared) -> Option<i64> {
     match shared.role.member() {
+        _ if shared.role.is_migrating() => None,
         None => Some(0),
         Some(replication) => replication.route_id().map(|id| id.get() as i64),
     }
@@ -118,10 +119,19 @@ pub(crate) fn disconnect_all(registrar: &Registrar, client: &Client) {
     for server in std::mem::take(&mut *registrar.registered.lock()) {
         client.close(&server);
     }
+    disconnect_old(registrar);
+}
+
+/// NameServers of version 4 unregister by id, and would remove whichever broker has this one's by then.
+fn disconnect_old(registrar: &Registrar) {
+    for server in std::mem::take(&mut *registrar.registered_old.lock()) {
+        registrar.old_client.close(&server);
+    }
 }
 
 /// Leaves every NameServer, for the shutdown.
 pub(crate) async fn unregister_all(shared: &Shared, client: &Client) {
+    disconnect_old(&shared.registrar);
     let servers = std::mem::take(&mut *shared.registrar.registered.lock());
     let mut calls = JoinSet::new();
     for server in servers {

@@ -31,7 +31,10 @@ use rmq_store::{MessageStore, ReadRequest, ReadStatus};
 use rmq_types::{CommitLogOffset, MasterEpoch};
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::requests::{LOG_MIN_FIELD, QUEUE_ENDS};
+use super::{
+    migration,
+    requests::{LOG_MIN_FIELD, QUEUE_ENDS},
+};
 use crate::{
     files::{PersistError, write_json},
     metadata::TakeOverError,
@@ -51,7 +54,7 @@ pub(crate) use replay::replay;
 
 /// How long offsets may be ahead of the log.
 const EVERY: Duration = Duration::from_millis(100);
-/// How often a Java master is asked, which writes no changes.
+/// How often a master is asked that writes no changes: a Java broker, or one that follows a Java broker.
 const ASK_JAVA_EVERY: Duration = Duration::from_secs(3);
 /// Between two tries to get whole tables.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
@@ -61,7 +64,7 @@ pub(crate) const FOR_REPLICA_FIELD: &str = "rmqForReplica";
 
 /// Why a master's tables were not taken over; it is asked again.
 #[derive(Debug, thiserror::Error)]
-enum AskError {
+pub(super) enum AskError {
     #[error(transparent)]
     Call(#[from] rmq_net::CallError),
     #[error("request {code} was refused with code {answer}")]
@@ -89,10 +92,20 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             continue;
         }
         if !replication.is_master()
-            && let Some((master, epoch)) = whom_to_ask(&replication)
-            && let Err(error) = take_whole(&shared, &replication, &master, epoch).await
+            && let Some((master, epoch)) = whom_to_ask(&shared, &replication)
         {
-            tracing::debug!(master, %error, "cannot copy the master's metadata tables");
+            if shared.role.is_migrating()
+                && let Err(error) = migration::refresh(&shared, &replication, &master, epoch).await
+            {
+                tracing::debug!(master, error, "cannot copy the master's migration state");
+            }
+            if let Err(error) = take_whole(&shared, &replication, &master, epoch).await {
+                tracing::debug!(master, %error, "cannot copy the master's metadata tables");
+            }
+        }
+        if shared.role.is_migrating() {
+            // Its log has no changes of this group yet, and takes none.
+            continue;
         }
         if replication.metadata.is_incomplete() && replication.admits_progress() {
             rebuild::complete_from_peers(&shared, &replication).await;
@@ -144,13 +157,13 @@ pub(super) fn forget_place(log: &ChangeLog) {
 }
 
 /// The master whose whole tables are wanted.
-fn whom_to_ask(replication: &Replication) -> Option<(String, MasterEpoch)> {
+fn whom_to_ask(shared: &Shared, replication: &Replication) -> Option<(String, MasterEpoch)> {
     let master = replication.master_address()?;
     let epoch = replication.epoch();
     let java = replication.follows_java.load(Ordering::Acquire);
     let mut taking = replication.metadata.taking.lock();
     let rest = match taking.whole_of == Some(epoch) {
-        true if java => ASK_JAVA_EVERY,
+        true if java || shared.role.is_migrating() => ASK_JAVA_EVERY,
         true => return None,
         false => ASK_AGAIN,
     };
@@ -181,7 +194,9 @@ async fn take_whole(
         }
         replication.metadata.clear_ahead()?;
         // No deletion of a topic may be passed over.
-        if !take_changes(&shared, &replication.metadata, &mut taking, OnDamage::Wait)? {
+        if !shared.role.is_migrating()
+            && !take_changes(&shared, &replication.metadata, &mut taking, OnDamage::Wait)?
+        {
             return Err(AskError::Behind);
         }
         for (table, response) in tables {
@@ -197,6 +212,24 @@ async fn take_whole(
         Ok(())
     });
     taken.await.unwrap_or(Ok(()))
+}
+
+/// Copies the master's tables and the ends of its old queues, whenever that was last done.
+pub(super) async fn take_all_now(
+    shared: &Arc<Shared>,
+    replication: &Arc<Replication>,
+    master: &str,
+    epoch: MasterEpoch,
+) -> Result<(), AskError> {
+    take_whole(shared, replication, master, epoch).await?;
+    {
+        let mut taking = replication.metadata.taking.lock();
+        (taking.ends_of, taking.ends_asked_at) = (None, None);
+    }
+    take_ends(shared, replication).await?;
+    let has_ends = replication.metadata.taking.lock().ends_of == Some(epoch);
+    let is_done = has_ends || shared.store.min_offset().get() == 0;
+    is_done.then_some(()).ok_or(AskError::Behind)
 }
 
 /// Asks each master once where the queues ended before this log. Not with the whole tables: those may be
@@ -480,7 +513,8 @@ pub(crate) fn mark(shared: &Shared) -> Option<i64> {
     let mut taking = log.taking.lock();
     if replication.is_master() {
         // In its next role it need not take over what it changed itself.
-        taking.next = shared.store.max_queue_offset(&log.topic, 0)?;
+        let end = shared.store.max_queue_offset(&log.topic, 0);
+        taking.next = end.or(shared.role.is_migrating().then_some(0))?;
     }
     Some(taking.next)
 }

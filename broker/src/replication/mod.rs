@@ -18,6 +18,7 @@
 //! | `requests` | what controllers, replicas and tools ask |
 //! | `status`, `safety` | how it stands, and whether it may be stopped |
 //! | `metadata` | the replicated tables, as a replica takes them over |
+//! | `migration` | the state of a migration at a replica, and a master that begins to serve after one |
 //! | `lock_log` | queue locks, as the next master takes them over |
 //!
 //! **Invariant:** roles change on the replication thread alone, which also does every action of a
@@ -32,6 +33,7 @@ mod epoch_file;
 mod lock_log;
 mod membership;
 mod metadata;
+mod migration;
 mod port;
 mod requests;
 mod role;
@@ -51,6 +53,7 @@ pub(crate) use controllers::has_group_begun;
 pub(crate) use lock_log::record_locks;
 pub(crate) use membership::remembered_members;
 pub(crate) use metadata::{FOR_REPLICA_FIELD, check_tables, mark, replay, store_mark};
+pub(crate) use migration::copy_migration;
 pub(crate) use requests::{
     LOG_MIN_FIELD, QUEUE_ENDS, epoch_cache, exchange_ha, fence, ha_status, queue_ends, report_now,
     role_changed,

@@ -15,7 +15,9 @@ use rmq_types::{CommitLogOffset, MasterEpoch};
 pub(crate) use rmq_requests::peer::QUEUE_ENDS;
 
 use super::status;
-use crate::shared::{Answer, Call, Failure, Replication, Shared, change_log::old_queues, success};
+use crate::shared::{
+    Answer, Call, Failure, Replication, Shared, change_log::old_queues, role::Stage, success,
+};
 
 /// In the answer to 906: replicas introduce themselves before Java's handshake.
 pub(super) const HELLO_FIELD: &str = "rmqHello";
@@ -72,7 +74,7 @@ pub(crate) fn fence(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     Ok(success().with_header(&FenceWritesResponse { fenced_offset }))
 }
 
-/// 906: where replicas are served.
+/// 906: where replicas are served. The body is the state of a migration, if there has been one.
 pub(crate) fn exchange_ha(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
     let store = &shared.store;
     let replication = member(shared)?;
@@ -82,7 +84,10 @@ pub(crate) fn exchange_ha(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
     }
     let flushed = store.durable_offset().get();
     let java_until = replication.state().java_until;
+    let migration = shared.role.migration().get();
+    let migration = (migration.stage != Stage::None).then(|| migration.to_json());
     Ok(success()
+        .with_body(migration.unwrap_or_default())
         .with_ext("masterHaAddress", shared.identity.ha_address.to_string())
         .with_ext("masterAddress", shared.identity.advertised())
         .with_ext("masterFlushOffset", flushed.to_string())

@@ -16,7 +16,7 @@ use crate::{
     files::{LoadError, PersistError},
     shared::{
         Promotion, Replication, Shared, Tables, change_log, commit,
-        role::{Role, State, Unstored, View},
+        role::{Role, Stage, State, Unstored, View},
         session::QueueLocks,
     },
 };
@@ -26,7 +26,7 @@ const STORE_EVERY_MILLIS: u64 = 1000;
 
 /// Why a broker cannot take its role.
 #[derive(Debug, thiserror::Error)]
-enum RoleError {
+pub(super) enum RoleError {
     #[error(transparent)]
     Seal(#[from] CutError),
     #[error(transparent)]
@@ -154,6 +154,9 @@ fn lead(
     view: &View,
     me: BrokerId,
 ) -> Result<(), RoleError> {
+    // What a former master said of the migration is stored by now, or is never taken.
+    let _unchanged = shared.role.migration().changing();
+    let follows = shared.role.migration().stage() == Stage::Following;
     let start = shared.store.seal()?;
     shared.store.cancel_cut();
     let (mut epochs, confirmed, members) = {
@@ -185,23 +188,27 @@ fn lead(
     let mut master = master.ok_or(RoleError::NotLast)?;
     // What this broker holds is the truth now, also what was not acknowledged yet.
     shared.store.bound_reads(None);
-    shared.store.take_appends(stored);
-    let tables_stored = is_written(
-        &shared.tables,
-        view,
-        metadata::lead(shared, replication, view.epoch),
-    )?;
+    shared.store.take_appends(stored && !follows);
+    let tables_stored = follows
+        || is_written(
+            &shared.tables,
+            view,
+            metadata::lead(shared, replication, view.epoch),
+        )?;
     let unstored = (!stored || !tables_stored).then_some(Unstored {
         tables: !tables_stored,
         tried_at: now,
     });
-    shared.store.take_appends(unstored.is_none());
+    shared.store.take_appends(unstored.is_none() && !follows);
     master.set_epoch_stored(unstored.is_none());
-    lock_log::recover(shared, replication);
-    shared.promote(&Promotion {
-        previous_epoch: last,
-        log_end: start,
-    })?;
+    if !follows {
+        lock_log::recover(shared, replication);
+        shared.promote(&Promotion {
+            previous_epoch: last,
+            log_end: start,
+        })?;
+    }
+    shared.role.set_migrating(follows);
     if rule != AckRule::Async {
         shared.store.bound_reads(Some(confirmed.min(start)));
     }
@@ -219,6 +226,39 @@ fn lead(
         epoch = %view.epoch, %start, set = ?view.set, ?rule,
         "this broker is now the master of its group"
     );
+    Ok(())
+}
+
+/// Does what [`lead`] left out for a master that followed a Java master. It stays in its epoch.
+pub(super) fn lead_after_migration(
+    shared: &Shared,
+    replication: &Replication,
+) -> Result<(), RoleError> {
+    let log_end = shared.store.max_offset();
+    shared.store.bound_reads(None);
+    // Changes in the copied log are older than the copied tables.
+    metadata::mark(shared);
+    let led = metadata::lead(shared, replication, replication.epoch());
+    let led = led.map_err(RoleError::from).and_then(|()| {
+        shared.store.take_appends(true);
+        Ok(shared.promote(&Promotion {
+            previous_epoch: None,
+            log_end,
+        })?)
+    });
+    if replication.waits() {
+        shared.store.bound_reads(Some(replication.acknowledged()));
+    }
+    if led.is_err() {
+        shared.store.take_appends(false);
+        shared.each_subsystem(|it| it.demote());
+        return led;
+    }
+    shared.role.set_migrating(false);
+    change_log::replicate_progress(shared);
+    shared.registrar.refresh();
+    shared.each_subsystem(|it| it.wake());
+    tracing::info!(%log_end, "this broker group has taken over from the old master");
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval, sleep, sleep_until},
 };
 
-use super::{membership, port::Port, role, setback::Setback, to_master, to_replica};
+use super::{membership, migration, port::Port, role, setback::Setback, to_master, to_replica};
 use crate::shared::{
     Replication, Shared,
     role::{Proposal, Role},
@@ -89,8 +89,9 @@ async fn run(shared: Arc<Shared>, replication: Arc<Replication>, listener: TcpLi
         note_whole(&shared.store, &replication);
         membership::maintain(&shared, &replication);
         role::follow_view(&shared, &replication);
+        migration::serve_if_promoted(&shared, &replication);
         lead(&replication);
-        replication.lift_fence(&shared.store);
+        replication.lift_fence(&shared);
         let epoch = replication.epoch();
         if replication.wants_link()
             && setback.is_over(epoch, replication.now())

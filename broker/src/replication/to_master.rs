@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use rmq_net::{CallError, Client, tls::HANDSHAKE_TIMEOUT, watch_for_silence};
 use rmq_protocol::{
     ha::{
@@ -30,7 +30,7 @@ use tokio::{
 };
 
 use super::{
-    UNACKED_MAX, behind, compare, epoch_file,
+    UNACKED_MAX, behind, compare, epoch_file, migration,
     requests::{CREDENTIALS_FIELD, HELLO_FIELD, JAVA_UNTIL_FIELD, LOG_MIN_FIELD},
     setback::Setback,
     transport::{Transport, is_tls_failure},
@@ -38,7 +38,10 @@ use super::{
 use crate::{
     config::Identity,
     files::PersistError,
-    shared::{Replication, Shared, role::Role},
+    shared::{
+        Replication, Shared,
+        role::{Role, Stage},
+    },
 };
 
 const DIAL_MAX: Duration = Duration::from_secs(3);
@@ -63,6 +66,8 @@ enum End {
          status` shows what to do"
     )]
     TooFarBehind,
+    #[error("{0}")]
+    Migration(String),
     #[error(transparent)]
     Io(io::Error),
     #[error("TLS failed: {0}")]
@@ -152,7 +157,7 @@ pub(super) async fn follow(
                  `rocketmq admin status` shows what to do"
             );
         }
-        End::TooFarBehind => pause_and_log(),
+        End::TooFarBehind | End::Migration(_) => pause_and_log(),
         End::Append(_) | End::Cut(_) | End::Persist(_) => {
             pause_and_log();
             if let End::Persist(error) = &end {
@@ -202,6 +207,8 @@ struct Port {
     java_until: Option<MasterEpoch>,
     /// It reads an introduction with credentials.
     takes_credentials: bool,
+    /// The state of its migration; empty without one.
+    migration: Bytes,
 }
 
 async fn run(shared: &Shared, replication: &Replication, id: LinkId) -> Result<Never, End> {
@@ -209,6 +216,7 @@ async fn run(shared: &Shared, replication: &Replication, id: LinkId) -> Result<N
     let following = replication.with_replica(|replica, _| replica.following());
     let (_, epoch) = following.flatten().ok_or(End::Other)?;
     let port = port_of(&shared.peers, &master).await?;
+    migration::adopt(shared, replication, epoch, &port.migration).map_err(End::Migration)?;
     let (address, master_min, told) = (&port.address, port.log_min, port.java_until);
     let ours = told.is_some();
     replication.follows_java.store(!ours, Ordering::Release);
@@ -279,6 +287,7 @@ async fn port_of(peers: &Client, master: &str) -> Result<Port, End> {
         log_min: min,
         java_until: ours.then_some(until),
         takes_credentials: answer.ext.is_true(CREDENTIALS_FIELD),
+        migration: answer.body.clone(),
     })
 }
 
@@ -562,7 +571,15 @@ impl Link<'_> {
                         store.set_lacking().map_err(CutError::Io)?;
                         self.replication.state().may_lack = true;
                     }
-                    match store.cut(to) {
+                    // A migrating group's log may begin far behind its first epoch, and the new master has none of it.
+                    let is_unshared = to.get() == 0
+                        && store.min_offset() > to
+                        && self.shared.role.migration().stage() != Stage::None;
+                    match if is_unshared {
+                        store.clear()
+                    } else {
+                        store.cut(to)
+                    } {
                         Err(CutError::Damaged(at)) => {
                             self.cut_before_damage(at, epochs)?;
                             return Err(End::GivenUp);

@@ -14,7 +14,7 @@ use crate::{
     admin, archive,
     clients::{heartbeat, queue_lock},
     features::Features,
-    forward, integrity, pop,
+    forward, integrity, migrate, pop,
     pull::{self, offset},
     replication,
     send::send_back,

@@ -66,6 +66,10 @@ pub(crate) struct Registrar {
     known: AtomicUsize,
     /// NameServers that have us, to leave them at the end.
     pub(crate) registered: Mutex<Vec<String>>,
+    /// The same of the cluster that this broker migrated from.
+    pub(crate) registered_old: Mutex<Vec<String>>,
+    /// Calls those, which know neither this cluster's certificates nor its users.
+    pub(crate) old_client: Client,
 }
 
 impl Registrar {
@@ -75,6 +79,8 @@ impl Registrar {
     pub(crate) fn new(known: usize) -> (Self, mpsc::Receiver<Ask>) {
         let (asks, receiver) = mpsc::channel(ASKS_MAX);
         let handle = Self {
+            old_client: watched_client(asks.clone(), rmq_net::ClientSecurity::default()),
+            registered_old: Mutex::default(),
             asks,
             reached: AtomicUsize::new(0),
             known: AtomicUsize::new(known),
@@ -86,13 +92,7 @@ impl Registrar {
     /// A client whose connections tell the loop when they end.
     #[must_use]
     pub(crate) fn client(&self, security: rmq_net::ClientSecurity) -> Client {
-        let asks = self.asks.clone();
-        Client::new(ClientOptions {
-            on_request: Some(Arc::new(Watch { asks })),
-            unacked_max: UNACKED_MAX,
-            security,
-            ..ClientOptions::default()
-        })
+        watched_client(self.asks.clone(), security)
     }
 
     /// Has the NameServers told of changed topics. Calls must come in the order of their versions: a
@@ -137,6 +137,15 @@ impl Registrar {
         self.reached.store(reached, Ordering::Release);
         self.known.store(known, Ordering::Release);
     }
+}
+
+fn watched_client(asks: mpsc::Sender<Ask>, security: rmq_net::ClientSecurity) -> Client {
+    Client::new(ClientOptions {
+        on_request: Some(Arc::new(Watch { asks })),
+        unacked_max: UNACKED_MAX,
+        security,
+        ..ClientOptions::default()
+    })
 }
 
 /// Serves NameServers' own requests, of which there are none for this broker, and notices ends.

@@ -494,6 +494,11 @@ impl TestBroker {
         self.broker.as_ref().unwrap().shared()
     }
 
+    /// Its features, for steps that no request takes by itself.
+    pub(super) fn features(&self) -> &Arc<crate::features::Features> {
+        self.broker.as_ref().unwrap().features()
+    }
+
     /// What its health pages ask.
     pub(super) fn probe(&self) -> Probe {
         self.still_young();

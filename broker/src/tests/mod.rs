@@ -29,6 +29,7 @@ mod group;
 mod group_of_brokers;
 mod json;
 mod metrics;
+mod migrate;
 mod name_server;
 mod namespaces;
 mod offset;

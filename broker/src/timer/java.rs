@@ -19,7 +19,7 @@ use crate::{
     replication::FOR_REPLICA_FIELD,
     shared::{
         Answer, Call, Failure, ReplicatedTable, Shared, Tables,
-        change_log::snapshot::snapshots_stand_alone, success,
+        change_log::snapshot::snapshots_stand_alone, role::Stage, success,
     },
 };
 
@@ -82,7 +82,10 @@ pub(super) fn leave_checkpoint(shared: &Shared, state: &State) {
 pub(crate) fn checkpoint(timers: &Timers, call: &Call<'_>) -> Answer {
     // Our replicas read the progress from the log, where it cannot be ahead of the deliveries.
     if call.header.ext.get(FOR_REPLICA_FIELD).is_some() {
-        return Ok(success());
+        // A log that was copied from a Java master does not say what that master had delivered.
+        let is_copied = timers.shared.role.migration().stage() != Stage::None;
+        let inherited = timers.java_checkpoint.lock().filter(|_| is_copied);
+        return Ok(inherited.map_or_else(success, |it| success().with_body(it.encode())));
     }
     let state = timers.state.lock();
     let checkpoint = checkpoint_below(&timers.shared, &state, state.timers.indexed())

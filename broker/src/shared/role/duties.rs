@@ -6,7 +6,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU8, Ordering},
     },
     time::Duration,
 };
@@ -16,6 +16,7 @@ use rmq_replica::NotWritable;
 use rmq_store::AppendError;
 use rmq_types::CommitLogOffset;
 
+use super::{MigrationState, Stage};
 use crate::shared::{
     Answer, Capabilities, Capability, Failure, Gate, Replication, Shared,
     change_log::{self, ChangeLog},
@@ -24,6 +25,9 @@ use crate::shared::{
 /// Why a member serves nobody.
 pub(crate) const EXCLUDED: &str =
     "this broker's log differs from its group's; `rocketmq admin status` shows what to do";
+
+const SEALED: u8 = 1;
+const MIGRATING: u8 = 2;
 
 /// The role that a request needs of the broker that serves it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,22 +54,27 @@ pub(crate) struct RoleState {
     capabilities: Capabilities,
     gate: Arc<Gate>,
     stopping: AtomicBool,
-    sealed: AtomicBool,
+    /// Why nothing may change, as bits, so that a request pays one load for all reasons.
+    closed: AtomicU8,
+    migration: MigrationState,
 }
 
 impl RoleState {
     pub(crate) fn new(
         replication: Option<Arc<Replication>>,
         own_changes: Option<ChangeLog>,
+        migration: MigrationState,
         gate: Arc<Gate>,
     ) -> Self {
+        let follows = migration.stage() == Stage::Following;
         Self {
             replication,
             own_changes,
             capabilities: Capabilities::default(),
             gate,
             stopping: AtomicBool::new(false),
-            sealed: AtomicBool::new(false),
+            closed: AtomicU8::new(if follows { MIGRATING } else { 0 }),
+            migration,
         }
     }
 
@@ -123,11 +132,37 @@ impl RoleState {
 
     /// Stops, or resumes, everything that changes the group's messages, offsets or tables.
     pub(crate) fn set_sealed(&self, sealed: bool) {
-        self.sealed.store(sealed, Ordering::Release);
+        self.set_closed(SEALED, sealed);
     }
 
     pub(crate) fn is_sealed(&self) -> bool {
-        self.sealed.load(Ordering::Acquire)
+        self.closed() & SEALED != 0
+    }
+
+    pub(crate) fn migration(&self) -> &MigrationState {
+        &self.migration
+    }
+
+    /// Whether the log is still a Java master's: this broker serves no client, appends nothing of its own and is in
+    /// no route.
+    pub(crate) fn is_migrating(&self) -> bool {
+        self.closed() & MIGRATING != 0
+    }
+
+    pub(crate) fn set_migrating(&self, migrating: bool) {
+        self.set_closed(MIGRATING, migrating);
+    }
+
+    fn closed(&self) -> u8 {
+        self.closed.load(Ordering::Acquire)
+    }
+
+    fn set_closed(&self, reason: u8, holds: bool) {
+        if holds {
+            self.closed.fetch_or(reason, Ordering::AcqRel);
+        } else {
+            self.closed.fetch_and(!reason, Ordering::AcqRel);
+        }
     }
 
     /// Counts the roles of this broker: what was stored under an earlier one may be gone.
@@ -156,14 +191,23 @@ impl RoleState {
 
     /// Why a request is not taken by this broker in its present role, if it is not.
     pub(crate) fn refuses(&self, needs: Needs) -> Option<Failure> {
-        if self.is_sealed() && !matches!(needs, Needs::Any | Needs::Log) {
-            return Some((&AppendError::Sealed).into());
+        let closed = self.closed();
+        if closed != 0 && needs != Needs::Any {
+            if closed & MIGRATING != 0 {
+                return Some(migrating());
+            }
+            if needs != Needs::Log {
+                return Some((&AppendError::Sealed).into());
+            }
         }
         self.role_refuses(needs)
     }
 
     /// Fails if the role alone refuses a request, whether or not the group is sealed.
     pub(crate) fn check_role(&self, needs: Needs) -> Result<(), Failure> {
+        if self.is_migrating() && needs != Needs::Any {
+            return Err(migrating());
+        }
         self.role_refuses(needs).map_or(Ok(()), Err)
     }
 
@@ -202,12 +246,12 @@ impl RoleState {
 
     /// Whether this broker does what only a master does: delays, pops, deletions.
     pub(crate) fn leads(&self) -> bool {
-        !self.is_sealed() && self.member().is_none_or(|one| one.admits())
+        self.closed() == 0 && self.member().is_none_or(|one| one.admits())
     }
 
     /// Whether this broker is the one that keeps the offsets of readers now.
     pub(crate) fn keeps_progress(&self) -> bool {
-        !self.is_sealed() && self.member().is_none_or(|one| one.admits_progress())
+        self.closed() == 0 && self.member().is_none_or(|one| one.admits_progress())
     }
 
     /// Fails on a master that cannot tell a new topic, group or reader from one that it has lost.
@@ -270,6 +314,9 @@ impl Shared {
 
     /// Why a reader is not served by this broker in its present role, if it is not.
     pub(crate) fn refuses_reads(&self) -> Option<Failure> {
+        if self.role.is_migrating() {
+            return Some(migrating());
+        }
         let replication = self.role.member()?;
         if replication.is_master() {
             return None;
@@ -289,6 +336,14 @@ impl Shared {
             "this broker is a replica and does not serve reads (slaveReadEnable=false)",
         ))
     }
+}
+
+#[cold]
+fn migrating() -> Failure {
+    Failure::new(
+        response_code::SERVICE_NOT_AVAILABLE,
+        "this broker group copies a Java master and serves nobody until `rocketmq migrate cutover`",
+    )
 }
 
 fn excluded() -> Failure {

@@ -6,6 +6,7 @@
 
 mod duties;
 mod links;
+mod migration;
 mod options;
 mod peers;
 mod release;
@@ -29,6 +30,7 @@ use tokio::{sync::Notify, task::AbortHandle};
 use super::change_log::ChangeLog;
 
 pub(crate) use duties::{EXCLUDED, Needs, RoleState};
+pub(crate) use migration::{MigrationRecord, MigrationState, Promoted, Stage};
 pub(crate) use options::Options;
 pub(crate) use told::{Heard, Proposal, Report};
 pub(crate) use view::View;

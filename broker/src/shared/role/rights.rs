@@ -8,7 +8,6 @@ use std::{
 };
 
 use rmq_replica::{FenceError, NotWritable};
-use rmq_store::MessageStore;
 use rmq_types::{BrokerId, CommitLogOffset, MASTER_ID, MasterEpoch};
 
 use super::{Role, SERVES_MASTER, SERVES_NOBODY, SERVES_REPLICA};
@@ -93,11 +92,13 @@ impl Replication {
     }
 
     /// Takes writes again when a fence is over and the right to write was confirmed since.
-    pub(crate) fn lift_fence(&self, store: &MessageStore) {
+    pub(crate) fn lift_fence(&self, shared: &Shared) {
         if self.fenced.load(Ordering::Acquire) && self.is_confirmed() {
             self.publish(&mut self.state());
             let stored = self.state().unstored.is_none();
-            store.take_appends(stored);
+            shared
+                .store
+                .take_appends(stored && !shared.role.is_migrating());
             self.fenced.store(false, Ordering::Release);
             tracing::info!("the fence has ended; accepting writes again");
         }

@@ -6,7 +6,7 @@ use rmq_protocol::{
     header,
     remoting::{Command, request_code as code},
 };
-use rmq_requests::peer::{GET_USER_TABLE, QUEUE_ENDS};
+use rmq_requests::peer::{GET_USER_TABLE, QUEUE_ENDS, SYNC_MIGRATION};
 
 use super::{Secured, anonymous};
 use crate::{server::row, tests::refused};
@@ -95,6 +95,7 @@ const FOR_SERVERS: &[i32] = &[
     header::VOUCH,
     header::FETCH_LOG_RANGE,
     QUEUE_ENDS,
+    SYNC_MIGRATION,
     header::AUTHENTICATE,
     GET_USER_TABLE,
 ];

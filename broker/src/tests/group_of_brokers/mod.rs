@@ -8,6 +8,7 @@ mod forwarding;
 mod late_replica;
 mod load;
 mod lost_tables;
+mod migrating;
 mod peer_tls;
 mod pop_handover;
 mod popping;

@@ -1,0 +1,4 @@
+//! Taking over from a static master.
+
+mod follow;
+pub(super) mod source;

@@ -41,4 +41,4 @@ mod tests;
 pub use app::{Broker, Endpoints, Probe, Starting, restore_folder};
 pub use config::startup::in_force;
 pub use error::StartError;
-pub use rmq_store::{container_memory, verify_folder};
+pub use rmq_store::{container_memory, dledger, verify_folder};

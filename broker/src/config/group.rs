@@ -12,8 +12,9 @@ pub(crate) enum GroupConflict {
     /// A key of groups with replicas, without controllers.
     #[error(
         "{key}={found}: static master/slave replication is not supported; for a group, set \
-         enableControllerMode=true and controllerAddr on every member (see \
-         docs/migrating-from-java.md); for a single broker, remove the key"
+         enableControllerMode=true and controllerAddr on every member; for a single broker, remove \
+         the key; to move a running Java group here, start with `rocketmq migrate check` (see \
+         docs/migrating-from-java.md)"
     )]
     Alone {
         /// The key.

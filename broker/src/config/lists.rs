@@ -23,7 +23,7 @@ pub(crate) fn parse_addresses(text: &str) -> Result<Vec<String>, String> {
 }
 
 /// `1s 5s 10s …` in milliseconds; units s, m, h, d.
-pub(crate) fn parse_levels(text: &str) -> Result<Vec<i64>, String> {
+pub fn parse_levels(text: &str) -> Result<Vec<i64>, String> {
     let levels: Result<Vec<i64>, String> = text
         .split_whitespace()
         .map(|item| {

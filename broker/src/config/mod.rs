@@ -24,7 +24,8 @@ pub use access::{InitialUser, RequestCodes};
 pub(crate) use group::{check_group, parse_controllers};
 pub(crate) use identity::Identity;
 pub(crate) use labels::parse as parse_labels;
-pub(crate) use lists::{delete_hours, parse_addresses, parse_levels};
+pub use lists::parse_levels;
+pub(crate) use lists::{delete_hours, parse_addresses};
 pub use live::{LiveSettings, OVERRIDES_FILE, UpdateError, apply_overrides};
 #[cfg(test)]
 pub(crate) use load::parse_properties;

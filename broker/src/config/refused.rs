@@ -31,6 +31,12 @@ pub(super) fn check_commit_log(value: &str, root: &Path) -> Result<(), String> {
 
 /// Refuses the store of a DLedger broker, whose log is in `dledger-<id>` instead of `commitlog`.
 pub(super) fn check_not_dledger(root: &Path) -> Result<(), String> {
+    if root.join(rmq_store::dledger::INCOMPLETE).exists() {
+        return Err(format!(
+            "storePathRootDir: the conversion into {} has not ended; run `rocketmq migrate convert` again",
+            root.display()
+        ));
+    }
     // A missing or unreadable folder is for the store to create or report.
     let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
     let mut named = entries.filter(|entry| {
@@ -80,8 +86,9 @@ const ROCKS: &str = "data stored in RocksDB cannot be read";
 const CONTAINER: &str = "broker containers are not supported";
 const CONTAINER_WAY: &str = "run one `rocketmq broker -c FILE` for each broker of the container, \
                              and remove the key";
-const DLEDGER_WAY: &str = "start a new group with enableControllerMode=true on empty stores, and \
-                           keep this broker on Java, read-only, until its messages are consumed";
+const DLEDGER_WAY: &str = "convert the stopped leader's store with `rocketmq migrate convert` and remove \
+                           the DLedger keys, or start a new group and keep this broker on Java until its \
+                           messages are consumed; `rocketmq migrate check` compares the routes";
 
 #[rustfmt::skip]
 pub(super) const PINNED: &[Pinned] = &[

@@ -12,6 +12,7 @@ mod core;
 mod cut;
 mod digest;
 mod dispatch;
+pub mod dledger;
 mod error;
 mod expire;
 mod extent;

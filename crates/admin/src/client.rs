@@ -97,6 +97,12 @@ impl AdminClient {
         Self::new(&self.name_servers, options)
     }
 
+    /// A client with the same TLS and credentials, for other NameServers.
+    #[must_use]
+    pub fn with_name_servers(&self, name_servers: &[String]) -> Self {
+        Self::new(name_servers, self.options.clone())
+    }
+
     /// The NameServers' addresses.
     #[must_use]
     pub fn name_servers(&self) -> &[String] {

@@ -27,6 +27,7 @@ mod error;
 mod follow;
 mod group;
 mod history;
+mod inventory;
 mod lag;
 mod message;
 mod metadata;
@@ -84,6 +85,7 @@ pub use error::{
 pub use follow::{Batch, Event, FollowOptions, Follower, StartAt, TagFilter, Trouble};
 pub use group::{GroupChange, GroupDeletion, GroupOutcome, Groups};
 pub use history::ResentLetters;
+pub use inventory::{Inventory, JavaVersion, OldConsumerGroup, OldGroup, OldMaster, OldNameServer};
 pub use lag::{GroupLag, GroupLags, TopicLags};
 pub use message::{BodyForm, Message, Unreadable};
 pub use metadata::{Metadata, is_own_topic};

@@ -15,6 +15,7 @@ mod controller;
 mod crd;
 mod health;
 mod kubectl;
+mod migrate;
 mod namesrv;
 mod observe;
 mod operator;
@@ -64,6 +65,8 @@ enum Command {
     Admin(admin::AdminArgs),
     /// List, verify, restore and replay the archive of a cluster in object storage
     Archive(Box<archive::ArchiveArgs>),
+    /// Move a Java cluster here: check it, print its manifests, cut over or convert a store
+    Migrate(Box<migrate::MigrateArgs>),
     /// Benchmark a broker, proxy or NameServer
     Bench {
         #[command(flatten)]
@@ -103,6 +106,7 @@ fn main() -> ExitCode {
         Command::Operator(args) => operator::run(args),
         Command::Admin(args) => admin::run(args),
         Command::Archive(args) => archive::run(&args),
+        Command::Migrate(args) => migrate::run(&args),
         Command::Bench { args, security } => security
             .resolve()
             .and_then(|security| rmq_bench::run(args, security)),

@@ -2,6 +2,8 @@
 //!
 //! **Invariant:** each input gets a new folder, in memory where the host has `/dev/shm`, because every one is flushed.
 
+use rmq_broker::dledger::frame;
+use rmq_protocol::message::record::RECORD_BYTES_MIN;
 use tempfile::TempDir;
 
 const SLOT: usize = 2048;
@@ -20,6 +22,23 @@ pub(crate) fn folder() -> TempDir {
 
 pub(crate) fn journal(data: &[u8]) {
     rmq_broker::fuzz::journal(folder().path(), data).expect("the folder is writable");
+}
+
+pub(crate) fn dledger_log(data: &[u8]) {
+    let records = rmq_broker::dledger::count_records(data);
+    assert!(records * RECORD_BYTES_MIN <= 2 * data.len());
+}
+
+/// Each of Java's records, in an entry behind an empty one and in front of a blank.
+pub(crate) fn dledger_seeds() -> Vec<Vec<u8>> {
+    let file = |record: Vec<u8>| {
+        let mut file = frame(0, 7, 1, b"");
+        file.extend(frame(file.len() as u64, 8, 1, &record));
+        file.extend([0xff, 0xff, 0xff, 0xff, 0, 0, 0, 8]);
+        file
+    };
+    let records = crate::Seeds::Golden(&["record."]).inputs();
+    records.into_iter().map(file).collect()
 }
 
 pub(crate) fn pop_marks(data: &[u8]) {

@@ -35,6 +35,8 @@ pub const TARGETS: &[Target] = &[
     Target::new("broker-pop-marks", broker::pop_marks, Made(broker::pop_mark_seeds)),
     #[cfg(feature = "broker")]
     Target::new("broker-journal", broker::journal, Texts(&[broker::JOURNAL])),
+    #[cfg(feature = "broker")]
+    Target::new("broker-dledger-log", broker::dledger_log, Made(broker::dledger_seeds)),
     #[cfg(feature = "operator")]
     Target::new("operator-manifests", operator::manifests, Texts(operator::MANIFESTS)),
 ];

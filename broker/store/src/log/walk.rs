@@ -123,6 +123,6 @@ pub(crate) fn find(
 
 /// Whether the part behind the body ends in zeros, as a write cut at a sector leaves it. Appends refuse
 /// such properties, so no sound record looks like this.
-fn is_torn(record: &Record<'_>) -> bool {
+pub(crate) fn is_torn(record: &Record<'_>) -> bool {
     record.topic.bytes().any(|byte| byte == 0) || record.properties.last() == Some(&0)
 }

@@ -58,7 +58,7 @@ impl ConnectArgs {
         ))
     }
 
-    pub(super) fn output(&self) -> Output {
+    pub(crate) fn output(&self) -> Output {
         self.output
     }
 }

@@ -4,7 +4,7 @@
 //! `-o json` JSON lines whose names stay; everything else goes to standard error. The exit code is
 //! 0 only if every broker asked did what it was asked. How it is done stands in `rmq-admin`.
 
-mod access;
+pub(crate) mod access;
 pub(crate) mod advice;
 pub(crate) mod archive;
 mod broker_group;

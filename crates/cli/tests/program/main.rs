@@ -21,6 +21,8 @@ mod memory;
 #[cfg(test)]
 mod metrics_reference;
 #[cfg(test)]
+mod migrate;
+#[cfg(test)]
 mod missing_group;
 #[cfg(test)]
 mod program;

@@ -5,7 +5,7 @@
 pub(super) mod acl;
 pub(super) mod copies;
 mod import;
-mod plain_acl;
+pub(crate) mod plain_acl;
 pub(super) mod user;
 
 use std::{collections::BTreeMap, fs::File, io::Read, path::Path};
@@ -98,7 +98,7 @@ async fn apply_with_details(
 }
 
 /// The text of a file, or of standard input for `-`.
-fn read_text(path: &Path) -> anyhow::Result<String> {
+pub(crate) fn read_text(path: &Path) -> anyhow::Result<String> {
     let failed = || format!("cannot read {}", path.display());
     let source: Box<dyn Read> = if path == Path::new("-") {
         Box::new(std::io::stdin())

@@ -20,23 +20,23 @@ use file::{PlainAccount, items};
 /// ACL 1.0 lets every account send to it.
 const TRACE_TOPIC: &str = "Topic:RMQ_SYS_TRACE_TOPIC";
 
-pub(super) struct Account {
-    pub(super) user: UserInfo,
-    pub(super) policies: Vec<PolicyInfo>,
+pub(crate) struct Account {
+    pub(crate) user: UserInfo,
+    pub(crate) policies: Vec<PolicyInfo>,
 }
 
 /// Something that does not carry over exactly.
 #[derive(Debug, Serialize)]
-pub(super) struct Difference {
+pub(crate) struct Difference {
     /// `None` if it concerns everybody.
-    pub(super) user: Option<String>,
-    pub(super) kind: Kind,
-    pub(super) detail: String,
+    pub(crate) user: Option<String>,
+    pub(crate) kind: Kind,
+    pub(crate) detail: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Model,
     WhiteList,
     UnknownKey,
@@ -64,13 +64,13 @@ impl Notes<'_> {
 }
 
 /// The result of the files that were added so far.
-pub(super) struct Conversion {
-    pub(super) accounts: BTreeMap<String, Account>,
-    pub(super) differences: Vec<Difference>,
+pub(crate) struct Conversion {
+    pub(crate) accounts: BTreeMap<String, Account>,
+    pub(crate) differences: Vec<Difference>,
 }
 
 impl Conversion {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let general = [
             "batch sends, look-ups by offset, statistics and administrative requests, most of which \
              ACL 1.0 did not check, now need a permission; grant monitoring tools Get and List",
@@ -87,7 +87,7 @@ impl Conversion {
         }
     }
 
-    pub(super) fn add_file(&mut self, text: &str) -> anyhow::Result<()> {
+    pub(crate) fn add_file(&mut self, text: &str) -> anyhow::Result<()> {
         let file = file::parse(text)?;
         let mut notes = Notes {
             user: None,

@@ -1,0 +1,300 @@
+//! One group's topology, its route, and how long its sends pause.
+//!
+//! **Invariant:** a group is given a route only if its master could be read.
+
+use std::collections::BTreeSet;
+
+use rmq_admin::{Inventory, OldGroup, OldMaster, is_denial};
+use rmq_protocol::body::PERM_WRITE;
+use rmq_types::{BrokerName, ClusterName};
+use serde::Serialize;
+
+use super::{Findings, features, names_of, user_topics};
+
+/// A client's route refresh, and the cut-over itself.
+const CUT_OVER_SECONDS: u32 = 35;
+const SWITCHOVER_SECONDS: u32 = 5;
+/// From this share of its volume on, a Java broker is close to deleting files before their time.
+const DISK_RATIO_MAX: f64 = 0.8;
+pub(super) const DRAIN: &str =
+    "drain the group: add new groups, close this one to sends, and let consumers finish it";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(super) enum Topology {
+    Single,
+    MasterSlave,
+    DLedger,
+    Controller,
+    Unknown,
+}
+
+/// How a group gets here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(in crate::migrate) enum Route {
+    /// Copy the running master's log, and cut over.
+    Follow,
+    /// Join the group under its controllers, and become master.
+    Switchover,
+    /// Stop the group, and convert its leader's folder.
+    Convert,
+    /// Add other groups, and let consumers finish this one.
+    Drain,
+    /// It could not be read, or is here already.
+    None,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(in crate::migrate) struct GroupView {
+    pub(in crate::migrate) name: String,
+    pub(super) version: Option<String>,
+    pub(super) topology: Topology,
+    pub(super) master: Option<String>,
+    pub(super) members: Vec<Member>,
+    pub(in crate::migrate) log_bytes: Option<u64>,
+    pub(in crate::migrate) route: Route,
+    /// The longest pause of unordered sends; `None` if it depends on a person.
+    pub(super) pause_seconds: Option<u32>,
+    pub(super) ordered_pause_seconds: Option<u32>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Member {
+    id: i64,
+    address: String,
+}
+
+pub(super) fn judge(
+    inventory: &Inventory,
+    group: &OldGroup,
+    ordered: &BTreeSet<String>,
+    found: &mut Findings,
+) -> GroupView {
+    let members = group.members.clone().into_iter();
+    let mut view = GroupView {
+        name: group.name.clone(),
+        version: None,
+        topology: Topology::Unknown,
+        master: group.members.get(&0).cloned(),
+        members: members
+            .map(|(id, address)| Member { id, address })
+            .collect(),
+        log_bytes: None,
+        route: Route::None,
+        pause_seconds: None,
+        ordered_pause_seconds: None,
+    };
+    let master = match &group.master {
+        Ok(master) => master,
+        Err(why) => {
+            unreadable(why, found);
+            return view;
+        }
+    };
+    let log = master.runtime.log_end.zip(master.runtime.log_start);
+    view.log_bytes = log.map(|(end, start)| end.saturating_sub(start.max(0)).max(0) as u64);
+    view.version = master
+        .version
+        .map(|(major, minor, patch)| format!("{major}.{minor}.{patch}"));
+    view.topology = topology(group, master);
+    if let Some(own) = &master.runtime.rmq_version {
+        view.version = Some(own.clone());
+        found.fine(
+            "migrated",
+            "the master is not a Java broker, so nothing is left to move",
+        );
+        return view;
+    }
+    features::of_master(master, found);
+    view.route = route(inventory, group, master, view.topology, found);
+    (view.pause_seconds, view.ordered_pause_seconds) = match view.route {
+        Route::Follow => {
+            before_following(group, master, found);
+            (
+                Some(pause(inventory, group, master, ordered, found)),
+                Some(CUT_OVER_SECONDS),
+            )
+        }
+        Route::Switchover => (Some(SWITCHOVER_SECONDS), Some(SWITCHOVER_SECONDS)),
+        Route::Drain => (Some(0), None),
+        Route::Convert | Route::None => (None, None),
+    };
+    view
+}
+
+fn unreadable(why: &str, found: &mut Findings) {
+    let message = format!("the master cannot be read: {why}");
+    // ACL 1.0 refuses with a general code, and the name of its exception.
+    if is_denial(why) || why.contains("AclException") {
+        let action =
+            "sign as an administrator of the old cluster, with --access-key and --secret-key-file";
+        found.blocks("denied", &message, action);
+    } else {
+        let action = "start the master, or run this command where its address can be reached";
+        found.blocks("master-unreachable", &message, action);
+    }
+}
+
+fn topology(group: &OldGroup, master: &OldMaster) -> Topology {
+    if master.is_on("enableDLegerCommitLog") {
+        Topology::DLedger
+    } else if master.is_on("enableControllerMode") {
+        Topology::Controller
+    } else if group.members.len() > 1 {
+        Topology::MasterSlave
+    } else {
+        Topology::Single
+    }
+}
+
+fn route(
+    inventory: &Inventory,
+    group: &OldGroup,
+    master: &OldMaster,
+    topology: Topology,
+    found: &mut Findings,
+) -> Route {
+    let mut obstacles = features::obstacles(master, topology);
+    if !master
+        .version
+        .is_some_and(|version| ((4, 5, 0)..(5, 6, 0)).contains(&version))
+    {
+        let name = master.runtime.version.as_deref().unwrap_or("unknown");
+        obstacles.push(format!(
+            "its version is {name}, and only 4.5 to 5.5 are taken over"
+        ));
+    }
+    obstacles.extend(
+        BrokerName::parse(&group.name)
+            .err()
+            .map(|it| it.to_string()),
+    );
+    obstacles.extend(
+        ClusterName::parse(&inventory.cluster)
+            .err()
+            .map(|it| it.to_string()),
+    );
+    for obstacle in &obstacles {
+        let message = format!("the group's data cannot be taken over: {obstacle}");
+        found.blocks("drain-only", &message, DRAIN);
+    }
+    match topology {
+        _ if !obstacles.is_empty() => Route::Drain,
+        Topology::DLedger => {
+            found.step(
+                "dledger",
+                "a DLedger log cannot be copied while it runs, and its offset ids are not kept",
+                "stop the group and run `rocketmq migrate convert` on the leader's folder, or drain the \
+                 group to avoid downtime",
+            );
+            Route::Convert
+        }
+        Topology::Controller => {
+            found.step(
+                "controller-mode",
+                "the group is taken over by brokers that join it under its controllers, which the operator cannot run",
+                "start `rocketmq broker` in the group and run `rocketmq migrate cutover --controllers`, or drain the \
+                 group to move it to the operator",
+            );
+            if !master.is_on("allAckInSyncStateSet") {
+                found.step(
+                    "all-ack",
+                    "the master acknowledges sends that not every member in sync has",
+                    "set allAckInSyncStateSet=true on every Java broker before the groups are mixed",
+                );
+            }
+            Route::Switchover
+        }
+        Topology::Single | Topology::MasterSlave | Topology::Unknown => Route::Follow,
+    }
+}
+
+fn before_following(group: &OldGroup, master: &OldMaster, found: &mut Findings) {
+    let mut barred = master.value("configBlackList").split(';').map(str::trim);
+    if barred.any(|key| ["brokerRole", "brokerId"].contains(&key)) {
+        found.blocks(
+            "fence",
+            "configBlackList keeps a cut-over from changing brokerRole and brokerId",
+            "remove those two from the list, and restart the broker",
+        );
+    }
+    if master.is_on("enableSlaveActingMaster") {
+        found.blocks(
+            "acting-master",
+            "with enableSlaveActingMaster, a slave would deliver timers and delays beside the new master",
+            "set enableSlaveActingMaster=false on every member, and restart them",
+        );
+    }
+    if master
+        .runtime
+        .disk_ratio
+        .is_some_and(|ratio| ratio >= DISK_RATIO_MAX)
+    {
+        found.step(
+            "disk",
+            "the master's volume is more than 80% full, so it may delete files before they are copied",
+            "make room on it first",
+        );
+    }
+    if master.is_on("aclEnable") || master.has_users() {
+        found.step(
+            "users-late",
+            "under the operator, a group gets its users up to 10 s after its cut-over, and denies clients until then",
+            "accept that pause, or set spec.security.accessControl to Audit, which denies nobody, for the cut-over",
+        );
+    }
+    if group.members.len() > 1 {
+        found.step(
+            "slaves",
+            "the old slaves serve as before during the copy, and get no messages after the cut-over",
+            "stop them, and the old master, once the phase is Completed",
+        );
+    }
+}
+
+/// Unordered sends go to other groups during a cut-over, unless no other group takes their topic.
+fn pause(
+    inventory: &Inventory,
+    group: &OldGroup,
+    master: &OldMaster,
+    ordered: &BTreeSet<String>,
+    found: &mut Findings,
+) -> u32 {
+    let takes = |master: &OldMaster, topic: &str| {
+        let permission = master
+            .value("brokerPermission")
+            .parse()
+            .unwrap_or(PERM_WRITE);
+        let topic = master.topics.get(topic);
+        topic.is_some_and(|it| it.perm & permission & PERM_WRITE != 0 && it.write_queue_nums > 0)
+    };
+    let others = || {
+        inventory
+            .masters()
+            .filter(|(other, _)| other.name != group.name)
+    };
+    let alone = user_topics(inventory, group, master).map(|(name, _)| name);
+    let alone = alone.filter(|topic| takes(master, topic) && !ordered.contains(*topic));
+    let alone = names_of(alone.filter(|topic| !others().any(|(_, it)| takes(it, topic))));
+    if alone.is_empty() && others().next().is_some() {
+        found.fine(
+            "pause",
+            "unordered sends go to the other groups during the cut-over, and do not fail",
+        );
+        return 0;
+    }
+    let topics = if others().next().is_some() {
+        alone.as_str()
+    } else {
+        "any topic"
+    };
+    found.step(
+        "pause",
+        &format!(
+            "sends to {topics} fail for up to {CUT_OVER_SECONDS} s during the cut-over, because no other group \
+             takes them"
+        ),
+        "cut over when producers can retry for that long, or create the topics on a second group first",
+    );
+    CUT_OVER_SECONDS
+}

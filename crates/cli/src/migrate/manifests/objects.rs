@@ -1,0 +1,142 @@
+//! The `Topic` and `ConsumerGroup` objects of an old cluster.
+//!
+//! **Invariant:** applying an object changes nothing that was copied from the old cluster. One that cannot say
+//! exactly what the brokers have is `AdoptOnly`.
+
+use std::collections::BTreeMap;
+
+use rmq_operator_api::{TopicPermission, TopicType};
+use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
+use rmq_types::system;
+use serde_json::{Value, json};
+
+use super::{Draft, object_name};
+use crate::migrate::check::{names_of, user_topics};
+
+const QUEUES_MAX: i32 = 1024;
+const TYPES: [TopicType; 5] = [
+    TopicType::Normal,
+    TopicType::Fifo,
+    TopicType::Delay,
+    TopicType::Transaction,
+    TopicType::Priority,
+];
+const PERMISSIONS: [TopicPermission; 3] = [
+    TopicPermission::ReadWrite,
+    TopicPermission::ReadOnly,
+    TopicPermission::WriteOnly,
+];
+
+/// A spec, and whether it says exactly what one broker has.
+type Spec = (Value, bool);
+
+pub(super) fn add_topics(draft: &mut Draft<'_>) {
+    let inventory = draft.inventory;
+    let mut all: BTreeMap<&str, (Vec<usize>, Vec<Spec>)> = BTreeMap::new();
+    for (index, (group, master)) in inventory.masters().enumerate() {
+        for (name, topic) in user_topics(inventory, group, master) {
+            let (groups, specs) = all.entry(name).or_default();
+            groups.push(index);
+            specs.push(topic_spec(name, topic));
+        }
+    }
+    let all = all.into_iter().map(|(name, (groups, mut specs))| {
+        if groups.len() < inventory.groups.len() {
+            for (spec, _) in &mut specs {
+                spec["groups"] = json!(groups);
+            }
+        }
+        (name, specs)
+    });
+    add_all(draft, "Topic", 127, all);
+}
+
+fn topic_spec(name: &str, topic: &TopicConfig) -> Spec {
+    let stated = topic
+        .attributes
+        .get("message.type")
+        .map_or("NORMAL", String::as_str);
+    let kind = TYPES.into_iter().find(|kind| kind.attribute() == stated);
+    let permission = PERMISSIONS.into_iter().find(|it| it.bits() == topic.perm);
+    let write = topic.write_queue_nums.clamp(1, QUEUES_MAX);
+    let read = topic.read_queue_nums.clamp(write, QUEUES_MAX);
+    let mut spec = json!({"topic": name, "writeQueues": write, "readQueues": read});
+    if let Some(kind) = kind.filter(|it| *it != TopicType::default()) {
+        spec["type"] = json!(kind);
+    }
+    if let Some(permission) = permission.filter(|it| *it != TopicPermission::default()) {
+        spec["permission"] = json!(permission);
+    }
+    let has_queues = (write, read) == (topic.write_queue_nums, topic.read_queue_nums);
+    (spec, has_queues && kind.is_some() && permission.is_some())
+}
+
+pub(super) fn add_consumer_groups(draft: &mut Draft<'_>) {
+    let inventory = draft.inventory;
+    let mut all: BTreeMap<&str, Vec<Spec>> = BTreeMap::new();
+    for (name, group) in inventory.masters().flat_map(|(_, master)| &master.groups) {
+        if !system::is_system_group(name) {
+            all.entry(name).or_default().push(group_spec(name, group));
+        }
+    }
+    add_all(draft, "ConsumerGroup", 120, all);
+}
+
+fn group_spec(name: &str, group: &SubscriptionGroupConfig) -> Spec {
+    let retries = group.retry_max_times.clamp(0, 1000);
+    let queues = group.retry_queue_nums.clamp(1, QUEUES_MAX);
+    // Java allows broadcasts by default, also in an ordered group; the object does not.
+    let is_both = group.consume_broadcast_enable && group.consume_message_orderly;
+    let spec = json!({
+        "group": name,
+        "enabled": group.consume_enable,
+        "broadcast": group.consume_broadcast_enable && !is_both,
+        "orderly": group.consume_message_orderly,
+        "retryMaxTimes": retries,
+        "retryQueues": queues,
+    });
+    (
+        spec,
+        !is_both && (retries, queues) == (group.retry_max_times, group.retry_queue_nums),
+    )
+}
+
+fn add_all<'a>(
+    draft: &mut Draft<'_>,
+    kind: &str,
+    name_bytes_max: usize,
+    all: impl IntoIterator<Item = (&'a str, Vec<Spec>)>,
+) {
+    let (mut adopted, mut skipped) = (Vec::new(), Vec::new());
+    for (name, specs) in all {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"%|_-".contains(&byte);
+        let is_valid = (1..=name_bytes_max).contains(&name.len()) && name.bytes().all(is_allowed);
+        let Some((first, _)) = specs.first().filter(|_| is_valid) else {
+            skipped.push(name);
+            continue;
+        };
+        let mut spec = first.clone();
+        if !specs
+            .iter()
+            .all(|(other, is_exact)| *is_exact && other == first)
+        {
+            spec["managed"] = json!("AdoptOnly");
+            adopted.push(name);
+        }
+        spec["cluster"] = json!(draft.wishes.name);
+        draft.add(kind, &object_name(name), spec);
+    }
+    if !adopted.is_empty() {
+        draft.notes.push(format!(
+            "these {kind} objects are AdoptOnly, because the groups differ or the object cannot express \
+             their settings: {}",
+            names_of(adopted)
+        ));
+    }
+    if !skipped.is_empty() {
+        let names = names_of(skipped);
+        draft.notes.push(format!(
+            "a {kind} object cannot have these names, so they have none: {names}"
+        ));
+    }
+}

@@ -1,0 +1,88 @@
+//! `rocketmq migrate`: moves a Java cluster here.
+//!
+//! **Invariant:** `check` and `manifests` only read the old cluster, and `convert` only reads the old folder.
+//! Standard output holds only what was asked for; progress and notes go to standard error.
+
+mod check;
+mod convert;
+mod copy_kv;
+#[cfg(test)]
+mod fixture;
+mod manifests;
+
+use anyhow::Context as _;
+use clap::Subcommand;
+use rmq_admin::{Inventory, Scope};
+use rmq_types::ClusterName;
+
+use crate::admin::{advice::advise, connect::ConnectArgs};
+
+/// Below `rocketmq migrate --help`.
+const EXAMPLES: &str = "\
+Examples:
+  rocketmq migrate check --namesrv 'old-0:9876;old-1:9876'
+  rocketmq migrate manifests --namesrv 'old-0:9876;old-1:9876' > cluster.yaml
+  rocketmq migrate convert --from /home/rocketmq/store --to ./store";
+
+/// `rocketmq migrate`
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct MigrateArgs {
+    #[command(flatten)]
+    connect: ConnectArgs,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Read a Java cluster, and report what its migration needs; fails if something blocks it
+    Check(OldClusterArgs),
+    /// Print the cluster, topics, consumer groups and users that take over from a Java cluster
+    Manifests(manifests::ManifestsArgs),
+    /// Copy the KV entries of the old NameServers, such as the order configuration, to the new ones
+    CopyKv(copy_kv::CopyKvArgs),
+    /// Convert the folder of a stopped DLedger leader into a new store folder
+    Convert(convert::ConvertArgs),
+}
+
+#[derive(Debug, clap::Args)]
+struct OldClusterArgs {
+    /// The old cluster's name [default: the only one that its NameServers list]
+    #[arg(short = 'c', long, value_name = "NAME")]
+    cluster: Option<String>,
+}
+
+impl OldClusterArgs {
+    async fn read(&self, connect: &ConnectArgs) -> anyhow::Result<Inventory> {
+        let scope = match &self.cluster {
+            Some(name) => Scope::Cluster(ClusterName::parse(name).context("--cluster")?),
+            None => Scope::OnlyCluster,
+        };
+        let admin = connect.client()?;
+        let inventory = Box::pin(admin.inventory(&scope)).await.map_err(advise)?;
+        anyhow::ensure!(
+            !inventory.groups.is_empty(),
+            "these NameServers list no broker; name those of the old cluster with --namesrv"
+        );
+        Ok(inventory)
+    }
+}
+
+pub(crate) fn run(args: &MigrateArgs) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .context("cannot start the async runtime")?;
+    runtime.block_on(Box::pin(perform(args)))
+}
+
+async fn perform(args: &MigrateArgs) -> anyhow::Result<()> {
+    let (connect, out) = (&args.connect, args.connect.output());
+    match &args.verb {
+        Verb::Check(args) => check::run(&args.read(connect).await?, out),
+        Verb::Manifests(args) => manifests::run(connect, args, out).await,
+        Verb::CopyKv(args) => copy_kv::run(&connect.client()?, args, out).await,
+        Verb::Convert(args) => convert::run(args, out).await,
+    }
+}

@@ -7,7 +7,7 @@ use crate::{
     delay::Delays,
     forward::Forwarding,
     integrity::Integrity,
-    migrate::follow::Follower,
+    migrate::{cutover::CutOvers, follow::Follower},
     pop::Pops,
     pull::Pulls,
     register::routes::Routes,
@@ -32,6 +32,7 @@ pub(crate) struct Features {
     pub(crate) users: Arc<Users>,
     pub(crate) archive: Arc<Archive>,
     pub(crate) follower: Arc<Follower>,
+    pub(crate) cut_overs: Arc<CutOvers>,
     pub(crate) integrity: Arc<Integrity>,
     pub(crate) forwarding: Arc<Forwarding>,
     /// Queues of topics on all brokers.

@@ -97,6 +97,11 @@ macro_rules! read_rows { ($reader:ident) => { $reader! {
     header::SEAL_ARCHIVE => Slow(archive, archive::requests::seal), Any, SUPER, Local, Nowhere;
     header::UNSEAL_ARCHIVE => Slow(archive, archive::requests::unseal), Any, SUPER, Local, Nowhere;
 
+    // A migration. A master that still follows refuses `Master`, so the handlers check the role themselves.
+    header::GET_MIGRATION_STATUS => Slow(cut_overs, migrate::cutover::requests::status), Any, CLUSTER_GET, Local, Nowhere;
+    header::CUT_OVER => Slow(cut_overs, migrate::cutover::requests::cut_over), Any, SUPER, Local, Nowhere;
+    header::ABORT_CUT_OVER => Slow(cut_overs, migrate::cutover::requests::abort), Any, SUPER, Local, Nowhere;
+
     // Administration.
     header::VERIFY_LOG => Quick(integrity, integrity::verify), Any, CLUSTER_UPDATE, Local, Nowhere;
     header::LIST_SAVED_TAILS => Slow(shared, integrity::list_tails), Any, CLUSTER_GET, Local, Nowhere;

@@ -141,6 +141,7 @@ impl Broker {
         tasks.spawn(integrity::repair(Arc::clone(&features.integrity)));
         let group = replication::start(&shared, for_replicas)?;
         tasks.spawn(migrate::follow::run(Arc::clone(&features.follower)));
+        tasks.spawn(Arc::clone(&features.cut_overs).run());
         let threads = start_threads(&features)?;
         tracing::info!(
             broker = %shared.identity.name, cluster = %shared.identity.cluster,

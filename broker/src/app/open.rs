@@ -27,7 +27,10 @@ use crate::{
     integrity::Integrity,
     metadata::{ConfigTable, add_system_topics, align_template, restore_topics},
     metrics::Stats,
-    migrate::follow::{self, Follower},
+    migrate::{
+        cutover::CutOvers,
+        follow::{self, Follower},
+    },
     pop::Pops,
     pull::Pulls,
     register::routes::Routes,
@@ -233,6 +236,7 @@ fn open_features(
     })?;
     let users = Arc::new(Users::new(shared.clone()));
     let follower = Arc::new(Follower::new(shared.clone()));
+    let cut_overs = Arc::new(CutOvers::new(shared.clone(), follower.clone()));
     let tables: Vec<Arc<dyn ReplicatedTable>> = vec![
         // Marks of pops must reach the log before the consumer offsets of the same moment.
         pops.clone(),
@@ -250,7 +254,12 @@ fn open_features(
     ];
     let registry = Arc::new(Registry::new(
         tables,
-        vec![pulls.clone(), transactions.clone(), follower.clone()],
+        vec![
+            pulls.clone(),
+            transactions.clone(),
+            follower.clone(),
+            cut_overs.clone(),
+        ],
     ));
     let _ = shared.registry.set(Arc::downgrade(&registry));
     Ok(Arc::new(Features {
@@ -269,6 +278,7 @@ fn open_features(
         users,
         archive,
         follower,
+        cut_overs,
         integrity: Arc::new(Integrity::open(shared.clone(), folder)),
         forwarding,
         pulse: Pulse::new(Instant::now()),

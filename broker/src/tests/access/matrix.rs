@@ -63,7 +63,8 @@ const CASES: &[Case] = &[
         code::VIEW_BROKER_STATS_DATA, code::GET_PRODUCER_CONNECTION_LIST, code::GET_ALL_PRODUCER_INFO,
         code::GET_BROKER_CONSUME_STATS, code::GET_ALL_CONSUMER_OFFSET, code::GET_ALL_DELAY_OFFSET,
         code::GET_ALL_MESSAGE_REQUEST_MODE, header::GET_ACTIVITY, header::LIST_TIMERS, header::LIST_TRANSACTIONS,
-        code::AUTH_GET_USER, code::AUTH_LIST_USER, code::AUTH_GET_ACL, code::AUTH_LIST_ACL, header::GET_ARCHIVE_STATUS],
+        code::AUTH_GET_USER, code::AUTH_LIST_USER, code::AUTH_GET_ACL, code::AUTH_LIST_ACL, header::GET_ARCHIVE_STATUS,
+        header::GET_MIGRATION_STATUS],
         &["Cluster:c=Get"], ""),
     Case(&[code::RESUME_CHECK_HALF_MESSAGE, code::POP_ROLLBACK, header::VERIFY_LOG, header::DELETE_SAVED_TAIL,
         code::UPDATE_BROKER_CONFIG, code::CLEAN_EXPIRED_CONSUMEQUEUE, code::CLEAN_UNUSED_TOPIC,
@@ -86,6 +87,8 @@ const FOR_SUPER_USERS: &[i32] = &[
     header::PUT_ARCHIVE_MANIFEST,
     header::SEAL_ARCHIVE,
     header::UNSEAL_ARCHIVE,
+    header::CUT_OVER,
+    header::ABORT_CUT_OVER,
 ];
 
 const FOR_SERVERS: &[i32] = &[

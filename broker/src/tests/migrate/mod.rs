@@ -1,4 +1,5 @@
 //! Taking over from a static master.
 
+mod cutover;
 mod follow;
 pub(super) mod source;

@@ -6,9 +6,11 @@
 mod check;
 mod convert;
 mod copy_kv;
+mod cutover;
 #[cfg(test)]
 mod fixture;
 mod manifests;
+mod status;
 
 use anyhow::Context as _;
 use clap::Subcommand;
@@ -22,6 +24,8 @@ const EXAMPLES: &str = "\
 Examples:
   rocketmq migrate check --namesrv 'old-0:9876;old-1:9876'
   rocketmq migrate manifests --namesrv 'old-0:9876;old-1:9876' > cluster.yaml
+  rocketmq migrate status --broker new-0:10911
+  rocketmq migrate cutover --broker new-0:10911 --ordered-topics orders
   rocketmq migrate convert --from /home/rocketmq/store --to ./store";
 
 /// `rocketmq migrate`
@@ -42,6 +46,12 @@ enum Verb {
     Manifests(manifests::ManifestsArgs),
     /// Copy the KV entries of the old NameServers, such as the order configuration, to the new ones
     CopyKv(copy_kv::CopyKvArgs),
+    /// Show how far each new broker group is with taking over
+    Status(status::StatusArgs),
+    /// Stop an old master's writes, and let the group that follows it take over
+    Cutover(cutover::CutOverArgs),
+    /// Undo a cut-over that has not reached the promotion
+    Abort(cutover::AbortArgs),
     /// Convert the folder of a stopped DLedger leader into a new store folder
     Convert(convert::ConvertArgs),
 }
@@ -83,6 +93,9 @@ async fn perform(args: &MigrateArgs) -> anyhow::Result<()> {
         Verb::Check(args) => check::run(&args.read(connect).await?, out),
         Verb::Manifests(args) => manifests::run(connect, args, out).await,
         Verb::CopyKv(args) => copy_kv::run(&connect.client()?, args, out).await,
+        Verb::Status(args) => status::run(&connect.client()?, args, out).await,
+        Verb::Cutover(args) => cutover::run(&connect.client()?, args, out).await,
+        Verb::Abort(args) => cutover::abort(&connect.client()?, args, out).await,
         Verb::Convert(args) => convert::run(args, out).await,
     }
 }

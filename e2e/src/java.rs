@@ -3,6 +3,10 @@
 //! **Invariant:** heaps are small, logs and home folders are inside the fixture's own folder, and
 //! each role is a JVM of its own, so that a broker can be killed while its NameServer goes on.
 
+mod release;
+
+pub(crate) use release::Release;
+
 use crate::cluster::{program, project_root};
 use crate::process::{End, Process};
 use crate::{maven, ports};

@@ -14,6 +14,11 @@ pub(crate) fn conda(package: &str, binary: &str) -> anyhow::Result<PathBuf> {
     if let Some(found) = on_path(binary) {
         return Ok(found);
     }
+    from_conda(package, binary)
+}
+
+/// A binary from this package of conda-forge, whatever the `PATH` has.
+pub(crate) fn from_conda(package: &str, binary: &str) -> anyhow::Result<PathBuf> {
     provide(package, &format!("bin/{binary}"), |prefix| {
         let missing = NotHere("install micromamba, which provides the servers that this test runs");
         let mut install = Command::new(on_path("micromamba").ok_or(missing)?);

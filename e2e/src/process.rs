@@ -187,6 +187,14 @@ pub(crate) fn tail(path: &Path, lines: usize) -> String {
     }
 }
 
+/// The same program and arguments in the network namespace of a process.
+pub(crate) fn in_network_of(pid: u32, inner: &Command) -> Command {
+    let mut command = Command::new("nsenter");
+    command.args(["--net", "--target", &pid.to_string()]);
+    command.arg(inner.get_program()).args(inner.get_args());
+    command
+}
+
 /// The standard output of a command that must succeed.
 pub(crate) fn output(command: &mut Command) -> anyhow::Result<String> {
     let output = command.stdin(Stdio::null()).output();

@@ -21,7 +21,7 @@ pub(crate) use failover::Trio;
 pub use failover::unnoticed::{GapsOptions, compare_gaps};
 pub use failover::{ArchiveOptions, compare_archive};
 pub use failover::{CampaignOptions, CostOptions, compare_cost, compare_failover, run_campaign};
-pub(crate) use failover::{Endurance, Said, unnoticed};
+pub(crate) use failover::{Endurance, Said, takeover, unnoticed};
 
 use crate::target::Against;
 use serde::Serialize;
@@ -85,6 +85,10 @@ pub enum Suite {
     Archive,
     /// The same with every official client, Azurite, TLS, and a Java broker on a restored folder.
     ArchiveOthers,
+    /// A Java 4.9 master and slave that our group takes over from, under the official client.
+    Migrate,
+    /// The same from other releases, through faults, and by the other routes.
+    MigrateOthers,
     /// The Helm charts, without a cluster.
     Charts,
     /// Image, charts and operator on a real Kubernetes.
@@ -211,6 +215,8 @@ pub fn run(
         Suite::Upgrade => failover::run_upgrade(against, only)?,
         Suite::Archive => failover::run_archive(against, only)?,
         Suite::ArchiveOthers => failover::run_archive_others(against, only)?,
+        Suite::Migrate => failover::run_migrate(against, only)?,
+        Suite::MigrateOthers => failover::run_migrate_others(against, only)?,
         Suite::Charts => crate::kubernetes::run_charts(only)?,
         Suite::Kubernetes => crate::kubernetes::run(only)?,
         Suite::KubernetesSoak => crate::kubernetes::soak(only)?,

@@ -93,6 +93,9 @@ const UPGRADE: Step = Step::own_suite("upgrade under load", "upgrade").in_turn(T
 const ARCHIVE: Step = Step::suite("archive and restore", "archive").in_turn(Turn::Alone);
 const ARCHIVE_OTHERS: Step =
     Step::suite("archive, other stores", "archive-others").in_turn(Turn::Alone);
+const MIGRATE: Step = Step::suite("migration from Java 4.9", "migrate").in_turn(Turn::Alone);
+const MIGRATE_OTHERS: Step =
+    Step::suite("migration, other cases", "migrate-others").in_turn(Turn::Alone);
 const CHARTS: Step = Step::own_suite("charts", "charts");
 const IMAGE: Step = Step::cargo(
     "image",
@@ -166,6 +169,8 @@ const REST: &[Step] = &[
     FAILOVER_JAVA,
     UPGRADE,
     ARCHIVE_OTHERS,
+    MIGRATE,
+    MIGRATE_OTHERS,
     UNNOTICED,
     SWAP,
     SWAP_TIMERS,
@@ -225,6 +230,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "durability" => &[PROGRAMS, DURABILITY],
         "upgrade" => &[PROGRAMS, UPGRADE],
         "archive" => &[PROGRAMS, ARCHIVE, ARCHIVE_OTHERS],
+        "migrate" => &[PROGRAMS, MIGRATE, MIGRATE_OTHERS],
         "simulation" => &[SIMULATION],
         "charts" => &[PROGRAMS, CHARTS],
         // Charts first: they need no cluster, and what is wrong with them would be wrong there too.
@@ -233,8 +239,8 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" if given_image() => &[PROGRAMS, KUBERNETES_SOAK],
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
-            "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, archive, java, \
-             mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, rest and all"
+            "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, archive, migrate, \
+             java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, rest and all"
         ),
     };
     Ok(steps.to_vec())

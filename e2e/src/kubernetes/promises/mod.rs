@@ -27,6 +27,7 @@ mod lost_node;
 mod many_edits;
 mod masters;
 mod memory;
+mod migration;
 mod mistakes;
 mod moves;
 mod objects;
@@ -665,6 +666,11 @@ pub(super) const LATE: &[Promise] = &[
         "archive",
         "an archive is turned on under load, restores a deleted namespace, and feeds a standby",
         archive::check,
+    ),
+    promise(
+        "migration",
+        "a cluster from migrate manifests takes over from a Java 4.9 master and slave, through restarts of the operator",
+        migration::check,
     ),
     promise(
         "clock-skew",

@@ -22,6 +22,7 @@ mod mqadmin;
 mod network;
 mod nodes;
 mod progress;
+pub(crate) mod takeover;
 mod times;
 pub(crate) mod unnoticed;
 mod verdict;
@@ -43,6 +44,7 @@ pub(super) use durability::{run as run_durability, run_upgrade};
 pub(super) use java::run as run_java;
 pub(crate) use java::{Endurance, Said};
 pub(super) use network::run as run_network;
+pub(super) use takeover::{run as run_migrate, run_others as run_migrate_others};
 
 const ROUNDS: u32 = 6;
 const ROUNDS_MAX: u32 = 500;

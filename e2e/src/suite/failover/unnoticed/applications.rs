@@ -6,10 +6,10 @@
 use super::figures::{EventReport, Figures, Window};
 use super::journal::{History, Journal, now};
 use crate::cluster::project_root;
-use crate::java::{SHORT_LIVED, path_text};
+use crate::java::{Release, SHORT_LIVED, path_text};
 use crate::maven;
 use crate::poll::until_every;
-use crate::process::Process;
+use crate::process::{Process, in_network_of};
 use anyhow::Context as _;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
@@ -49,6 +49,8 @@ enum Library {
     Java4,
     Go,
     JavaGrpc,
+    /// The remoting client that came with these servers.
+    Of(Release),
 }
 
 fn topics() -> impl Iterator<Item = &'static str> {
@@ -77,6 +79,7 @@ impl Library {
                 let jars = maven::classpath(&project("java-4"), &[])?;
                 (format!("{}:{jars}", classes.display()), REMOTING)
             }
+            Self::Of(release) => (release.client_classpath()?, REMOTING),
             Self::JavaGrpc => {
                 let classpath = maven::classpath(&project("java-grpc"), &[])?;
                 (classpath, "rmq.e2e.grpc.GrpcLoad")
@@ -164,6 +167,16 @@ impl Applications {
         Self::start_clients(&CLIENTS[..1], endpoints, None)
     }
 
+    /// As [`Self::start`], with only the remoting client of one release, on topics that exist.
+    pub(crate) fn start_of(
+        release: Release,
+        topics: &[&'static str],
+        endpoints: &Endpoints,
+        login: Option<&Login>,
+    ) -> anyhow::Result<Self> {
+        Self::start_clients(&[(Library::Of(release), topics)], endpoints, login)
+    }
+
     /// The topics in use. Each has a consumer group of its name.
     pub(crate) fn topics(&self) -> &[&'static str] {
         &self.topics
@@ -223,9 +236,7 @@ impl Applications {
         };
         let mut command = library.command(&home)?;
         if let Some(pid) = endpoints.network_of {
-            let inner = std::mem::replace(&mut command, Command::new("nsenter"));
-            command.args(["--net", "--target", &pid.to_string()]);
-            command.arg(inner.get_program()).args(inner.get_args());
+            command = in_network_of(pid, &command);
         }
         command.arg(address).arg(&journal).arg(self.stop_file());
         command.args(topics).env("HOME", &home);
@@ -244,6 +255,30 @@ impl Applications {
 
     fn stop_file(&self) -> PathBuf {
         self.folder.join("stop")
+    }
+
+    /// Does `work` while the Java producers of these topics wait.
+    pub(crate) fn while_paused(
+        &mut self,
+        topics: &[&str],
+        work: impl FnOnce(&mut Self) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let mark = |topic| self.folder.join(format!("pause-{topic}"));
+        let marks: Vec<_> = topics.iter().map(mark).collect();
+        marks.iter().try_for_each(|it| std::fs::write(it, ""))?;
+        work(self)?;
+        Ok(marks.iter().try_for_each(std::fs::remove_file)?)
+    }
+
+    /// Waits for the delivery of every acknowledged message from the first event until now.
+    pub(crate) fn await_deliveries(&mut self) -> anyhow::Result<()> {
+        // A consumer that starts at the end of a queue skips what was sent while it started.
+        let first = self.windows.first().map_or(0, |first| first.during.start);
+        let judged = first..=now();
+        self.await_all("every acknowledged message", |_, history| {
+            let mut owed = history.acknowledged();
+            owed.all(|sent| !judged.contains(&sent.began) || history.is_delivered(sent))
+        })
     }
 
     /// Runs `act`, observes the clients for `watch` more, and then waits until messages flow. `act` returns the
@@ -283,14 +318,8 @@ impl Applications {
     pub(crate) fn finish(&mut self) -> anyhow::Result<Vec<EventReport>> {
         std::fs::write(self.stop_file(), "")?;
         self.await_all("the last send", |_, history| history.stopped)?;
-        // A consumer that starts at the end of a queue skips what was sent while it started.
-        let first = self.windows.first().map_or(0, |first| first.during.start);
-        let caught_up = self.await_all("every acknowledged message", |_, history| {
-            let mut judged = history.acknowledged().filter(|sent| sent.began >= first);
-            judged.all(|sent| history.is_delivered(sent))
-        });
         // The reports count what is missing.
-        if let Err(error) = caught_up {
+        if let Err(error) = self.await_deliveries() {
             eprintln!("{error:#}");
         }
         self.clients.clear();
@@ -298,7 +327,7 @@ impl Applications {
     }
 
     fn report(&self, window: &Window) -> EventReport {
-        let figures = topics().filter_map(|topic| {
+        let figures = self.topics.iter().filter_map(|topic| {
             let is_ordered = has_two_consumers(topic) || is_fifo(topic);
             let history = self.journal.of(topic)?;
             Some(Figures::of(topic, is_ordered, history, window))

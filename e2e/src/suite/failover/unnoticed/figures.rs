@@ -7,6 +7,7 @@ use serde::Serialize;
 use std::collections::HashMap;
 use std::fmt;
 use std::ops::Range;
+use std::time::Duration;
 
 const ERROR_CHARS_MAX: usize = 400;
 
@@ -141,6 +142,31 @@ impl EventReport {
     pub(crate) fn no_send_failed(&self) -> anyhow::Result<String> {
         let failed: usize = self.clients.iter().map(|client| client.failed).sum();
         anyhow::ensure!(failed == 0, "{failed} sends failed\n{self}");
+        self.nothing_lost_or_reordered()
+    }
+
+    /// As [`Self::nothing_lost_or_reordered`], and fails if a topic had more than `repeats` deliveries again, or if
+    /// its sends paused for longer than `pause` allows. Where that allows no pause, no send may fail.
+    pub(crate) fn within(
+        &self,
+        repeats: usize,
+        pause: impl Fn(&str) -> Duration,
+    ) -> anyhow::Result<String> {
+        for one in &self.clients {
+            let (topic, allowed) = (one.client, pause(one.client));
+            if allowed.is_zero() {
+                anyhow::ensure!(one.failed == 0, "sends to {topic} failed\n{self}");
+            } else {
+                anyhow::ensure!(
+                    Duration::from_millis(one.send_pause_millis) <= allowed,
+                    "sends to {topic} paused for more than {allowed:?}\n{self}"
+                );
+            }
+            anyhow::ensure!(
+                one.repeated <= repeats,
+                "{topic} had more than {repeats} repeated deliveries\n{self}"
+            );
+        }
         self.nothing_lost_or_reordered()
     }
 

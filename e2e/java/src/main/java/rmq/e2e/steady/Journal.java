@@ -31,7 +31,7 @@ public final class Journal {
         void send(int key, byte[] body) throws Exception;
     }
 
-    /** Producers stop when the file {@code until} exists. */
+    /** Producers stop when the file {@code until} exists. Each waits while {@code pause-TOPIC} exists beside it. */
     public Journal(String file, String until) throws FileNotFoundException {
         this.out = new PrintStream(new FileOutputStream(file, true), true);
         this.until = Path.of(until);
@@ -41,6 +41,9 @@ public final class Journal {
     public void produce(String topic, Sender sender) {
         new Thread(() -> {
             for (long number = 0; !Files.exists(until); number++) {
+                while (Files.exists(until.resolveSibling("pause-" + topic))) {
+                    LockSupport.parkNanos(PACE.toNanos());
+                }
                 int key = (int) (number % KEYS);
                 long began = now();
                 String error = "";

@@ -13,15 +13,18 @@ import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.common.message.Message;
 
 /**
- * A steady load by the remoting client with every setting at its default. It runs with the 5.x and the 4.9 client.
+ * A steady load by the remoting client with every setting at its default. It runs with the 5.x and the 4.x clients.
  *
  * <pre>RemotingLoad NAMESRV JOURNAL UNTIL TOPIC...</pre>
  *
- * The end of a topic's name selects its clients: {@code -plain}, {@code -ordered} or {@code -pop}. A topic's
- * consumer group has the same name.
+ * The end of a topic's name selects its clients: {@code -plain}, {@code -ordered}, {@code -pop},
+ * {@code -delayed}, {@code -timer} or {@code -tx}. A topic's consumer group has the same name.
  */
 public final class RemotingLoad {
     private static final MessageQueueSelector BY_KEY = (queues, message, key) -> queues.get((Integer) key % queues.size());
+    /** Five seconds. */
+    private static final int DELAY_LEVEL = 2;
+    private static final int TIMER_SECONDS = 5;
 
     private final String namesrv;
     private final Journal journal;
@@ -54,15 +57,33 @@ public final class RemotingLoad {
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
         consumer.start();
-        DefaultMQProducer producer = producer(topic);
-        journal.produce(topic, (key, body) -> check(producer.send(new Message(topic, body))));
+        if (topic.endsWith("-tx")) {
+            journal.produce(topic, new Transactions(namesrv, topic));
+        } else {
+            DefaultMQProducer producer = producer(topic);
+            journal.produce(topic, (key, body) -> check(producer.send(message(topic, body))));
+        }
+    }
+
+    private static Message message(String topic, byte[] body) {
+        Message message = new Message(topic, body);
+        if (topic.endsWith("-delayed")) {
+            message.setDelayTimeLevel(DELAY_LEVEL);
+        } else if (topic.endsWith("-timer")) {
+            message.setDelayTimeSec(TIMER_SECONDS);
+        }
+        return message;
     }
 
     private void ordered(String topic) throws Exception {
         for (int number : new int[] {0, 1}) {
             DefaultMQPushConsumer consumer = consumer(topic);
+            // The 4.5 client gives all consumers of a process one id, and then refuses a second one of a group.
+            consumer.setInstanceName(ProcessHandle.current().pid() + "-" + number);
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
-                messages.forEach(message -> journal.consume(topic, number, message.getQueueId(), message.getBody()));
+                // Queue ids repeat in each broker group.
+                int queue = context.getMessageQueue().hashCode() & Integer.MAX_VALUE;
+                messages.forEach(message -> journal.consume(topic, number, queue, message.getBody()));
                 return ConsumeOrderlyStatus.SUCCESS;
             });
             consumer.start();
@@ -86,7 +107,7 @@ public final class RemotingLoad {
         return producer;
     }
 
-    private static void check(SendResult result) {
+    static void check(SendResult result) {
         if (result.getSendStatus() != SendStatus.SEND_OK) {
             throw new IllegalStateException("the send's status is " + result.getSendStatus());
         }

@@ -1,0 +1,156 @@
+//! Single requests to servers of any release.
+//!
+//! **Invariant:** only codes that 4.5 knows go to a Java server, which does not respond to others.
+
+use crate::poll::patience;
+use anyhow::Context as _;
+use rmq_net::{Client, ClientOptions, ClientSecurity};
+use rmq_protocol::body::{ClusterInfo, MigrationStatus, TopicRouteData};
+use rmq_protocol::header::{GET_MIGRATION_STATUS, SendMessageV2};
+use rmq_protocol::remoting::{Command, request_code as code, response_code};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::JoinSet;
+
+const REQUEST: Duration = Duration::from_secs(10);
+const QUEUES: &str = "4";
+/// The topic that only makes a log long.
+pub(super) const BALLAST: &str = "ballast";
+const BALLAST_BYTES: usize = 4096;
+const BALLAST_SENDERS: usize = 8;
+
+pub(crate) struct Remote {
+    client: Client,
+    pub(super) runtime: Runtime,
+}
+
+impl Remote {
+    pub(crate) fn new(security: ClientSecurity) -> anyhow::Result<Self> {
+        let options = ClientOptions {
+            security,
+            ..ClientOptions::default()
+        };
+        let mut runtime = Builder::new_multi_thread();
+        Ok(Self {
+            client: Client::new(options),
+            runtime: runtime.worker_threads(1).enable_all().build()?,
+        })
+    }
+
+    /// Fails unless the response is a success.
+    pub(super) fn call(&self, address: &str, request: Command) -> anyhow::Result<Command> {
+        self.runtime.block_on(call(&self.client, address, request))
+    }
+
+    pub(crate) fn create_topic(&self, broker: &str, topic: &str) -> anyhow::Result<()> {
+        let request = Command::request(code::UPDATE_AND_CREATE_TOPIC)
+            .with_ext("topic", topic)
+            .with_ext("defaultTopic", "TBW102")
+            .with_ext("readQueueNums", QUEUES)
+            .with_ext("writeQueueNums", QUEUES)
+            .with_ext("perm", "6")
+            .with_ext("topicFilterType", "SINGLE_TAG")
+            .with_ext("topicSysFlag", "0")
+            .with_ext("order", "false");
+        self.call(broker, request).map(drop)
+    }
+
+    /// Makes a broker's log longer by at least so many MiB.
+    pub(super) fn add_ballast(&self, broker: &str, mebibytes: usize) -> anyhow::Result<()> {
+        let each = (mebibytes << 20) / BALLAST_BYTES / BALLAST_SENDERS;
+        let sender = |_| {
+            let (client, broker) = (self.client.clone(), broker.to_owned());
+            async move {
+                for _ in 0..each {
+                    call(&client, &broker, ballast()).await?;
+                }
+                anyhow::Ok(())
+            }
+        };
+        self.runtime.block_on(async {
+            let senders: JoinSet<_> = (0..BALLAST_SENDERS).map(sender).collect();
+            senders.join_all().await.into_iter().collect()
+        })
+    }
+
+    pub(super) fn config(&self, broker: &str) -> anyhow::Result<BTreeMap<String, String>> {
+        let response = self.call(broker, Command::request(code::GET_BROKER_CONFIG))?;
+        let pairs = str::from_utf8(&response.body)?.lines();
+        let pairs = pairs.filter_map(|line| line.split_once('='));
+        Ok(pairs.map(|(key, it)| (key.into(), it.into())).collect())
+    }
+
+    pub(super) fn set(&self, broker: &str, line: &'static str) -> anyhow::Result<()> {
+        let request = Command::request(code::UPDATE_BROKER_CONFIG).with_body(line);
+        self.call(broker, request).map(drop)
+    }
+
+    pub(super) fn log_end(&self, broker: &str) -> anyhow::Result<u64> {
+        let response = self.call(broker, Command::request(code::GET_BROKER_RUNTIME_INFO))?;
+        let figures: serde_json::Value = serde_json::from_slice(&response.body)?;
+        let end = figures["table"]["commitLogMaxOffset"].as_str();
+        Ok(end.context("no end of the log")?.parse()?)
+    }
+
+    pub(super) fn status(&self, broker: &str) -> anyhow::Result<MigrationStatus> {
+        let response = self.call(broker, Command::request(GET_MIGRATION_STATUS))?;
+        Ok(MigrationStatus::from_json(&response.body)?)
+    }
+
+    /// A group's addresses by id.
+    pub(super) fn members(
+        &self,
+        name_server: &str,
+        group: &str,
+    ) -> anyhow::Result<BTreeMap<i64, String>> {
+        let response = self.call(name_server, Command::request(code::GET_BROKER_CLUSTER_INFO))?;
+        let mut groups = ClusterInfo::from_json(&response.body)?.broker_addr_table;
+        Ok(groups.remove(group).unwrap_or_default().broker_addrs)
+    }
+
+    /// The groups to which producers send a topic's messages.
+    pub(super) fn writable(&self, name_server: &str, topic: &str) -> anyhow::Result<Vec<String>> {
+        let request = Command::request(code::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
+        let route = TopicRouteData::from_json(&self.call(name_server, request)?.body)?;
+        let open = route.queue_datas.into_iter().filter(|it| it.perm & 2 != 0);
+        let mut groups: Vec<_> = open.map(|queues| queues.broker_name).collect();
+        groups.sort();
+        Ok(groups)
+    }
+}
+
+/// A send to [`BALLAST`].
+pub(super) fn ballast() -> Command {
+    let header = SendMessageV2 {
+        producer_group: BALLAST.into(),
+        topic: BALLAST.into(),
+        default_topic: "TBW102".into(),
+        default_topic_queue_nums: 4,
+        queue_id: 0,
+        sys_flag: 0,
+        born_timestamp: 0,
+        flag: 0,
+        properties: Some("".into()),
+        reconsume_times: Some(0),
+        unit_mode: false,
+        max_reconsume_times: None,
+        batch: false,
+        broker_name: None,
+    };
+    Command::request(code::SEND_MESSAGE_V2)
+        .with_header(&header)
+        .with_body(vec![b'.'; BALLAST_BYTES])
+}
+
+async fn call(client: &Client, address: &str, request: Command) -> anyhow::Result<Command> {
+    let asked = request.code;
+    let response = client.call(address, request, REQUEST * patience()).await?;
+    anyhow::ensure!(
+        response.code == response_code::SUCCESS,
+        "{address} responded to request {asked} with code {}: {}",
+        response.code,
+        response.remark.unwrap_or_default()
+    );
+    Ok(response)
+}

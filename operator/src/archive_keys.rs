@@ -112,12 +112,12 @@ fn given(
 }
 
 /// The YAML from which the cluster can be made again, in any namespace. It has the name and the spec, without
-/// `restoreFrom`, and without the keys and variables that look like secrets.
+/// `restoreFrom` and `migrateFrom`, and without the keys and variables that look like secrets.
 pub fn manifest(cluster: &RocketMQCluster) -> Result<String, String> {
     let mut spec = crate::config_files::merged(cluster).spec.clone();
     // Written out, so that the object may get another name.
     spec.cluster_name = Some(cluster.cluster_name().to_owned());
-    (spec.restore_from, spec.config_files) = (None, None);
+    (spec.restore_from, spec.migrate_from, spec.config_files) = (None, None, None);
     (spec.operation.paused, spec.operation.hibernated) = (false, false);
     let clean = |config: &mut BTreeMap<String, String>| {
         config.retain(|key, value| !is_secret(key) && !is_secret(value));

@@ -16,6 +16,7 @@ pub mod guard;
 pub mod ha_keys;
 pub mod local;
 mod logs;
+pub mod migrate_keys;
 pub mod observe;
 pub mod owners;
 pub mod plan;

@@ -9,6 +9,7 @@ pub mod brokers;
 pub mod console;
 pub mod dashboard;
 pub mod listener;
+pub mod migrate;
 pub mod pod;
 pub mod policy;
 pub mod proxy;
@@ -25,6 +26,7 @@ use console::ConsoleSpec;
 use dashboard::DashboardSpec;
 use kube::{CustomResource, KubeSchema};
 use listener::ListenerSpec;
+use migrate::MigrateFromSpec;
 use pod::{ImageSpec, PodTemplate, ResourcesSpec};
 use policy::{
     DeletionPolicySpec, MonitoringSpec, NetworkPolicySpec, OperationModeSpec, PdbSpec, ScaleInSpec,
@@ -119,6 +121,11 @@ use std::collections::BTreeMap;
     validation = Rule::new(
         "self.nameServer.port == oldSelf.nameServer.port || oldSelf.operation.hibernated"
     ).message(crate::rules::NAME_SERVER_PORT_CHANGE),
+    validation = Rule::new(
+        "!has(self.migrateFrom) || (has(self.brokers.names) && self.brokers.names.size() > 0)"
+    ).message(crate::rules::MIGRATION_NEEDS_NAMES),
+    validation = Rule::new("!has(self.migrateFrom) || !has(self.restoreFrom)")
+        .message(crate::rules::MIGRATE_OR_RESTORE),
     validation = Rule::new(listener::change_rule()).message(crate::rules::LISTENER_CHANGE)
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -208,9 +215,19 @@ pub struct RocketMQClusterSpec {
     pub archive: Option<Box<ArchiveSpec>>,
 
     /// The archive from which a new cluster gets its data. It needs empty volumes and the source's
-    /// `clusterName`, `brokers.namePrefix` and `brokers.groups`. Ignored once the restore is complete.
+    /// `clusterName`, broker names and `brokers.groups`. Ignored once the restore is complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_from: Option<Box<RestoreFromSpec>>,
+
+    /// The Java cluster that a new cluster takes over from. Each group of `brokers.names` copies the
+    /// Java master of that name, and serves nobody until its `CutOver` operation. `clusterName` and the
+    /// key `mappedFileSizeCommitLog` must be those of the Java cluster. After its cut-over a group also
+    /// registers the addresses of its first listener with the old NameServers, so the old clients must
+    /// be able to reach those: for clients outside Kubernetes, make `listeners` a single `LoadBalancer`,
+    /// `NodePort` or `HostPort` listener, and admit them in `networkPolicy.allowFrom` if that is set.
+    /// Remove this section once every group has cut over and no client uses the old NameServers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migrate_from: Option<Box<MigrateFromSpec>>,
 
     /// How pods are replaced when their template changes.
     #[serde(default)]
@@ -421,6 +438,14 @@ impl RocketMQClusterSpec {
             (None, Some(tag)) => format!("{repository}:{tag}"),
             (None, None) => format!("{repository}:{}", self.version.replace('+', "-")),
         }
+    }
+
+    /// The Java cluster that group `index` takes over from, if it does.
+    #[must_use]
+    pub fn source_of(&self, index: i32) -> Option<&MigrateFromSpec> {
+        self.brokers
+            .given_name(index)
+            .and(self.migrate_from.as_deref())
     }
 
     /// How many NameServers run here.

@@ -40,6 +40,8 @@ words! {
         Archived,
         /// Every group has its data from the source's archive. Only in a cluster created with `spec.restoreFrom`.
         Restored,
+        /// Every group has taken over from its Java master. Only with `spec.migrateFrom`.
+        Migrated,
         /// The operator writes nothing.
         Paused,
         /// The pods are stopped on purpose.
@@ -256,8 +258,18 @@ words! {
         NameInUse,
         /// Restored: the log does not fit.
         VolumeTooSmall,
-        /// Restored: the restore is over.
+        /// Restored, Migrated: it is over.
         Completed,
+        /// Groups serve nobody until their cut-over.
+        Migrating,
+        /// Migrated: a group has not caught up with its Java master.
+        Copying,
+        /// Migrated: the groups that have not cut over can do so.
+        Following,
+        /// Migrated: a cut-over is under way.
+        CuttingOver,
+        /// Migrated, Degraded: an old master has stored messages since the cut-over.
+        StrayMessages,
         /// The cluster of a User or AclPolicy has no access control.
         AccessControlDisabled,
         /// Paused, Hibernated: the manifest says so.
@@ -304,6 +316,8 @@ words! {
         Restoring,
         /// It follows another cluster's archive.
         Standby,
+        /// It takes over from a Java cluster.
+        Migrating,
         /// Everything runs.
         Ready,
         /// Pods are replaced.
@@ -346,6 +360,7 @@ const READY: &[R] = &[
     R::AccessControlDisabled,
     R::Restoring,
     R::Standby,
+    R::Migrating,
 ];
 const AVAILABLE: &[R] = &[
     R::WritesServed,
@@ -354,6 +369,7 @@ const AVAILABLE: &[R] = &[
     R::Stopped,
     R::Restoring,
     R::Standby,
+    R::Migrating,
 ];
 const QUORUM_HEALTHY: &[R] = &[
     R::MajorityCaughtUp,
@@ -409,6 +425,7 @@ const DEGRADED: &[R] = &[
     R::ForeignLog,
     R::StorageFault,
     R::LogDamaged,
+    R::StrayMessages,
     R::InvalidSpec,
 ];
 const CONFIG_APPLIED: &[R] = &[
@@ -454,6 +471,7 @@ const ARCHIVED: &[R] = &[
     R::Unreachable,
     R::Failing,
     R::Restoring,
+    R::Migrating,
     R::Stopped,
 ];
 const RESTORED: &[R] = &[
@@ -479,6 +497,17 @@ const RESTORED: &[R] = &[
     R::BucketMissing,
     R::AccessDenied,
     R::Unreachable,
+    R::Failing,
+    R::Stopped,
+];
+const MIGRATED: &[R] = &[
+    R::Completed,
+    R::Copying,
+    R::Following,
+    R::CuttingOver,
+    R::StrayMessages,
+    R::NoResponse,
+    R::SecretUnavailable,
     R::Failing,
     R::Stopped,
 ];
@@ -508,6 +537,7 @@ impl ConditionType {
             Self::Secured => SECURED,
             Self::Archived => ARCHIVED,
             Self::Restored => RESTORED,
+            Self::Migrated => MIGRATED,
             Self::Paused | Self::Hibernated => PAUSED,
             Self::DeletionBlocked => DELETION_BLOCKED,
             Self::Quiesced => QUIESCED,

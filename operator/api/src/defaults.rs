@@ -123,6 +123,7 @@ impl Default for BrokersSpec {
         Self {
             groups: BROKER_GROUPS,
             name_prefix: broker_name_prefix(),
+            names: Vec::new(),
             replicas_per_group: REPLICAS_PER_GROUP,
             learners_per_group: 0,
             replication: ReplicationSpec::default(),

@@ -68,7 +68,7 @@ pub struct BrokerGroupSpec {
     #[schemars(range(min = 0, max = 127))]
     pub index: i32,
     /// Broker name of the group, as it appears in routes.
-    #[schemars(length(min = 1, max = 24))]
+    #[schemars(length(min = 1, max = 127))]
     pub broker_name: String,
     /// Number of members, including the master.
     #[schemars(range(min = 1, max = 9))]

@@ -35,6 +35,7 @@ mod event;
 mod group;
 pub mod keys;
 mod manifest;
+mod migration_status;
 #[expect(
     unreachable_pub,
     reason = "the schema derive copies each struct into a private scope"
@@ -77,6 +78,7 @@ pub use cluster::brokers::{
 pub use cluster::console::{ConsoleSecretRef, ConsoleSpec};
 pub use cluster::dashboard::DashboardSpec;
 pub use cluster::listener::{AdvertisedFrom, AdvertisedSpec, IpFamily, ListenerSpec, ListenerType};
+pub use cluster::migrate::MigrateFromSpec;
 pub use cluster::pod::{
     ExtraContainer, ExtraSecurity, ExtraVolume, Identity, ImageSpec, PodTemplate, PullPolicy,
     ResourceAmounts, ResourcesSpec,
@@ -110,6 +112,9 @@ pub use group::{
 };
 pub use manifest::{
     MANIFEST_BYTES_MAX, Manifest, ManifestError, parse_manifest, read_manifest, write_manifest,
+};
+pub use migration_status::{
+    ClusterMigrationStatus, GroupMigrationPhase, GroupMigrationStatus, MigrationConsumers,
 };
 pub use operation::{
     Operation, OperationPhase, OperationSpec, OperationStatus, OperationType, ResetPlace,

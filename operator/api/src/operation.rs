@@ -59,7 +59,14 @@ use serde::{Deserialize, Serialize};
         "!(self.type in ['Seal', 'Unseal', 'Promote']) || !(has(self.group) || has(self.pod))"
     ).message(crate::rules::WHOLE_CLUSTER),
     validation = Rule::new("self.type == 'Promote' || !has(self.force) || !self.force")
-        .message(crate::rules::FORCE_IS_FOR_PROMOTE)
+        .message(crate::rules::FORCE_IS_FOR_PROMOTE),
+    validation = Rule::new(
+        "!(self.type in ['CutOver', 'AbortCutOver']) || (has(self.group) && !has(self.pod))"
+    ).message(crate::rules::CUT_OVER_NEEDS_GROUP),
+    validation = Rule::new(
+        "self.type == 'CutOver' ? has(self.orderedTopics) : \
+         !has(self.orderedTopics) && !has(self.routeRefresh)"
+    ).message(crate::rules::CUT_OVER_NEEDS_TOPICS)
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OperationSpec {
@@ -73,6 +80,8 @@ pub struct OperationSpec {
     /// offsets. `ReplaceReplica` gives a member an empty volume. `ForceElect` elects a member that
     /// may lack messages. `Seal` stops all writes and archives the end of every log; `Unseal`
     /// takes that back. `Promote` makes a standby a cluster of its own once its source is sealed.
+    /// `CutOver` has `group` take over from its Java master; `AbortCutOver` undoes that until the
+    /// phase `Promoting`.
     #[serde(rename = "type")]
     pub kind: OperationType,
     /// Zero-based index of the target broker group. If omitted, the operation applies to all
@@ -105,6 +114,18 @@ pub struct OperationSpec {
     /// archived are lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force: Option<bool>,
+    /// For `CutOver`, where it is required and may be empty: the topics whose producers rely on the
+    /// order of messages. Their queues stay in the routes, so their sends pause instead of moving to
+    /// another group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 1024),
+        inner(length(min = 1, max = 127), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))
+    )]
+    pub ordered_topics: Option<Vec<String>>,
+    /// For `CutOver`: how long clients take to refresh their routes. If omitted, 30 seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route_refresh: Option<DurationText>,
     /// The operation fails if it has not finished within this time.
     #[serde(default = "defaults::operation_timeout")]
     pub timeout: DurationText,
@@ -138,6 +159,10 @@ words! {
         Unseal,
         /// Makes a standby a cluster of its own.
         Promote,
+        /// Has a group take over from its Java master.
+        CutOver,
+        /// Undoes a cut-over that has not reached the promotion.
+        AbortCutOver,
     }
 }
 
@@ -219,6 +244,8 @@ impl OperationSpec {
             time: None,
             acknowledge_data_loss: false,
             force: None,
+            ordered_topics: None,
+            route_refresh: None,
             timeout: defaults::operation_timeout(),
             ttl_after_finished: defaults::operation_ttl(),
         }

@@ -162,3 +162,20 @@ pub const WHOLE_CLUSTER: &str =
     "Seal, Unseal and Promote apply to the whole cluster: remove spec.group and spec.pod";
 /// Operation: what each type needs.
 pub const FORCE_IS_FOR_PROMOTE: &str = "spec.force applies only to a Promote";
+/// `brokers.names`.
+pub const NAMES_IMMUTABLE: &str =
+    "brokers.names is immutable, because offsets and routes contain the names";
+/// `migrateFrom`.
+pub const MIGRATION_NEEDS_NAMES: &str = "\
+    migrateFrom needs brokers.names, the broker names of the Java groups; rocketmq migrate manifests \
+    prints them";
+/// `migrateFrom`.
+pub const MIGRATE_OR_RESTORE: &str =
+    "migrateFrom and restoreFrom both fill empty volumes: remove one of them";
+/// Operation: what each type needs.
+pub const CUT_OVER_NEEDS_GROUP: &str =
+    "a CutOver or AbortCutOver requires spec.group, and takes no spec.pod";
+/// Operation: what each type needs.
+pub const CUT_OVER_NEEDS_TOPICS: &str = "\
+    a CutOver requires spec.orderedTopics, which is [] if no producer relies on the order of a topic; \
+    orderedTopics and routeRefresh apply only to a CutOver";

@@ -6,6 +6,7 @@
 use crate::archive_status::{ClusterArchiveStatus, ClusterRestoreStatus};
 use crate::cluster::security::SecurityStatus;
 use crate::condition::Phase;
+use crate::migration_status::ClusterMigrationStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -52,6 +53,9 @@ pub struct RocketMQClusterStatus {
     /// State of the restore. Absent unless the cluster was created with `spec.restoreFrom`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Box<ClusterRestoreStatus>>,
+    /// State of the migration. Absent unless the cluster was created with `spec.migrateFrom`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<Box<ClusterMigrationStatus>>,
     /// The current or most recent rolling update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,

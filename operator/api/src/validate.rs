@@ -6,6 +6,7 @@
 mod archive;
 mod change;
 mod listeners;
+mod migrate;
 mod parts;
 mod security;
 mod unique;
@@ -69,6 +70,7 @@ pub fn validate(cluster: &RocketMQCluster) -> Vec<Problem> {
     listeners::check(spec, &mut found);
     security::check(spec, &mut found);
     archive::check(cluster, &mut found);
+    migrate::check(spec, &mut found);
     unique::check(spec, &mut found);
     parts::policies(spec, &mut found);
     found.0
@@ -157,7 +159,7 @@ fn name_server(spec: &NameServerSpec, found: &mut Findings) {
             Reason::Zero,
         );
     }
-    parts::external(&spec.external_ref, found);
+    parts::external("nameServer.externalRef", &spec.external_ref, found);
     parts::pods(
         "nameServer",
         spec.resources.as_ref(),
@@ -223,7 +225,7 @@ pub fn owned_broker_key(key: &str) -> Option<&'static str> {
     Some(match key {
         "brokerPermission" => "the operator when it opens or drains a group",
         "brokerClusterName" => "spec.clusterName",
-        "brokerName" => "spec.brokers.namePrefix",
+        "brokerName" => "spec.brokers.namePrefix or names",
         "flushDiskType" => "spec.brokers.flush",
         "brokerId" | "brokerRole" | "enableControllerMode" | "controllerAddr" | "asyncLearner" => {
             "the role of each broker"
@@ -280,6 +282,9 @@ pub fn owned_broker_key(key: &str) -> Option<&'static str> {
         | "restoreTime"
         | "restoreMode"
         | "restoreAcceptGaps" => "spec.restoreFrom",
+        "migrateNamesrvAddr" | "migrateCredentialsDir" | "migrateMaxBytesPerSecond" => {
+            "spec.migrateFrom"
+        }
         _ => return None,
     })
 }

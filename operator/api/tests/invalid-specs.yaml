@@ -387,3 +387,26 @@
   kind: Operation
   spec: {cluster: a, type: Restart, force: true}
   message: spec.force applies only to a Promote
+# Migration
+- says: a migration names its groups
+  spec: {version: 0.1.0, migrateFrom: {nameServers: ["old:9876"]}}
+  message: migrateFrom needs brokers.names
+- says: a migration is no restore
+  spec: {version: 0.1.0, brokers: {names: [a]}, migrateFrom: {nameServers: ["old:9876"]}, restoreFrom: {url: "s3://a"}}
+  message: both fill empty volumes
+- says: the names of groups stay
+  was: {version: 0.1.0, brokers: {names: [a]}}
+  spec: {version: 0.1.0, brokers: {names: [b]}}
+  message: brokers.names is immutable
+- says: a cut-over is for one group
+  kind: Operation
+  spec: {cluster: a, type: CutOver, orderedTopics: []}
+  message: a CutOver or AbortCutOver requires spec.group
+- says: the ordered topics of a cut-over are confirmed
+  kind: Operation
+  spec: {cluster: a, type: CutOver, group: 0}
+  message: a CutOver requires spec.orderedTopics
+- says: only a cut-over has ordered topics
+  kind: Operation
+  spec: {cluster: a, type: AbortCutOver, group: 0, orderedTopics: [a]}
+  message: apply only to a CutOver

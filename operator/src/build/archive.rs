@@ -140,7 +140,7 @@ fn mount(bucket: BucketRef<'_>, pod: &mut PodSpec) {
     }
 }
 
-fn optional_secret(name: String, secret: &str, items: Option<Vec<KeyToPath>>) -> Volume {
+pub(super) fn optional_secret(name: String, secret: &str, items: Option<Vec<KeyToPath>>) -> Volume {
     let mut volume = secret_volume(name, secret.to_owned());
     if let Some(source) = &mut volume.secret {
         (source.optional, source.items) = (Some(true), items);

@@ -132,10 +132,11 @@ fn template(build: &Build<'_>, index: i32, facts: &GroupFacts) -> PodTemplateSpe
     build.pod_template(pod, |spec| adapt(build, index, spec))
 }
 
-/// Adds the group's zone and size, and what its listener and its buckets need.
+/// Adds the group's zone and size, and what its listener, its buckets and its migration need.
 fn adapt(build: &Build<'_>, index: i32, spec: &mut PodSpec) {
     let (brokers, port) = (&build.cluster.spec.brokers, build.broker_port(index));
     build.add_buckets(index, spec);
+    build.add_old_credentials(index, spec);
     if let Some(zone) = brokers.group_override(index).and_then(|o| o.zone.clone()) {
         spec.node_selector
             .get_or_insert_default()

@@ -58,7 +58,8 @@ impl Build<'_> {
         } else {
             set(CONTROLLERS, names.controller_addresses().join(";"));
         }
-        for (key, value) in replication.into_iter().chain(self.archive_keys()) {
+        let others = [replication, self.archive_keys(), self.migrate_keys(index)];
+        for (key, value) in others.into_iter().flatten() {
             set(key, value);
         }
         keys

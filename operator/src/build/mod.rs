@@ -20,6 +20,7 @@ mod grpc_route;
 pub mod keys;
 pub mod labels;
 pub mod listeners;
+pub(crate) mod migrate;
 mod monitoring;
 pub mod name_server;
 pub mod names;

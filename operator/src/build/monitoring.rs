@@ -36,7 +36,7 @@ const LAST_PART: i64 = 8;
 const DAY_SECONDS: i64 = 86_400;
 
 /// Name, condition, for how long, severity, and what it means.
-const ALERTS: [(&str, Condition, &str, &str, &str); 23] = [
+const ALERTS: [(&str, Condition, &str, &str, &str); 24] = [
     (
         "RocketMQPodDown",
         Pod("up", "== 0"),
@@ -57,12 +57,14 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 23] = [
     (
         "RocketMQGroupNotWritable",
         // A group that restores or stands by is not expected to accept sends. Nor is one that is down
-        // and was last seen doing so, without having opened its store.
+        // and was last seen doing so, without having opened its store, or one that has not cut over yet.
         While(
             "max by (rocketmq_rs_group) (rocketmq_replication_writable{SELF} or up{SELF,rocketmq_rs_group!=\"\"} == 0 \
              unless on (rocketmq_rs_group) (rocketmq_restore_planned_bytes{SELF} or \
              last_over_time(rocketmq_restore_planned_bytes{SELF}[1d]) unless on (rocketmq_rs_group) \
-             last_over_time(rocketmq_store_io_fault{SELF}[1d]))) == 0",
+             last_over_time(rocketmq_store_io_fault{SELF}[1d]))) == 0 \
+             unless on (rocketmq_rs_group) (last_over_time(rocketmq_migration_phase{SELF}[1d]) unless on (rocketmq_rs_group) \
+             last_over_time(rocketmq_migration_phase{SELF,phase=~\"Promoting|Merging|Completed\"}[1d]))",
         ),
         "1m",
         "critical",
@@ -225,6 +227,16 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 23] = [
         "5m",
         "warning",
         "a restore or a standby cannot go on: kubectl rmq status shows the cause",
+    ),
+    (
+        "RocketMQMigrationFailing",
+        While(
+            "max by (rocketmq_rs_group) (rocketmq_migration_failing{SELF} + rocketmq_migration_stray_bytes{SELF}) > 0",
+        ),
+        "2m",
+        "warning",
+        "a broker group cannot go on with its migration, or its old master has taken messages since the \
+             cut-over: kubectl rmq status shows which",
     ),
 ];
 

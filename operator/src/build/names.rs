@@ -112,7 +112,8 @@ impl<'a> Names<'a> {
     /// StatefulSet, ConfigMap, PodDisruptionBudget and `BrokerGroup` of group `index`.
     #[must_use]
     pub fn group(&self, index: i32) -> String {
-        format!("{}-{}", self.cluster(), self.broker_name(index))
+        let group = self.cluster.spec.brokers.numbered_name(index);
+        format!("{}-{group}", self.cluster())
     }
 
     /// Headless Service of group `index`.

@@ -26,6 +26,11 @@ impl Case<'_> {
         let group = self.group(index)?;
         let sync = self.controlled(group)?;
         self.same_epoch(sync, epoch)?;
+        self.ensure(
+            !group.follows() && !group.is_cutting_over(),
+            Invariant::I4,
+            "the group has not completed its cut-over",
+        )?;
         let Some(master) = group.master() else {
             return self.refuse(Invariant::I6, "the master does not respond");
         };

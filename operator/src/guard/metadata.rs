@@ -6,7 +6,7 @@
 //! reaches the group as it reaches every open one, by whoever makes it. A group that is opened again needs
 //! every name, but keeps its settings: fewer queues would hide messages.
 
-use crate::observe::Observed;
+use crate::observe::{GroupSeen, Observed};
 use crate::plan::Desired;
 
 /// What a group has of what open groups have.
@@ -27,9 +27,12 @@ pub(crate) fn metadata(observed: &Observed, desired: &Desired, index: i32) -> Me
     let Some((seen, has)) = seen.zip(master.and_then(|broker| broker.metadata.as_ref())) else {
         return Metadata::Unknown("its topics and consumer groups cannot be read");
     };
-    if desired.restored(index).is_some() && !seen.has_served() {
+    if (desired.restored(index).is_some() || seen.migration.is_some()) && !seen.has_served() {
         // It has what it had in the source, where groups may have differed on purpose.
         return Metadata::Complete;
+    }
+    if !seen.has_served() && observed.groups.values().any(GroupSeen::follows) {
+        return Metadata::Unknown("it gets its topics once the migrating groups have cut over");
     }
     let others = || observed.groups.iter().filter(|(other, _)| **other != index);
     let reference = others()

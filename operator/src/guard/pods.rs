@@ -107,6 +107,11 @@ impl Case<'_> {
         self.others_run(group, seen)?;
         self.keeps_disk(group, seen)?;
         if seen.is_healthy() {
+            self.ensure(
+                !group.is_cutting_over(),
+                Invariant::I4,
+                "the group is cutting over",
+            )?;
             self.room_for_one_more(index)?;
         }
         let Some(sync) = &group.sync else {

@@ -7,6 +7,7 @@
 mod archive;
 mod ask;
 mod controllers;
+mod migration;
 mod objects;
 mod users;
 
@@ -125,6 +126,8 @@ pub struct LocalCluster {
     /// How this process connects to the servers.
     security: ClientSecurity,
     archive: LocalArchive,
+    /// The groups that `migrateFrom` applies to.
+    migrating: Vec<String>,
     /// Where brokers and proxies find the servers that start before them.
     others: Others,
     hiring: Hiring,
@@ -152,6 +155,7 @@ impl LocalCluster {
             seats: Seats::new(),
             security: ClientSecurity::default(),
             archive: LocalArchive::default(),
+            migrating: Vec::new(),
             others: Others::default(),
             hiring: Hiring {
                 program: options.program.clone(),

@@ -14,7 +14,7 @@ mod notes;
 
 use super::security::{self, SecurityPlan};
 use crate::build::proxy::tls_server_mode;
-use crate::ha_keys;
+use crate::{ha_keys, migrate_keys};
 use rmq_operator_api::{Flush, RocketMQCluster, defaults};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -383,7 +383,7 @@ fn broker(
 ) -> ProcessPlan {
     let brokers = &cluster.spec.brokers;
     let broker_name = brokers.broker_name(i32::from(group));
-    let name = format!("{broker_name}-{ordinal}");
+    let name = format!("{}-{ordinal}", brokers.numbered_name(i32::from(group)));
     let ha = ha_keys::broker(&cluster.spec, i32::from(ordinal));
     let id = ha.is_empty().then_some(0);
     let mut config = head(&name);
@@ -398,7 +398,8 @@ fn broker(
         Flush::Sync => "SYNC_FLUSH",
     };
     line(&mut config, "flushDiskType", flush);
-    for (key, value) in ha {
+    let of_migration = migrate_keys::live(&cluster.spec, i32::from(group));
+    for (key, value) in ha.into_iter().chain(of_migration) {
         line(&mut config, key, &value);
     }
     for (key, value) in brokers.config_of(i32::from(group)) {

@@ -5,6 +5,7 @@
 
 pub mod model;
 mod model_archive;
+mod model_migration;
 pub mod model_pod;
 mod model_security;
 pub mod model_volume;
@@ -15,6 +16,7 @@ pub use model::{
     ProxiesSeen, SetSeen, SyncStateSeen,
 };
 pub use model_archive::ArchiveSeen;
+pub use model_migration::{GroupMigrationSeen, MigrationSeen};
 pub use model_pod::{LostNode, PodSeen, RoleLabels, Stuck, StuckReason};
 pub use model_security::{Obstacle, SecuritySeen};
 pub use model_volume::{VolumePhase, VolumeSeen};

@@ -51,6 +51,8 @@ pub struct Observed {
     pub security: super::SecuritySeen,
     /// The archive and the restore.
     pub archive: super::ArchiveSeen,
+    /// The migration, besides what each group says.
+    pub migration: super::MigrationSeen,
     /// The broker groups that exist in any form, by index.
     pub groups: BTreeMap<i32, GroupSeen>,
 }
@@ -255,6 +257,8 @@ pub struct GroupSeen {
     pub backlog: Option<Answer<Backlog>>,
     /// What the controllers say; none without controllers.
     pub sync: Option<SyncStateSeen>,
+    /// Its migration; none unless it is one of those that `spec.migrateFrom` applies to.
+    pub migration: Option<super::GroupMigrationSeen>,
     /// Ordinals whose volumes hold confirmed messages that the master lacks, as last reported.
     pub diverged: BTreeSet<i32>,
     /// `BrokerGroup.status.opened`: it may have taken sends.
@@ -537,7 +541,7 @@ impl GroupSeen {
     #[must_use]
     pub fn is_writable(&self) -> bool {
         self.master()
-            .filter(|ordinal| !self.is_fenced(*ordinal))
+            .filter(|ordinal| !self.is_fenced(*ordinal) && !self.follows())
             .and_then(|ordinal| self.broker(ordinal))
             .is_some_and(|broker| {
                 broker.recovered && broker.takes_sends() && !broker.fenced && !broker.store_closed
@@ -578,6 +582,7 @@ impl GroupSeen {
         self.broker(ordinal).is_some_and(|broker| broker.recovered)
             && !self.is_fenced(ordinal)
             && !self.stays_out(ordinal)
+            && !self.follows()
     }
 
     /// Whether somebody took member `ordinal` out of service; a master is in service until it is shut or

@@ -4,15 +4,16 @@
 
 use super::window::{self, Window};
 use crate::build::archive::incarnation;
+use crate::build::migrate;
 use crate::observe::GroupSeen;
-use crate::{archive_keys, ha_keys};
+use crate::{archive_keys, ha_keys, migrate_keys};
 use rmq_operator_api::keys::{
     ANNOTATION_ALLOW_DELETION, ANNOTATION_RESTART, ANNOTATION_RESUME_ROLLOUT,
     ANNOTATION_SKIP_DRAIN_CHECK,
 };
 use rmq_operator_api::{
-    AckPolicy, AutoExpandSpec, ClusterRestoreStatus, GroupRestoreStatus, MasterUpdate, ReadMode,
-    RetainPolicy, RocketMQCluster, RocketMQClusterSpec, ScaleInPolicy, UpdateType,
+    AckPolicy, AutoExpandSpec, BrokersSpec, ClusterRestoreStatus, GroupRestoreStatus, MasterUpdate,
+    ReadMode, RetainPolicy, RocketMQCluster, RocketMQClusterSpec, ScaleInPolicy, UpdateType,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,6 +67,8 @@ pub struct Desired {
     pub incarnation: Option<String>,
     /// `status.restore`: which groups are or were restored.
     pub restore: Option<Box<ClusterRestoreStatus>>,
+    /// The Secret that the migrating groups mount.
+    pub migration_secret: Option<String>,
 }
 
 /// The controllers that shall be.
@@ -270,10 +273,7 @@ impl Desired {
                 policy: spec.scale_in.policy,
                 quiet_millis: whole_millis(spec.scale_in.quiet_period.get()),
                 timeout_millis: whole_millis(spec.scale_in.timeout.get()),
-                skip: skipped(
-                    annotation(ANNOTATION_SKIP_DRAIN_CHECK),
-                    &spec.brokers.name_prefix,
-                ),
+                skip: skipped(annotation(ANNOTATION_SKIP_DRAIN_CHECK), &spec.brokers),
                 delete_volumes: spec.brokers.storage.retain_policy == RetainPolicy::Delete,
             },
             generation: cluster.metadata.generation.unwrap_or_default(),
@@ -297,6 +297,7 @@ impl Desired {
             },
             incarnation: spec.archive.as_ref().map(|_| incarnation(cluster)),
             restore: cluster.status.as_ref().and_then(|it| it.restore.clone()),
+            migration_secret: migrate::secret(cluster).map(str::to_owned),
             name,
             namespace: (cluster.metadata.namespace.as_deref().unwrap_or("default")).to_owned(),
         }
@@ -362,13 +363,16 @@ fn group(
     // Brokers archive until they restart, and a default window that is shorter would delete objects.
     let mut live_defaults = defaults.clone();
     live_defaults.retain(|key, _| !archive_keys::LIVE.contains(&key.as_str()));
+    let mut live_config = live(&brokers.config_of(index), classify);
+    let of_migration = migrate_keys::live(&cluster.spec, index).into_iter();
+    live_config.extend(of_migration.map(|(key, value)| (key.to_owned(), value)));
     GroupWanted {
         broker_name: brokers.broker_name(index),
         members,
         learners: brokers.learners_per_group.max(0),
         min_in_sync: brokers.replication.min_in_sync.clamp(1, members.max(1)),
         survivors_min: ha_keys::survivors_min(&cluster.spec),
-        live_config: live(&brokers.config_of(index), classify),
+        live_config,
         live_defaults,
         replace_lost_after_millis: brokers
             .replace_on_lost_node_after
@@ -397,16 +401,10 @@ fn live(config: &BTreeMap<String, String>, classify: Classify<'_>) -> BTreeMap<S
 }
 
 /// Broker names, separated by commas, as indexes.
-fn skipped(text: Option<&str>, prefix: &str) -> BTreeSet<i32> {
+fn skipped(text: Option<&str>, brokers: &BrokersSpec) -> BTreeSet<i32> {
     text.unwrap_or_default()
         .split(',')
-        .filter_map(|name| {
-            name.trim()
-                .strip_prefix(prefix)?
-                .strip_prefix('-')?
-                .parse()
-                .ok()
-        })
+        .filter_map(|name| brokers.index_of(name.trim()))
         .collect()
 }
 

@@ -13,6 +13,7 @@ use crate::guard::{self, Metadata};
 use crate::ha_keys::EXPECTED_MEMBERS;
 use crate::observe::model::KEY_NAME_SERVERS;
 use crate::observe::{BrokerSeen, GroupSeen, Observed};
+use rmq_protocol::body::{MigrationPhase, MigrationStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
@@ -202,6 +203,13 @@ fn open(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
         return;
     }
     if !broker.recovered || seen.is_fenced(ordinal) {
+        return;
+    }
+    // A follower is opened beforehand, so that its promotion waits for no operator. An opened group keeps its file
+    // size, so that must first have proved to be the old master's.
+    let copies =
+        |it: &MigrationStatus| it.copied_offset > 0 || it.phase >= MigrationPhase::Following;
+    if seen.follows() && !seen.migration_status().is_some_and(copies) {
         return;
     }
     match guard::metadata(draft.observed, draft.desired, index) {

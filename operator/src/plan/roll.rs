@@ -471,7 +471,10 @@ fn still_addressed(seen: &GroupSeen, pod: &PodSeen) -> Option<String> {
 /// Whether another member takes the master's place before it restarts.
 fn hands_over(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> bool {
     let wanted = draft.desired.groups.get(&index);
-    !draft.desired.update.master_in_place && wanted.is_some_and(|wanted| wanted.has_heirs(seen))
+    // A follower has no clients to spare, and a switchover needs routes.
+    !draft.desired.update.master_in_place
+        && !seen.follows()
+        && wanted.is_some_and(|wanted| wanted.has_heirs(seen))
 }
 
 fn take_over(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, master: &PodSeen) {

@@ -19,6 +19,7 @@ mod figures;
 mod foreign;
 mod held;
 mod members;
+mod migrations;
 mod moves;
 mod neighbours;
 mod outages;

@@ -87,6 +87,10 @@ fn judge(facts: &Facts<'_>, status: &ClusterArchiveStatus) -> (Truth, R, String)
         let message = "archiving begins when the restore is complete".to_owned();
         return (Truth::Unknown, R::Restoring, message);
     }
+    if super::migration::serves_nobody(facts) {
+        let message = "a group begins to archive after its cut-over".to_owned();
+        return (Truth::Unknown, R::Migrating, message);
+    }
     let troubles = seen.uploads.troubles();
     if let Some((_, worst)) = troubles.first() {
         let (truth, reason) = match worst {

@@ -1,7 +1,7 @@
 //! The status of a `RocketMQCluster`.
 //!
-//! **Invariant:** every condition is set in every status, so that waiting for one always ends. `Archived` and
-//! `Restored` are set only in clusters that have an archive or a restore.
+//! **Invariant:** every condition is set in every status, so that waiting for one always ends. `Archived`,
+//! `Restored` and `Migrated` are set only in clusters that have an archive, a restore or a migration.
 
 use super::conditions::{Conditions, Truth, phase};
 use super::{Facts, health, replication, time, timestamp};
@@ -32,6 +32,10 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
     if let Some(status) = &restore {
         super::restore::conditions(facts, status, &mut all);
     }
+    let migration = super::migration::status(facts);
+    if let Some(status) = &migration {
+        super::migration::conditions(facts, status, &mut all);
+    }
     quiet(facts, &mut all);
     let conditions = all.finish();
     RocketMQClusterStatus {
@@ -50,6 +54,7 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
         }),
         archive,
         restore,
+        migration,
         rollout: rollout(facts, previous),
         waiting_on: facts
             .plan
@@ -190,8 +195,14 @@ fn quiet(facts: &Facts<'_>, all: &mut Conditions<'_>) {
         let message = "no changes are pending and all components are healthy";
         all.set(T::Stable, Truth::True, R::QuiescedAndHealthy, message);
     } else {
-        let message = "no changes are pending, but some components are unhealthy";
-        all.set(T::Stable, Truth::False, R::Unstable, message);
+        let usual = "no changes are pending, but some components are unhealthy";
+        let followers = super::migration::followers(facts);
+        all.set(
+            T::Stable,
+            Truth::False,
+            R::Unstable,
+            followers.as_deref().unwrap_or(usual),
+        );
     }
 }
 

@@ -145,8 +145,14 @@ pub fn phase(conditions: &[Condition]) -> Phase {
     }
     let progress = reason(conditions, T::Progressing).filter(|_| holds(conditions, T::Progressing));
     let available = find(conditions, T::Available).is_none_or(|c| c.status != "False");
+    let migrates = [T::Ready, T::Available]
+        .map(|kind| reason(conditions, kind))
+        .contains(&Some(R::Migrating))
+        || (ready.status == "True" && reason(conditions, T::Migrated) == Some(R::CuttingOver));
     match progress {
         Some(R::RolloutPaused) => Phase::Halted,
+        _ if migrates && holds(conditions, T::Degraded) => Phase::Degraded,
+        _ if migrates => Phase::Migrating,
         Some(R::Provisioning) if !holds(conditions, T::Degraded) => Phase::Provisioning,
         _ if !available => Phase::Unavailable,
         _ if holds(conditions, T::Degraded) => Phase::Degraded,

@@ -121,7 +121,8 @@ pub(super) fn running_in_sync(seen: &GroupSeen) -> usize {
 /// Whether a group was never seen writable. It is called opened before that.
 pub(crate) fn is_being_made(status: &BrokerGroupStatus) -> bool {
     let ready = find(&status.conditions, T::Ready);
-    !status.writable && ready.is_none_or(|ready| ready.reason == R::Provisioning.as_str())
+    let reasons = [R::Provisioning, R::Migrating].map(R::as_str);
+    !status.writable && ready.is_none_or(|ready| reasons.contains(&ready.reason.as_str()))
 }
 
 /// Who becomes master by the step that is taken now: the next look knows the move for a planned one.
@@ -191,6 +192,7 @@ fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
         };
     };
     match seen.broker(ordinal) {
+        Some(_) if seen.follows() => super::migration::FOLLOWS.to_owned(),
         Some(_) if seen.is_fenced(ordinal) => "its master is fenced (rocketmq.rs/fence)".to_owned(),
         Some(broker) if !broker.recovered => "its master is loading its store".to_owned(),
         Some(broker) if !broker.takes_sends() && seen.cordoned => {
@@ -511,6 +513,8 @@ fn conditions(
             R::AllComponentsReady,
             "all members are running".to_owned(),
         )
+    } else if seen.follows() {
+        (Truth::False, R::Migrating, unwritable(facts, index, seen))
     } else if seen.has_served() {
         (
             Truth::False,

@@ -4,9 +4,9 @@
 
 use super::conditions::{Conditions, Truth, find};
 use super::replication::{failing_over, switching_over};
-use super::{Facts, texts::sized, view};
+use super::{Facts, migration, texts::sized, view};
 use crate::observe::{
-    Answer, DISK_FULL_PERMILLE, GroupSeen, ObjectsState, PodSeen, SetSeen, VolumePhase,
+    Answer, DISK_FULL_PERMILLE, GroupSeen, ObjectsState, PodSeen, SetSeen, StuckReason, VolumePhase,
 };
 use crate::plan::{WaitKind, held, roll};
 use rmq_admin::Problem;
@@ -63,19 +63,22 @@ fn not_ready(facts: &Facts<'_>) -> Option<(R, String)> {
         .into_iter()
         .find(|problem| match problem {
             Problem::Controllers(_) => !is_new,
-            // A group that is being removed is closed on purpose.
-            Problem::Unwritable(group) => facts
-                .desired
-                .groups
-                .values()
-                .any(|it| it.broker_name == group.name),
+            // A group that is being removed, or has not cut over, is closed on purpose.
+            Problem::Unwritable(group) => facts.desired.groups.iter().any(|(index, it)| {
+                let follows = facts
+                    .observed
+                    .groups
+                    .get(index)
+                    .is_some_and(GroupSeen::follows);
+                it.broker_name == group.name && !follows
+            }),
             // One of somebody else's NameServers may be away; `RoutesConsistent` reports it.
             Problem::SilentNameServer(_) => facts.desired.name_servers.replicas > 0,
             _ => true,
         });
     let of_kubernetes = || unready(facts).map(|message| (R::NotReady, message));
     let Some(problem) = problem else {
-        return of_kubernetes();
+        return of_kubernetes().or_else(|| Some((R::Migrating, migration::followers(facts)?)));
     };
     let (reason, message) = view::not_ready(&cluster, problem);
     match problem {
@@ -109,7 +112,8 @@ fn unready(facts: &Facts<'_>) -> Option<String> {
     }
     // Pods that start beside enough others are no lack: those of an update or of an autoscaler.
     let (ready, wanted) = (facts.observed.proxies.ready, facts.desired.proxies);
-    (ready < wanted).then(|| format!("{ready} of {wanted} proxies are ready"))
+    (ready < wanted && !migration::serves_nobody(facts))
+        .then(|| format!("{ready} of {wanted} proxies are ready"))
 }
 
 pub(super) fn available(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
@@ -245,7 +249,10 @@ pub(super) fn progressing(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let rolling = outdated || last_pods_come_back(facts);
     let (truth, reason, message) = if waits(WaitKind::RolloutHalted).is_some() {
         (Truth::True, R::RolloutPaused, text(WaitKind::RolloutHalted))
-    } else if !facts.observed.opened_once() && !facts.desired.hibernated {
+    } else if !facts.observed.opened_once()
+        && !facts.desired.hibernated
+        && (waits(WaitKind::Provisioning).is_some() || migration::followers(facts).is_none())
+    {
         (Truth::True, R::Provisioning, text(WaitKind::Provisioning))
     } else if rolling && waits(WaitKind::Approval).is_some() {
         (Truth::False, R::Idle, text(WaitKind::Approval))
@@ -314,7 +321,8 @@ fn scaling(facts: &Facts<'_>) -> Option<String> {
     if let Some((_, group)) = leaving {
         return Some(format!("{} is being removed", group.broker_name));
     }
-    let coming = |group: &GroupSeen| !group.has_served() && !group.is_writable();
+    let coming =
+        |group: &GroupSeen| !group.has_served() && !group.is_writable() && !group.follows();
     let coming = wanted(facts).find(|(_, group)| group.is_none_or(coming));
     if let Some((index, _)) = coming {
         return Some(format!(
@@ -366,7 +374,14 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     if let Some(message) = super::nodes::lost(facts) {
         return set(Truth::True, R::NodeLost, &message);
     }
-    let mut all = pods(facts).chain(&facts.observed.proxies.pods);
+    // A proxy is not ready until it finds a broker in the routes.
+    let is_early = |pod: &&PodSeen| {
+        let stuck = pod.stuck.as_ref();
+        stuck.is_some_and(|it| it.reason == StuckReason::NotReady)
+            && migration::serves_nobody(facts)
+    };
+    let proxies = facts.observed.proxies.pods.iter();
+    let mut all = pods(facts).chain(proxies.filter(|pod| !is_early(pod)));
     if let Some((pod, stuck)) = all.find_map(|pod| Some((pod, pod.stuck.as_ref()?))) {
         let message = format!("pod {}: {}", pod.name, stuck.message);
         return set(Truth::True, stuck.reason.condition(), &message);

@@ -11,6 +11,7 @@ mod events;
 mod group;
 mod health;
 mod history;
+mod migration;
 mod nodes;
 mod replication;
 mod restore;
@@ -33,6 +34,7 @@ pub use conditions::{Conditions, Truth, phase};
 pub use events::{About, Note, of_change, of_group_change, of_step};
 pub use group::group;
 pub(crate) use group::is_being_made;
+pub use migration::migration_problem;
 pub(crate) use texts::sized;
 pub use texts::{rounded, rounded_bytes};
 

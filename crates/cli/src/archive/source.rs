@@ -174,7 +174,7 @@ pub(crate) fn expected_groups(incarnation: &Incarnation) -> Vec<String> {
     let brokers = cluster.spec.brokers;
     // The manifest comes from the bucket, and has not been validated.
     (0..brokers.groups.min(1024))
-        .map(|index| format!("{}-{index}", brokers.name_prefix))
+        .map(|index| brokers.broker_name(index))
         .collect()
 }
 

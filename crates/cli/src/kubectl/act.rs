@@ -10,6 +10,7 @@ use anyhow::Context as _;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Resource as _;
 use kube::api::{Patch, PatchParams, PostParams};
+use rmq_operator::build::Names;
 use rmq_operator_api::DurationText;
 use rmq_operator_api::keys::{ANNOTATION_CORDON, ANNOTATION_PAUSE};
 use rmq_operator_api::{
@@ -86,14 +87,40 @@ pub(super) struct ReplaceArgs {
     follow: Follow,
 }
 
-/// `kubectl rmq drain`
+/// `kubectl rmq drain` and `abort-cutover`
 #[derive(Debug, clap::Args)]
-pub(super) struct DrainArgs {
+pub(super) struct GroupArgs {
     /// Name of the RocketMQCluster
     cluster: String,
     /// Broker group, by index or name, such as 0 or broker-0
     #[arg(long, value_name = "GROUP")]
     group: String,
+    #[command(flatten)]
+    follow: Follow,
+}
+
+/// `kubectl rmq cutover`
+#[derive(Debug, clap::Args)]
+pub(super) struct CutOverArgs {
+    /// Name of the RocketMQCluster
+    cluster: String,
+    /// Broker group, by index or name, such as 0 or broker-a
+    #[arg(long, value_name = "GROUP")]
+    group: String,
+    /// Topics whose producers rely on the order of messages; their sends pause instead of moving to another group
+    #[arg(
+        long,
+        value_name = "TOPICS",
+        value_delimiter = ',',
+        required_unless_present = "no_ordered_topics"
+    )]
+    ordered_topics: Vec<String>,
+    /// Confirm that no producer relies on the order of a topic
+    #[arg(long, conflicts_with = "ordered_topics")]
+    no_ordered_topics: bool,
+    /// How long clients take to refresh their routes [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = DurationText::parse)]
+    route_refresh: Option<DurationText>,
     #[command(flatten)]
     follow: Follow,
 }
@@ -210,21 +237,34 @@ pub(super) async fn replace(server: &Server, args: &ReplaceArgs) -> anyhow::Resu
     operate(server, what, &args.follow).await
 }
 
-pub(super) async fn drain(server: &Server, args: &DrainArgs) -> anyhow::Result<String> {
+/// An operation that needs nothing but its group.
+pub(super) async fn of_group(
+    server: &Server,
+    args: &GroupArgs,
+    kind: OperationType,
+) -> anyhow::Result<String> {
     let what = OperationSpec {
         group: Some(server.group_index(&args.cluster, &args.group).await?),
-        ..OperationSpec::new(&args.cluster, OperationType::DrainGroup)
+        ..OperationSpec::new(&args.cluster, kind)
+    };
+    operate(server, what, &args.follow).await
+}
+
+pub(super) async fn cut_over(server: &Server, args: &CutOverArgs) -> anyhow::Result<String> {
+    let what = OperationSpec {
+        group: Some(server.group_index(&args.cluster, &args.group).await?),
+        ordered_topics: Some(args.ordered_topics.clone()),
+        route_refresh: args.route_refresh.clone(),
+        ..OperationSpec::new(&args.cluster, OperationType::CutOver)
     };
     operate(server, what, &args.follow).await
 }
 
 pub(super) async fn uncordon(server: &Server, args: &UncordonArgs) -> anyhow::Result<String> {
     let cluster = server.cluster(&args.cluster).await?;
-    let broker = cluster
-        .spec
-        .brokers
-        .broker_name(server.group_index(&args.cluster, &args.group).await?);
-    let name = format!("{}-{broker}", args.cluster);
+    let index = server.group_index(&args.cluster, &args.group).await?;
+    let broker = cluster.spec.brokers.broker_name(index);
+    let name = Names::of(&cluster).group(index);
     let patch = json!({"metadata": {"annotations": {ANNOTATION_CORDON: null}}});
     server
         .api::<BrokerGroup>()

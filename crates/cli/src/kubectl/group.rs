@@ -2,6 +2,7 @@
 
 use super::Server;
 use anyhow::Context as _;
+use rmq_operator_api::BrokersSpec;
 
 impl Server {
     /// The index of a group. Whether the group exists is for the operator to say.
@@ -9,10 +10,11 @@ impl Server {
         if let Ok(index) = group.parse() {
             return Ok(index);
         }
-        let prefix = self.cluster(cluster).await?.spec.brokers.name_prefix;
-        index_in(group, cluster, &prefix).with_context(|| {
+        let brokers = self.cluster(cluster).await?.spec.brokers;
+        index_in(group, cluster, &brokers).with_context(|| {
+            let first = brokers.broker_name(0);
             format!(
-                "{cluster} has no group {group:?}: give an index or a name, such as 0 or {prefix}-0"
+                "{cluster} has no group {group:?}: give an index or a name, such as 0 or {first}"
             )
         })
     }
@@ -31,10 +33,10 @@ impl Server {
 }
 
 /// The index in a broker name or in the name of a `BrokerGroup`.
-fn index_in(name: &str, cluster: &str, prefix: &str) -> Option<i32> {
-    let (head, index) = name.rsplit_once('-')?;
-    let is_ours = head == prefix || head == format!("{cluster}-{prefix}");
-    index.parse().ok().filter(|_| is_ours)
+fn index_in(name: &str, cluster: &str, brokers: &BrokersSpec) -> Option<i32> {
+    let object = format!("{cluster}-{}-", brokers.name_prefix);
+    let of_object = || name.strip_prefix(&object)?.parse().ok();
+    brokers.index_of(name).or_else(of_object)
 }
 
 #[cfg(test)]
@@ -47,8 +49,13 @@ mod tests {
             "shop-broker-0-1",
             "other-1",
             "broker",
+            "RaftNode00",
         ];
-        let indexes = names.map(|name| super::index_in(name, "shop", "broker"));
-        assert_eq!(indexes, [Some(1), Some(12), None, None, None]);
+        let brokers = super::BrokersSpec {
+            names: vec!["RaftNode00".to_owned()],
+            ..super::BrokersSpec::default()
+        };
+        let indexes = names.map(|name| super::index_in(name, "shop", &brokers));
+        assert_eq!(indexes, [Some(1), Some(12), None, None, None, Some(0)]);
     }
 }

@@ -11,6 +11,7 @@ mod console;
 mod group;
 mod logs;
 pub(crate) mod members;
+mod migration;
 mod plan;
 #[cfg(test)]
 mod reference;
@@ -68,7 +69,7 @@ enum Command {
     /// Replace a member's volume with an empty one; the member then copies the log from its master
     Replace(act::ReplaceArgs),
     /// Stop sends to a broker group and wait until all its messages are consumed
-    Drain(act::DrainArgs),
+    Drain(act::GroupArgs),
     /// Allow sends to a drained broker group again
     Uncordon(act::UncordonArgs),
     /// Move masters until they are spread evenly across nodes
@@ -81,6 +82,10 @@ enum Command {
     Unseal(act::ClusterArgs),
     /// Make a standby a cluster of its own, once its source is sealed
     Promote(act::PromoteArgs),
+    /// Have a broker group take over from the Java master that it follows
+    Cutover(act::CutOverArgs),
+    /// Undo a cut-over that has not reached the phase Promoting
+    AbortCutover(act::GroupArgs),
     /// Pause reconciliation of a cluster; the operator only updates its status until `resume`
     Pause {
         /// Name of the RocketMQCluster
@@ -146,7 +151,9 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Command::Switchover(args) => act::switchover(&server, &args).await?,
             Command::Elect(args) => act::elect(&server, &args).await?,
             Command::Replace(args) => act::replace(&server, &args).await?,
-            Command::Drain(args) => act::drain(&server, &args).await?,
+            Command::Drain(args) => {
+                act::of_group(&server, &args, OperationType::DrainGroup).await?
+            }
             Command::Uncordon(args) => act::uncordon(&server, &args).await?,
             Command::Rebalance(args) => {
                 act::whole(&server, &args, OperationType::Rebalance).await?
@@ -154,6 +161,10 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Command::Seal(args) => act::whole(&server, &args, OperationType::Seal).await?,
             Command::Unseal(args) => act::whole(&server, &args, OperationType::Unseal).await?,
             Command::Promote(args) => act::promote(&server, &args).await?,
+            Command::Cutover(args) => act::cut_over(&server, &args).await?,
+            Command::AbortCutover(args) => {
+                act::of_group(&server, &args, OperationType::AbortCutOver).await?
+            }
             Command::ResetOffsets(args) => act::reset(&server, &args).await?,
             Command::Pause { cluster } => act::pause(&server, &cluster, true).await?,
             Command::Resume { cluster } => act::pause(&server, &cluster, false).await?,

@@ -91,6 +91,7 @@ fn screen(cluster: &RocketMQCluster, groups: &[&BrokerGroup]) -> String {
         }
     }
     let mut told = archive::lines(status);
+    told.extend(super::migration::lines(status));
     told.extend(self::told(status, &groups));
     if !told.is_empty() {
         let _ = write!(text, "\n\n{}", told.join("\n"));

@@ -9,6 +9,7 @@ mod console;
 mod events;
 pub(crate) mod keys;
 pub(crate) mod manifest;
+mod migrate;
 mod restore;
 
 use crate::admin::archive::text::summary;
@@ -157,6 +158,14 @@ fn claim(
     })?;
     let given = (manifest, &objects.contents);
     let notes = cluster.prepare_archive(&options.data_dir, given, promotion)?;
+    cluster.prepare_migration(&options.data_dir, given)?;
+    if manifest.spec.migrate_from.is_some() {
+        say!(
+            "note: the proxy, the console and the manifest's topics, groups and users follow the last cut-over; the \
+             old clients must be able to reach {} (--host)",
+            args.host
+        );
+    }
     for note in cluster.remarks().iter().chain(&notes) {
         say!("note: {note}");
     }
@@ -166,7 +175,8 @@ fn claim(
     Ok(cluster)
 }
 
-/// Returns when the cluster is ready, which a standby never is. That sets `stands_by` once it has caught up.
+/// Returns when the cluster is ready, which a standby never is. That sets `stands_by` once it has caught up,
+/// and so does a cluster that waits for its cut-overs.
 async fn bring_up(
     cluster: &mut LocalCluster,
     options: &RunOptions,
@@ -178,6 +188,7 @@ async fn bring_up(
     Box::pin(restore::check_groups(cluster, args.archive.promotion())).await?;
     cluster.start(&mut waiting).await.map_err(advise)?;
     Box::pin(restore::attend(cluster, options, args, stands_by)).await?;
+    Box::pin(migrate::attend(cluster, stands_by)).await?;
     cluster.bring_up(&mut waiting).await.map_err(advise)
 }
 

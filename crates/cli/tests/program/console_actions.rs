@@ -254,6 +254,7 @@ fn lists_follow_the_permissions_that_the_console_grants_and_revokes() {
         "payroll"
     );
     assert_eq!(cluster.view("/archive")["archive"]["enabled"], false);
+    assert_eq!(cluster.view("/migration")["groups"], json!([]));
 
     cluster.user = APP;
     assert_eq!(cluster.names("/topics?system=true"), json!(["orders"]));
@@ -274,6 +275,7 @@ fn lists_follow_the_permissions_that_the_console_grants_and_revokes() {
         "/groups/payroll",
         "/producers",
         "/archive",
+        "/migration",
         "/users",
     ] {
         assert_eq!(cluster.status(path), 403, "{path}");

@@ -36,6 +36,11 @@ impl Context {
         self.app.options.cluster.as_ref()
     }
 
+    /// The controllers that the console was given.
+    pub(crate) fn controllers(&self) -> &[String] {
+        &self.app.options.controllers
+    }
+
     pub(crate) fn scope(&self) -> Scope {
         self.app.options.scope()
     }

@@ -313,7 +313,10 @@ mod tests {
     use std::collections::BTreeSet;
 
     use rmq_admin::{AdminClient, AdminOptions, ArchiveView, GroupArchive, Report};
-    use rmq_protocol::body::{ArchiveGap, ArchiveProblem, ArchiveStatus, ArchiveWindow, SealState};
+    use rmq_protocol::body::{
+        ArchiveGap, ArchiveProblem, ArchiveStatus, ArchiveWindow, MigrationPhase, MigrationStatus,
+        SealState,
+    };
 
     use super::*;
     use crate::frame::{App, input::Input};
@@ -345,6 +348,10 @@ mod tests {
         };
         let data =
             serde_json::json!({"archive": archive, "gaps": archive.missing(), "command": ""});
+        page("cluster/archive.html", data).await
+    }
+
+    async fn page(name: &'static str, data: serde_json::Value) -> String {
         let admin = AdminClient::new(&[], AdminOptions::default());
         let app = Arc::new(App::new(crate::Options::new(admin)).unwrap());
         let (input, _) = Input::read(axum::extract::Request::default()).await;
@@ -353,9 +360,46 @@ mod tests {
             csrf: String::new(),
         };
         let data = Value::from(Serde(data));
-        app.templates
-            .render("cluster/archive.html", data, visit)
-            .unwrap()
+        app.templates.render(name, data, visit).unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_migration_page_shows_lag_problems_strays_and_silent_groups() {
+        let copying = MigrationStatus {
+            behind_bytes: 2048,
+            phase: MigrationPhase::Copying,
+            problem: Some(ArchiveProblem {
+                message: "<b>denied".to_owned(),
+                ..ArchiveProblem::default()
+            }),
+            ..MigrationStatus::default()
+        };
+        let done = MigrationStatus {
+            phase: MigrationPhase::Completed,
+            promoted_at: Some(1),
+            stray_bytes: 9,
+            stray_messages: vec!["0A0B".to_owned()],
+            ..MigrationStatus::default()
+        };
+        let groups = [copying, done].map(|it| serde_json::json!({"broker": "a", "status": it}));
+        let data =
+            serde_json::json!({"groups": groups, "gaps": [{"broker": "b", "reason": "gone"}]});
+        let shown = page("cluster/migration.html", data).await;
+        for wanted in [
+            "2.0 KiB",
+            "&lt;b&gt;denied",
+            "0A0B",
+            "error\">Completed<",
+            "is incomplete",
+        ] {
+            assert!(shown.contains(wanted), "{wanted} in {shown}");
+        }
+        let none = serde_json::json!({"groups": [], "gaps": []});
+        assert!(
+            page("cluster/migration.html", none)
+                .await
+                .contains("No migration was found")
+        );
     }
 
     #[tokio::test]

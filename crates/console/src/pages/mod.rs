@@ -1,10 +1,11 @@
-//! The pages about the cluster, its archive, topics, groups, producers and users.
+//! The pages about the cluster, its archive, migration, topics, groups, producers and users.
 
 mod archive;
 mod change;
 mod group;
 mod group_actions;
 mod lists;
+mod migration;
 mod overview;
 mod switchover;
 mod topic;
@@ -17,6 +18,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.page("/", overview::show);
     routes.action("/brokers/{broker}/switchover", switchover::plan);
     routes.page("/archive", archive::show);
+    routes.page("/migration", migration::show);
 
     routes.page("/topics", lists::topics);
     routes.page("/topics/{topic}", topic::show);

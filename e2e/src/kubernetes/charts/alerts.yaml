@@ -55,6 +55,19 @@ RocketMQGroupNotWritable:
     rocketmq_restore_planned_bytes{$replica}: _x2 9x9
     up{$recreated}: _x2 0x9
   quiet: [9]
+- name: a follower runs and then goes down
+  series:
+    rocketmq_migration_phase{$master,phase="Following"}: 1x9 stale
+    rocketmq_replication_writable{$master}: 0x9 stale
+    up{$master}: 1x9 0x60
+  quiet: [4, 60]
+- name: a group goes down after its cut-over
+  series:
+    rocketmq_migration_phase{$master,phase="Following"}: 1x2 stale
+    rocketmq_migration_phase{$master,phase="Merging"}: _x3 1x1 stale
+    up{$master}: 1x4 0x4
+  quiet: [5]
+  fires: [6]
 - name: a promoted standby goes down
   series:
     rocketmq_restore_planned_bytes{$master}: 9x2 stale
@@ -297,3 +310,16 @@ RocketMQRestoreFailing:
     rocketmq_restore_failing{$replica}: 1x7 0x4
   quiet: [4, 9]
   fires: [5]
+RocketMQMigrationFailing:
+- name: the old master cannot be reached for a while
+  series:
+    rocketmq_migration_failing{$master}: 0x4 1x4 0x4
+    rocketmq_migration_stray_bytes{$master}: "0x14"
+  quiet: [6, 11]
+  fires: [7]
+- name: the old master takes messages after the cut-over
+  series:
+    rocketmq_migration_failing{$master}: "0x9"
+    rocketmq_migration_stray_bytes{$master}: 0x4 300x4
+  quiet: [6]
+  fires: [7]

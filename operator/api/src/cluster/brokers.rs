@@ -30,7 +30,10 @@ use std::collections::BTreeMap;
           has(self.resources.requests) && has(self.resources.requests.memory) \
             ? self.resources.requests.memory : '128Mi']\
          .all(m, quantity(m).compareTo(quantity('128Mi')) >= 0)"
-    ).message(crate::rules::BROKER_MEMORY)
+    ).message(crate::rules::BROKER_MEMORY),
+    validation = Rule::new(
+        "has(self.names) == has(oldSelf.names) && (!has(self.names) || self.names == oldSelf.names)"
+    ).message(crate::rules::NAMES_IMMUTABLE)
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BrokersSpec {
@@ -48,6 +51,15 @@ pub struct BrokersSpec {
     )]
     #[x_kube(validation = Rule::new("self == oldSelf").message("namePrefix is immutable"))]
     pub name_prefix: String,
+
+    /// Broker names of the first groups, such as those of a Java cluster. Further groups, and the
+    /// Kubernetes objects of all groups, are named after `namePrefix`. Immutable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = 128),
+        inner(length(min = 1, max = 127), regex(pattern = r"^[%|a-zA-Z0-9_.-]+$"))
+    )]
+    pub names: Vec<String>,
 
     /// Number of replicas in each group, not counting the master. Replicas need controllers; see
     /// `spec.controller`.
@@ -329,7 +341,31 @@ impl BrokersSpec {
     /// The broker name of group `index`, as it stands in routes.
     #[must_use]
     pub fn broker_name(&self, index: i32) -> String {
+        let named = self.given_name(index).map(str::to_owned);
+        named.unwrap_or_else(|| self.numbered_name(index))
+    }
+
+    /// The entry of group `index` in `names`.
+    #[must_use]
+    pub fn given_name(&self, index: i32) -> Option<&str> {
+        self.names
+            .get(usize::try_from(index).ok()?)
+            .map(String::as_str)
+    }
+
+    /// What the objects and processes of group `index` are named after.
+    #[must_use]
+    pub fn numbered_name(&self, index: i32) -> String {
         format!("{}-{index}", self.name_prefix)
+    }
+
+    /// The index of the group that has or would have this broker name.
+    #[must_use]
+    pub fn index_of(&self, name: &str) -> Option<i32> {
+        let named = (0..).zip(&self.names).find(|(_, given)| *given == name);
+        let numbered = || name.rsplit_once('-')?.1.parse().ok();
+        let index = named.map(|(index, _)| index).or_else(numbered)?;
+        (self.broker_name(index) == name).then_some(index)
     }
 
     /// What is different in group `index`.

@@ -40,6 +40,9 @@ pub fn validate_change(old: &RocketMQCluster, new: &RocketMQCluster) -> Vec<Prob
         was.storage.class.as_deref().unwrap_or("the default class"),
         is.storage.class.as_deref().unwrap_or("the default class"),
     );
+    if was.names != is.names {
+        found.rule("brokers.names", rules::NAMES_IMMUTABLE);
+    }
     if old.spec.name_server.storage != new.spec.name_server.storage {
         found.rule("nameServer.storage", rules::NAME_SERVER_DISK);
     }

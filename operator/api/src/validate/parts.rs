@@ -69,10 +69,10 @@ pub(super) fn dashboard(spec: &DashboardSpec, found: &mut Findings) {
     pods("dashboard", resources, template, &DASHBOARD_FLOOR, found);
 }
 
-pub(super) fn external(addresses: &[String], found: &mut Findings) {
+pub(super) fn external(field: &str, addresses: &[String], found: &mut Findings) {
     let mut seen = BTreeSet::new();
     for (index, address) in addresses.iter().enumerate() {
-        let at = || Field::Spec(format!("nameServer.externalRef[{index}]"));
+        let at = || Field::Spec(format!("{field}[{index}]"));
         let port = address
             .rsplit_once(':')
             .map(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0));

@@ -17,6 +17,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 pub use secrets::Contents;
+pub(super) use secrets::provide_old_credentials;
 
 const RECORD_FILE: &str = "archive.json";
 

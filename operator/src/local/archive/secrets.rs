@@ -1,16 +1,17 @@
-//! The files that stand in for the Secret and the CA bundle of a store, from the objects of the manifest.
+//! The files that stand in for the Secret and the CA bundle of a store or an old cluster, from the objects of the manifest.
 //!
 //! **Invariant:** only their owner can read them, none is left from an earlier run, and no error repeats a value.
 
 use super::{ArchiveError, unusable};
 use crate::archive_keys::BucketFiles;
 use crate::local::security;
+use crate::migrate_keys::CREDENTIAL_FILES;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use rmq_operator_api::BucketRef;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The Secrets and ConfigMaps of a manifest, each under its kind and name.
 pub type Contents = BTreeMap<String, Value>;
@@ -68,6 +69,32 @@ pub(super) fn provide(
     Ok(files)
 }
 
+/// Writes the files of `migrateFrom.credentialsSecret`, if there is one, and returns their folder.
+pub(in crate::local) fn provide_old_credentials(
+    dir: &Path,
+    secret: Option<&str>,
+    contents: &Contents,
+) -> Result<Option<PathBuf>, ArchiveError> {
+    let dir = dir.join("secrets").join("migrateFrom");
+    match std::fs::remove_dir_all(&dir) {
+        Err(error) if error.kind() != ErrorKind::NotFound => return Err(unusable(&dir)(error)),
+        _ => {}
+    }
+    let Some(name) = secret else {
+        return Ok(None);
+    };
+    let values = values(contents, "Secret", name)?.unwrap_or_default();
+    for key in CREDENTIAL_FILES {
+        let text = values.get(key).ok_or_else(|| {
+            ArchiveError::Manifest(format!(
+                "spec.migrateFrom.credentialsSecret: the manifest has no Secret {name} with the key {key}: add it"
+            ))
+        })?;
+        security::write(&dir.join(key), text).map_err(unusable(&dir))?;
+    }
+    Ok(Some(dir))
+}
+
 /// The texts of an object by their keys, as a pod would find them in its volume.
 fn values(
     contents: &Contents,
@@ -103,4 +130,28 @@ fn values(
         }
     }
     Ok(Some(values))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_old_clusters_credentials_come_from_the_manifest_and_go_with_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let secret = serde_json::json!({"stringData": {"accessKey": "a", "secretKey": "b"}});
+        let contents = Contents::from([("Secret old".to_owned(), secret)]);
+        let provide = |name| provide_old_credentials(dir.path(), name, &contents);
+        let folder = provide(Some("old")).unwrap().unwrap();
+        assert_eq!(
+            std::fs::read_to_string(folder.join("secretKey")).unwrap(),
+            "b"
+        );
+        assert!(provide(None).unwrap().is_none() && !folder.exists());
+        let error = provide(Some("other")).unwrap_err().to_string();
+        assert!(
+            error.contains("no Secret other with the key accessKey"),
+            "{error}"
+        );
+    }
 }

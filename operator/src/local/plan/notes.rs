@@ -20,6 +20,7 @@ const HONOURED: &[&str] = &[
     "nameServer.config",
     "brokers.groups",
     "brokers.namePrefix",
+    "brokers.names",
     "brokers.replicasPerGroup",
     "brokers.learnersPerGroup",
     "brokers.replication",
@@ -36,6 +37,7 @@ const HONOURED: &[&str] = &[
     "security",
     "archive",
     "restoreFrom",
+    "migrateFrom",
 ];
 
 /// Fields about pods, volumes and other objects of Kubernetes.

@@ -7,6 +7,7 @@ mod fence;
 mod held;
 mod learners;
 mod lives;
+pub(crate) mod migrations;
 mod repairs;
 mod replicas;
 pub(crate) mod replication;

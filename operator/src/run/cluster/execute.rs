@@ -291,11 +291,10 @@ impl<'a> Hands<'a> {
     /// Its status says so first: closed again or silent, a group looks like one that never took a message and
     /// needs no drain.
     async fn open(&self, group: i32, ordinal: i32) -> Result<(), StepError> {
-        let is_added = self
-            .observed
-            .groups
-            .get(&group)
-            .is_some_and(|seen| !seen.opened && seen.master() == Some(ordinal));
+        let is_added =
+            self.observed.groups.get(&group).is_some_and(|seen| {
+                !seen.opened && !seen.follows() && seen.master() == Some(ordinal)
+            });
         if is_added && self.observed.opened_once() {
             let master = self.broker_address(group, ordinal)?;
             Box::pin(user::seed(self.parts, &master))

@@ -13,6 +13,7 @@ mod finalize;
 mod layout;
 mod manifest;
 mod mastership;
+pub(super) mod migration;
 pub(super) mod objects;
 pub(super) mod preview;
 pub(super) mod restore;
@@ -88,9 +89,10 @@ impl Reconcile for RocketMQCluster {
         let Some(security) = Box::pin(security::reconcile(parts, &desired)).await? else {
             return Ok(context.succeeded(self, Some(BUSY)));
         };
-        let mut observed = Box::pin(observe::look(parts)).await;
+        let mut observed = Box::new(Box::pin(observe::look(parts)).await);
         observed.security = security;
         observed.archive = Box::pin(observe::archive::look(parts, &observed)).await;
+        observed.migration = Box::pin(observe::migration::look(parts, &observed)).await;
         backlog::steady(parts, &mut observed);
         Box::pin(state_format::update(parts, &observed, &mut desired)).await;
         let now = SystemClock.now();
@@ -182,8 +184,10 @@ fn again(plan: &Plan, observed: &Observed, now: Timestamp, quiet_millis: i64) ->
     let joins = pods.any(|pod| pod.labels.role.as_deref() == Some("joining"));
     let uploads = &observed.archive.uploads;
     let begins = uploads.is_on() && uploads.window().is_none();
-    let settled =
-        plan.waits.is_empty() && !(joins || drains || begins || observed.has_silent_broker());
+    // Topics and users wait for the status to say that a group has taken over.
+    let migrates = (observed.groups.values()).any(|it| it.follows() || it.is_cutting_over());
+    let settled = plan.waits.is_empty()
+        && !(joins || drains || begins || migrates || observed.has_silent_broker());
     let usual = match (plan.steps.is_empty(), settled) {
         (false, _) => BUSY,
         (true, false) => WAITING,
@@ -320,6 +324,7 @@ pub(super) fn problems(cluster: &RocketMQCluster, context: &Context) -> Vec<Prob
     problems.extend(layout::problem(Parts { context, cluster }));
     problems.extend(build.unmounted_folders());
     problems.extend(restore::problem(cluster));
+    problems.extend(migration::problem(Parts { context, cluster }));
     let mut conflicts = security::problems(Parts { context, cluster });
     conflicts.retain(|conflict| !problems.contains(conflict));
     problems.extend(conflicts);

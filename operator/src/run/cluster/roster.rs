@@ -29,10 +29,9 @@ pub(super) async fn align(hands: &Hands<'_>) {
         .map(|(_, group)| (group.broker_name.clone(), group.members.max(0) as usize))
         .collect();
     let is_removed = |name: &str| {
-        let index = name.rsplit('-').next().and_then(|text| text.parse().ok());
-        index.is_some_and(|index: i32| {
-            parts.cluster.spec.brokers.broker_name(index) == name
-                && !desired.groups.contains_key(&index)
+        let index = parts.cluster.spec.brokers.index_of(name);
+        index.is_some_and(|index| {
+            !desired.groups.contains_key(&index)
                 && observed
                     .groups
                     .get(&index)

@@ -154,7 +154,12 @@ async fn lacking_file(parts: Parts<'_>, bucket: BucketRef<'_>) -> Option<String>
     Some(format!("spec.{section}.caBundle: {lack}"))
 }
 
-async fn lack(parts: Parts<'_>, kind: Kind, name: &str, needed: &[&str]) -> Option<String> {
+pub(super) async fn lack(
+    parts: Parts<'_>,
+    kind: Kind,
+    name: &str,
+    needed: &[&str],
+) -> Option<String> {
     let files: Option<BTreeMap<String, String>> = if kind == Kind::Secret {
         let secret = StoredSecret::read(parts, name.to_owned()).await.ok()?;
         secret.exists().then(|| secret.files())

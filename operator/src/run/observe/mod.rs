@@ -7,6 +7,7 @@ pub(super) mod archive;
 mod ask;
 pub(super) mod backlog;
 pub(super) mod lost_node;
+pub(super) mod migration;
 mod outside;
 mod page;
 mod placement;
@@ -18,8 +19,8 @@ use crate::build::HTTP_PORT_NAME;
 use crate::build::labels::Component as BuildComponent;
 use crate::ha_keys;
 use crate::observe::{
-    Answer, ArchiveSeen, ClusterSeen, ControllersSeen, GroupSeen, NameServersSeen, Observed,
-    PodSeen, ProxiesSeen, SecuritySeen, SetSeen, StuckReason, VolumeSeen,
+    Answer, ArchiveSeen, ClusterSeen, ControllersSeen, GroupSeen, MigrationSeen, NameServersSeen,
+    Observed, PodSeen, ProxiesSeen, SecuritySeen, SetSeen, StuckReason, VolumeSeen,
 };
 use crate::plan::Component;
 use crate::run::cluster::addresses::{broker_address, named};
@@ -62,6 +63,7 @@ struct Sight {
 pub(crate) async fn look(parts: Parts<'_>) -> Observed {
     let mut observed = Box::pin(seen(parts)).await;
     refused::add(parts, &mut observed).await;
+    Box::pin(migration::add(parts, &mut observed)).await;
     observed
 }
 
@@ -135,6 +137,7 @@ async fn seen(parts: Parts<'_>) -> Observed {
         proxies: proxies(parts, &sight).await,
         security: SecuritySeen::default(),
         archive: ArchiveSeen::default(),
+        migration: MigrationSeen::default(),
         outside: outside::look(parts, &sight.pods),
         listeners: placement::endpoints(parts, &sight.pods),
         groups,
@@ -248,6 +251,7 @@ async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
         brokers: BTreeMap::new(),
         backlog: None,
         sync: None,
+        migration: None,
         diverged: BTreeSet::new(),
         opened: status.opened,
         being_made: is_being_made(&status),

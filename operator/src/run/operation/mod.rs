@@ -3,8 +3,9 @@
 //! **Invariant:** an operation is begun once, ends in `Succeeded` or `Failed`, and is never begun
 //! again after its end; whether it is done is read off the cluster, so that a restart of the
 //! operator in between changes nothing. What was asked for and not done in time is taken back before
-//! the operation ends, except for seals and promotions.
+//! the operation ends, except for seals, promotions and cut-overs.
 
+mod cut_over;
 mod drain;
 mod mastership;
 mod offsets;
@@ -173,6 +174,9 @@ async fn work(
         OperationType::Seal | OperationType::Unseal => {
             Ok(Box::pin(seal::work(operation, context, cluster)).await)
         }
+        OperationType::CutOver | OperationType::AbortCutOver => {
+            Ok(Box::pin(cut_over::work(operation, context, cluster)).await)
+        }
         OperationType::Promote => {
             Box::pin(promote::work(operation, context, cluster, started)).await
         }
@@ -195,6 +199,8 @@ async fn withdraw(operation: &Operation, context: &Context) -> Result<(), Reconc
         OperationType::ResetOffsets
         | OperationType::Seal
         | OperationType::Unseal
+        | OperationType::CutOver
+        | OperationType::AbortCutOver
         | OperationType::Promote => return Ok(()),
         OperationType::Restart => return restart::withdraw(operation, context).await,
         OperationType::ReplaceReplica => ANNOTATION_REPLACE,

@@ -2,9 +2,9 @@
 //!
 //! **Invariant:** a target is judged by the manifest too, so that a pod which is only being restarted is waited for.
 
-use crate::build::Names;
+use crate::build::{Names, migrate};
 use crate::ha_keys;
-use rmq_operator_api::{OperationSpec, OperationType, RocketMQCluster};
+use rmq_operator_api::{GroupMigrationStatus, OperationSpec, OperationType, RocketMQCluster};
 use std::collections::BTreeSet;
 
 /// Most pods that a refusal offers instead.
@@ -34,6 +34,18 @@ pub(super) fn impossible(
             return Some(format!(
                 "{} has no group {index}: its groups are 0 to {last}",
                 spec.cluster
+            ));
+        }
+        let needs_clients = matches!(
+            spec.kind,
+            OperationType::Switchover | OperationType::DrainGroup
+        );
+        if needs_clients
+            && migrate::entry(cluster, index).is_some_and(GroupMigrationStatus::follows)
+        {
+            let (name, kind) = (names.broker_name(index), spec.kind);
+            return Some(format!(
+                "{name} serves nobody before its cut-over, so a {kind} does not apply yet"
             ));
         }
     }

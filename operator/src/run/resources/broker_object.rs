@@ -5,6 +5,7 @@
 //! over all of them again, so that a group that comes later gets it too. Nothing is deleted on a
 //! broker without `deletionPolicy: Delete`, and nothing is written to one while its cluster is paused.
 
+use crate::build::migrate;
 use crate::run::cluster::addresses::broker_address;
 use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::Context;
@@ -13,7 +14,9 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use rmq_admin::{Answers, AskError};
 use rmq_operator_api::keys::ANNOTATION_SKIP_CLEANUP;
-use rmq_operator_api::{ConditionReason, ConditionType, DrainPhase, RocketMQCluster};
+use rmq_operator_api::{
+    ConditionReason, ConditionType, DrainPhase, GroupMigrationStatus, RocketMQCluster,
+};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -89,6 +92,9 @@ fn undrained(parts: Parts<'_>) -> BTreeSet<i32> {
 }
 
 fn master_address(parts: Parts<'_>, index: i32) -> Result<String, String> {
+    if migrate::entry(parts.cluster, index).is_some_and(GroupMigrationStatus::follows) {
+        return Err("it takes no changes before its cut-over".to_owned());
+    }
     let status = parts.group(index).and_then(|group| group.status);
     let master = status.and_then(|status| status.current_master);
     let pod = master.ok_or("it has no master")?.pod;

@@ -14,9 +14,10 @@ use std::time::Duration;
 
 /// Several scrapes.
 const SCRAPED: Duration = Duration::from_secs(30);
-/// Metrics that have no series on a healthy cluster without a certificate, an archive or a restore.
-const RARE: [&str; 8] = [
+/// Metrics that have no series on a healthy cluster without a certificate, an archive, a restore or a migration.
+const RARE: [&str; 9] = [
     "rocketmq_archive_",
+    "rocketmq_migration_",
     "rocketmq_restore_done_bytes",
     "rocketmq_restore_failing",
     "rocketmq_standby_behind_seconds",

@@ -41,6 +41,9 @@ const READS_PER_SECOND: usize = 10;
 pub(super) struct Link<'a> {
     pub(super) follower: &'a Arc<Follower>,
     pub(super) term: u64,
+    /// The old master's address for requests.
+    pub(super) master: &'a str,
+    /// Its replication port.
     pub(super) address: &'a str,
     /// The offset of the next byte to arrive.
     pub(super) next: &'a AtomicU64,
@@ -52,6 +55,10 @@ impl Link<'_> {
         let dialled = timeout(DIAL_MAX, TcpStream::connect(self.address)).await;
         let stream = dialled.map_err(|error| self.lost(error))?;
         let (reader, writer) = stream.map_err(|error| self.lost(error))?.into_split();
+        // It may have restarted with a shorter log since it was checked. It would keep a report beyond its end, and
+        // acknowledge later sends by it.
+        let copied = self.follower.copied();
+        source::check_end(copied, self.follower.old.log(self.master).await?)?;
         let incoming = Incoming::starting_at(start);
         let report = incoming.report();
         tokio::select! {

@@ -96,6 +96,7 @@ impl Follower {
         let link = Link {
             follower: self,
             term,
+            master: &address,
             address: &source.ha_address,
             next: &next,
         };
@@ -107,7 +108,7 @@ impl Follower {
                 "waiting until no send of the old master waits for the offset to resume at";
             sleep(source::pause(&source, log, start)).await;
             self.live.lock().detail = "";
-            // Java closes a connection that reports an offset beyond its log.
+            // The lowest report, 1, would lie beyond an empty log.
             while self.live.lock().source_offset == 0 {
                 {
                     let mut live = self.live.lock();

@@ -45,10 +45,14 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     load.through("check, manifests and following", Duration::ZERO, || {
         follow(&cluster, &name_server.address).map(|()| None)
     })?;
-    load.through("cut-over", Duration::ZERO, || cut_over(&cluster).map(|()| None))?;
+    load.through("cut-over", Duration::ZERO, || {
+        cut_over(&cluster).map(|()| None)
+    })?;
     load.through("the old brokers stop", AFTERMATH, || {
         let mut brokers = brokers.iter_mut();
-        brokers.try_for_each(|it| it.end(End::Orderly)).map(|()| None)
+        brokers
+            .try_for_each(|it| it.end(End::Orderly))
+            .map(|()| None)
     })?;
     let reports = load.finish()?;
     let pause = Duration::from_secs(PAUSE_MAX) * patience();
@@ -73,7 +77,11 @@ fn start_brokers(name_server: &Server) -> anyhow::Result<[Server; 2]> {
     for topic in TOPICS {
         remote.create_topic(&master.address, topic)?;
     }
-    let keys = [files, ("brokerRole", "SLAVE".into()), ("brokerId", "1".into())];
+    let keys = [
+        files,
+        ("brokerRole", "SLAVE".into()),
+        ("brokerId", "1".into()),
+    ];
     let mut slave = name_server.broker(GROUP, &keys)?;
     slave.start()?;
     Ok([master, slave])
@@ -86,7 +94,13 @@ fn follow(cluster: &RocketMq<'_>, old: &str) -> anyhow::Result<()> {
         Ok(said.out)
     };
     migrate(&["check"])?;
-    let manifests = migrate(&["manifests", "--name", NAME, "--namespace", cluster.namespace()])?;
+    let manifests = migrate(&[
+        "manifests",
+        "--name",
+        NAME,
+        "--namespace",
+        cluster.namespace(),
+    ])?;
     cluster.kube.apply(&manifests)?;
     operator::without(cluster.kube, || Ok(()))?;
     let following = cluster.until(CHANGE, "the group keeps up", |it| phase(it) == "Following");
@@ -96,7 +110,14 @@ fn follow(cluster: &RocketMq<'_>, old: &str) -> anyhow::Result<()> {
 /// Restarts the operator whenever its status shows another phase.
 fn cut_over(cluster: &RocketMq<'_>) -> anyhow::Result<()> {
     let (kube, namespace) = (cluster.kube, cluster.namespace());
-    let words = ["cutover", NAME, "--group", GROUP, "--ordered-topics", ORDERED];
+    let words = [
+        "cutover",
+        NAME,
+        "--group",
+        GROUP,
+        "--ordered-topics",
+        ORDERED,
+    ];
     std::thread::scope(|scope| {
         let command = scope.spawn(|| kube.plugin(namespace, &words));
         let mut last = Value::from("Following");

@@ -45,7 +45,11 @@ pub(crate) struct Server {
 
 impl Server {
     /// A running NameServer.
-    pub(crate) fn name_server(release: Release, network: Network, root: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn name_server(
+        release: Release,
+        network: Network,
+        root: &Path,
+    ) -> anyhow::Result<Self> {
         let port = ports::free()?;
         let mut server = Self {
             address: format!("{}:{port}", network.ip),
@@ -69,7 +73,7 @@ impl Server {
             ("brokerClusterName", CLUSTER.to_owned()),
             ("brokerName", group.to_owned()),
             ("brokerIP1", self.network.ip.clone()),
-("brokerIP2", self.network.ip.clone()),
+            ("brokerIP2", self.network.ip.clone()),
             ("namesrvAddr", self.address.clone()),
             ("osPageCacheBusyTimeOutMills", "10000".to_owned()),
         ];

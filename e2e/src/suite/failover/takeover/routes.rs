@@ -49,7 +49,9 @@ pub(super) fn convert(stage: &mut Stage) -> anyhow::Result<String> {
     })?;
     applications.through("conversion", Duration::ZERO, || Ok(None))?;
     let reports = applications.finish()?;
-    let figures = reports[0].no_send_failed().and(reports[1].nothing_lost_or_reordered());
+    let figures = reports[0]
+        .no_send_failed()
+        .and(reports[1].nothing_lost_or_reordered());
     let figures = figures.with_context(|| applications.logs())?;
     let query = offset_request(code::QUERY_CONSUMER_OFFSET);
     let kept = stage.remote.call(&stage.routed(0)?, query)?;

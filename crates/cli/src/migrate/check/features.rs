@@ -208,7 +208,7 @@ pub(super) fn of_cluster(inventory: &Inventory, ordered: &BTreeSet<String>, foun
             "ordered-topics",
             &format!(
                 "these topics look ordered: {}. In a cut-over they keep their queues, so their sends fail for up \
-                 to 35 s, and their consumers pause for up to 80 s",
+                 to 35 s, and their consumers pause for up to two minutes",
                 names_of(ordered)
             ),
             "confirm the list, add what it lacks, and name them as the ordered topics of each cut-over; pause \

@@ -22,6 +22,8 @@ const REVIVALS_END: u64 = 6000;
 const SETTLE: u64 = 1200;
 /// A cut-over that cannot finish gives the writes back after this time.
 const FENCING_MAX: u64 = 30_000;
+/// The same for a complete copy that differs, which only a queue that is still being built can explain.
+const DIFFERING_MAX: u64 = 3000;
 /// Writes are not stopped while more than this is left to copy.
 const BEHIND_BYTES_MAX: u64 = 16 << 20;
 /// How long a client trusts a queue lock.
@@ -98,6 +100,8 @@ pub(super) struct Routes {
 
 /// The reason of a [`Problem`] when a server does not respond.
 pub(super) const UNREACHABLE: &str = "Unreachable";
+/// The reason when the comparison finds a difference.
+pub(super) const DIFFERS: &str = "CopyDiffers";
 
 /// How far a phase has come. A crash loses this, and the phase begins again.
 #[derive(Clone, Debug, Default)]
@@ -106,6 +110,7 @@ struct Progress {
     queued: Vec<Action>,
     since: Option<u64>,
     quiet_since: Option<u64>,
+    differs_since: Option<u64>,
     /// The end of the fenced log, the start of its process, and since when both are unchanged.
     settled: Option<(u64, i64, u64)>,
     /// The end of the log at a comparison that was the last action.
@@ -312,6 +317,9 @@ impl Machine {
         if *action == Action::Look {
             // An old master that is away cannot be given its writes back either, and may return.
             self.progress.since = None;
+        } else if problem.reason == DIFFERS {
+            let since = *self.progress.differs_since.get_or_insert(now);
+            self.give_up_if(now > since + DIFFERING_MAX, &problem.message);
         } else {
             self.give_up_if_late(now, &problem.message);
         }
@@ -320,7 +328,11 @@ impl Machine {
 
     fn give_up_if_late(&mut self, now: u64, why: &str) {
         let since = *self.progress.since.get_or_insert(now);
-        if self.record.phase == Phase::Fencing && now > since + FENCING_MAX {
+        self.give_up_if(now > since + FENCING_MAX, why);
+    }
+
+    fn give_up_if(&mut self, is_late: bool, why: &str) {
+        if self.record.phase == Phase::Fencing && is_late {
             self.note(format!("the cut-over was aborted: {why}"));
             self.enter(Phase::Aborting);
         }

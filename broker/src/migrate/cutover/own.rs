@@ -13,6 +13,7 @@ use rmq_types::system;
 
 use super::{
     CutOvers,
+    machine::DIFFERS,
     old::{IN_FLIGHT, topic_request},
     record::Record,
 };
@@ -27,7 +28,7 @@ pub(super) type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
 fn differs(what: &str) -> Problem {
     let message = format!("the copy differs from the old master: {what}");
-    Problem::new("CopyDiffers", message)
+    Problem::new(DIFFERS, message)
 }
 
 /// The offsets of users' groups that have changed since `before`. The others would undo a reset in this group.

@@ -191,6 +191,7 @@ fn a_copy_that_stays_different_gives_the_writes_back_and_says_why() {
     run(&mut world, |_, _, _| None);
     assert_restored(&world);
     assert_eq!(world.saved.notes, ["the cut-over was aborted: queue 0"]);
+    assert!(world.now - world.fenced_at.unwrap() < 8000);
 }
 
 #[test]

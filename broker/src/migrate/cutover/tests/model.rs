@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::migrate::{
     cutover::{
         keys::{self, Keys},
-        machine::{Action, Routes, Seen, UNREACHABLE},
+        machine::{Action, DIFFERS, Routes, Seen, UNREACHABLE},
         record::{Record, Sight, Survey, Topic},
     },
     follow::Problem,
@@ -258,7 +258,7 @@ impl World {
                     has_closed_topic: false,
                 });
             }
-            Action::Compare if self.differs => return Err(Problem::new("CopyDiffers", "queue 0")),
+            Action::Compare if self.differs => return Err(Problem::new(DIFFERS, "queue 0")),
             Action::Compare => {
                 (self.copied, self.new_perms) = (self.log_end, self.old_perms.clone());
                 return Ok(Seen::Compared(self.copied));

@@ -77,11 +77,30 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              orderedTopics:
+                description: |-
+                  For `CutOver`, where it is required and may be empty: the topics whose producers rely on the
+                  order of messages. Their queues stay in the routes, so their sends pause instead of moving to
+                  another group.
+                items:
+                  maxLength: 127
+                  minLength: 1
+                  pattern: ^[%|a-zA-Z0-9_-]+$
+                  type: string
+                maxItems: 1024
+                nullable: true
+                type: array
               pod:
                 description: Name of the target pod.
                 maxLength: 63
                 minLength: 1
                 nullable: true
+                type: string
+              routeRefresh:
+                description: "For `CutOver`: how long clients take to refresh their routes. If omitted, 30 seconds."
+                maxLength: 24
+                nullable: true
+                pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
                 type: string
               time:
                 description: "With `to: Time`: consumption resumes at the first message stored at or after this time."
@@ -124,6 +143,8 @@ spec:
                   offsets. `ReplaceReplica` gives a member an empty volume. `ForceElect` elects a member that
                   may lack messages. `Seal` stops all writes and archives the end of every log; `Unseal`
                   takes that back. `Promote` makes a standby a cluster of its own once its source is sealed.
+                  `CutOver` has `group` take over from its Java master; `AbortCutOver` undoes that until the
+                  phase `Promoting`.
                 enum:
                 - Switchover
                 - Restart
@@ -135,6 +156,8 @@ spec:
                 - Seal
                 - Unseal
                 - Promote
+                - CutOver
+                - AbortCutOver
                 type: string
             required:
             - cluster
@@ -161,6 +184,12 @@ spec:
               rule: "!(self.type in ['Seal', 'Unseal', 'Promote']) || !(has(self.group) || has(self.pod))"
             - message: spec.force applies only to a Promote
               rule: self.type == 'Promote' || !has(self.force) || !self.force
+            - message: a CutOver or AbortCutOver requires spec.group, and takes no spec.pod
+              rule: "!(self.type in ['CutOver', 'AbortCutOver']) || (has(self.group) && !has(self.pod))"
+            - message: >-
+                a CutOver requires spec.orderedTopics, which is [] if no producer relies on the
+                order of a topic; orderedTopics and routeRefresh apply only to a CutOver
+              rule: "self.type == 'CutOver' ? has(self.orderedTopics) : !has(self.orderedTopics) && !has(self.routeRefresh)"
           status:
             description: Observed state of an operation.
             nullable: true

@@ -336,6 +336,17 @@ spec:
                     x-kubernetes-validations:
                     - message: namePrefix is immutable
                       rule: self == oldSelf
+                  names:
+                    description: |-
+                      Broker names of the first groups, such as those of a Java cluster. Further groups, and the
+                      Kubernetes objects of all groups, are named after `namePrefix`. Immutable.
+                    items:
+                      maxLength: 127
+                      minLength: 1
+                      pattern: ^[%|a-zA-Z0-9_.-]+$
+                      type: string
+                    maxItems: 128
+                    type: array
                   placement:
                     default:
                       antiAffinity: Required
@@ -1600,6 +1611,10 @@ spec:
                     duration(self.replication.maxLagTime) <= duration('10m')
                 - message: "broker memory must be at least 128Mi: with less, a broker is OOM-killed at startup"
                   rule: "!has(self.resources) || [has(self.resources.limits) && has(self.resources.limits.memory) ? self.resources.limits.memory : '128Mi', has(self.resources.requests) && has(self.resources.requests.memory) ? self.resources.requests.memory : '128Mi'].all(m, quantity(m).compareTo(quantity('128Mi')) >= 0)"
+                - message: brokers.names is immutable, because offsets and routes contain the names
+                  rule: >-
+                    has(self.names) == has(oldSelf.names) && (!has(self.names) || self.names ==
+                    oldSelf.names)
               clusterName:
                 description: Cluster name that clients and tools see. Defaults to `metadata.name`. Immutable.
                 maxLength: 127
@@ -5184,6 +5199,48 @@ spec:
                     rule: self.type != 'NodePort' || (self.port >= 30000 && self.port <= 32767)
                 maxItems: 4
                 type: array
+              migrateFrom:
+                description: |-
+                  The Java cluster that a new cluster takes over from. Each group of `brokers.names` copies the
+                  Java master of that name, and serves nobody until its `CutOver` operation. `clusterName` and the
+                  key `mappedFileSizeCommitLog` must be those of the Java cluster. After its cut-over a group also
+                  registers the addresses of its first listener with the old NameServers, so the old clients must
+                  be able to reach those: for clients outside Kubernetes, make `listeners` a single `LoadBalancer`,
+                  `NodePort` or `HostPort` listener, and admit them in `networkPolicy.allowFrom` if that is set.
+                  Remove this section once every group has cut over and no client uses the old NameServers.
+                nullable: true
+                properties:
+                  credentialsSecret:
+                    description: |-
+                      Secret with the keys `accessKey` and `secretKey` of an administrator of the Java cluster.
+                      Needed only if that cluster has access control.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  maxBytesPerSecond:
+                    description: |-
+                      Most bytes that each group copies per second, such as `50Mi`. If omitted, there is no limit. A
+                      change restarts no pod.
+                    maxLength: 24
+                    nullable: true
+                    pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    type: string
+                  nameServers:
+                    description: |-
+                      Addresses (`host:port`) of all NameServers of the Java cluster, written as its clients write
+                      them. A change restarts no pod.
+                    items:
+                      maxLength: 261
+                      minLength: 3
+                      pattern: ^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?:[0-9]{1,5}$
+                      type: string
+                    maxItems: 9
+                    minItems: 1
+                    type: array
+                required:
+                - nameServers
+                type: object
               monitoring:
                 default:
                   podMonitor: false
@@ -7648,7 +7705,7 @@ spec:
               restoreFrom:
                 description: |-
                   The archive from which a new cluster gets its data. It needs empty volumes and the source's
-                  `clusterName`, `brokers.namePrefix` and `brokers.groups`. Ignored once the restore is complete.
+                  `clusterName`, broker names and `brokers.groups`. Ignored once the restore is complete.
                 nullable: true
                 properties:
                   acceptGaps:
@@ -8047,6 +8104,12 @@ spec:
               rule: self.nameServer.port != 5557
             - message: "nameServer.port can change only while the cluster is stopped: set operation.hibernated and wait until the pods have stopped"
               rule: self.nameServer.port == oldSelf.nameServer.port || oldSelf.operation.hibernated
+            - message: >-
+                migrateFrom needs brokers.names, the broker names of the Java groups; rocketmq
+                migrate manifests prints them
+              rule: "!has(self.migrateFrom) || (has(self.brokers.names) && self.brokers.names.size() > 0)"
+            - message: "migrateFrom and restoreFrom both fill empty volumes: remove one of them"
+              rule: "!has(self.migrateFrom) || !has(self.restoreFrom)"
             - message: "while replicas are running, a listener's type or advertised.from can change only together with its port, and not to LoadBalancer: choose another port, or set operation.hibernated and wait until the pods have stopped"
               rule: "oldSelf.operation.hibernated || oldSelf.brokers.replicasPerGroup + oldSelf.brokers.learnersPerGroup == 0 || ((has(self.listeners) && self.listeners.size() > 0 ? self.listeners[0].port : 10911) == (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 ? oldSelf.listeners[0].port : 10911) ? (has(self.listeners) && self.listeners.size() > 0 ? self.listeners[0].type : 'Internal') == (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 ? oldSelf.listeners[0].type : 'Internal') && (has(self.listeners) && self.listeners.size() > 0 && has(self.listeners[0].advertised) ? self.listeners[0].advertised.from : '') == (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 && has(oldSelf.listeners[0].advertised) ? oldSelf.listeners[0].advertised.from : '') : (has(self.listeners) && self.listeners.size() > 0 ? self.listeners[0].type : 'Internal') != 'LoadBalancer' || (has(oldSelf.listeners) && oldSelf.listeners.size() > 0 ? oldSelf.listeners[0].type : 'Internal') == 'LoadBalancer')"
           status:
@@ -8373,6 +8436,138 @@ spec:
                 - reason
                 - to
                 type: object
+              migration:
+                description: >-
+                  State of the migration. Absent unless the cluster was created with
+                  `spec.migrateFrom`.
+                nullable: true
+                properties:
+                  consumers:
+                    description: |-
+                      Which NameServers the consumers of the groups that have taken over use. Producers do not
+                      report theirs.
+                    nullable: true
+                    properties:
+                      checkedAt:
+                        description: When they were asked, which happens every two minutes.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      onOld:
+                        description: The first 50 of them, each as its consumer group and client ID.
+                        items:
+                          type: string
+                        maxItems: 50
+                        type: array
+                      onOldCount:
+                        default: 0
+                        description: Number of consumers that name one of `migrateFrom.nameServers`.
+                        format: int32
+                        type: integer
+                      otherAddresses:
+                        description: >-
+                          The first 20 addresses that the others name. One may be another name of an old
+                          NameServer.
+                        items:
+                          type: string
+                        maxItems: 20
+                        type: array
+                      unknown:
+                        description: The first 20 of them, each with the reason.
+                        items:
+                          type: string
+                        maxItems: 20
+                        type: array
+                      unknownCount:
+                        default: 0
+                        description: Number of groups and consumers that could not be asked.
+                        format: int32
+                        type: integer
+                    type: object
+                  credentialsSecret:
+                    description: |-
+                      The Secret that the brokers mount. It stays mounted without `migrateFrom`, so that removing
+                      that section restarts no pod, and it can be deleted then.
+                    nullable: true
+                    type: string
+                  groups:
+                    description: The groups that migrate.
+                    items:
+                      description: State of the migration of one group.
+                      properties:
+                        behindBytes:
+                          description: Bytes of the old master's log that are not copied yet, rounded.
+                          format: int64
+                          nullable: true
+                          type: integer
+                        detail:
+                          description: What the phase waits for.
+                          nullable: true
+                          type: string
+                        name:
+                          description: Broker name of the group.
+                          type: string
+                        notes:
+                          description: What you should know or do, at most 10.
+                          items:
+                            type: string
+                          maxItems: 10
+                          type: array
+                        phase:
+                          description: |-
+                            `Copying`, then `Following` once it can cut over. A cut-over goes through `Draining`,
+                            `Fencing`, `Promoting` and `Merging` to `Completed`, or back through `Aborting`. `Unknown`:
+                            its master does not respond.
+                          enum:
+                          - Unknown
+                          - NotMigrating
+                          - Copying
+                          - Following
+                          - Aborting
+                          - Draining
+                          - Fencing
+                          - Promoting
+                          - Merging
+                          - Completed
+                          type: string
+                        problem:
+                          description: Why the group cannot go on, or why it does not respond.
+                          nullable: true
+                          type: string
+                        promotedAt:
+                          description: When the group took over.
+                          format: date-time
+                          nullable: true
+                          type: string
+                        source:
+                          description: Address of the old master.
+                          nullable: true
+                          type: string
+                        strayBytes:
+                          description: Bytes that the old master has stored since then, and that this group lacks.
+                          format: int64
+                          nullable: true
+                          type: integer
+                        strayMessages:
+                          description: Offset IDs of the first messages among those bytes, at most 20.
+                          items:
+                            type: string
+                          maxItems: 20
+                          type: array
+                      required:
+                      - name
+                      - phase
+                      type: object
+                    maxItems: 128
+                    type: array
+                  updatedAt:
+                    description: >-
+                      When the figures were read. If nothing else changes, they are updated every 15
+                      seconds.
+                    format: date-time
+                    nullable: true
+                    type: string
+                type: object
               nameServers:
                 description: Status of the NameServers.
                 nullable: true
@@ -8437,6 +8632,7 @@ spec:
                 - Provisioning
                 - Restoring
                 - Standby
+                - Migrating
                 - Ready
                 - Updating
                 - Scaling

@@ -64,7 +64,7 @@ spec:
             properties:
               brokerName:
                 description: Broker name of the group, as it appears in routes.
-                maxLength: 24
+                maxLength: 127
                 minLength: 1
                 type: string
               cluster:

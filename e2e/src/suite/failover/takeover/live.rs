@@ -5,12 +5,12 @@
 use super::super::unnoticed::{AFTERMATH, EventReport};
 use super::super::wire::TOPIC;
 use super::old::CLUSTER;
-use super::stage::{ADMINISTRATOR, GROUPS, ORDERED, PLAIN, Stage};
+use super::stage::{ADMINISTRATOR, GROUPS, LIMIT, ORDERED, PLAIN, Stage};
 use crate::access::APPLICATION;
-use crate::cluster::{Cluster, program};
-use crate::process::End;
+use crate::cluster::program;
+use crate::poll::{patience, until_done};
+use crate::process::{End, Process};
 use anyhow::Context as _;
-use rmq_protocol::body::MigrationPhase;
 use rmq_protocol::message::Record;
 use rmq_protocol::remoting::{Command, request_code as code};
 use serde_json::Value;
@@ -67,15 +67,21 @@ pub(super) fn under_up(stage: &mut Stage) -> anyhow::Result<String> {
     let load = stage.insisting_load()?;
     let file = stage.root.join("manifests.yaml");
     std::fs::write(&file, stage.migrate("manifests --name moved")?)?;
-    let mut folder = tempfile::tempdir_in(&stage.root)?;
-    folder.disable_cleanup(true);
-    let mut cluster = Cluster::up_in(folder, &program()?, &file, &["--no-console"])?;
-    cluster.keep_data();
-    let brokers = cluster.report().brokers.iter();
-    stage.followers = vec![brokers.map(|it| it.address.clone()).collect()];
-    stage.await_phase(0, MigrationPhase::Following)?;
+    let mut command = std::process::Command::new(program()?);
+    command.arg("up").arg(&file);
+    command.args(["--no-console", "--ports", "free", "-o", "json", "--data"]);
+    command.arg(stage.root.join("up"));
+    let mut up = Process::start("rocketmq up", command, &stage.root.join("up.log"))?;
+    // It reports the cluster only after the cut-over, and prints the command for that before.
+    let hint = until_done(LIMIT, "the command for the cut-over", || {
+        let log = std::fs::read_to_string(up.log())?;
+        let line = log.lines().find(|line| line.contains("migrate cutover"));
+        line.map(str::to_owned).with_context(|| up.log_tail())
+    })?;
+    let brokers = hint.split(' ').filter(|it| it.starts_with("127.0.0.1:"));
+    stage.followers = vec![brokers.map(str::to_owned).collect()];
     stage.begin_cut_over(5)?;
-    stage.await_phase(0, MigrationPhase::Merging)?;
+    up.wait_for_line(LIMIT, "report", |line| line.starts_with('{').then_some(()))?;
     stage.expect_our_route(0)?;
     stage.stop(load)?;
     stage.judge()
@@ -117,13 +123,24 @@ fn check(stage: &Stage) -> anyhow::Result<Pauses> {
     );
     let seconds = |name: &str| group[name].as_u64().with_context(|| format!("no {name}"));
     let (unordered, ordered) = (seconds("pauseSeconds")?, seconds("orderedPauseSeconds")?);
+    // The history's topic is on the first group only, and those of the applications are on all.
+    let is_named = |topic: &str| {
+        has("findings", &|finding| {
+            let message = finding["message"].as_str().unwrap_or_default();
+            finding["id"] == "pause" && message.contains(topic)
+        })
+    };
     anyhow::ensure!(
-        (unordered == 0) == (plan.groups > 1) && unordered.max(ordered) <= PAUSE_MAX,
-        "the check announces the wrong pauses: {group}"
+        [unordered, ordered]
+            .iter()
+            .all(|it| (1..=PAUSE_MAX).contains(it))
+            && (plan.groups == 1 || is_named(TOPIC) && !is_named(PLAIN)),
+        "the check announces the wrong pauses: {report}"
     );
+    let unordered = if plan.groups == 1 { unordered } else { 0 };
     Ok(Pauses {
-        unordered: Duration::from_secs(unordered),
-        ordered: Duration::from_secs(ordered),
+        unordered: Duration::from_secs(unordered) * patience(),
+        ordered: Duration::from_secs(ordered) * patience(),
     })
 }
 

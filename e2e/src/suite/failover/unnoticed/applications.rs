@@ -86,6 +86,10 @@ impl Library {
             }
         };
         let mut command = Command::new("java");
+        if self == Self::Of(Release::V4_5) {
+            // Its Netty is older than Java's modules.
+            command.arg("--add-opens=java.base/java.nio=ALL-UNNAMED");
+        }
         command
             .args(SHORT_LIVED)
             .arg(format!("-Duser.home={}", home.display()))

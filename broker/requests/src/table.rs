@@ -74,6 +74,7 @@ macro_rules! read_rows { ($reader:ident) => { $reader! {
     header::FENCE_WRITES => Slow(shared, replication::fence), Any, SUPER, Local, Nowhere;
     header::FETCH_LOG_RANGE => Slow(shared, integrity::fetch_range), Any, SERVERS, Local, Nowhere;
     peer::QUEUE_ENDS => Slow(shared, replication::queue_ends), Any, SERVERS, Local, Nowhere;
+    peer::SYNC_MIGRATION => Slow(shared, migrate::follow::sync), Any, SERVERS, Local, Nowhere;
 
     // Users and policies.
     code::AUTH_CREATE_USER => Slow(users, users::requests::create), Master, MANAGE_USERS, Progress, Nowhere;
@@ -95,6 +96,11 @@ macro_rules! read_rows { ($reader:ident) => { $reader! {
     header::PUT_ARCHIVE_MANIFEST => Slow(archive, archive::requests::put_manifest), Any, SUPER, Local, Nowhere;
     header::SEAL_ARCHIVE => Slow(archive, archive::requests::seal), Any, SUPER, Local, Nowhere;
     header::UNSEAL_ARCHIVE => Slow(archive, archive::requests::unseal), Any, SUPER, Local, Nowhere;
+
+    // A migration. A master that still follows refuses `Master`, so the handlers check the role themselves.
+    header::GET_MIGRATION_STATUS => Slow(cut_overs, migrate::cutover::requests::status), Any, CLUSTER_GET, Local, Nowhere;
+    header::CUT_OVER => Slow(cut_overs, migrate::cutover::requests::cut_over), Any, SUPER, Local, Nowhere;
+    header::ABORT_CUT_OVER => Slow(cut_overs, migrate::cutover::requests::abort), Any, SUPER, Local, Nowhere;
 
     // Administration.
     header::VERIFY_LOG => Quick(integrity, integrity::verify), Any, CLUSTER_UPDATE, Local, Nowhere;

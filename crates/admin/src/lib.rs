@@ -27,9 +27,11 @@ mod error;
 mod follow;
 mod group;
 mod history;
+mod inventory;
 mod lag;
 mod message;
 mod metadata;
+mod migration;
 mod offset;
 mod order;
 mod problem;
@@ -83,9 +85,13 @@ pub use error::{
 pub use follow::{Batch, Event, FollowOptions, Follower, StartAt, TagFilter, Trouble};
 pub use group::{GroupChange, GroupDeletion, GroupOutcome, Groups};
 pub use history::ResentLetters;
+pub use inventory::{Inventory, JavaVersion, OldConsumerGroup, OldGroup, OldMaster, OldNameServer};
 pub use lag::{GroupLag, GroupLags, TopicLags};
 pub use message::{BodyForm, Message, Unreadable};
 pub use metadata::{Metadata, is_own_topic};
+pub use migration::{
+    CutOverError, GroupMigration, MigrationRoute, MigrationView, OldConsumer, OldConsumers,
+};
 pub use offset::{ResetOutcome, ResetTo};
 pub use problem::{Fault, Problem, ends_by_itself};
 pub use progress::{BrokerProgress, GroupProgress, Members, QueueProgress};

@@ -14,6 +14,10 @@ pub mod peer {
     pub const GET_USER_TABLE: i32 = 10_971;
     /// Has a replica copy the state of a migration from its master now.
     pub const SYNC_MIGRATION: i32 = 10_989;
+    /// The whole table of quotas.
+    pub const GET_QUOTA_TABLE: i32 = 10_997;
+    /// A master and a replica exchange what each has read of the quotas that they share.
+    pub const SHARE_QUOTA_READS: i32 = 10_998;
 }
 
 /// What a request needs from the broker that serves it, which decides whether it is forwarded to the master.

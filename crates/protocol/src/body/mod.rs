@@ -21,6 +21,7 @@ mod migration;
 mod object_key;
 mod offsets;
 mod queue;
+mod quota;
 mod register;
 mod replicas;
 mod roster;
@@ -107,6 +108,9 @@ pub use offsets::{
 pub use queue::{
     LockBatchRequest, LockBatchResponse, MessageQueue, MessageQueueAssignment, MessageRequestMode,
     MessageRequestModes, QueryAssignmentRequest, QueryAssignmentResponse, SetMessageRequestMode,
+};
+pub use quota::{
+    LimitUsage, Quota, QuotaEntry, QuotaKind, QuotaLimit, QuotaList, QuotaUsage, QuotaUsageList,
 };
 pub use register::{RegisterBodyError, RegisterBrokerBody};
 pub use replicas::{

@@ -7,7 +7,7 @@ use crate::{
     body::{
         CheckClientRequest, ClusterInfo, ConsumeStats, ConsumerConnection, ConsumerOffsets,
         ConsumerRunningInfo, ConsumerStatusBody, DataVersion, HeartbeatData, KvTable,
-        LockBatchRequest, QueryAssignmentRequest, RegisterBrokerBody, ResetOffsetBody,
+        LockBatchRequest, QueryAssignmentRequest, QuotaList, RegisterBrokerBody, ResetOffsetBody,
         SubscriptionGroupWrapper, TopicConfigWrapper, TopicList, TopicRouteData, TopicStatsTable,
     },
     java_properties,
@@ -59,7 +59,7 @@ pub fn fuzz_bodies(data: &[u8]) {
         CheckClientRequest ClusterInfo ConsumerConnection ConsumerOffsets ConsumerStatusBody
         DataVersion HeartbeatData KvTable LockBatchRequest QueryAssignmentRequest
         RegisterBrokerBody ResetOffsetBody SubscriptionGroupWrapper TopicConfigWrapper TopicList
-        TopicRouteData
+        TopicRouteData QuotaList
     }
     if let Ok(route) = TopicRouteData::from_json(data) {
         let again = TopicRouteData::from_json(&route.to_json_legacy());

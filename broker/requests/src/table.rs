@@ -77,14 +77,14 @@ macro_rules! read_rows { ($reader:ident) => { $reader! {
     peer::SYNC_MIGRATION => Slow(shared, migrate::follow::sync), Any, SERVERS, Local, Nowhere;
 
     // Users and policies.
-    code::AUTH_CREATE_USER => Slow(users, users::requests::create), Master, MANAGE_USERS, Progress, Nowhere;
-    code::AUTH_UPDATE_USER => Slow(users, users::requests::update), Master, MANAGE_USERS, Progress, Nowhere;
-    code::AUTH_DELETE_USER => Slow(users, users::requests::delete), Master, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_CREATE_USER => Slow(users, users::requests::create), Users, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_UPDATE_USER => Slow(users, users::requests::update), Users, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_DELETE_USER => Slow(users, users::requests::delete), Users, MANAGE_USERS, Progress, Nowhere;
     code::AUTH_GET_USER => Quick(shared, users::requests::get), Any, CLUSTER_GET, Local, Nowhere;
     code::AUTH_LIST_USER => Slow(shared, users::requests::list), Any, CLUSTER_GET, Local, Nowhere;
-    code::AUTH_CREATE_ACL => Slow(users, users::acl::put), Master, MANAGE_USERS, Progress, Nowhere;
-    code::AUTH_UPDATE_ACL => Slow(users, users::acl::put), Master, MANAGE_USERS, Progress, Nowhere;
-    code::AUTH_DELETE_ACL => Slow(users, users::acl::delete), Master, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_CREATE_ACL => Slow(users, users::acl::put), Users, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_UPDATE_ACL => Slow(users, users::acl::put), Users, MANAGE_USERS, Progress, Nowhere;
+    code::AUTH_DELETE_ACL => Slow(users, users::acl::delete), Users, MANAGE_USERS, Progress, Nowhere;
     code::AUTH_GET_ACL => Slow(shared, users::acl::get), Any, CLUSTER_GET, Local, Nowhere;
     code::AUTH_LIST_ACL => Slow(shared, users::acl::list), Any, CLUSTER_GET, Local, Nowhere;
     header::AUTHENTICATE => Quick(shared, users::requests::authenticate), Any, SERVERS, Local, Nowhere;

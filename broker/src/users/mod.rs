@@ -25,8 +25,8 @@ use crate::{
     metadata::{Changes, ConfigTable, TakeOverError},
     metrics::Page,
     shared::{
-        Answer, Call, Capability, Failure, Promotion, ReplicatedTable, Shared, Stamp, Subsystem,
-        success,
+        Answer, Call, Capability, Failure, Needs, Promotion, ReplicatedTable, Shared, Stamp,
+        Subsystem, success,
     },
 };
 
@@ -120,7 +120,7 @@ impl Users {
     fn begin_change(&self) -> Result<(), Failure> {
         if let Some(replication) = self.shared.role.member() {
             let epoch = i64::from(replication.epoch().get());
-            self.shared.role.check_leads()?;
+            self.shared.role.refuses(Needs::Users).map_or(Ok(()), Err)?;
             self.shared.role.require(Capability::Users)?;
             self.table().lead(epoch, self.shared.now())?;
         }

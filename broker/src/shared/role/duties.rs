@@ -40,7 +40,9 @@ pub(crate) enum Needs {
     Progress,
     /// The master with the right to write.
     Master,
-    /// The same, and it changes offsets or a replicated table, which must reach the log before the response.
+    /// The same, even while it follows a Java master: clients need their users from the moment of the promotion.
+    Users,
+    /// The same as `Master`, and it changes offsets or a replicated table, which must reach the log before the response.
     Tables,
     /// The same as `Master`, refused with the code on which producers try another broker.
     Sender,
@@ -192,7 +194,7 @@ impl RoleState {
     /// Why a request is not taken by this broker in its present role, if it is not.
     pub(crate) fn refuses(&self, needs: Needs) -> Option<Failure> {
         let closed = self.closed();
-        if closed != 0 && needs != Needs::Any {
+        if closed != 0 && needs != Needs::Any && (closed, needs) != (MIGRATING, Needs::Users) {
             if closed & MIGRATING != 0 {
                 return Some(migrating());
             }
@@ -205,7 +207,7 @@ impl RoleState {
 
     /// Fails if the role alone refuses a request, whether or not the group is sealed.
     pub(crate) fn check_role(&self, needs: Needs) -> Result<(), Failure> {
-        if self.is_migrating() && needs != Needs::Any {
+        if self.is_migrating() && !matches!(needs, Needs::Any | Needs::Users) {
             return Err(migrating());
         }
         self.role_refuses(needs).map_or(Ok(()), Err)
@@ -279,7 +281,9 @@ impl Shared {
         if needs == Needs::Tables {
             change_log::note_progress(self);
         }
-        if !matches!(needs, Needs::Any | Needs::Log) {
+        // The replicas of a follower copy whole tables, at the latest before its promotion.
+        let is_copied = needs == Needs::Users && self.role.is_migrating();
+        if !is_copied && !matches!(needs, Needs::Any | Needs::Log) {
             self.wait_until_kept(term)?;
         }
         Ok(answer)

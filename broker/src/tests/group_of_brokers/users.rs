@@ -1,6 +1,6 @@
 //! Users in a group: forwarded requests, failovers and lost files.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use rmq_auth::Credentials;
 use rmq_net::{Client, ClientOptions, tls::PeerMode};
@@ -11,10 +11,12 @@ use rmq_protocol::{
 };
 
 use super::Group;
+use crate::shared::Needs;
 use crate::tests::{
     Peer, TestBroker,
     access::{INNER, PASSWORD, Secrets, anonymous, login, send, user_request},
     fixture::heartbeat,
+    migrate::source::{OldMaster, follower, progress},
     ok, refused, soon,
     storage::remove_table,
     transaction::Checks,
@@ -34,7 +36,13 @@ async fn secured_pair(secrets: &Secrets, peers: PeerMode, lines: &str) -> Group 
     for member in 0..2 {
         group.join(&lines).await;
         group.brokers[member].use_client(login("root", PASSWORD));
-        assert_eq!(group.master().await, 0);
+        let first = &group.brokers[0].shared().role;
+        let takes_users = || {
+            first
+                .check_role(Needs::Users)
+                .and(first.check_tables_complete())
+        };
+        group.until(async || takes_users().ok()).await;
         group.brokers[0].user("early", &["Topic:T=Pub"]).await;
     }
     group.in_sync(1).await;
@@ -197,4 +205,34 @@ async fn a_replica_passes_on_only_the_transaction_checks_that_its_client_may_see
     }
     let first = soon(checks.recv()).await.unwrap();
     assert_eq!(first.ext.get("topic"), Some("T"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_group_that_follows_an_old_master_takes_users_and_serves_them_from_its_promotion() {
+    let (secrets, old) = (Secrets::new(), OldMaster::start("").await);
+    old.broker.topic("T", 1).await;
+    old.broker.topic("Secret", 1).await;
+    old.broker.send("T", "old").await;
+    let mut group = secured_pair(&secrets, PeerMode::Dial, &old.key()).await;
+    group.brokers[0].user("late", &["Topic:T=Pub"]).await;
+    let first = follower(&group.brokers[0]);
+    group.until(async || first.catch_up().await.ok()).await;
+    assert_eq!(first.progress().copied_offset, old.end());
+
+    group.brokers[0].kill();
+    let second = Arc::clone(follower(&group.brokers[1]));
+    progress(&group.brokers[1], |it| it.keeps_up).await;
+    group.brokers[0].start_again().await;
+    group.in_sync(1).await;
+    group.brokers[1].user("gone", &["*=All"]).await;
+    let end = group.until(async || second.catch_up().await.ok()).await;
+    let delete = user_request(code::AUTH_DELETE_USER, "gone", &UserInfo::default());
+    ok(group.brokers[1].call(delete).await);
+    second.promote(end, Duration::ZERO).await.unwrap();
+    check_rights(&group.brokers[1]).await;
+
+    drop(second);
+    group.brokers[1].kill();
+    assert_eq!(group.master().await, 0);
+    check_rights(&group.brokers[0]).await;
 }

@@ -74,7 +74,13 @@ pub(crate) fn masters_that_go(context: &Context, cluster: &RocketMQCluster) -> V
 fn master(parts: Parts<'_>, index: i32) -> Master {
     Master {
         broker: parts.build().names().broker_name(index),
-        address: master_address(parts, index),
+        address: master_address(parts, index).and_then(|address| {
+            let entry = migrate::entry(parts.cluster, index);
+            if entry.is_some_and(GroupMigrationStatus::follows) {
+                return Err("it takes no changes before its cut-over".to_owned());
+            }
+            Ok(address)
+        }),
     }
 }
 
@@ -92,9 +98,6 @@ fn undrained(parts: Parts<'_>) -> BTreeSet<i32> {
 }
 
 fn master_address(parts: Parts<'_>, index: i32) -> Result<String, String> {
-    if migrate::entry(parts.cluster, index).is_some_and(GroupMigrationStatus::follows) {
-        return Err("it takes no changes before its cut-over".to_owned());
-    }
     let status = parts.group(index).and_then(|group| group.status);
     let master = status.and_then(|status| status.current_master);
     let pod = master.ok_or("it has no master")?.pod;
@@ -116,16 +119,17 @@ pub(crate) struct Outcome {
     pub(crate) pending: Vec<String>,
 }
 
-/// Sends a request to the master of every group that clients may still use.
+/// Sends a request about users to the master of every group that clients may still use, or will after its cut-over.
 pub(crate) async fn on_every_master<F>(parts: Parts<'_>, request: impl Fn(String) -> F) -> Outcome
 where
     F: Future<Output = Result<(), AskError>>,
 {
-    let mut all = masters(parts.context, parts.cluster);
-    all.extend(masters_that_go(parts.context, parts.cluster));
+    let mut all = undrained(parts);
+    all.extend(0..parts.cluster.spec.brokers.groups);
     let mut outcome = Outcome::default();
-    for Master { broker, address } in all {
-        match address {
+    for index in all {
+        let broker = parts.build().names().broker_name(index);
+        match master_address(parts, index) {
             Ok(address) => outcome.record(broker, Box::pin(request(address)).await.map(|()| true)),
             Err(why) => outcome.failed.push(format!("{broker}: {why}")),
         }

@@ -91,7 +91,10 @@ pub(super) fn check(manifest: Manifest, shown: &str) -> anyhow::Result<(RocketMQ
 fn objects(manifest: Manifest, problems: &mut Vec<String>) -> (Objects, Vec<String>) {
     let own = manifest.cluster.metadata.name.unwrap_or_default();
     let (mut objects, mut left_out) = (Objects::default(), manifest.others);
-    let used = store_objects(&manifest.cluster.spec);
+    let mut used = store_objects(&manifest.cluster.spec);
+    let passwords = manifest.users.iter();
+    let passwords = passwords.filter_map(|user| user.spec.password_secret_ref.as_ref());
+    used.extend(passwords.map(|secret| format!("Secret {}", secret.name)));
     left_out.retain(|title| !used.contains(title));
     objects.contents = manifest.contents;
     for topic in manifest.topics {
@@ -146,13 +149,15 @@ fn objects(manifest: Manifest, problems: &mut Vec<String>) -> (Objects, Vec<Stri
     (objects, left_out)
 }
 
-/// The titles of the Secrets and ConfigMaps with which the archive and the source are reached.
+/// The titles of the Secrets and ConfigMaps with which the archive, the source and the old cluster are reached.
 fn store_objects(spec: &RocketMQClusterSpec) -> Vec<String> {
     let buckets = [
         spec.archive.as_deref().map(ArchiveSpec::bucket),
         spec.restore_from.as_deref().map(RestoreFromSpec::bucket),
     ];
-    let mut titles = Vec::new();
+    let old = spec.migrate_from.as_deref();
+    let old = old.and_then(|it| it.credentials_secret.as_deref());
+    let mut titles = Vec::from_iter(old.map(|name| format!("Secret {name}")));
     for bucket in buckets.into_iter().flatten() {
         let ca = bucket.ca_bundle;
         let secrets = [

@@ -1,10 +1,11 @@
 //! `spec.migrateFrom` under `rocketmq up`: says how far each group is until all have taken over.
 //!
-//! **Invariant:** it only watches. The brokers copy, and `rocketmq migrate cutover` has them cut over.
+//! **Invariant:** a group has its users before the command for its cut-over is printed. The brokers do the rest.
 
+use super::{Objects, apply_users};
 use crate::say::say;
 use rmq_admin::text::size;
-use rmq_admin::{GroupMigration, Report};
+use rmq_admin::{GroupMigration, MigrationRoute, Report};
 use rmq_operator::local::LocalCluster;
 use rmq_operator::status::migration_problem;
 use rmq_protocol::body::MigrationPhase;
@@ -18,7 +19,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 
 /// Returns once no group follows any more. Sets `follows` while one reports that it does: stopping is no failure then.
-pub(super) async fn attend(cluster: &mut LocalCluster, follows: &Cell<bool>) -> anyhow::Result<()> {
+pub(super) async fn attend(
+    cluster: &mut LocalCluster,
+    objects: &Objects,
+    follows: &Cell<bool>,
+) -> anyhow::Result<()> {
     let mut said: BTreeMap<String, (String, Instant)> = BTreeMap::new();
     loop {
         let groups = cluster.migration_view().await?;
@@ -28,6 +33,10 @@ pub(super) async fn attend(cluster: &mut LocalCluster, follows: &Cell<bool>) -> 
                 *before != state || (!lag.is_empty() && at.elapsed() >= PROGRESS_EVERY)
             });
             if is_news {
+                // Again after a failover, which may have come before the replicas had them.
+                if let Some(master) = following_master(group) {
+                    apply_users(cluster, objects, Some(master)).await;
+                }
                 say!("{}: {state}{lag}", group.name);
                 said.insert(group.name.clone(), (state, Instant::now()));
             }
@@ -38,6 +47,14 @@ pub(super) async fn attend(cluster: &mut LocalCluster, follows: &Cell<bool>) -> 
         }
         follows.set(groups.iter().any(|it| it.report.status().is_some()));
         sleep(LOOK_EVERY).await;
+    }
+}
+
+fn following_master(group: &GroupMigration) -> Option<&str> {
+    let follows = group.report.status()?.phase == MigrationPhase::Following;
+    match &group.route {
+        MigrationRoute::Follower { master } if follows => Some(master),
+        _ => None,
     }
 }
 
@@ -78,7 +95,6 @@ fn describe(group: &GroupMigration) -> (String, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rmq_admin::MigrationRoute;
     use rmq_protocol::body::MigrationStatus;
 
     fn group(phase: MigrationPhase) -> GroupMigration {

@@ -161,17 +161,17 @@ fn claim(
     cluster.prepare_migration(&options.data_dir, given)?;
     if manifest.spec.migrate_from.is_some() {
         say!(
-            "note: the proxy, the console and the manifest's topics, groups and users follow the last cut-over; the \
+            "note: the proxy, the console and the manifest's topics and groups follow the last cut-over; the \
              old clients must be able to reach {} (--host)",
             args.host
         );
     }
-    for note in cluster.remarks().iter().chain(&notes) {
+    let passwords = cluster
+        .provide_secrets(&objects.users, &objects.contents)
+        .context("cannot prepare the certificates and passwords")?;
+    for note in cluster.remarks().iter().chain(&notes).chain(&passwords) {
         say!("note: {note}");
     }
-    cluster
-        .provide_secrets(&objects.users)
-        .context("cannot prepare the certificates and passwords")?;
     Ok(cluster)
 }
 
@@ -179,6 +179,7 @@ fn claim(
 /// and so does a cluster that waits for its cut-overs.
 async fn bring_up(
     cluster: &mut LocalCluster,
+    objects: &Objects,
     options: &RunOptions,
     args: &UpArgs,
     stands_by: &Cell<bool>,
@@ -188,7 +189,7 @@ async fn bring_up(
     Box::pin(restore::check_groups(cluster, args.archive.promotion())).await?;
     cluster.start(&mut waiting).await.map_err(advise)?;
     Box::pin(restore::attend(cluster, options, args, stands_by)).await?;
-    Box::pin(migrate::attend(cluster, stands_by)).await?;
+    Box::pin(migrate::attend(cluster, objects, stands_by)).await?;
     cluster.bring_up(&mut waiting).await.map_err(advise)
 }
 
@@ -208,14 +209,14 @@ async fn serve(
         } else {
             Err(anyhow::anyhow!("interrupted by {reason} before the cluster was ready"))
         },
-        result = Box::pin(bring_up(&mut cluster, options, args, &stands_by)) => result.map(|()| true),
+        result = Box::pin(bring_up(&mut cluster, objects, options, args, &stands_by)) => result.map(|()| true),
     };
     let mut console = None;
     let outcome = match is_ready {
         Ok(true) => {
             Box::pin(archive::await_window(&cluster)).await;
             apply(&cluster, objects).await;
-            apply_users(&cluster, objects).await;
+            apply_users(&cluster, objects, None).await;
             console = Box::pin(console::start(&cluster, access, options, args)).await;
             let report = console.as_ref().map(ConsoleReport::of);
             show(&cluster, report, options, output).await
@@ -271,20 +272,15 @@ async fn apply(cluster: &LocalCluster, objects: &Objects) {
     }
 }
 
-/// Applies the users and says where clients find what they need to connect.
-async fn apply_users(cluster: &LocalCluster, objects: &Objects) {
+/// Applies the users to one master or to all, and says where clients find what they need to connect.
+async fn apply_users(cluster: &LocalCluster, objects: &Objects, master: Option<&str>) {
     let Some(security) = cluster.security() else {
         return;
     };
     say!("TLS clients should trust {}", security.ca_path().display());
     for user in &objects.users {
         let (name, path) = (user.username(), security.password_path(user));
-        if user.spec.password_secret_ref.is_some() {
-            say!(
-                "note: User {name}: passwordSecretRef applies only on Kubernetes and is ignored locally"
-            );
-        }
-        match Box::pin(cluster.apply_user(security, user, &objects.acl_policies)).await {
+        match Box::pin(cluster.apply_user(security, (user, &objects.acl_policies), master)).await {
             Ok(()) => say!("applied User {name}; its password is in {}", path.display()),
             Err(why) => say!("warning: cannot apply User {name}: {why}"),
         }

@@ -17,7 +17,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 pub use secrets::Contents;
-pub(super) use secrets::provide_old_credentials;
+pub(super) use secrets::{provide_old_credentials, values};
 
 const RECORD_FILE: &str = "archive.json";
 

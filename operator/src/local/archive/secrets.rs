@@ -96,7 +96,7 @@ pub(in crate::local) fn provide_old_credentials(
 }
 
 /// The texts of an object by their keys, as a pod would find them in its volume.
-fn values(
+pub(in crate::local) fn values(
     contents: &Contents,
     kind: &str,
     name: &str,

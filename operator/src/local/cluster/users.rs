@@ -3,11 +3,13 @@
 //! **Invariant:** brokers get what the operator would give them. No user is deleted.
 
 use super::LocalCluster;
-use crate::local::SecurityPlan;
+use crate::local::archive::{Contents, values};
+use crate::local::{SecurityPlan, security};
 use crate::run::security::now;
 use crate::security::accounts::{acl, user_info};
 use rmq_operator_api::{AclPolicy, User};
 use std::error::Error;
+use std::io;
 use std::slice::from_ref;
 
 /// Checks a user and its permissions before anything starts.
@@ -23,35 +25,65 @@ impl LocalCluster {
         self.plan.security.as_ref()
     }
 
-    /// Writes the files that the servers need. Call it before [`Self::start`].
-    pub fn provide_secrets(&mut self, users: &[User]) -> std::io::Result<()> {
-        if let Some(plan) = &self.plan.security {
-            self.security = plan.provide(users, now())?;
+    /// Writes the files that the servers need, and returns notes for the user. Call it before [`Self::start`].
+    pub fn provide_secrets(
+        &mut self,
+        users: &[User],
+        contents: &Contents,
+    ) -> io::Result<Vec<String>> {
+        let Some(plan) = &self.plan.security else {
+            return Ok(Vec::new());
+        };
+        let mut notes = Vec::new();
+        for user in users {
+            let Some(source) = &user.spec.password_secret_ref else {
+                continue;
+            };
+            let secret = values(contents, "Secret", &source.name).map_err(io::Error::other)?;
+            match secret.and_then(|mut secret| secret.remove(&source.key)) {
+                Some(password) => security::write(&plan.password_path(user), &password)?,
+                None => notes.push(format!(
+                    "User {}: the manifest has no Secret {} with the key {}, so the password is generated",
+                    user.username(),
+                    source.name,
+                    source.key
+                )),
+            }
+        }
+        self.security = plan.provide(users, now())?;
+        Ok(notes)
+    }
+
+    /// Gives the user and its permissions to the master at this address, or to those of all groups.
+    pub async fn apply_user(
+        &self,
+        security: &SecurityPlan,
+        (user, policies): (&User, &[AclPolicy]),
+        master: Option<&str>,
+    ) -> Result<(), Box<dyn Error>> {
+        let info = user_info(user, &security.passwords(user)?, now());
+        let acl = acl(user.username(), from_ref(user), policies)?;
+        let masters = match master {
+            Some(master) => vec![master.to_owned()],
+            None => self.master_addresses().await?,
+        };
+        let admin = self.admin();
+        for master in &masters {
+            admin.put_user_at(master, &info).await?;
+            admin.replace_acl_at(master, user.username(), &acl).await?;
         }
         Ok(())
     }
 
-    /// Gives every group the user and its permissions.
-    pub async fn apply_user(
-        &self,
-        security: &SecurityPlan,
-        user: &User,
-        policies: &[AclPolicy],
-    ) -> Result<(), Box<dyn Error>> {
-        let info = user_info(user, &security.passwords(user)?, now());
-        let acl = acl(user.username(), from_ref(user), policies)?;
-        let (admin, views) = (self.admin(), self.views().await?);
-        for group in self.plan.groups() {
-            let master = views
-                .statuses
-                .get(&group)
-                .and_then(|status| status.current_master.as_ref());
-            let master = master.ok_or_else(|| format!("{group} has no master"))?;
-            admin.put_user_at(&master.address, &info).await?;
-            admin
-                .replace_acl_at(&master.address, user.username(), &acl)
-                .await?;
-        }
-        Ok(())
+    async fn master_addresses(&self) -> Result<Vec<String>, Box<dyn Error>> {
+        let views = self.views().await?;
+        let address = |group: String| {
+            let status = views.statuses.get(&group);
+            match status.and_then(|status| status.current_master.as_ref()) {
+                Some(master) => Ok(master.address.clone()),
+                None => Err(format!("{group} has no master").into()),
+            }
+        };
+        self.plan.groups().into_iter().map(address).collect()
     }
 }

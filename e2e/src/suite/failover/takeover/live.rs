@@ -5,15 +5,18 @@
 use super::super::unnoticed::{AFTERMATH, EventReport};
 use super::super::wire::TOPIC;
 use super::old::CLUSTER;
+use super::remote::{BALLAST, Remote, ballast};
 use super::stage::{ADMINISTRATOR, GROUPS, LIMIT, ORDERED, PLAIN, Stage};
-use crate::access::APPLICATION;
+use crate::access::{APPLICATION, ROOT};
 use crate::cluster::program;
 use crate::poll::{patience, until_done};
 use crate::process::{End, Process};
 use anyhow::Context as _;
+use rmq_net::ClientSecurity;
+use rmq_protocol::body::MigrationPhase;
 use rmq_protocol::message::Record;
 use rmq_protocol::remoting::{Command, request_code as code};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 /// One route refresh and five seconds.
@@ -65,13 +68,55 @@ pub(super) fn migrate(stage: &mut Stage) -> anyhow::Result<String> {
 /// Runs the printed manifests, unchanged, with `rocketmq up`.
 pub(super) fn under_up(stage: &mut Stage) -> anyhow::Result<String> {
     let load = stage.insisting_load()?;
+    let mut up = follow_under_up(stage, &stage.migrate("manifests --name moved")?)?;
+    stage.begin_cut_over(5)?;
+    up.wait_for_line(LIMIT, "report", |line| line.starts_with('{').then_some(()))?;
+    stage.expect_our_route(0)?;
+    stage.stop(load)?;
+    stage.judge()
+}
+
+/// The same with the users of ACL 2.0, who keep their passwords and are never denied.
+pub(super) fn with_users(stage: &mut Stage) -> anyhow::Result<String> {
+    let granted = format!("Topic:{BALLAST}");
+    APPLICATION.create(&stage.masters[0].address, &granted, "Pub")?;
+    let report = stage.migrate("check -o json")?;
+    anyhow::ensure!(
+        report.contains("acl-2"),
+        "the check misses ACL 2.0: {report}"
+    );
+    let manifests =
+        stage.migrate("manifests --name moved --show-passwords --credentials-secret old")?;
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "old"},
+        "stringData": {"accessKey": ROOT.user, "secretKey": ROOT.password},
+    });
+    let _up = follow_under_up(stage, &format!("{manifests}\n---\n{secret}\n"))?;
+    let application = Remote::new(APPLICATION.security())?;
+    let leader = stage.await_phase(0, MigrationPhase::Following)?;
+    // The role is checked after the user.
+    let early = application
+        .call(&leader, ballast())
+        .err()
+        .context("a follower took a send")?;
+    anyhow::ensure!(format!("{early:#}").contains("cutover"), "{early:#}");
+    stage.begin_cut_over(5)?;
+    let master = stage.await_phase(0, MigrationPhase::Merging)?;
+    application.call(&master, ballast())?;
+    let stranger = Remote::new(ClientSecurity::default())?.call(&master, ballast());
+    anyhow::ensure!(stranger.is_err(), "a send without a signature was taken");
+    Ok("the old password is accepted before and after the promotion".to_owned())
+}
+
+/// Returns once the first group follows.
+fn follow_under_up(stage: &mut Stage, manifests: &str) -> anyhow::Result<Process> {
     let file = stage.root.join("manifests.yaml");
-    std::fs::write(&file, stage.migrate("manifests --name moved")?)?;
+    std::fs::write(&file, manifests)?;
     let mut command = std::process::Command::new(program()?);
     command.arg("up").arg(&file);
     command.args(["--no-console", "--ports", "free", "-o", "json", "--data"]);
     command.arg(stage.root.join("up"));
-    let mut up = Process::start("rocketmq up", command, &stage.root.join("up.log"))?;
+    let up = Process::start("rocketmq up", command, &stage.root.join("up.log"))?;
     // It reports the cluster only after the cut-over, and prints the command for that before.
     let hint = until_done(LIMIT, "the command for the cut-over", || {
         let log = std::fs::read_to_string(up.log())?;
@@ -80,11 +125,7 @@ pub(super) fn under_up(stage: &mut Stage) -> anyhow::Result<String> {
     })?;
     let brokers = hint.split(' ').filter(|it| it.starts_with("127.0.0.1:"));
     stage.followers = vec![brokers.map(str::to_owned).collect()];
-    stage.begin_cut_over(5)?;
-    up.wait_for_line(LIMIT, "report", |line| line.starts_with('{').then_some(()))?;
-    stage.expect_our_route(0)?;
-    stage.stop(load)?;
-    stage.judge()
+    Ok(up)
 }
 
 fn judge(reports: &[EventReport], pauses: Pauses) -> anyhow::Result<Vec<String>> {

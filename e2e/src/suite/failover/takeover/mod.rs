@@ -64,6 +64,15 @@ const OTHERS: &[Test] = &[
         live::under_up,
     ),
     (
+        "the users of ACL 2.0 are served from the promotion on, with their old passwords",
+        Plan {
+            release: Release::V5_5,
+            acl: true,
+            ..Plan::LONE
+        },
+        live::with_users,
+    ),
+    (
         "a single follower that is killed in each phase goes on",
         Plan::TWO_GROUPS,
         |stage| faults::kill_in_each_phase(stage, Victim::Follower),

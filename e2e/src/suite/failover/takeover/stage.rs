@@ -12,13 +12,12 @@ use super::super::verdict::{read_queues, refuse_faults};
 use super::super::wire::{TOPIC, Wire};
 use super::old::{CLUSTER, Network, Server};
 use super::remote::{BALLAST, Remote};
-use crate::access::{APPLICATION, Login};
+use crate::access::{APPLICATION, Login, ROOT, broker_keys};
 use crate::cluster::program;
 use crate::java::Release;
 use crate::poll::{patience, until, until_done, until_every};
 use crate::process::output;
 use anyhow::Context as _;
-use rmq_net::ClientSecurity;
 use rmq_protocol::body::{MigrationPhase as Phase, MigrationStatus};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -57,7 +56,7 @@ pub(super) struct Plan {
     pub(super) slave: bool,
     /// Of each of our groups; more than one run under a controller.
     pub(super) members: usize,
-    /// Whether the old brokers enforce ACL 1.0.
+    /// Whether the old brokers enforce access control: ACL 2.0 in version 5, and otherwise ACL 1.0.
     pub(super) acl: bool,
     /// The size of a log file.
     pub(super) file_bytes: usize,
@@ -92,6 +91,14 @@ impl Plan {
             Release::V5_5 => &TOPICS,
             Release::V4_5 | Release::V4_9 => &TOPICS[..4],
         }
+    }
+
+    /// Who administers the old cluster, if it enforces access control.
+    pub(super) fn administrator(&self) -> Option<Login> {
+        self.acl.then_some(match self.release {
+            Release::V5_5 => ROOT,
+            Release::V4_5 | Release::V4_9 => ADMINISTRATOR,
+        })
     }
 
     pub(super) fn file_key(&self) -> (&'static str, String) {
@@ -135,11 +142,7 @@ impl Stage {
         let mut ours = Nodes::new(CLUSTER, GROUPS[0])?;
         ours.folder = TempDir::with_prefix_in("ours-", root)?;
         ours.folder.disable_cleanup(true);
-        let security = if plan.acl {
-            ADMINISTRATOR.security()
-        } else {
-            ClientSecurity::default()
-        };
+        let security = plan.administrator().map(Login::security);
         let mut stage = Self {
             plan,
             root: root.to_owned(),
@@ -150,7 +153,7 @@ impl Stage {
             ours,
             followers: Vec::new(),
             history: Arc::new(Shared::at(Pace::LIGHT)),
-            remote: Remote::new(security)?,
+            remote: Remote::new(security.unwrap_or_default())?,
         };
         for group in &GROUPS[..plan.groups] {
             stage.start_master(group)?;
@@ -164,10 +167,12 @@ impl Stage {
     fn start_master(&mut self, group: &str) -> anyhow::Result<()> {
         let keys = self.plan.keys.iter();
         let mut keys: Vec<_> = keys.map(|(key, it)| (*key, (*it).to_owned())).collect();
-        keys.extend([
-            self.plan.file_key(),
-            ("aclEnable", self.plan.acl.to_string()),
-        ]);
+        keys.push(self.plan.file_key());
+        match self.plan.administrator() {
+            Some(ROOT) => keys.extend(broker_keys(&self.root)?),
+            Some(_) => keys.push(("aclEnable", "true".to_owned())),
+            None => {}
+        }
         let mut master = self.name_server.broker(group, &keys)?;
         if self.plan.acl {
             fs::write(master.home.join("conf/plain_acl.yml"), plain_acl())?;
@@ -207,11 +212,11 @@ impl Stage {
             ("enableControllerMode", is_replicated.to_string()),
             ("allAckInSyncStateSet", is_replicated.to_string()),
         ];
-        if self.plan.acl {
+        if let Some(Login { user, password }) = self.plan.administrator() {
             let folder = self.root.join("credentials");
             fs::create_dir(&folder)?;
-            fs::write(folder.join("accessKey"), ADMINISTRATOR.user)?;
-            fs::write(folder.join("secretKey"), ADMINISTRATOR.password)?;
+            fs::write(folder.join("accessKey"), user)?;
+            fs::write(folder.join("secretKey"), password)?;
             keys.push(("migrateCredentialsDir", folder.display().to_string()));
         }
         for group in &GROUPS[..self.plan.groups] {
@@ -268,10 +273,9 @@ impl Stage {
 
     /// `rocketmq migrate` with the words of `line`, for the old cluster.
     pub(super) fn command(&self, line: &str) -> anyhow::Result<Command> {
-        let mut command = if self.plan.acl {
-            ADMINISTRATOR.rocketmq()?
-        } else {
-            Command::new(program()?)
+        let mut command = match self.plan.administrator() {
+            Some(administrator) => administrator.rocketmq()?,
+            None => Command::new(program()?),
         };
         command.arg("migrate").args(line.split(' '));
         command.args(["--namesrv", &self.name_server.address]);

@@ -14,5 +14,6 @@ pub mod json;
 pub mod message;
 pub mod pop;
 pub mod remoting;
+pub mod retention;
 mod scan;
 pub mod timer;

@@ -16,6 +16,8 @@ pub struct ArchiveStatus {
     pub behind_bytes: u64,
     /// How long the oldest of those bytes has waited; 0 if there are none.
     pub behind_millis: u64,
+    /// The part of `stored_bytes` that holds only retained topics, because no restore needs it any more.
+    pub compacted_bytes: u64,
     /// The newest ranges of the log that the archive lacks.
     pub gaps: Vec<ArchiveGap>,
     /// The id under which this cluster writes.
@@ -30,12 +32,26 @@ pub struct ArchiveStatus {
     pub problem: Option<ArchiveProblem>,
     /// Whether the group has stopped its writes for a planned promotion.
     pub seal: SealState,
+    /// The archive from which the group was restored, if it was.
+    pub source: Option<RestoreSource>,
     /// Size of the objects that the catalogue lists.
     pub stored_bytes: u64,
     /// Where the archive is; empty if there is none.
     pub url: String,
     /// The moments to which the group can be restored.
     pub window: Option<ArchiveWindow>,
+}
+
+/// Whether a restored group still depends on the archive that it came from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct RestoreSource {
+    /// The incarnation that was restored.
+    pub incarnation: String,
+    /// The group's own archive holds everything that the group retains, so the source may be deleted.
+    pub may_be_deleted: bool,
+    /// An estimate of the bytes that are still to be copied.
+    pub remaining_bytes: u64,
 }
 
 /// A span of time, both ends included.

@@ -24,6 +24,7 @@ mod queue;
 mod quota;
 mod register;
 mod replicas;
+mod retention;
 mod roster;
 mod route;
 mod static_topic;
@@ -71,8 +72,8 @@ use {json_body, json_file};
 
 pub use activity::{Activity, GroupActivity, TopicActivity, TopicBacklog, VisibleNames};
 pub use archive::{
-    ArchiveGap, ArchiveProblem, ArchiveStatus, ArchiveWindow, RestorePhase, RestoreStatus,
-    SealState,
+    ArchiveGap, ArchiveProblem, ArchiveStatus, ArchiveWindow, RestorePhase, RestoreSource,
+    RestoreStatus, SealState,
 };
 pub use auth::{AclInfo, Grants, PolicyEntryInfo, PolicyInfo, UserInfo};
 pub use connection::{
@@ -118,6 +119,7 @@ pub use replicas::{
     HaConnectionInfo, HaRuntimeInfo, LogTrust, MemberLog, PastElection, ReplicaIdentity,
     ReplicasInfo, SyncStateSet, WaitCause, Waiting,
 };
+pub use retention::{RetentionPreview, RetentionReport, RetentionSource, TopicRetention};
 pub use roster::{Roster, RosterEntry, RosterGroup};
 pub use route::{
     BrokerData, BrokerMemberGroup, BrokerMemberGroupResponse, ClusterInfo, QueueData,

@@ -106,6 +106,9 @@ pub fn fuzz_ids(data: &[u8]) {
         assert_eq!(made.get(..prefix), upper.get(..prefix));
         let _ = id.made_at(Timestamp::from_millis(i64::from(id.maker) << 10));
     }
+    if let Ok(retention) = text.parse::<crate::retention::Retention>() {
+        assert_eq!(retention.to_string().parse(), Ok(retention));
+    }
     timer_forms(data);
     ids_of(data);
 }

@@ -1,0 +1,159 @@
+//! How long a topic keeps its messages: the attributes that say so, and their text.
+//!
+//! **Invariant:** a [`Retention`] lies between one second and 100 years, and its text parses back to it.
+
+use std::{collections::BTreeMap, fmt, str::FromStr};
+
+/// The topic attribute that holds a [`Retention`].
+pub const ATTRIBUTE: &str = "retention";
+/// Java's attribute, in hours. It counts if it is positive and the topic lacks [`ATTRIBUTE`].
+pub const JAVA_ATTRIBUTE: &str = "reserve.time";
+/// What a valid text looks like, for errors.
+pub const EXPECTED: &str = "a duration from 1s to 36500d, such as 90m, 36h or 400d";
+
+const HOUR_MILLIS: i64 = 3_600_000;
+const UNITS: [(&str, i64); 5] = [
+    ("d", 24 * HOUR_MILLIS),
+    ("h", HOUR_MILLIS),
+    ("m", 60_000),
+    ("s", 1000),
+    ("ms", 1),
+];
+const TEXT_BYTES_MAX: usize = 32;
+
+/// The time for which messages can be read after they were stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Retention(i64);
+
+/// A text that is not a [`Retention`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not a valid retention; expected {EXPECTED}")]
+pub struct RetentionError(String);
+
+impl Retention {
+    const MILLIS_MIN: i64 = 1000;
+    const MILLIS_MAX: i64 = 36_500 * 24 * HOUR_MILLIS;
+
+    /// The nearest valid value; `None` unless `millis` is positive.
+    #[must_use]
+    pub fn from_millis(millis: i64) -> Option<Self> {
+        (millis > 0).then(|| Self(millis.clamp(Self::MILLIS_MIN, Self::MILLIS_MAX)))
+    }
+
+    /// What a topic's attributes say. `None`: the broker's default applies.
+    #[must_use]
+    pub fn of(attributes: &BTreeMap<String, String>) -> Option<Self> {
+        let own = attributes.get(ATTRIBUTE).and_then(|text| text.parse().ok());
+        own.or_else(|| {
+            let hours: i64 = attributes.get(JAVA_ATTRIBUTE)?.parse().ok()?;
+            Self::from_millis(hours.saturating_mul(HOUR_MILLIS))
+        })
+    }
+
+    /// Its length.
+    #[must_use]
+    pub const fn millis(self) -> i64 {
+        self.0
+    }
+
+    /// Messages that were stored before this time have expired at `now`. It moves in steps of a hundredth of the
+    /// retention, between a second and a minute, so that the members of a group arrive at the same start offsets.
+    #[must_use]
+    pub fn cutoff(self, now: i64) -> i64 {
+        let exact = now.saturating_sub(self.0);
+        exact.saturating_sub(exact.rem_euclid((self.0 / 100).clamp(1000, 60_000)))
+    }
+}
+
+impl FromStr for Retention {
+    type Err = RetentionError;
+
+    fn from_str(text: &str) -> Result<Self, RetentionError> {
+        parse(text)
+            .filter(|millis| (Self::MILLIS_MIN..=Self::MILLIS_MAX).contains(millis))
+            .map(Self)
+            .ok_or_else(|| RetentionError(text.chars().take(TEXT_BYTES_MAX).collect()))
+    }
+}
+
+/// Numbers with units, as in `1d12h` or `1.5h`.
+fn parse(text: &str) -> Option<i64> {
+    let mut rest = Some(text).filter(|text| text.len() <= TEXT_BYTES_MAX)?;
+    let mut millis = 0_i64;
+    while !rest.is_empty() {
+        let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
+        let unit_end = tail.find(|c: char| c.is_ascii_digit());
+        let (unit, tail) = tail.split_at(unit_end.unwrap_or(tail.len()));
+        let (_, unit) = UNITS.into_iter().find(|(name, _)| *name == unit)?;
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+        let fraction = Some(fraction).filter(|digits| (1..=3).contains(&digits.len()))?;
+        let thousandths: i64 = format!("{fraction:0<3}").parse().ok()?;
+        let whole = whole.parse::<i64>().ok()?.checked_mul(unit)?;
+        millis = millis.checked_add(whole.checked_add(thousandths * unit / 1000)?)?;
+        rest = tail;
+    }
+    Some(millis)
+}
+
+/// In the largest unit that divides it.
+impl fmt::Display for Retention {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let fitting = UNITS.into_iter().find(|(_, unit)| self.0 % unit == 0);
+        let (name, unit) = fitting.unwrap_or(("ms", 1));
+        write!(f, "{}{name}", self.0 / unit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(text: &str) -> Option<String> {
+        Some(text.parse::<Retention>().ok()?.to_string())
+    }
+
+    #[test]
+    fn a_retention_is_numbers_with_units_within_its_bounds() {
+        for (text, same) in [
+            ("90m", "90m"),
+            ("1d12h", "36h"),
+            ("1.5h", "90m"),
+            ("48h", "2d"),
+            ("1s500ms", "1500ms"),
+            ("36500d", "36500d"),
+        ] {
+            assert_eq!(shown(text).as_deref(), Some(same));
+        }
+        let long = "9999999999999999999d";
+        for text in [
+            "", "7", "d", "0s", "999ms", "-1h", "1w", "1 h", "1.h", ".5h", "1.2.3h", "36501d",
+            "1h日", long,
+        ] {
+            assert_eq!(shown(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_attribute_comes_before_javas_hours_which_count_only_if_positive() {
+        let of = |pairs: &[(&str, &str)]| {
+            let pairs = pairs
+                .iter()
+                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
+            Retention::of(&pairs.collect()).map(|it| it.to_string())
+        };
+        let both = [(ATTRIBUTE, "5m"), (JAVA_ATTRIBUTE, "36")];
+        assert_eq!(of(&both).as_deref(), Some("5m"));
+        assert_eq!(of(&both[1..]).as_deref(), Some("36h"));
+        assert_eq!(of(&[(JAVA_ATTRIBUTE, "-1")]), None);
+        assert_eq!(of(&[(JAVA_ATTRIBUTE, "0")]), None);
+        let endless = of(&[(JAVA_ATTRIBUTE, "9223372036854775807")]);
+        assert_eq!(endless.as_deref(), Some("36500d"));
+    }
+
+    #[test]
+    fn a_cutoff_is_never_early_and_at_most_a_minute_late() {
+        let (now, year) = (1_900_000_012_345, Retention(365 * 24 * HOUR_MILLIS));
+        assert!((0..60_000).contains(&(now - year.millis() - year.cutoff(now))));
+        assert_eq!(Retention(5000).cutoff(now), 1_900_000_007_000);
+    }
+}

@@ -38,7 +38,8 @@ async fn a_migration_survives_failovers_before_and_after_the_promotion() {
     let mut group = Group::start(2, &old.key(), &[]).await;
     group.in_sync(1).await;
     let first = leader(&group, &old, &[0, 1]).await;
-    let note = json!({"phase": "Draining"});
+    // Without a phase, so that no cut-over acts on it.
+    let note = json!({"notes": ["kept"]});
     let saving = follower(&group.brokers[first]);
     saving.save_note(note.clone()).await.unwrap();
     group.until(async || saving.catch_up().await.ok()).await;

@@ -5,7 +5,9 @@
 use rmq_protocol::body::ArchiveWindow;
 use serde::{Deserialize, Serialize};
 
-use crate::{ArchiveError, Line, Place, Storage, document, error::Damage, keys::Rank};
+use crate::{
+    ArchiveError, Line, Place, Storage, compacted::Mark, document, error::Damage, keys::Rank,
+};
 
 /// An idle group writes a head this often, which shows that its archive is still complete.
 pub const IDLE_MILLIS: i64 = 600_000;
@@ -46,6 +48,9 @@ pub struct Head {
     pub line: Line,
     /// Logs that it had before, oldest first. They restore the moments before they were replaced.
     pub earlier: Vec<Line>,
+    /// Present from the first compaction on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) mark: Option<Mark>,
 }
 
 impl Head {
@@ -59,6 +64,14 @@ impl Head {
             Ok(head)
         } else {
             Err(Damage::Malformed.at(key))
+        }
+    }
+
+    /// The format version that it is written in.
+    pub fn version(&self) -> u32 {
+        match self.mark {
+            Some(_) => document::COMPACTED,
+            None => document::PLAIN,
         }
     }
 

@@ -6,15 +6,18 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::error::{Damage, ParseError};
 
 const MAGIC: [u8; 4] = *b"RMQD";
-const VERSION: u32 = 1;
+/// Every release reads this version.
+pub(crate) const PLAIN: u32 = 1;
+/// A head with a compacted part, which a writer that knows only [`PLAIN`] would drop.
+pub(crate) const COMPACTED: u32 = 2;
 const TEXT_BYTES_MAX: usize = 64 << 20;
 
-pub(crate) fn encode(value: &impl Serialize) -> Bytes {
-    // The catalogue has neither maps nor floats, so serialising it cannot fail.
+pub(crate) fn encode(value: &impl Serialize, version: u32) -> Bytes {
+    // The catalogue has no floats and its maps have text keys, so serialising it cannot fail.
     let text = serde_json::to_vec(value).unwrap_or_default();
     let mut bytes = [
         MAGIC,
-        VERSION.to_be_bytes(),
+        version.to_be_bytes(),
         (text.len() as u32).to_be_bytes(),
     ]
     .concat();
@@ -31,7 +34,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ParseError>
     let rest = covered.strip_prefix(&MAGIC).ok_or(Damage::Malformed)?;
     let (version, rest) = rest.split_first_chunk().ok_or(Damage::Malformed)?;
     let version = u32::from_be_bytes(*version);
-    if version > VERSION {
+    if version > COMPACTED {
         return Err(ParseError::Newer(version));
     }
     let (length, packed) = rest.split_first_chunk().ok_or(Damage::Malformed)?;

@@ -33,6 +33,11 @@ impl Place {
         format!("{}/objects", self.folder())
     }
 
+    /// The folder of the segments and index nodes.
+    pub fn compacted(&self) -> String {
+        format!("{}/compacted", self.folder())
+    }
+
     /// The folder of the group's heads.
     pub fn heads(&self) -> String {
         format!("{}/heads", self.folder())
@@ -120,4 +125,39 @@ pub(crate) fn hour_of(name: &str) -> Option<u32> {
 /// The generation of the writer of an object, from its name within the hour's folder.
 pub(crate) fn generation_of(name: &str) -> Option<u32> {
     name.split_once('-')?.0.parse().ok()
+}
+
+/// What the name of a segment or an index node says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    pub(crate) generation: u32,
+    /// The end of its range of the log, by which a sweep finds it in the tree.
+    pub(crate) to: u64,
+    pub(crate) written_at: i64,
+    pub(crate) attempt: u64,
+}
+
+impl Stamp {
+    /// Without the ending. There is a folder for each 16 GiB of the log, so that listings stay short.
+    pub(crate) fn name(self) -> String {
+        let Self {
+            generation,
+            to,
+            written_at,
+            attempt,
+        } = self;
+        let folder = to >> 34;
+        format!("{folder:07}/{generation}-{to:020}-{written_at}-{attempt:016x}")
+    }
+
+    pub(crate) fn of(name: &str) -> Option<Self> {
+        let mut parts = name.split_once('/')?.1.split('-');
+        let stamp = Self {
+            generation: parts.next()?.parse().ok()?,
+            to: parts.next()?.parse().ok()?,
+            written_at: parts.next()?.parse().ok()?,
+            attempt: u64::from_str_radix(parts.next()?, 16).ok()?,
+        };
+        (stamp.name() == name).then_some(stamp)
+    }
 }

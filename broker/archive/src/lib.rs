@@ -1,4 +1,4 @@
-//! A group's log in object storage: the formats, the catalogue, and what to upload, expire and restore.
+//! A group's log in object storage: the formats, the catalogue, and what to upload, compact, expire, read and restore.
 //!
 //! Layer 1, pure: time and randomness are arguments, and every request goes through [`Storage`], so the broker
 //! and the simulator run the same code. FORMAT.md describes the bytes.
@@ -8,13 +8,18 @@
 #![warn(missing_docs)]
 
 mod catalogue;
+mod compacted;
+mod compactor;
 mod document;
 mod error;
 mod keys;
 mod line;
 mod lineage;
 mod memory;
+mod numbers;
 mod object;
+mod part;
+mod reader;
 mod restore;
 mod storage;
 mod survey;
@@ -23,12 +28,15 @@ mod tests;
 mod writer;
 
 pub use catalogue::{Catalogue, Head, IDLE_MILLIS, Policy};
+pub use compacted::{Compacted, Origin};
+pub use compactor::{Next, Retention, Sizes, Step};
 pub use error::{ArchiveError, Damage, format_time};
 pub use keys::{Place, check_name, incarnation_id};
 pub use line::{Base, DeletedTopic, Entry, Line, Piece};
 pub use lineage::{Branch, Lineage};
 pub use memory::{MemoryStorage, at_once};
 pub use object::{OBJECT_LOG_BYTES_MAX, Object};
+pub use reader::{Archived, Extent, IndexCache, Queue, QueueSummary, Reader, Segment, Usage};
 pub use restore::RestorePlan;
 pub use storage::{Storage, StorageError, StorageFault};
 pub use survey::{Incarnation, choose, survey};

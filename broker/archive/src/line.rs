@@ -8,7 +8,7 @@ use std::ops::Range;
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 use serde::{Deserialize, Serialize};
 
-use crate::{ArchiveError, Lineage, Place, Storage, document, error::Damage, keys};
+use crate::{ArchiveError, Compacted, Lineage, Place, Storage, document, error::Damage, keys};
 
 /// Snapshots that a line lists.
 const BASES_MAX: usize = 256;
@@ -147,6 +147,9 @@ pub struct Line {
     pub gaps: Vec<ArchiveGap>,
     /// The topics that were deleted within it.
     pub deleted_topics: Vec<DeletedTopic>,
+    /// What it keeps for the topics' retention.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compacted: Option<Compacted>,
     pub(crate) bases: Vec<Base>,
     pub(crate) pages: Vec<Page>,
     pub(crate) entries: Vec<Entry>,
@@ -158,7 +161,7 @@ impl Line {
         self.bases.iter().filter(move |base| base.to <= end)
     }
 
-    /// The size of its objects.
+    /// The size of its log objects. [`Compacted::stored_bytes`] has the rest.
     pub fn stored_bytes(&self) -> u64 {
         self.summaries()
             .map(|it| it.bytes)
@@ -261,6 +264,9 @@ impl Line {
         }
         self.bases.retain(|base| base.to <= end);
         self.deleted_topics.retain(|it| it.offset <= end);
+        if let Some(compacted) = &mut self.compacted {
+            compacted.truncate(end);
+        }
         self.end = end;
         Ok(())
     }
@@ -293,18 +299,29 @@ impl Line {
         }
     }
 
-    /// Forgets what no restore to `time` or later needs.
-    pub(crate) fn expire(&mut self, time: i64) {
+    /// Forgets what no restore to `time` or later needs, unless it awaits compaction. `retains` says that a topic
+    /// needs the archive, which counts before compaction has begun.
+    pub(crate) fn expire(&mut self, time: i64, retains: bool) {
         // By offset and not by the snapshots' times, because store times can step back.
         let earliest_end = self.start_of(time);
         let outdated = self.bases_until(earliest_end).count().saturating_sub(1);
-        if outdated == 0 {
+        if outdated == 0 && self.compacted.is_none() {
             return;
         }
         self.bases.drain(..outdated);
         let needed = self.bases.iter().map(|base| base.log_start).min();
-        self.start = needed.unwrap_or(0).max(self.start);
+        let held = match &self.compacted {
+            Some(compacted) => compacted.to,
+            None if retains => self.start,
+            None => u64::MAX,
+        };
+        self.start = needed.unwrap_or(0).min(held).max(self.start);
         let start = self.start;
+        if let Some(compacted) = &mut self.compacted {
+            for deleted in self.deleted_topics.iter().filter(|it| it.offset <= start) {
+                compacted.forget(deleted);
+            }
+        }
         self.pages.retain(|page| page.summary.to > start);
         self.entries.retain(|entry| entry.to > start);
         self.gaps.retain(|gap| gap.to > start);
@@ -319,7 +336,7 @@ fn overlaps(gap: &ArchiveGap, base: &Base) -> bool {
 impl Page {
     /// The page of these entries and its bytes; `None` if there are none.
     pub(crate) fn of(name: String, entries: &[Entry]) -> Option<(Self, bytes::Bytes)> {
-        let bytes = document::encode(&entries);
+        let bytes = document::encode(&entries, document::PLAIN);
         let times = entries.iter().map(|it| it.stored).filter(|it| it.to != 0);
         let names = entries.iter().map(|it| &it.name).chain([&name]);
         let first_hour = names.map(|it| keys::hour_of(it).unwrap_or(0)).min()?;
@@ -343,7 +360,7 @@ impl Page {
         ))
     }
 
-    async fn read(
+    pub(crate) async fn read(
         &self,
         storage: &impl Storage,
         place: &Place,

@@ -7,7 +7,8 @@ use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ArchiveError, Base, Catalogue, IDLE_MILLIS, Line, Object, Piece, Place, Storage, format_time,
+    ArchiveError, Base, Catalogue, IDLE_MILLIS, Line, Object, Origin, Piece, Place, Storage,
+    format_time,
 };
 
 /// The log of one group at one moment. [`Line::pieces`] lists its objects.
@@ -107,6 +108,17 @@ impl RestorePlan {
     /// Where the restored log begins: the first byte of a file.
     pub fn start(&self) -> u64 {
         self.base.log_start
+    }
+
+    /// Where the restored cluster finds the messages that are older than its log.
+    pub fn origin(&self) -> Origin {
+        let branches = &self.line.lineage.0;
+        let branch = branches.iter().rfind(|it| it.start < self.start());
+        Origin {
+            place: self.place.clone(),
+            branch: branch.or(branches.first()).copied(),
+            end: self.start(),
+        }
     }
 
     /// For a standby that holds the log of `followed` up to `held`: the offset at which it goes on with this

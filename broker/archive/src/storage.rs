@@ -1,5 +1,7 @@
 //! The requests that an archive needs from an object store.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 /// An object store. Keys are relative to the archive's URL, with `/` between folders.
@@ -10,6 +12,16 @@ pub trait Storage: Send + Sync {
 
     /// Reads a whole object; `None` if there is none.
     fn get(&self, key: &str) -> impl Future<Output = Result<Option<Bytes>, StorageError>> + Send;
+
+    /// Reads the part of `range` that an object has; `None` if there is no object. A store that can read a range
+    /// replaces this default, which reads the whole object.
+    fn get_range(
+        &self,
+        key: &str,
+        range: Range<u64>,
+    ) -> impl Future<Output = Result<Option<Bytes>, StorageError>> + Send {
+        async move { Ok(self.get(key).await?.map(|bytes| clip(&bytes, &range))) }
+    }
 
     /// The first `limit` names of the objects in a folder that has no subfolders, in ascending order.
     fn list(
@@ -26,6 +38,12 @@ pub trait Storage: Send + Sync {
 
     /// Deletes an object, which need not exist.
     fn delete(&self, key: &str) -> impl Future<Output = Result<(), StorageError>> + Send;
+}
+
+/// The part of `range` that `bytes` have.
+pub(crate) fn clip(bytes: &Bytes, range: &Range<u64>) -> Bytes {
+    let end = range.end.min(bytes.len() as u64);
+    bytes.slice(range.start.min(end) as usize..end as usize)
 }
 
 /// A failed request.

@@ -10,6 +10,7 @@ use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 use crate::{
     ArchiveError, Base, DeletedTopic, Entry, Head, Line, Lineage, Place, Policy, Storage,
     catalogue::{list_heads, read_heads},
+    compactor::Compactor,
     document,
     keys::{self, Rank},
     line::Page,
@@ -45,12 +46,13 @@ pub struct Source {
 /// The writer of one group's archive.
 #[derive(Debug)]
 pub struct Writer {
-    place: Place,
-    rank: Rank,
-    head: Head,
+    pub(crate) place: Place,
+    pub(crate) rank: Rank,
+    pub(crate) head: Head,
+    pub(crate) compactor: Compactor,
     /// The attempts of this writer follow this number.
     random: u64,
-    attempt: u64,
+    pub(crate) attempt: u64,
     /// The name of the head that was read, or last published.
     continues: Option<String>,
     /// The newest published head needs no folder before this one. `None` until a head is known to be the newest.
@@ -81,10 +83,10 @@ impl Writer {
                 folder: place.folder(),
             });
         }
-        let fork = line
+        let common = line
             .lineage
             .common_end(line.end, &source.lineage, source.log.end);
-        let fork = fork.filter(|fork| *fork > line.start && line.file_bytes == source.file_bytes);
+        let fork = common.filter(|fork| *fork > line.start && line.file_bytes == source.file_bytes);
         // A failover may drop a tail. Any other loss is a disaster, whose earlier moments must stay restorable.
         let continues = fork.is_some_and(|fork| epoch > 0 || fork == line.end);
         if !continues && line.bases_until(line.end).next().is_some() {
@@ -97,13 +99,7 @@ impl Writer {
         if let Some(fork) = fork {
             head.line.truncate(storage, &place, fork).await?;
         } else {
-            let (start, file_bytes) = (source.log.start, source.file_bytes);
-            head.line = Line {
-                start,
-                end: start,
-                file_bytes,
-                ..Line::default()
-            };
+            head.line = begin_line(head.line, &source, common);
         }
         (head.line.history, head.line.lineage) = (source.history, source.lineage);
         head.line.lineage.bound();
@@ -119,6 +115,7 @@ impl Writer {
             place,
             rank,
             head,
+            compactor: Compactor::default(),
             random,
             attempt: random,
             continues: heads.name,
@@ -231,19 +228,20 @@ impl Writer {
         let head = &mut self.head;
         head.earlier.retain(|line| line.replaced_at > Some(horizon));
         for line in head.earlier.iter_mut().chain([&mut head.line]) {
-            line.expire(horizon);
+            line.expire(horizon, self.compactor.retains());
         }
+        self.compactor.begin_publishing(head, now);
         (head.policy, head.written_at) = (policy, now);
         self.first_needed = None;
         self.rank.sequence += 1;
         let name = self.rank.name(self.next_attempt());
         let folder = self.place.heads();
-        storage
-            .put(&format!("{folder}/{name}"), document::encode(&self.head))
-            .await?;
+        let bytes = document::encode(&self.head, self.head.version());
+        storage.put(&format!("{folder}/{name}"), bytes).await?;
 
         let names = self.heads_if_unchanged(storage, &name).await?;
         self.continues = Some(name);
+        self.compactor.end_publishing();
         let needed = self.head.lines().filter_map(Line::first_hour);
         self.first_needed = Some(needed.fold(keys::hour(horizon), u32::min));
         for old in names.iter().skip(HEADS_KEPT) {
@@ -352,9 +350,29 @@ impl Writer {
         keys::object_name(now, self.rank, self.head.line.history, from, attempt, kind)
     }
 
-    fn next_attempt(&mut self) -> u64 {
+    pub(crate) fn next_attempt(&mut self) -> u64 {
         self.attempt = self.attempt.wrapping_add(1);
         self.attempt
+    }
+}
+
+/// The line of a log that does not continue `old`. Below `common` the two are the same, so that much of the
+/// compacted part is still its history.
+fn begin_line(old: Line, source: &Source, common: Option<u64>) -> Line {
+    let start = source.log.start;
+    let compacted = old.compacted.zip(common).map(|(mut compacted, common)| {
+        for deleted in old.deleted_topics.iter().filter(|it| it.offset <= common) {
+            compacted.forget(deleted);
+        }
+        compacted.truncate(common.min(start));
+        compacted
+    });
+    Line {
+        start,
+        end: start,
+        file_bytes: source.file_bytes,
+        compacted,
+        ..Line::default()
     }
 }
 

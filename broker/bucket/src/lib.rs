@@ -9,7 +9,7 @@ mod client;
 mod failure;
 mod location;
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -78,6 +78,24 @@ impl Storage for Bucket {
             Err(error) if failure::is_missing_object(&error) => Ok(None),
             Err(error) => Err(failed(error)),
         }
+    }
+
+    async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>, StorageError> {
+        let (path, start) = (self.path(key)?, range.start);
+        let is_empty = range.is_empty();
+        let failure = match self.store.get_range(&path, range).await {
+            Ok(bytes) => return Ok(Some(bytes)),
+            Err(error) if failure::is_missing_object(&error) => return Ok(None),
+            Err(error) => self.failures.of("read from", &error),
+        };
+        // Stores refuse a range that has no byte in the object. That is a truncated object, which no retry mends.
+        if (is_empty || failure.fault == StorageFault::Refused)
+            && let Ok(found) = self.store.head(&path).await
+            && (is_empty || found.size <= start)
+        {
+            return Ok(Some(Bytes::new()));
+        }
+        Err(failure)
     }
 
     async fn list(&self, folder: &str, limit: usize) -> Result<Vec<String>, StorageError> {
@@ -152,6 +170,10 @@ mod tests {
         assert_eq!(bucket.folders("").await.unwrap(), ["a", "b"]);
         assert_eq!(bucket.list("b", 2).await.unwrap(), ["1", "2"]);
         assert_eq!(bucket.get("b/2").await.unwrap().unwrap(), "b/2");
+        for (range, part) in [(1..2, "/"), (1..9, "/2"), (3..9, ""), (1..1, "")] {
+            assert_eq!(bucket.get_range("b/2", range).await.unwrap().unwrap(), part);
+        }
+        assert_eq!(bucket.get_range("b/4", 0..1).await.unwrap(), None);
         for _ in 0..2 {
             bucket.delete("b/2").await.unwrap();
         }

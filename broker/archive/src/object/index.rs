@@ -5,7 +5,10 @@
 use std::ops::Range;
 
 use super::OBJECT_LOG_BYTES_MAX;
-use crate::error::Damage;
+use crate::{
+    error::Damage,
+    numbers::{Input, difference, put, put_all, put_text},
+};
 
 /// The shortest piece of a log: a filler's size and magic.
 const PIECE_BYTES_MIN: u32 = 8;
@@ -78,8 +81,7 @@ impl Index {
         }
         put(&mut out, self.queues.len() as u64);
         for queue in &self.queues {
-            put(&mut out, queue.topic.len() as u64);
-            out.extend_from_slice(queue.topic.as_bytes());
+            put_text(&mut out, &queue.topic);
             put_all(
                 &mut out,
                 [queue.created_at, queue.id.into(), queue.records.into()],
@@ -114,28 +116,6 @@ impl Index {
             && self.from.checked_add(self.length.into()).is_some()
     }
 }
-
-fn put(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
-}
-
-fn put_all<const N: usize>(out: &mut Vec<u8>, numbers: [u64; N]) {
-    for number in numbers {
-        put(out, number);
-    }
-}
-
-/// Zigzag, so that a small step back is a small number too.
-fn difference(value: i64, last: i64) -> u64 {
-    let step = value.wrapping_sub(last);
-    ((step << 1) ^ (step >> 63)) as u64
-}
-
-struct Input<'a>(&'a [u8]);
 
 impl Input<'_> {
     fn index(mut self) -> Option<Index> {
@@ -178,34 +158,11 @@ impl Input<'_> {
     }
 
     fn queue(&mut self) -> Option<Queue> {
-        let length = self.small()? as usize;
-        let topic = str::from_utf8(self.0.split_off(..length)?).ok()?;
         Some(Queue {
-            topic: topic.to_owned(),
+            topic: self.text()?.to_owned(),
             created_at: self.number()?,
             id: self.small()?,
             records: self.small()?,
         })
-    }
-
-    fn number(&mut self) -> Option<u64> {
-        let mut number = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = *self.0.split_off_first()?;
-            number |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(number);
-            }
-        }
-        None
-    }
-
-    fn small(&mut self) -> Option<u32> {
-        self.number()?.try_into().ok()
-    }
-
-    fn after(&mut self, last: i64) -> Option<i64> {
-        let number = self.number()?;
-        Some(last.wrapping_add((number >> 1) as i64 ^ -((number & 1) as i64)))
     }
 }

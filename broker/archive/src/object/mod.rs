@@ -4,6 +4,7 @@
 
 mod encode;
 mod index;
+mod outline;
 
 use std::{borrow::Cow, ops::Range};
 
@@ -17,6 +18,7 @@ use crate::{
 use index::{Block, Index, Slot};
 
 pub(crate) use encode::encode;
+pub(crate) use outline::{Located, Outline};
 
 /// The most bytes of the log in one object; more than the longest record.
 pub const OBJECT_LOG_BYTES_MAX: usize = 64 << 20;
@@ -53,7 +55,11 @@ impl Object {
 
     /// Reads the index. `key` is for errors.
     pub fn parse(key: &str, bytes: Bytes) -> Result<Self, ArchiveError> {
-        let (index, checksum) = read_index(&bytes).map_err(|error| error.at(key))?;
+        if !bytes.starts_with(&MAGIC) {
+            return Err(Damage::Checksum.at(key));
+        }
+        let (index, checksum) =
+            read_index(&bytes, bytes.len() as u64).map_err(|error| error.at(key))?;
         Ok(Self {
             key: key.to_owned(),
             bytes,
@@ -114,6 +120,31 @@ impl Object {
         Ok(found)
     }
 
+    /// Passes on the records of the wanted topics that begin within `range`, and opens only their blocks.
+    pub(crate) fn each_record(
+        &self,
+        is_wanted: impl Fn(&str) -> bool,
+        range: &Range<u64>,
+        mut take: impl FnMut(&[u8]),
+    ) -> Result<(), ArchiveError> {
+        // Neighbours are read together, because they can share a block.
+        let is_read = |topic: &str| !topic.is_empty() && is_wanted(topic);
+        let runs = (self.index.queues).chunk_by(|a, b| is_read(&a.topic) == is_read(&b.topic));
+        let mut first = 0;
+        for run in runs {
+            let end = first + run.iter().map(|it| it.records as usize).sum::<usize>();
+            if is_read(&run[0].topic) {
+                self.read(first..end, |slot, record| {
+                    if range.contains(&(self.index.from + u64::from(slot.at))) {
+                        take(record);
+                    }
+                })?;
+            }
+            first = end;
+        }
+        Ok(())
+    }
+
     /// Passes on the records at these positions of the index, and opens only their blocks.
     fn read(
         &self,
@@ -155,9 +186,9 @@ fn open<'a>(block: &Block, stored: &'a [u8], slots: &[Slot]) -> Result<Cow<'a, [
     }
 }
 
-fn read_index(bytes: &[u8]) -> Result<(Index, u32), ParseError> {
-    let rest = bytes.strip_prefix(&MAGIC).ok_or(Damage::Checksum)?;
-    let (front, footer) = rest
+/// The index and the checksum of an object of `size` bytes that ends with `tail`.
+fn read_index(tail: &[u8], size: u64) -> Result<(Index, u32), ParseError> {
+    let (front, footer) = tail
         .split_last_chunk::<FOOTER_BYTES>()
         .ok_or(Damage::Checksum)?;
     let (words, _) = footer.as_chunks::<4>();
@@ -166,7 +197,7 @@ fn read_index(bytes: &[u8]) -> Result<(Index, u32), ParseError> {
         .len()
         .checked_sub(packed as usize)
         .ok_or(Damage::Checksum)?;
-    if words[4] != MAGIC || crc32fast::hash(&rest[start..front.len() + 12]) != checksum {
+    if words[4] != MAGIC || crc32fast::hash(&tail[start..front.len() + 12]) != checksum {
         return Err(Damage::Checksum.into());
     }
     if version > VERSION {
@@ -182,7 +213,7 @@ fn read_index(bytes: &[u8]) -> Result<(Index, u32), ParseError> {
         .iter()
         .map(|it| u64::from(it.stored_bytes))
         .sum();
-    if stored != start as u64 {
+    if stored + u64::from(packed) + (MAGIC.len() + FOOTER_BYTES) as u64 != size {
         return Err(Damage::Checksum.into());
     }
     Ok((index, checksum))

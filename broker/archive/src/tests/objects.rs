@@ -89,14 +89,14 @@ fn an_object_ends_before_a_record_that_is_incomplete_damaged_or_misplaced() {
 
 #[test]
 fn a_later_format_is_refused_by_name_and_not_taken_for_damage() {
-    let mut bytes = [*b"RMQD", 2_u32.to_be_bytes()].concat();
+    let mut bytes = [*b"RMQD", 3_u32.to_be_bytes()].concat();
     bytes.extend(crc32fast::hash(&bytes).to_be_bytes());
     let error = Head::parse("key", &bytes).unwrap_err();
     assert_eq!(
         error,
         ArchiveError::NewerFormat {
             key: "key".into(),
-            version: 2
+            version: 3
         }
     );
 }

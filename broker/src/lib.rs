@@ -25,6 +25,7 @@ mod pull;
 mod register;
 mod replication;
 pub mod restore;
+mod retention;
 mod send;
 mod server;
 mod shared;

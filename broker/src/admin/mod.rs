@@ -22,6 +22,7 @@ pub(crate) mod query;
 pub(crate) mod relay;
 pub(crate) mod reset;
 mod reset_notice;
+pub(crate) mod retention;
 pub(crate) mod runtime;
 pub(crate) mod sessions;
 pub(crate) mod topic;

@@ -5,30 +5,35 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use rmq_auth::Actions;
 use rmq_protocol::{
     body::{DeleteTopicList, TopicConfig, TopicConfigList, TopicFilterType},
     header::{CreateTopic, TopicHeader},
+    retention::Retention,
 };
 use rmq_types::{TopicName, system};
 
 use super::{check_not_system, names_of};
 use crate::{
+    features::Features,
     metadata::{check_attributes, check_settings},
+    retention::change,
     shared::{Answer, Call, Failure, Shared, Tables, namespace, success},
 };
 
 /// Code 17.
-pub(crate) fn create(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+pub(crate) fn create(features: &Arc<Features>, call: &Call<'_>) -> Answer {
+    let shared = &features.shared;
     let mut header: CreateTopic<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
     let system = system::is_system_topic(&header.topic);
     shared
         .stats
         .topic_creation()
-        .measure(system, || create_one(shared, &header))
+        .measure(system, || create_one(features, call, &header))
 }
 
-fn create_one(shared: &Shared, header: &CreateTopic<'_>) -> Answer {
+fn create_one(features: &Features, call: &Call<'_>, header: &CreateTopic<'_>) -> Answer {
     let filter = TopicFilterType::from_text(&header.topic_filter_type).ok_or_else(|| {
         Failure::system(format!(
             "the custom field <topicFilterType> is not a valid filter type: {:?}",
@@ -49,16 +54,16 @@ fn create_one(shared: &Shared, header: &CreateTopic<'_>) -> Answer {
         ..TopicConfig::named(header.topic.as_ref())
     };
     let topic = merged(
-        shared,
+        &features.shared,
         asked,
         header.attributes.as_deref().unwrap_or_default(),
     )?;
-    shared.put_topics(vec![topic])?;
-    Ok(success())
+    put(features, call, vec![topic])
 }
 
 /// Code 18: all topics, or none.
-pub(crate) fn create_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+pub(crate) fn create_list(features: &Arc<Features>, call: &Call<'_>) -> Answer {
+    let shared = &features.shared;
     let mut body = TopicConfigList::from_json(call.body_of("topicConfigList")?)?;
     if body.topic_config_list.is_empty() {
         return Err(Failure::parameter("topicConfigList is empty"));
@@ -69,17 +74,46 @@ pub(crate) fn create_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     shared
         .stats
         .topic_creation()
-        .measure(false, || create_all(shared, body.topic_config_list))
+        .measure(false, || create_all(features, call, body.topic_config_list))
 }
 
-fn create_all(shared: &Shared, list: Vec<TopicConfig>) -> Answer {
+fn create_all(features: &Features, call: &Call<'_>, list: Vec<TopicConfig>) -> Answer {
+    let shared = &features.shared;
     let mut topics = Vec::with_capacity(list.len());
     for mut asked in list {
         let text = changes(&std::mem::take(&mut asked.attributes));
         let name = asked.topic_name.clone();
         topics.push(merged(shared, asked, &text).map_err(|refused| refused.about(&name))?);
     }
+    put(features, call, topics)
+}
+
+/// A shorter retention removes messages, so it needs the right to delete the topic.
+fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer {
+    let (shared, mut moves_starts) = (&features.shared, false);
+    let settings = shared.settings.get();
+    for topic in &topics {
+        let name = topic.topic_name.as_str();
+        let Some(current) = shared.tables.topics().get(name) else {
+            continue;
+        };
+        let (before, after) = (&current.attributes, &topic.attributes);
+        moves_starts |= Retention::of(before) != Retention::of(after);
+        if change::shortens(&settings, name, (before, after)) {
+            let allowed = shared.authorize(call, |on| on.topic(name, Actions::DELETE));
+            allowed.map_err(|mut refusal| {
+                refusal.remark =
+                    format!("a shorter retention removes messages: {}", refusal.remark);
+                refusal
+            })?;
+            let millis = change::millis_of(&settings, name, after);
+            tracing::info!(peer = %call.conn.peer_addr(), topic = name, millis, "shortening a retention");
+        }
+    }
     shared.put_topics(topics)?;
+    if moves_starts {
+        features.retentions.refresh();
+    }
     Ok(success())
 }
 
@@ -107,6 +141,7 @@ fn merged(shared: &Shared, asked: TopicConfig, attributes: &str) -> Result<Topic
     let current = shared.tables.topics().get(name);
     let before = current.as_ref().map(|topic| &topic.attributes);
     let attributes = check_attributes(attributes, before)?;
+    change::check(shared, name, before, &attributes)?;
     let is_mixed = |map: &BTreeMap<String, String>| {
         map.get("message.type").is_some_and(|kind| kind == "MIXED")
     };
@@ -195,6 +230,7 @@ fn delete_one(shared: &Arc<Shared>, topic: &str) -> Result<(), Failure> {
     let had_files = shared.store.delete_topic(topic).map_err(|error| {
         Failure::system(format!("cannot delete the files of topic {topic}: {error}"))
     })?;
+    shared.starts.forget(topic);
     // After a kill, old offsets would make groups skip the messages of a new topic of this name.
     shared.tables.offsets().flush(shared.now())?;
     if was_known || had_files {

@@ -35,6 +35,7 @@ use crate::{
     pull::Pulls,
     register::routes::Routes,
     replication,
+    retention::Retentions,
     send::Sends,
     shared::{
         Damage, HistoryUpkeep, OwnFields, Promotion, Pulse, Registrar, Registry, ReplicatedTable,
@@ -194,6 +195,7 @@ fn assemble(
             Arc::clone(&forwarding.gate),
         ),
         damage: Damage::default(),
+        starts: crate::shared::retention::Starts::default(),
         registry: OnceLock::new(),
         peers: peer_client(&forwarding.tls),
         tls: forwarding.tls.clone(),
@@ -226,6 +228,7 @@ fn open_features(
     let levels = parse_levels(&shared.settings.get().message_delay_level);
     let table = DelayTable::open(folder, levels.map_err(StartError::Setting)?)?;
     let delays = Arc::new(Delays::new(shared.clone(), table));
+    let retentions = Arc::new(Retentions::open(shared.clone(), delays.clone()));
     let timers = Arc::new(Timers::open(shared.clone()));
     let transactions = Arc::new(Transactions::new(shared.clone()));
     let pulls = Arc::new(Pulls::new(shared.clone(), arrivals.waiting_pulls.clone()));
@@ -257,6 +260,7 @@ fn open_features(
         vec![
             pulls.clone(),
             transactions.clone(),
+            retentions.clone(),
             follower.clone(),
             cut_overs.clone(),
         ],
@@ -273,6 +277,7 @@ fn open_features(
         pulls,
         pops,
         delays,
+        retentions,
         timers,
         transactions,
         users,

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use rmq_protocol::body::TopicConfig;
+use rmq_protocol::{
+    body::TopicConfig,
+    retention::{self, Retention},
+};
 use rmq_types::limits;
 
 /// What is wrong with settings that a client asked for.
@@ -86,7 +89,7 @@ struct Rule {
     expected: &'static str,
 }
 
-const RULES: [Rule; 4] = [
+const RULES: [Rule; 5] = [
     Rule {
         key: "queue.type",
         expected: "SimpleCQ",
@@ -111,10 +114,16 @@ const RULES: [Rule; 4] = [
         },
     },
     Rule {
-        key: "reserve.time",
+        key: retention::JAVA_ATTRIBUTE,
         expected: "a whole number of at least -1",
         changeable: true,
         allowed: |v| v.parse::<i64>().is_ok_and(|time| time >= -1),
+    },
+    Rule {
+        key: retention::ATTRIBUTE,
+        expected: retention::EXPECTED,
+        changeable: true,
+        allowed: |v| v.parse::<Retention>().is_ok(),
     },
 ];
 
@@ -239,6 +248,7 @@ mod tests {
             ("+queue.type=x", "SimpleCQ"),
             ("+cleanup.policy=x", "DELETE"),
             ("+reserve.time=x", "-1"),
+            ("+retention=7", "400d"),
             ("+type=FIFO", "message.type"),
         ] {
             let error = check_attributes(text, None).unwrap_err().to_string();

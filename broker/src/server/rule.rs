@@ -118,7 +118,7 @@ pub(super) const SEND_BACK: Rule = Rule::Use(|on| {
 pub(super) const TOPIC_GET: Rule =
     Rule::Use(|on| on.topic_metadata(&on.topic_field("topic"), READ.or(Actions::PUB)));
 pub(super) const TOPIC_READ: Rule = Rule::Use(|on| on.topic(&on.topic_field("topic"), READ));
-/// Lists the waiting messages of one topic, or of all. These requests have no namespace.
+/// Lists the waiting or retained messages of one topic, or of all. These requests have no namespace.
 pub(super) const WAITING_LIST: Rule = Rule::Use(|on| match on.raw_field("topic") {
     "" => on.cluster(LIST),
     topic => on.topic(topic, READ),

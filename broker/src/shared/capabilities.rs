@@ -19,13 +19,20 @@ pub(crate) enum Capability {
     Users,
     /// Reported only with `archiveUrl`, without which a member ignores a seal.
     Archive,
+    /// The retention of topics, and the compacted part of an archive.
+    Retention,
 }
 
 impl Capability {
     /// The key of the runtime table that lists a broker's capabilities, separated by commas.
     pub(crate) const KEY: &str = "capabilities";
-    pub(crate) const ALL: [Self; 4] =
-        [Self::Timers, Self::Transactions, Self::Users, Self::Archive];
+    pub(crate) const ALL: [Self; 5] = [
+        Self::Timers,
+        Self::Transactions,
+        Self::Users,
+        Self::Archive,
+        Self::Retention,
+    ];
 
     /// Those that a broker with these settings has, and expects of the other members.
     pub(crate) fn of(settings: &Settings) -> Vec<Self> {
@@ -39,6 +46,7 @@ impl Capability {
             Self::Transactions => "transactions",
             Self::Users => "users",
             Self::Archive => "archive",
+            Self::Retention => "retention",
         }
     }
 

@@ -22,6 +22,7 @@ pub(crate) mod registrar;
 mod replicated;
 mod request;
 mod respond;
+pub(crate) mod retention;
 pub(crate) mod role;
 mod scheduler;
 pub(crate) mod session;
@@ -88,6 +89,8 @@ pub(crate) struct Shared {
     pub store: MessageStore,
     /// What readers know about damage in the log.
     pub damage: Damage,
+    /// Where their retention makes queues begin.
+    pub starts: retention::Starts,
     /// Responses that wait for the flush or for replicas.
     pub parked: commit::Parked,
     /// Bytes behind the end of the log within which a reader does not lag.

@@ -53,6 +53,7 @@ mod relay;
 mod reply;
 mod reset;
 mod restore;
+mod retention;
 mod send;
 mod sql;
 mod stop;

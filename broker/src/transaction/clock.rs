@@ -17,10 +17,13 @@ use crate::{config::Settings, shared::Shared};
 const OWN_AGE_MILLIS_MAX: i64 = 1000;
 /// However old an inherited transaction looks, its producers get this long to connect and be asked.
 const GRACE_MILLIS: i64 = 60_000;
+/// The default of `fileReservedTime`. Volumes that keep less because of an archive do not shorten a transaction.
+const ARCHIVED_HOURS_MIN: i64 = 72;
 
 /// The age at which an open transaction is abandoned.
 pub(super) fn age_millis_max(settings: &Settings) -> i64 {
-    settings.file_reserved_time.get() * 3_600_000 / 4 * 3
+    let least = ARCHIVED_HOURS_MIN * i64::from(settings.has_archive());
+    settings.file_reserved_time.get().max(least) * 3_600_000 / 4 * 3
 }
 
 #[derive(Debug)]

@@ -58,6 +58,7 @@ pub(crate) fn render(features: &Features) -> String {
     storage(&mut page, &features.shared);
     integrity::figures(&mut page, features);
     lags(&mut page, features);
+    super::retention::metrics(&mut page, features);
     features.shared.each_subsystem(|it| it.metrics(&mut page));
     group::figures(&mut page, &features.shared);
     forward::render(&mut page, features);

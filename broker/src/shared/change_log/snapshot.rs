@@ -73,7 +73,9 @@ pub(crate) fn delete_queues(shared: &Shared, topic: &str, at: CommitLogOffset) {
             "cannot remove the saved end offsets of a deleted topic's queues"
         );
     }
-    match shared.store.delete_topic_below(topic, at) {
+    let deleted = shared.store.delete_topic_below(topic, at);
+    shared.starts.forget(topic);
+    match deleted {
         Ok(true) => shared.stats.forget(topic),
         Ok(false) => {}
         Err(error) => {

@@ -38,6 +38,8 @@ const CASES: &[Case] = &[
         code::GET_TOPIC_CONFIG, code::GET_TOPIC_STATS_INFO, code::QUERY_MESSAGE, code::QUERY_CONSUME_QUEUE,
         code::QUERY_CORRECTION_OFFSET, code::QUERY_TOPIC_CONSUME_BY_WHO, header::LIST_TIMERS, header::LIST_TRANSACTIONS],
         &["Topic:T=Get"], "topic=T"),
+    Case(&[header::GET_RETENTION, header::PREVIEW_RETENTION], &["Topic:T=Get"], "topic=T"),
+    Case(&[header::GET_RETENTION, header::PREVIEW_RETENTION], &["Cluster:c=Get"], ""),
     Case(&[code::GET_CONSUMER_CONNECTION_LIST, code::GET_CONSUME_STATS, code::GET_CONSUMER_RUNNING_INFO, header::GET_GROUP_HISTORY],
         &["Group:G=Get"], "consumerGroup=G"),
     Case(&[code::GET_SUBSCRIPTIONGROUP_CONFIG, code::QUERY_CONSUME_TIME_SPAN, code::QUERY_TOPICS_BY_CONSUMER,

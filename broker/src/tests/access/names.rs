@@ -229,3 +229,23 @@ async fn a_group_named_like_the_pop_retries_of_another_does_not_reach_them() {
     broker.group("G_other").await;
     ok(broker.call_as(&app, send("%RETRY%G_other")).await);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shorter_retention_needs_the_right_to_delete_the_topic() {
+    let broker = Secured::start("").await;
+    ok(broker.retain("T", "+retention=2h").await);
+    let change = |attribute: &str| {
+        let topic = format!(r#"{{"topicName":"T","attributes":{{{attribute}}}}}"#);
+        let list = format!(r#"{{"topicConfigList":[{topic}]}}"#);
+        Command::request(code::UPDATE_AND_CREATE_TOPIC_LIST).with_body(list)
+    };
+    let editor = broker.user("editor", &["Topic:T=Update"]).await;
+    ok(broker
+        .call_as(&editor, change(r#""+retention":"3h""#))
+        .await);
+    let shorter = r#""+retention":"1h""#;
+    let response = broker.call_as(&editor, change(shorter)).await;
+    refused(&response, 16, "shorter retention");
+    let owner = broker.user("owner", &["Topic:T=All"]).await;
+    ok(broker.call_as(&owner, change(shorter)).await);
+}

@@ -1,0 +1,182 @@
+//! What each topic retains, and what another retention would remove.
+//!
+//! **Invariant:** a report and a scrape never wait for the bucket. A preview does, and fails rather than count too
+//! few messages.
+
+use std::sync::Arc;
+
+use rmq_protocol::{
+    body::{RetentionPreview, RetentionReport, RetentionSource, TopicConfig, TopicRetention},
+    header::{GetRetention, PreviewRetention},
+    retention::{ATTRIBUTE, Retention},
+};
+use rmq_store::Boundary;
+use rmq_types::{Timestamp, system};
+
+use crate::{
+    features::Features,
+    metrics::{Page, gauge},
+    retention::change,
+    shared::{Answer, Call, Failure, Shared, retention, success},
+};
+
+/// Topics that have series of their own.
+const SERIES_MAX: usize = 100;
+
+/// `GET_RETENTION`.
+pub(crate) fn report(features: &Arc<Features>, call: &Call<'_>) -> Answer {
+    let header: GetRetention<'_> = call.decode()?;
+    let (shared, settings) = (&features.shared, features.shared.settings.get());
+    let topics = match header.topic.as_deref() {
+        Some(topic) => vec![shared.tables.topic(topic)?],
+        None => users_topics(shared),
+    };
+    let (mut topics, problem) = (listed(features, &topics), None);
+    for topic in &mut topics {
+        topic.oldest_message_at = oldest(shared, topic);
+    }
+    let report = RetentionReport {
+        has_archive: settings.has_archive(),
+        log_millis: retention::log_millis(&settings),
+        problem,
+        topics,
+    };
+    Ok(success().with_body(report.to_json()))
+}
+
+fn users_topics(shared: &Shared) -> Vec<Arc<TopicConfig>> {
+    let (_, mut topics) = shared.tables.topics().snapshot();
+    topics.retain(|it| !system::is_system_topic(&it.topic_name));
+    topics
+}
+
+/// What memory knows of these topics.
+fn listed(features: &Features, topics: &[Arc<TopicConfig>]) -> Vec<TopicRetention> {
+    let settings = features.shared.settings.get();
+    let default = retention::by_default(&settings);
+    let describe = |config: &Arc<TopicConfig>| {
+        let (name, attributes) = (&config.topic_name, &config.attributes);
+        TopicRetention {
+            archived_bytes: None,
+            oldest_message_at: None,
+            retention_millis: change::millis_of(&settings, name, attributes),
+            source: match retention::in_force(name, attributes, default) {
+                None => RetentionSource::Log,
+                Some(_) if Retention::of(attributes).is_some() => RetentionSource::Topic,
+                Some(_) => RetentionSource::Archive,
+            },
+            topic: name.clone(),
+        }
+    };
+    topics.iter().map(describe).collect()
+}
+
+/// The older of what the archive has and the first retained message on the volume. May wait for the disk.
+fn oldest(shared: &Shared, listed: &TopicRetention) -> Option<i64> {
+    let (store, topic) = (&shared.store, listed.topic.as_str());
+    let first_of = |queue| {
+        let first = store.min_queue_offset(topic, queue)?;
+        let first = first.max(shared.retained_start(topic, queue));
+        Some(store.store_time_of(topic, queue, first)?.millis())
+    };
+    let on_volume = store.queues(topic).into_iter().filter_map(first_of);
+    let oldest = on_volume.chain(listed.oldest_message_at).min()?;
+    // A start offset follows the clock with a delay.
+    Some(oldest.max(shared.retained_since(topic).unwrap_or(oldest)))
+}
+
+/// `PREVIEW_RETENTION`.
+pub(crate) fn preview(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let header: PreviewRetention<'_> = call.decode()?;
+    let asked = header.retention.as_deref().map(str::parse::<Retention>);
+    let asked = (asked.transpose()).map_err(|error| Failure::parameter(error.to_string()))?;
+    let settings = shared.settings.get();
+    let default = retention::by_default(&settings);
+    let (current, next, topics) = if let Some(topic) = header.topic.as_deref() {
+        let config = shared.tables.topic(topic)?;
+        let (before, mut after) = (&config.attributes, config.attributes.clone());
+        after.remove(ATTRIBUTE);
+        after.extend(asked.map(|it| (ATTRIBUTE.to_owned(), it.to_string())));
+        change::check(shared, topic, Some(before), &after)?;
+        let [current, next] = [before, &after].map(|it| retention::in_force(topic, it, default));
+        (current, next, vec![Arc::clone(&config)])
+    } else {
+        let mut topics = users_topics(shared);
+        topics.retain(|it| Retention::of(&it.attributes).is_none());
+        (default, asked.filter(|_| settings.has_archive()), topics)
+    };
+    let millis =
+        |it: Option<Retention>| it.map_or(retention::log_millis(&settings), Retention::millis);
+    let mut preview = RetentionPreview {
+        current_millis: millis(current),
+        next_millis: millis(next),
+        frees_space: settings.has_archive() && current.is_some() && millis(next) < millis(current),
+        ..RetentionPreview::default()
+    };
+    let now = shared.now().millis();
+    for topic in topics.iter().map(|it| it.topic_name.as_str()) {
+        for queue in shared.store.queues(topic) {
+            let start = |it: Option<Retention>| {
+                start_at(shared, (topic, queue), it.map(|it| it.cutoff(now)))
+            };
+            let from = start(current);
+            let to = start(next).max(from);
+            let end = shared.store.max_queue_offset(topic, queue).unwrap_or(0);
+            preview.removed_messages += (to - from).unsigned_abs();
+            preview.kept_messages += (end - to).max(0).unsigned_abs();
+        }
+    }
+    Ok(success().with_body(preview.to_json()))
+}
+
+/// Where a queue begins if it keeps the messages from `cutoff` on, or without one, what the volume holds.
+fn start_at(shared: &Shared, (topic, queue): (&str, u32), cutoff: Option<i64>) -> i64 {
+    let store = &shared.store;
+    let start = match cutoff.map(Timestamp::from_millis) {
+        Some(time) => store.offset_by_time(topic, queue, time, Boundary::Lower),
+        None => store.min_queue_offset(topic, queue),
+    };
+    start.unwrap_or(0)
+}
+
+/// On a master, for the topics that have a retention: the largest in the archive, then those with one of their own.
+pub(super) fn metrics(page: &mut Page, features: &Features) {
+    let shared = &features.shared;
+    if !shared.role.leads() {
+        return;
+    }
+    let default = retention::by_default(&shared.settings.get());
+    let mut topics = users_topics(shared);
+    topics.retain(|it| retention::in_force(&it.topic_name, &it.attributes, default).is_some());
+    let mut topics = listed(features, &topics);
+    topics.sort_by_key(|it| {
+        let is_own = it.source == RetentionSource::Topic;
+        std::cmp::Reverse((it.archived_bytes, is_own))
+    });
+    topics.truncate(SERIES_MAX);
+    let seconds = |millis: i64| millis as f64 / 1000.0;
+    page.by(
+        gauge(
+            "rocketmq_topic_retention_seconds",
+            "How long a topic keeps its messages. Masters report at most 100 topics that have a retention, the largest in the archive first.",
+        ),
+        "topic",
+        (topics.iter()).map(|it| (&it.topic, seconds(it.retention_millis))),
+    );
+    page.by(
+        gauge(
+            "rocketmq_topic_oldest_message_timestamp_seconds",
+            "When the oldest retained message of those topics was stored.",
+        ),
+        "topic",
+        (topics.iter()).filter_map(|it| Some((&it.topic, seconds(oldest(shared, it)?)))),
+    );
+    page.by(
+        gauge(
+            "rocketmq_archive_topic_bytes",
+            "Size of those topics in the compacted part of the archive.",
+        ),
+        "topic",
+        (topics.iter()).filter_map(|it| Some((&it.topic, it.archived_bytes?))),
+    );
+}

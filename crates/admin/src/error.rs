@@ -120,6 +120,12 @@ impl AskError {
         }
     }
 
+    /// True when the server does not know the request, because it is Java's or of an earlier release.
+    #[must_use]
+    pub fn is_unsupported(&self) -> bool {
+        self.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED)
+    }
+
     /// True when the request certainly had no effect, so that it may be made elsewhere.
     #[must_use]
     pub fn is_unsent(&self) -> bool {

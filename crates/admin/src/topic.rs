@@ -9,6 +9,7 @@ use rmq_protocol::{
     body::{TopicConfig, TopicConfigAndQueueMapping, TopicFilterType, TopicList, TopicStatsTable},
     header::{CreateTopic, GetTopicsByCluster, TopicHeader},
     remoting::{Command, request_code, response_code},
+    retention,
 };
 use rmq_types::{ClusterName, Timestamp, TopicName, system};
 
@@ -92,7 +93,7 @@ pub struct TopicChange {
 }
 
 impl TopicChange {
-    fn apply(&self, before: &TopicConfig) -> TopicConfig {
+    pub(crate) fn apply(&self, before: &TopicConfig) -> TopicConfig {
         let mut after = before.clone();
         if let Some(queues) = self.read_queues {
             after.read_queue_nums = queues as i32;
@@ -249,7 +250,8 @@ impl AdminClient {
             }
             Ok(Some(config)) => return Ok(TopicOutcome::Differs(Box::new(config))),
             Ok(None) => {}
-            Err(error) if is_unsupported(&error) => {}
+            // Brokers before 5.0 do not know the request.
+            Err(error) if error.is_unsupported() => {}
             Err(error) => return Err(error),
         }
         self.put_topic_config(addr, &settings.config(topic)).await?;
@@ -267,7 +269,8 @@ impl AdminClient {
         self.ask_scope(scope, work).await
     }
 
-    async fn alter_topic_at(
+    /// Changes a topic on the broker at `addr`.
+    pub async fn alter_topic_at(
         &self,
         addr: &str,
         topic: &TopicName,
@@ -279,6 +282,11 @@ impl AdminClient {
         let after = change.apply(&before);
         if after == before {
             return Ok(TopicOutcome::Unchanged);
+        }
+        // Brokers refuse to remove an attribute that a topic lacks, but "no retention of its own" is a valid wish.
+        let mut change = change.clone();
+        if !before.attributes.contains_key(retention::ATTRIBUTE) {
+            change.remove.remove(retention::ATTRIBUTE);
         }
         let code = request_code::UPDATE_AND_CREATE_TOPIC;
         self.ask(addr, request(code, &change.header(&after)))
@@ -328,11 +336,6 @@ impl AdminClient {
 /// Times of queues without a message are 0 or negative.
 pub(crate) fn stored_at(millis: i64) -> Option<Timestamp> {
     (millis > 0).then(|| Timestamp::from_millis(millis))
-}
-
-/// Brokers before 5.0 do not know every question; the flow goes on without the answer.
-fn is_unsupported(error: &AskError) -> bool {
-    error.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED)
 }
 
 #[cfg(test)]

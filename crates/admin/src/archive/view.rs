@@ -190,6 +190,16 @@ impl ArchiveView {
         bytes.fold(0, u64::saturating_add)
     }
 
+    /// Whether a restored cluster has copied all that it retains from the archive that it came from. `None` if it
+    /// was not restored, or if a group that may still need that archive does not say.
+    #[must_use]
+    pub fn source_may_be_deleted(&self) -> Option<bool> {
+        let sources = self.statuses().filter_map(|it| it.source.as_ref());
+        let may = sources.map(|it| it.may_be_deleted).min()?;
+        let uploading = self.statuses().filter(|it| it.is_uploading).count();
+        (!may || uploading == self.groups.len()).then_some(may)
+    }
+
     /// How many gaps the groups that respond report.
     #[must_use]
     pub fn gap_count(&self) -> usize {

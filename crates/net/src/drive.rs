@@ -24,6 +24,7 @@ use crate::endpoint::Endpoint;
 use crate::inbound::{Inbound, Scratch};
 use crate::outbound::Phase;
 use crate::service::{GROUP_MAX, GROUP_REPLY_BYTES, Outbox, Request};
+use crate::share::{REQUEST_WORK, Share};
 use crate::socket::Socket;
 use crate::turn::{self, Outcome, Place};
 use crate::unfinished::Ticket;
@@ -81,6 +82,7 @@ pub(crate) struct Driver {
     place: Option<Place>,
     /// Its place among the endpoint's unfinished frames, while it holds a large one.
     ticket: Option<Ticket>,
+    share: Share,
     io: Io,
 }
 
@@ -94,8 +96,12 @@ struct Io {
     replied: usize,
     /// Bytes wanted before splitting again makes sense.
     needed: usize,
-    /// Frames read but not served, since the socket was full.
+    /// Frames read but not served, since the socket was full or the slice was used up.
     backlog: bool,
+    /// Work since the last visit began, as [`Share`] counts it.
+    work: usize,
+    /// The work after which this visit ends.
+    slice: usize,
     reply_bytes_mean: usize,
     opened: bool,
     half_closed: bool,
@@ -111,6 +117,8 @@ impl Driver {
             replied: 0,
             needed: 0,
             backlog: false,
+            work: 0,
+            slice: usize::MAX,
             reply_bytes_mean: FIRST_REPLY_BYTES,
             opened: false,
             half_closed: false,
@@ -119,6 +127,7 @@ impl Driver {
             inbound: Inbound::default(),
             place: None,
             ticket: None,
+            share: Share::default(),
             io,
         }
     }
@@ -138,7 +147,10 @@ impl Driver {
         match self.place.take().map(Place::outcome) {
             None => {}
             // Nothing was unsent when the request was read, and nothing was collected since.
-            Some(Outcome::Served(rest)) => self.io.unsent = rest,
+            Some(Outcome::Served(rest)) => {
+                self.io.work += REQUEST_WORK + self.io.socket.take_written_by_turn();
+                self.io.unsent = rest;
+            }
             Some(Outcome::Left(frame)) => drop(self.io.serve(cx, &frame)?),
             Some(Outcome::Panic) => return Poll::Ready(Err(End::Panic)),
         }
@@ -153,6 +165,9 @@ impl Driver {
             }
             if phase == Phase::Draining {
                 return self.io.linger(cx);
+            }
+            if self.io.side == Side::Listener {
+                ready!(self.begin_visit(cx));
             }
             if self.io.backlog {
                 self.inbound.feed_tail(|data| self.io.serve(cx, data))?;
@@ -176,6 +191,22 @@ impl Driver {
         }
         cx.waker().wake_by_ref();
         Poll::Pending
+    }
+
+    /// Ready when the connection may read and serve. A heavy one may have to wait for its slice.
+    fn begin_visit(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Self { share, io, .. } = self;
+        if io.work > 0 {
+            share.note_visit(std::mem::take(&mut io.work));
+        }
+        io.slice = usize::MAX;
+        if share.is_heavy() {
+            if !io.backlog {
+                ready!(io.socket.poll_readable(cx));
+            }
+            io.slice = ready!(share.poll_slice(cx));
+        }
+        Poll::Ready(())
     }
 
     /// Tells the endpoint how much of a large frame is held here.
@@ -214,14 +245,16 @@ impl Driver {
         let Self {
             inbound, place, io, ..
         } = self;
-        let outcome = match inbound.poll_read(cx, &*io.socket, &mut scratch, io.needed) {
+        let outcome = match inbound.poll_read(cx, &*io.socket, &mut scratch, (io.needed, io.slice))
+        {
             Poll::Pending => Poll::Pending,
             Poll::Ready(Err(error)) => Poll::Ready(Err(End::Io(error))),
             Poll::Ready(Ok(0)) => {
                 io.socket.conn.note_end_by_peer();
                 Poll::Ready(Err(End::Peer))
             }
-            Poll::Ready(Ok(_)) => {
+            Poll::Ready(Ok(count)) => {
+                io.add_work(count);
                 if io.side == Side::Listener && inbound.is_empty() {
                     *place = turn::join(&io.endpoint, &io.socket, scratch.data());
                 }
@@ -258,6 +291,11 @@ impl Io {
         self.side == Side::Client && self.replied < GROUP_REPLY_BYTES
     }
 
+    /// A client's is never taken, so it must not overflow.
+    fn add_work(&mut self, work: usize) {
+        self.work = self.work.saturating_add(work);
+    }
+
     /// Writes what is unsent and what other threads have sent, as far as the socket takes it.
     fn flush(&mut self, cx: &mut Context<'_>) -> Result<Phase, End> {
         loop {
@@ -282,6 +320,7 @@ impl Io {
                     } else {
                         self.unsent.advance(count);
                     }
+                    self.add_work(count);
                     self.socket.conn.touch(self.endpoint.tick());
                 }
             }
@@ -320,7 +359,8 @@ impl Io {
                     return Err(end);
                 }
                 Stop::Full => {
-                    if self.write(cx)? && !self.reads_while_blocked() {
+                    let is_blocked = self.write(cx)? && !self.reads_while_blocked();
+                    if is_blocked || self.work > self.slice {
                         self.backlog = true;
                         return Ok(at);
                     }
@@ -335,7 +375,8 @@ impl Io {
         at: &mut usize,
         (requests, starts): (&mut Vec<Request<'a>>, &mut Vec<usize>),
     ) -> Stop {
-        let group_max = (GROUP_REPLY_BYTES / self.reply_bytes_mean.max(1)).clamp(1, GROUP_MAX);
+        let reply_bytes_max = GROUP_REPLY_BYTES.min(self.slice);
+        let group_max = (reply_bytes_max / self.reply_bytes_mean.max(1)).clamp(1, GROUP_MAX);
         while requests.len() < group_max {
             let rest = data.get(*at..).unwrap_or_default();
             let (frame, consumed) = match split_frame(rest, self.endpoint.limits.frame_bytes_max) {
@@ -386,6 +427,7 @@ impl Io {
         let count = requests.len().saturating_sub(left).max(1);
         let added = self.unsent.len().saturating_sub(before);
         self.replied += added;
+        self.add_work(count * REQUEST_WORK);
         let mean = added / count;
         // Large replies make the next group small at once; small ones let it grow again slowly.
         self.reply_bytes_mean = mean.max((self.reply_bytes_mean * 3 + mean) / 4);

@@ -63,13 +63,13 @@ pub(crate) struct Inbound {
 }
 
 impl Inbound {
-    /// Reads once. `Ok(0)` is the end of the stream.
+    /// Reads once: no more than `most` bytes, except for the rest of a large frame. `Ok(0)` is the end of the stream.
     pub(crate) fn poll_read(
         &mut self,
         cx: &mut Context<'_>,
         mut source: impl Source,
         scratch: &mut Scratch,
-        needed: usize,
+        (needed, most): (usize, usize),
     ) -> Poll<io::Result<usize>> {
         if self.is_direct() {
             let missing = needed.saturating_sub(self.tail.len());
@@ -78,7 +78,7 @@ impl Inbound {
         }
         let tail = self.tail.len();
         let (head, area) = scratch.bytes.split_at_mut(HEADROOM);
-        let count = ready!(source.poll_read(cx, area))?;
+        let count = ready!(source.poll_read(cx, &mut area[..most.min(READ_BYTES)]))?;
         scratch.start = HEADROOM - tail;
         scratch.end = HEADROOM + count;
         if tail > 0 {
@@ -165,7 +165,7 @@ mod tests {
 
     fn read(inbound: &mut Inbound, scratch: &mut Scratch, bytes: &[u8], needed: usize) -> usize {
         let mut cx = Context::from_waker(Waker::noop());
-        match inbound.poll_read(&mut cx, bytes, scratch, needed) {
+        match inbound.poll_read(&mut cx, bytes, scratch, (needed, usize::MAX)) {
             Poll::Ready(Ok(count)) => count,
             other => panic!("{other:?}"),
         }

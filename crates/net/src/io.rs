@@ -12,6 +12,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
 use crate::mailbox::Mailbox;
+use crate::share;
 
 /// Tasks that run between two looks at the sockets.
 const EVENT_INTERVAL: u32 = 128;
@@ -57,6 +58,8 @@ impl IoThreads {
                 .enable_all()
                 .event_interval(EVENT_INTERVAL)
                 .build()?;
+            // It ends with the runtime.
+            runtime.spawn(share::usher());
             let mailbox = Arc::new(Mailbox::default());
             let handle = runtime.handle().clone();
             threads.seats.push(Seat {

@@ -8,6 +8,7 @@
 //! splits every complete frame, gives them to [`Service::serve`] in one call and writes all replies
 //! in one system call. No channel, timer or other thread stands between. Short requests that come
 //! alone wait until the thread's other connections have read, and are served and answered with theirs (`turn`).
+//! Connections that bring much at a time take turns, and let the others go first (`share`).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -31,6 +32,7 @@ mod pending;
 mod proxy_protocol;
 mod quiet;
 mod service;
+mod share;
 mod socket;
 pub mod tls;
 mod turn;

@@ -7,6 +7,7 @@ mod encrypted;
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 
 use bytes::{BufMut as _, BytesMut};
@@ -34,12 +35,26 @@ pub(crate) struct Socket {
     /// Never contended: the task and the turn run on the same thread.
     tls: Option<Box<Mutex<Session>>>,
     pub(crate) conn: Arc<Connection>,
+    /// Bytes that the turn has written and the task has not counted yet. Only one thread uses it.
+    written_by_turn: AtomicUsize,
 }
 
 impl Socket {
     pub(crate) fn new(stream: TcpStream, tls: Option<Session>, conn: Arc<Connection>) -> Self {
         let tls = tls.map(|tls| Box::new(Mutex::new(tls)));
-        Self { stream, tls, conn }
+        Self {
+            stream,
+            tls,
+            conn,
+            written_by_turn: AtomicUsize::new(0),
+        }
+    }
+
+    /// The bytes that the thread's last turn wrote here. Each is reported once.
+    pub(crate) fn take_written_by_turn(&self) -> usize {
+        let written = self.written_by_turn.load(Ordering::Relaxed);
+        self.written_by_turn.store(0, Ordering::Relaxed);
+        written
     }
 
     /// Ready if a read may find something: bytes, the end or an error.
@@ -171,6 +186,8 @@ impl Peer for Socket {
             None => self.send(bytes),
             Some(tls) => self.encrypt(tls, bytes),
         };
-        written.unwrap_or(0)
+        let written = written.unwrap_or(0);
+        self.written_by_turn.store(written, Ordering::Relaxed);
+        written
     }
 }

@@ -15,7 +15,11 @@ use crate::{
 
 /// Code 25.
 pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let text = call.body_of("key=value lines")?;
+    apply(shared, call, call.body_of("key=value lines")?)
+}
+
+/// Changes the keys in `text`, which has the form of a properties file.
+pub(super) fn apply(shared: &Shared, call: &Call<'_>, text: &[u8]) -> Answer {
     let now = shared.now();
     let overrides = startup::folder(&shared.settings.get()).join(OVERRIDES_FILE);
     let changed = shared.settings.update_durably(text, &overrides, now)?;

@@ -10,6 +10,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod assign;
+pub(crate) mod cold;
 pub(crate) mod config;
 pub(crate) mod delivery;
 pub(crate) mod group;

@@ -38,8 +38,8 @@ use crate::{
     retention::Retentions,
     send::Sends,
     shared::{
-        Damage, HistoryUpkeep, OwnFields, Promotion, Pulse, Registrar, Registry, ReplicatedTable,
-        RoleState, Shared, Subsystem as _, Tables, Workers,
+        ColdReads, Damage, HistoryUpkeep, OwnFields, Promotion, Pulse, Registrar, Registry,
+        ReplicatedTable, RoleState, Shared, Subsystem as _, Tables, Workers,
         access::Access,
         change_log::{ChangeLog, snapshot::replace_tables},
         commit::Parked,
@@ -187,6 +187,7 @@ fn assemble(
         parked: Parked::default(),
         stats,
         workers: Workers::new(tokio::runtime::Handle::current()),
+        cold: ColdReads::default(),
         registrar,
         role: RoleState::new(
             replication,

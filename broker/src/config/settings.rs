@@ -219,6 +219,12 @@ settings! {
     Live max_transfer_count_in_memory: Int<1, 4096> = int(32), "maxTransferCountOnMessageInMemory", "Maximum number of messages returned by a pull near the end of the log.";
     Live max_transfer_bytes_on_disk: Bytes32 = int(65_536), "maxTransferBytesOnMessageInDisk", "Maximum bytes returned by a pull of a lagging consumer.";
     Live max_transfer_count_on_disk: Int<1, 4096> = int(8), "maxTransferCountOnMessageInDisk", "Maximum number of messages returned by a pull of a lagging consumer.";
+    Live cold_read_cpu_percent: Percent = int(25), "coldReadCpuPercent", "Percentage of its time for which a thread that reads from the disk or the archive may use a core while the broker also serves sends or cached reads.";
+    Live cold_data_flow_control_enable: bool = false, "coldDataFlowControlEnable", "Whether consumer groups are held to the thresholds for cold reads.";
+    Live cg_cold_read_threshold: Int<0, { i64::MAX }> = int(3_145_728), "cgColdReadThreshold", "Bytes of cold reads that a consumer group gets in five seconds.";
+    Live global_cold_read_threshold: Int<0, { i64::MAX }> = int(104_857_600), "globalColdReadThreshold", "Bytes of cold reads that all consumer groups together get in five seconds.";
+    Live cold_read_group_thresholds: BTreeMap<String, Int<0, { i64::MAX }>> = BTreeMap::new(), "coldReadGroupThresholds", "Thresholds of single groups in place of cgColdReadThreshold, such as billing=50000000;audit=1000000.";
+    Live data_read_ahead_enable: bool = true, "dataReadAheadEnable", "Whether a consumer's read from the disk also fetches the log behind it.";
     Live broker_permission: Int<0, 7> = int(6), "brokerPermission", "Permission bits of the broker: 4 allows reads, 2 allows writes.";
     Live default_topic_queue_nums: Int<1, 1024> = int(8), "defaultTopicQueueNums", "Maximum number of queues of an automatically created topic.";
     Live auto_create_topic_enable: bool = true, "autoCreateTopicEnable", "Whether a send may create its topic.";

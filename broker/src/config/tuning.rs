@@ -20,6 +20,7 @@ pub(crate) fn of_store(settings: &Settings) -> Result<Tuning, String> {
             memory_bytes: number(settings.max_transfer_bytes_in_memory.get()),
             disk_messages: number(settings.max_transfer_count_on_disk.get()),
             disk_bytes: number(settings.max_transfer_bytes_on_disk.get()),
+            read_ahead: settings.data_read_ahead_enable,
             ..ReadLimits::default()
         },
         flush_interval: Duration::from_millis(settings.flush_interval_commit_log.get() as u64),

@@ -1,8 +1,8 @@
 //! Pulls: codes 11 and 361, with long polling.
 //!
 //! The answer's records are copied once, from the log into the outgoing buffer. Where they are on the
-//! disk only, a worker reads them into memory and the client is told to ask again: others of the thread
-//! wait for no disk, and no answer piles up beside the connection's own buffer.
+//! disk only, a thread for cold reads serves the pull: others of the io thread wait neither for the disk nor
+//! for the checksums.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -75,10 +75,19 @@ fn answer(
     let shared = &pulls.shared;
     let header = &admitted.header;
     commit(shared, header);
-    let outcome = read(shared, settings, header, &admitted.filter);
+    let outcome = read(
+        shared,
+        settings,
+        header,
+        &admitted.filter,
+        Patience::InMemory,
+    );
     if outcome.status == ReadStatus::NotInMemory {
-        fetch(shared, settings, call, admitted, &outcome, out);
+        fetch(shared, call, admitted, &outcome, out);
         return;
+    }
+    if outcome.bytes > 0 {
+        shared.cold.note_cached_read();
     }
     if let Some(failure) = shared.awaited_repair(&header.topic, header.queue_id as u32, &outcome) {
         refuse(&shared.stats, call, &failure.into(), out);
@@ -111,10 +120,9 @@ fn answer(
     call.count(&shared.stats, code);
 }
 
-/// Lets a worker read what the pull wants into memory, after which the client asks again at once.
+/// Leaves a pull to the threads for cold reads.
 fn fetch(
     shared: &Arc<Shared>,
-    settings: &Settings,
     call: &Call<'_>,
     admitted: &Admitted<'_>,
     outcome: &ReadOutcome,
@@ -123,24 +131,32 @@ fn fetch(
     let owned = Arc::clone(shared);
     let mut held = held(call, admitted);
     held.header.queue_offset = outcome.next;
-    let (topic, outcome) = (Arc::clone(&admitted.topic), outcome.clone());
-    let queue_max = settings.admin_queue_capacity.get() as usize;
-    let begun = shared.workers.run(queue_max, move || {
-        let wanted = |code| held.filter.may_match(code);
-        let request = request(&owned.settings.get(), &held.header, &wanted);
-        owned.store.fetch(&request);
-        if matches!(held.filter, Filter::Sql(_)) {
-            // The next pull also needs the records that the filter rejects.
-            held.filter.read(&owned.store, &request, Patience::Waits);
+    let (topic, mut missed) = (Arc::clone(&admitted.topic), outcome.clone());
+    let begun = shared.read_cold(&admitted.header.consumer_group, move |is_allowed| {
+        if is_allowed && held.conn.is_open() {
+            answer_cold(&owned, &held, &topic);
+        } else {
+            let (code, sent) = deliver(&owned, &held, &topic, &mut missed);
+            (owned.stats).answered(answered(held.code, code, &sent), held.since, 1);
         }
-        let code = code_of(&outcome, held.header.queue_offset);
-        let frame = frame(&owned, &held, &topic, code, &outcome);
-        let answered = answered(held.code, code, &held.conn.send_frame(&frame));
-        owned.stats.answered(answered, held.since, 1);
     });
     if let Err(failure) = begun {
         refuse(&shared.stats, call, &failure.into(), out);
     }
+}
+
+/// Reads a pull's messages from the disk and responds, then reads ahead for the next pull.
+fn answer_cold(shared: &Shared, held: &HeldPull, topic: &TopicConfig) {
+    let (header, settings) = (&held.header, shared.settings.get());
+    let mut outcome = read(shared, &settings, header, &held.filter, Patience::Waits);
+    if outcome.status == ReadStatus::Damaged {
+        // The client asks again at once, and then learns why it must wait.
+        outcome.status = ReadStatus::NotInMemory;
+    }
+    shared.note_cold_read(&header.consumer_group, outcome.bytes);
+    let (code, sent) = deliver(shared, held, topic, &mut outcome);
+    (shared.stats).answered(answered(held.code, code, &sent), held.since, 1);
+    (shared.store).read_ahead(&request(&settings, header, &|_| true), &outcome);
 }
 
 fn refuse(stats: &Stats, call: &Call<'_>, refused: &Refused, out: &mut BytesMut) {
@@ -325,6 +341,7 @@ fn read(
     settings: &Settings,
     header: &PullMessage<'_>,
     filter: &Filter,
+    patience: Patience,
 ) -> ReadOutcome {
     let offsets = shared.tables.offsets();
     let queue = header.queue_id as u32;
@@ -347,11 +364,7 @@ fn read(
         };
     }
     let wanted = |code| filter.may_match(code);
-    let mut outcome = shared.read_filtered(
-        &request(settings, header, &wanted),
-        filter,
-        Patience::InMemory,
-    );
+    let mut outcome = shared.read_filtered(&request(settings, header, &wanted), filter, patience);
     stay_in_place(shared, header, &mut outcome);
     outcome
 }
@@ -570,14 +583,26 @@ pub(crate) fn answer_again(shared: &Shared, held: &HeldPull) -> (i32, Result<(),
             return (failure.code, held.conn.send_frame(&out));
         }
     };
-    let frame = |code, outcome: &ReadOutcome| frame(shared, held, &topic, code, outcome);
-    let mut outcome = read(shared, &shared.settings.get(), header, &held.filter);
-    let mut code = code_of(&outcome, header.queue_offset);
+    let settings = shared.settings.get();
+    let mut outcome = read(shared, &settings, header, &held.filter, Patience::InMemory);
+    deliver(shared, held, &topic, &mut outcome)
+}
+
+/// Responds to a pull that was not served at once; says with which code, and whether the response left.
+fn deliver(
+    shared: &Shared,
+    held: &HeldPull,
+    topic: &TopicConfig,
+    outcome: &mut ReadOutcome,
+) -> (i32, Result<(), SendError>) {
+    let header = &held.header;
+    let frame = |code, outcome: &ReadOutcome| frame(shared, held, topic, code, outcome);
+    let mut code = code_of(outcome, header.queue_offset);
     // Before the client can have it and pull on; what finds no room counts as read all the same.
-    note(shared, header, &outcome);
+    note(shared, header, outcome);
     if !outcome.messages.is_empty() {
         if !shared.access.has_changed_since(held.since) {
-            let offered = held.conn.offer_frame(&frame(code, &outcome));
+            let offered = held.conn.offer_frame(&frame(code, outcome));
             if offered != Ok(false) {
                 return (code, offered.map(drop));
             }
@@ -585,9 +610,9 @@ pub(crate) fn answer_again(shared: &Shared, held: &HeldPull) -> (i32, Result<(),
         code = response_code::PULL_RETRY_IMMEDIATELY;
         outcome.messages.clear();
         outcome.next = header.queue_offset;
-        note(shared, header, &outcome);
+        note(shared, header, outcome);
     }
-    (code, held.conn.send_frame(&frame(code, &outcome)))
+    (code, held.conn.send_frame(&frame(code, outcome)))
 }
 
 /// The response to a pull that was not served at once.

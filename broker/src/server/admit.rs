@@ -83,9 +83,6 @@ fn missing_feature(request: i32) -> Option<&'static str> {
     Some(match request {
         code::POP_LITE_MESSAGE..=code::TRIGGER_LITE_DISPATCH => "lite topics",
         code::UPDATE_AND_CREATE_STATIC_TOPIC => "static topics",
-        code::UPDATE_COLD_DATA_FLOW_CTR_CONFIG..=code::SET_COMMITLOG_READ_MODE => {
-            "cold-read control"
-        }
         code::CHECK_ROCKSDB_CQ_WRITE_PROGRESS
         | code::EXPORT_ROCKSDB_CONFIG_TO_JSON
         | code::SWITCH_TIMER_ENGINE => "RocksDB store",

@@ -7,6 +7,7 @@ pub(crate) mod access;
 mod answer;
 mod capabilities;
 pub(crate) mod change_log;
+mod cold;
 pub(crate) mod commit;
 pub(crate) mod copy;
 mod cursor;
@@ -51,6 +52,7 @@ use crate::{
 pub(crate) use answer::{Answer, Failure, success, write_failure};
 pub(crate) use capabilities::{Capabilities, Capability};
 pub(crate) use change_log::Stamp;
+pub(crate) use cold::ColdReads;
 pub(crate) use cursor::{QueueCursor, Stop};
 pub(crate) use damage::Damage;
 pub(crate) use filter::Filter;
@@ -104,6 +106,8 @@ pub(crate) struct Shared {
 
     /// Requests that may block.
     pub workers: Workers,
+    /// Reads from the disk or the archive.
+    pub cold: ColdReads,
     /// Registration with the NameServers.
     pub registrar: Registrar,
     /// Calls other brokers.

@@ -122,7 +122,7 @@ async fn a_java_tuning_key_is_accepted_and_a_huge_key_is_not_echoed() {
     let broker = TestBroker::start().await;
     let update = |key: &str| broker.ask_body(code::UPDATE_BROKER_CONFIG, format!("{key}=1"));
     ok(update("sendMessageThreadPoolNums").await);
-    refused(&update("coldDataFlowControlEnable").await, 16, "coldData");
+    refused(&update("coldCtrStrategyEnable").await, 16, "coldCtr");
     assert!(update(&"k".repeat(3 << 20)).await.remark.unwrap().len() <= 4096);
 }
 
@@ -164,11 +164,7 @@ async fn a_batch_deletes_every_name_or_none_if_one_is_illegal() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_features_are_refused_by_name() {
     let broker = TestBroker::to_pop(1, "").await;
-    for (request, feature) in [
-        (200_071, "lite topics"),
-        (513, "static topics"),
-        (2001, "cold-read"),
-    ] {
+    for (request, feature) in [(200_071, "lite topics"), (513, "static topics")] {
         refused(&broker.ask(request).await, 3, feature);
     }
     for (attribute, feature) in [

@@ -15,6 +15,7 @@ mod bad_pull;
 mod bad_send;
 mod busy;
 mod client;
+mod cold;
 mod compatibility;
 mod config;
 mod damage;

@@ -132,7 +132,7 @@ async fn a_consumer_that_waited_through_a_restart_goes_on_at_the_same_address() 
 
 /// A consumer that is far behind: its messages are on the disk only.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pull_of_what_is_on_the_disk_only_is_told_to_ask_again_and_then_gets_it() {
+async fn a_pull_of_what_is_on_the_disk_only_gets_it_in_one_request() {
     let mut broker = TestBroker::start_with("mappedFileSizeCommitLog=16777216\n").await;
     broker.topic("T", 1).await;
     broker.group("G").await;
@@ -141,16 +141,7 @@ async fn a_pull_of_what_is_on_the_disk_only_is_told_to_ask_again_and_then_gets_i
         assert_eq!(broker.send("T", &large(number)).await.code, 0);
     }
     broker.restart_without_log_in_memory().await;
-    let mut header = pull_header("G", ("T", 0), 2);
-    let found = loop {
-        let pulled = broker.pull_as(&header).await;
-        if pulled.answer.code == 0 {
-            break pulled;
-        }
-        // Where temporary files live in memory this never comes.
-        assert_eq!((pulled.answer.code, pulled.next), (20, 2));
-        header.queue_offset = pulled.next;
-    };
+    let found = broker.pull_as(&pull_header("G", ("T", 0), 2)).await;
     assert!(found.bodies == [large(2)]);
 }
 

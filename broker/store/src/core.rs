@@ -20,6 +20,7 @@ use rmq_types::{Clock, CommitLogOffset};
 use crate::{
     append::Appender,
     checkpoint::{Checkpoint, Inventory},
+    cold::ColdLog,
     error::AppendError,
     health::Health,
     held::{self, Held},
@@ -71,6 +72,7 @@ pub(crate) struct Core {
     pub(crate) integrity: Integrity,
     pub(crate) health: Health,
     pub(crate) holds: Holds,
+    pub(crate) cold: ColdLog,
     /// The last clean-up would have deleted the log below this offset if it were not pinned.
     pub(crate) expiry_waits_for: AtomicU64,
     /// Behind the last record.
@@ -157,6 +159,7 @@ impl Core {
             integrity: parts.integrity,
             health: Health::default(),
             holds: Holds::default(),
+            cold: ColdLog::default(),
             expiry_waits_for: AtomicU64::new(0),
             log_end: AtomicU64::new(parts.log_end),
             received: AtomicU64::new(parts.log_end),

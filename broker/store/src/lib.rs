@@ -8,6 +8,7 @@
 mod append;
 mod boot;
 mod checkpoint;
+mod cold;
 mod core;
 mod cut;
 mod digest;

@@ -34,6 +34,8 @@ pub struct ReadLimits {
     pub disk_bytes: usize,
     /// Most bytes of consume queue that one filtered read looks through.
     pub filter_bytes: usize,
+    /// Whether a read from the disk also fetches the log behind it.
+    pub read_ahead: bool,
 }
 
 impl Default for ReadLimits {
@@ -44,6 +46,7 @@ impl Default for ReadLimits {
             disk_messages: 8,
             disk_bytes: 64 * 1024,
             filter_bytes: 16_000,
+            read_ahead: true,
         }
     }
 }

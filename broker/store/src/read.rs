@@ -167,7 +167,7 @@ pub type RecordFilter<'a> = &'a dyn Fn(&[u8]) -> bool;
 pub enum Patience {
     /// It does.
     Waits,
-    /// It ends before it.
+    /// It ends before it, and before all that is older than log that was found there.
     InMemory,
 }
 
@@ -409,7 +409,8 @@ impl<'a> Scan<'a> {
         if !is_selected && self.has_right_tag(unit, index) {
             return true;
         }
-        if behind > NEAR && !self.is_in_memory(unit) {
+        if behind > NEAR && (self.core.cold.contains(unit.offset) || !self.is_in_memory(unit)) {
+            self.core.cold.extend_to(unit.end());
             // Older pages leave memory first, and read-ahead brings back more than was asked for.
             self.verify_below = self.verify_below.max(self.log_end - NEAR);
             self.core.integrity.verify_below(self.log_end - NEAR);

@@ -189,11 +189,13 @@ impl MessageStore {
 
     /// Reads into memory what a request is for, and waits for it.
     pub fn fetch(&self, request: &ReadRequest<'_>) {
-        for record in &self.read(request).messages {
+        let outcome = self.read(request);
+        for record in &outcome.messages {
             if let Err(error) = record.fetch() {
                 self.core().health.fail(Source::Read, &error);
             }
         }
+        self.read_ahead(request, &outcome);
     }
 
     /// The record that starts at an offset of the log, verified.

@@ -471,8 +471,11 @@ fn a_reader_that_does_not_wait_is_told_that_a_message_is_on_the_disk_only() {
         "so near to the end nobody looks"
     );
     store.fetch(&request("T", 0, 2));
-    let old = store.read_in_memory(&request("T", 0, 2));
-    assert_eq!((old.status, old.messages.len()), (ReadStatus::Found, 1));
+    for offset in [1, 2] {
+        let old = store.read_in_memory(&request("T", 0, offset));
+        assert_eq!(old.status, ReadStatus::NotInMemory, "it stays cold");
+        assert_eq!(store.read(&request("T", 0, offset)).messages.len(), 1);
+    }
 }
 
 #[test]

@@ -56,6 +56,7 @@ pub(crate) fn render(features: &Features) -> String {
     outgoing(&mut page, &features.shared.stats);
     connections(&mut page, &features.shared.sessions);
     storage(&mut page, &features.shared);
+    features.shared.cold.metrics(&mut page);
     integrity::figures(&mut page, features);
     lags(&mut page, features);
     super::retention::metrics(&mut page, features);

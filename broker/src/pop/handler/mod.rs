@@ -157,7 +157,7 @@ fn attempt(pops: &Pops, asker: &Asker, wish: Wish, until: Option<Moment>, out: &
     answer_nothing(&pops.shared.stats, asker, &wish, out);
 }
 
-/// Lets a worker serve a pop that comes to messages on the disk only: others wait for this thread.
+/// Lets a thread for cold reads serve a pop that comes to messages on the disk only: others wait for this thread.
 fn leave_to_worker(
     pops: &Pops,
     (asker, on_disk): (&Asker, OnDisk),
@@ -173,10 +173,17 @@ fn leave_to_worker(
         on_disk: Some(on_disk),
         ..asker.clone()
     };
-    let queue_max = pops.shared.settings.get().admin_queue_capacity.get() as usize;
-    let begun = pops.shared.workers.run(queue_max, move || {
-        let until = until.filter(|_| !owned.shared.role.is_stopping());
-        look_again(&owned, &patient, wish, until);
+    let group = Arc::clone(&wish.group);
+    let begun = pops.shared.read_cold(&group.group_name, move |is_allowed| {
+        if is_allowed {
+            let until = until.filter(|_| !owned.shared.role.is_stopping());
+            look_again(&owned, &patient, wish, until);
+        } else {
+            let mut out = BytesMut::new();
+            answer_nothing(&owned.shared.stats, &patient, &wish, &mut out);
+            // The client may have closed its connection.
+            let _ = patient.conn.send_frame(&out);
+        }
     });
     if let Err(failure) = begun {
         fail(&pops.shared.stats, asker, &failure, out);
@@ -196,6 +203,11 @@ fn try_answer(pops: &Pops, asker: &Asker, wish: &Wish, out: &mut BytesMut) -> Re
             let taken = take(pops, wish, asker.on_disk)?;
             if taken.count == 0 {
                 return Ok(false);
+            }
+            if asker.on_disk.is_some() {
+                (pops.shared).note_cold_read(&wish.group.group_name, taken.bytes);
+            } else {
+                pops.shared.cold.note_cached_read();
             }
             if wish.order {
                 pops.note_order();

@@ -57,6 +57,7 @@ pub(crate) struct Region {
     file: File,
     published: AtomicUsize,
     has_writer: AtomicBool,
+    reads_ahead: AtomicBool,
 }
 
 impl fmt::Debug for Region {
@@ -87,6 +88,7 @@ impl Region {
             file,
             published: AtomicUsize::new(published),
             has_writer: AtomicBool::new(false),
+            reads_ahead: AtomicBool::new(true),
         }))
     }
 
@@ -100,6 +102,7 @@ impl Region {
             file,
             published: AtomicUsize::new(len),
             has_writer: AtomicBool::new(true),
+            reads_ahead: AtomicBool::new(true),
         }))
     }
 
@@ -243,6 +246,23 @@ impl Region {
             return Ok(());
         }
         platform::fetch(&self.map, &self.file, first, end - first)
+    }
+
+    /// Asks for a range to be read into the page cache, without waiting for it.
+    pub(crate) fn request(&self, start: usize, len: usize) {
+        let _ = self.map.advise_range(Advice::WillNeed, start, len);
+    }
+
+    /// Whether the kernel reads more than the page that is touched.
+    pub(crate) fn allow_read_ahead(&self, is_on: bool) {
+        if self.reads_ahead.swap(is_on, Ordering::Relaxed) != is_on {
+            let advice = if is_on {
+                Advice::Normal
+            } else {
+                Advice::Random
+            };
+            let _ = self.map.advise(advice);
+        }
     }
 
     /// Forces a range to the disk.

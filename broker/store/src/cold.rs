@@ -1,0 +1,131 @@
+//! The part of the log that is on the disk only: where it ends, and reading ahead in it.
+//!
+//! Touching that part costs a thread much even if the page is there by now: the kernel reads ahead on the time of
+//! whoever touches it, half a megabyte at once. So readers that do not wait stay out of all of it, and those that
+//! wait read ahead themselves, in steps between which other threads may run.
+//!
+//! **Invariant:** all of this is advice. A wrong guess costs time, and never changes what a waiting read returns.
+
+use std::{
+    ops::Range,
+    sync::atomic::{AtomicU64, Ordering},
+};
+
+use crate::{
+    MessageStore,
+    core::Core,
+    read::{NEAR, ReadOutcome, ReadRequest},
+};
+
+/// The log is read ahead in such parts. A queue whose messages lie further apart is left to the kernel.
+const PART: u64 = 256 * 1024;
+/// How far ahead of a reader.
+const AHEAD: u64 = 2 * 1024 * 1024;
+/// What one system call requests.
+const STEP: usize = 64 * 1024;
+const REMEMBERED_PARTS: usize = 1024;
+
+#[derive(Debug)]
+pub(crate) struct ColdLog {
+    /// Behind the newest byte that was found missing. Older pages leave memory first.
+    end: AtomicU64,
+    /// The numbers of the parts that were read ahead lately, each in the slot of its remainder.
+    requested: Box<[AtomicU64]>,
+}
+
+impl Default for ColdLog {
+    fn default() -> Self {
+        let none = |_| AtomicU64::new(u64::MAX);
+        Self {
+            end: AtomicU64::new(0),
+            requested: (0..REMEMBERED_PARTS).map(none).collect(),
+        }
+    }
+}
+
+impl ColdLog {
+    pub(crate) fn contains(&self, offset: u64) -> bool {
+        offset < self.end.load(Ordering::Relaxed)
+    }
+
+    /// Notes that the log before `end` was not in memory.
+    pub(crate) fn extend_to(&self, end: u64) {
+        self.end.fetch_max(end, Ordering::Relaxed);
+    }
+
+    /// The parts to request for a reader that has passed `messages` in `log`, without those requested before.
+    fn parts_after(&self, log: &Range<u64>, messages: u64) -> impl Iterator<Item = u64> {
+        let is_dense = log.end.saturating_sub(log.start) < messages.saturating_mul(PART);
+        let ahead = if is_dense { AHEAD } else { 0 };
+        (log.end / PART..(log.end + ahead) / PART).filter(|part| {
+            let slot = &self.requested[*part as usize % REMEMBERED_PARTS];
+            slot.swap(*part, Ordering::Relaxed) != *part
+        })
+    }
+}
+
+impl MessageStore {
+    /// Asks the disk for the log that the read after this one will need. Not for a thread that others wait for.
+    pub fn read_ahead(&self, request: &ReadRequest<'_>, outcome: &ReadOutcome) {
+        let offset_of = |index| {
+            let found = self.log_offset_of(request.topic, request.queue_id, index);
+            Some(found.ok()??.get())
+        };
+        let (Some(first), Some(next)) = (offset_of(request.offset), offset_of(outcome.next)) else {
+            return;
+        };
+        let core = self.core();
+        let is_on = core.tuned.get().read_limits.read_ahead;
+        if let Some(segment) = core.chain.find(next) {
+            segment.region.allow_read_ahead(is_on);
+        }
+        if is_on {
+            let messages = outcome.next.abs_diff(request.offset);
+            for part in core.cold.parts_after(&(first..next), messages) {
+                request_part(core, part * PART);
+            }
+        }
+    }
+}
+
+fn request_part(core: &Core, start: u64) {
+    let Some(segment) = core.chain.find(start) else {
+        return;
+    };
+    let end = segment.end().min(start + PART);
+    let (from, to) = (
+        (start - segment.base) as usize,
+        (end - segment.base) as usize,
+    );
+    // Its last page, because the kernel would take a miss at the first for a sequential read.
+    if end + NEAR > core.end() || segment.region.is_cached(to - 1) {
+        return;
+    }
+    core.cold.extend_to(end);
+    core.integrity.verify_below(end);
+    for at in (from..to).step_by(STEP) {
+        segment.region.request(at, STEP.min(to - at));
+        std::thread::yield_now();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_part_ahead_of_a_reader_is_requested_once() {
+        let cold = ColdLog::default();
+        let parts = |log: Range<u64>| cold.parts_after(&log, 32).collect::<Vec<_>>();
+        assert_eq!(parts(0..1000), [0, 1, 2, 3, 4, 5, 6, 7]);
+        assert!(parts(1000..2000).is_empty());
+        assert_eq!(parts(2000..2 * PART), [8, 9]);
+    }
+
+    #[test]
+    fn nothing_is_read_ahead_between_messages_that_lie_far_apart() {
+        let cold = ColdLog::default();
+        assert_eq!(cold.parts_after(&(0..32 * PART), 32).count(), 0);
+        assert_eq!(cold.parts_after(&(7..7), 0).count(), 0);
+    }
+}

@@ -12,6 +12,7 @@ mod jit;
 mod loads;
 mod peers;
 mod plot;
+pub(crate) mod quotas;
 mod restart;
 mod row;
 mod security;
@@ -26,7 +27,7 @@ use row::Row;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use turns::Window;
+use turns::{Turns, Window};
 
 /// Which rows are measured, and how large.
 #[derive(Debug, clap::Args)]
@@ -78,7 +79,27 @@ enum Output {
     Json,
 }
 
+impl Output {
+    fn print(self, row: &Row) -> anyhow::Result<()> {
+        match self {
+            Self::Table => writeln!(std::io::stdout(), "{row}")?,
+            Self::Json => {
+                eprintln!("{row}");
+                writeln!(std::io::stdout(), "{}", serde_json::to_string(row)?)?;
+            }
+        }
+        Ok(())
+    }
+}
+
 impl Options {
+    fn turns(&self) -> Turns {
+        Turns {
+            rounds: self.rounds,
+            window: self.window(),
+        }
+    }
+
     fn window(&self) -> Window {
         Window {
             warmup: self.warmup,
@@ -103,6 +124,13 @@ fn select(parts: &[String]) -> anyhow::Result<Vec<&'static str>> {
     names.extend([expire::NAME, security::CONNECTIONS, security::PIPELINED]);
     names.extend([idle::NAME, topics::NAME, restart::NAME]);
     names.extend([timers::DELIVERY, timers::PENDING]);
+    select_from(names, parts)
+}
+
+fn select_from(
+    mut names: Vec<&'static str>,
+    parts: &[String],
+) -> anyhow::Result<Vec<&'static str>> {
     for part in parts {
         let is_known = names.iter().any(|name| name.contains(part));
         anyhow::ensure!(
@@ -125,13 +153,7 @@ pub fn compare_java(options: &Options) -> anyhow::Result<bool> {
     eprintln!("Ours is {}.", program()?.display());
     let (mut rows, mut java, begun) = (Vec::new(), SharedJava::default(), Instant::now());
     let mut report = |row: Row| {
-        match options.output {
-            Output::Table => writeln!(std::io::stdout(), "{row}")?,
-            Output::Json => {
-                eprintln!("{row}");
-                writeln!(std::io::stdout(), "{}", serde_json::to_string(&row)?)?;
-            }
-        }
+        options.output.print(&row)?;
         rows.push(row);
         if let Some(path) = &options.plot {
             std::fs::write(path, plot::draw(&rows))
@@ -154,6 +176,11 @@ pub fn compare_java(options: &Options) -> anyhow::Result<bool> {
             report(Row::failed(name, &error))?;
         }
     }
+    Ok(summarize(&rows, begun))
+}
+
+/// Lists the missed goals. Returns whether there are none.
+fn summarize(rows: &[Row], begun: Instant) -> bool {
     for row in rows.iter().filter(|row| !row.missed.is_empty()) {
         eprintln!("missed in {}: {}", row.name, row.missed.join("; "));
     }
@@ -163,7 +190,7 @@ pub fn compare_java(options: &Options) -> anyhow::Result<bool> {
         "{met} of {} rows met their goals, in {seconds} s",
         rows.len()
     );
-    Ok(met == rows.len())
+    met == rows.len()
 }
 
 /// Measures a row that starts all of its servers itself.

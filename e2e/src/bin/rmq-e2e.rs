@@ -50,6 +50,10 @@ enum Command {
     /// and leave the computer alone. Succeeds if every row meets its goals.
     #[command(visible_alias = "compare")]
     CompareJava(CompareOptions),
+    /// Measure how exact and how cheap quotas are, and what a busy neighbour costs a paced client
+    ///
+    /// Build with --release first, and leave the host alone. Succeeds if every row meets its goals.
+    CompareQuotas(rmq_e2e::QuotaOptions),
     /// Move, freeze and kill the master of a group of three, ours and Java's, and print what it cost
     ///
     /// Measures the same build as compare-java. Succeeds if ours lose nothing and pause less in every
@@ -92,6 +96,7 @@ fn main() -> ExitCode {
     let result = match Cli::parse().command {
         Command::Restart { socket, how } => send_command(&socket, &how).map(|()| true),
         Command::CompareJava(options) => compare_java(&options),
+        Command::CompareQuotas(options) => rmq_e2e::compare_quotas(&options),
         Command::CompareFailover { only } => suite::compare_failover(only.as_deref()),
         Command::CompareGaps(options) => suite::compare_gaps(&options),
         Command::Campaign(options) => suite::run_campaign(&options),

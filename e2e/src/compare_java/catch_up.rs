@@ -7,13 +7,12 @@ use super::Options;
 use super::alone::{Alone, Side};
 use super::cgroup::MemoryLimit;
 use super::row::{Figure, Figures, Row};
-use super::turns::{Window, bench, fill, take_turns};
+use super::turns::{Priority, Turns, Window, bench, bench_at, beside, fill};
 use crate::process::output;
 use anyhow::Context as _;
 use rmq_net::ClientSecurity;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 pub(super) const UNLIMITED: &str = "catch-up from disk, no memory limit";
 pub(super) const LIMITED: &str = "catch-up from disk, cgroup of 512 MiB";
@@ -21,8 +20,6 @@ const LIMIT_MIB: u64 = 512;
 const SEND_RATE: f64 = 10_000.0;
 const BACKLOG: &str = "--topic=backlog";
 const MESSAGES_PER_MIB: u64 = 1024;
-/// The consumer runs this much longer than the producer, which takes a moment to connect.
-const OVERLAP: Duration = Duration::from_millis(200);
 
 const ALONE: &str = "alone";
 /// Four times the send rate. It leaves CPU free, so it shows the effect of the disk alone.
@@ -30,19 +27,30 @@ const PACED: &str = "paced consumer";
 const UNPACED: &str = "unpaced consumer";
 
 pub(super) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
+    let consumer = (options.backlog_mib, Priority::Equal);
+    measure_with(name, options.turns(), consumer, &[])
+}
+
+/// The same with the consumer's backlog and priority, and more keys for the broker.
+pub(super) fn measure_with(
+    name: &str,
+    turns: Turns,
+    (backlog_mib, priority): (u32, Priority),
+    keys: &[(&str, String)],
+) -> anyhow::Result<Row> {
     let limit = (name == LIMITED)
         .then(|| MemoryLimit::create(LIMIT_MIB))
         .transpose();
     let limit = limit.context("memory cgroups are not available; this row needs root on Linux")?;
     // The scrub would read the start of the backlog into the cache, and add to the reads from disk.
-    let keys = [("scrubBytesPerSecond", "0".to_owned())];
+    let keys = [keys, &[("scrubBytesPerSecond", "0".to_owned())]].concat();
     let mut broker = Alone::start_with(Side::Ours, &keys, ClientSecurity::default())?;
     fill(
         &broker.address,
         BACKLOG,
-        u64::from(options.backlog_mib) * MESSAGES_PER_MIB,
+        u64::from(backlog_mib) * MESSAGES_PER_MIB,
     )?;
-    let series = take_turns(&[ALONE, PACED, UNPACED], options, |consumer| {
+    let series = turns.take(&[ALONE, PACED, UNPACED], |consumer| {
         // The kernel does not evict pages that a running broker has mapped.
         broker.restart(limit.as_ref(), evict)?;
         if limit.is_some() {
@@ -55,16 +63,20 @@ pub(super) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
             rustix::fs::sync();
         }
         match consumer {
-            ALONE => send(&broker.address, options.window()),
+            ALONE => send(&broker.address, turns.window),
             // A lagging consumer gets at most 8 messages from a pull.
-            PACED => send_beside(&broker, "--max=8 --rate=5000", options.window()),
-            _ => send_beside(&broker, "", options.window()),
+            PACED => send_beside(&broker, "--max=8 --rate=5000", turns.window, priority),
+            _ => send_beside(&broker, "", turns.window, priority),
         }
     })?;
     let mut row = Row::new(name, series);
     for consumer in [PACED, UNPACED] {
         row.compare(consumer, ALONE, &[Figure::P99Micros.goal(1.5)]);
         row.require_pace(consumer, SEND_RATE);
+    }
+    // Sends must not be spared by leaving the consumer behind.
+    if row.value(PACED, Figure::ConsumedPerSecond) < Some(3.6 * SEND_RATE) {
+        row.missed.push(format!("the {PACED} fell behind"));
     }
     Ok(row)
 }
@@ -76,15 +88,16 @@ fn send(broker: &str, window: Window) -> anyhow::Result<Figures> {
     Ok(figures)
 }
 
-fn send_beside(broker: &Alone<'_>, pace: &str, window: Window) -> anyhow::Result<Figures> {
+fn send_beside(
+    broker: &Alone<'_>,
+    pace: &str,
+    window: Window,
+    priority: Priority,
+) -> anyhow::Result<Figures> {
     let (address, before) = (broker.address.as_str(), read_mib(broker.pid())?);
     let pull = format!("pull -c8 --fill=0 --no-create {BACKLOG} {pace}");
-    let longer = Window::without_warmup(window.warmup + window.duration + OVERLAP);
-    let (sent, pulled) = std::thread::scope(|scope| {
-        let consumer = scope.spawn(|| bench(address, &pull, longer));
-        (send(address, window), consumer.join())
-    });
-    let (mut figures, pulled) = (sent?, pulled.ok().context("the consumer panicked")??);
+    let consume = |longer| bench_at(priority, address, &pull, longer);
+    let (mut figures, pulled) = beside(window, || send(address, window), consume)?;
     let read = read_mib(broker.pid())? - before;
     let consumed = pulled.messages / MESSAGES_PER_MIB as f64;
     anyhow::ensure!(

@@ -28,6 +28,7 @@ pub(super) enum Figure {
     StealPercent,
     ConsumedPerSecond,
     DiskMibPerSecond,
+    FloodPerSecond,
 }
 
 impl Figure {
@@ -45,6 +46,7 @@ impl Figure {
             Self::StealPercent => "steal %",
             Self::ConsumedPerSecond => "consumed/s",
             Self::DiskMibPerSecond => "disk MiB/s",
+            Self::FloodPerSecond => "flood/s",
         }
     }
 

@@ -14,6 +14,8 @@ use std::time::Duration;
 const RESERVE_MIB: u64 = 4096;
 /// What a run is assumed to write at most.
 const MIB_PER_SECOND: u64 = 1024;
+/// A neighbour runs this much longer than the measured load, which takes a moment to connect.
+const OVERLAP: Duration = Duration::from_millis(200);
 /// The messages that loads of cached reads go through, again and again.
 pub(super) const CACHED_MESSAGES: u64 = 179_200;
 
@@ -41,25 +43,67 @@ impl Window {
     }
 }
 
-/// Calls `run` for each name in each round.
+/// How often and how long contenders run.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Turns {
+    pub(super) rounds: u32,
+    pub(super) window: Window,
+}
+
+impl Turns {
+    /// Calls `run` for each name in each round.
+    pub(super) fn take(
+        self,
+        names: &[&'static str],
+        mut run: impl FnMut(&str) -> anyhow::Result<Figures>,
+    ) -> anyhow::Result<Vec<Series>> {
+        let mut runs = vec![Vec::new(); names.len()];
+        let seconds = (self.window.warmup + self.window.duration).as_secs();
+        for _ in 0..self.rounds {
+            for (name, runs) in names.iter().zip(&mut runs) {
+                require_space(seconds * MIB_PER_SECOND)?;
+                rustix::fs::sync();
+                runs.push(run(name).context(*name)?);
+            }
+        }
+        Ok(names
+            .iter()
+            .zip(runs)
+            .map(|(name, runs)| Series::new(name, runs))
+            .collect())
+    }
+}
+
+/// [`Turns::take`] as the options say.
 pub(super) fn take_turns(
     names: &[&'static str],
     options: &Options,
-    mut run: impl FnMut(&str) -> anyhow::Result<Figures>,
+    run: impl FnMut(&str) -> anyhow::Result<Figures>,
 ) -> anyhow::Result<Vec<Series>> {
-    let mut runs = vec![Vec::new(); names.len()];
-    for _ in 0..options.rounds {
-        for (name, runs) in names.iter().zip(&mut runs) {
-            require_space((options.warmup + options.duration).as_secs() * MIB_PER_SECOND)?;
-            rustix::fs::sync();
-            runs.push(run(name).context(*name)?);
-        }
-    }
-    Ok(names
-        .iter()
-        .zip(runs)
-        .map(|(name, runs)| Series::new(name, runs))
-        .collect())
+    options.turns().take(names, run)
+}
+
+/// Runs a load that takes `window`, and beside it a neighbour, which is given a window that outlasts it.
+pub(super) fn beside<T>(
+    window: Window,
+    load: impl FnOnce() -> anyhow::Result<T>,
+    neighbour: impl FnOnce(Window) -> anyhow::Result<Report> + Send,
+) -> anyhow::Result<(T, Report)> {
+    let longer = Window::without_warmup(window.warmup + window.duration + OVERLAP);
+    let (own, other) = std::thread::scope(|scope| {
+        let neighbour = scope.spawn(move || neighbour(longer));
+        (load(), neighbour.join())
+    });
+    Ok((own?, other.ok().context("the neighbour panicked")??))
+}
+
+/// How a load generator competes for the cores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Priority {
+    /// As the servers
+    Equal,
+    /// Only for a core that nothing else wants
+    Idle,
 }
 
 /// Fails unless the temporary folder has room for this much, and a reserve.
@@ -112,6 +156,10 @@ impl Report {
         self.errors.values().sum::<f64>() + self.lost_connections + self.unanswered
     }
 
+    pub(super) fn failures_with(&self, code: i32) -> f64 {
+        self.errors.get(&code.to_string()).copied().unwrap_or(0.0)
+    }
+
     pub(super) fn figures(&self) -> Figures {
         let mut figures = Figures::from([
             (Figure::MessagesPerSecond, self.messages / self.seconds),
@@ -146,7 +194,23 @@ pub(super) fn bench_reports<T: DeserializeOwned>(
     address: &str,
     arguments: &[&str],
 ) -> anyhow::Result<Vec<T>> {
-    let output = Command::new(program()?)
+    reports_at(Priority::Equal, address, arguments)
+}
+
+fn reports_at<T: DeserializeOwned>(
+    priority: Priority,
+    address: &str,
+    arguments: &[&str],
+) -> anyhow::Result<Vec<T>> {
+    let mut command = match priority {
+        Priority::Equal => Command::new(program()?),
+        Priority::Idle => {
+            let mut chrt = Command::new("chrt");
+            chrt.args(["--idle", "0"]).arg(program()?);
+            chrt
+        }
+    };
+    let output = command
         .args(["bench", "-o", "json"])
         .args(arguments)
         .arg(address)
@@ -165,6 +229,16 @@ pub(super) fn bench_reports<T: DeserializeOwned>(
 
 /// Runs `rocketmq bench LOAD` for the time of a window. Spaces separate the arguments in `load`.
 pub(super) fn bench(address: &str, load: &str, window: Window) -> anyhow::Result<Report> {
+    bench_at(Priority::Equal, address, load, window)
+}
+
+/// The same at a chosen priority.
+pub(super) fn bench_at(
+    priority: Priority,
+    address: &str,
+    load: &str,
+    window: Window,
+) -> anyhow::Result<Report> {
     let length = if load == "latency" {
         // This load takes a number of messages, and sends one every 5 ms.
         format!("--count={}", window.duration.as_millis() / 5 + 1)
@@ -172,7 +246,7 @@ pub(super) fn bench(address: &str, load: &str, window: Window) -> anyhow::Result
         window.arguments().join(" ")
     };
     let arguments: Vec<_> = load.split_whitespace().chain(length.split(' ')).collect();
-    bench_reports(address, &arguments)?
+    reports_at(priority, address, &arguments)?
         .pop()
         .context("bench printed no report")
 }

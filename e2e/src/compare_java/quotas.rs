@@ -1,0 +1,379 @@
+//! `rmq-e2e compare-quotas`: how exact and how cheap quotas are, and what a busy neighbour costs a paced client.
+//!
+//! **Invariant:** every row has a fresh broker, and its ratios are between runs that take turns on that broker.
+
+use super::alone::{Alone, Side};
+use super::row::{Figure, Figures, Row, Series};
+use super::turns::{Priority, Turns, Window, bench, bench_at, beside, fill};
+use super::{Output, catch_up, duration, jit, select_from, summarize};
+use crate::java::JavaTools;
+use anyhow::Context as _;
+use rmq_net::{Client, ClientOptions};
+use rmq_protocol::body::{Quota, QuotaEntry, QuotaKind, QuotaLimit, QuotaList};
+use rmq_protocol::header::SET_QUOTAS;
+use rmq_protocol::java_properties;
+use rmq_protocol::remoting::{Command, request_code, response_code};
+use rustix::process::{Resource, getrlimit, setrlimit};
+use std::time::{Duration, Instant};
+
+const RATE: &str = "rate against the quota";
+const UNREACHED: &str = "10,000 quotas that are not reached";
+const LIMITED: &str = "beside a flood that has a quota";
+const UNLIMITED: &str = "beside a flood without a quota";
+const DISK: &str = "beside a consumer that catches up from disk";
+const MEMORY: &str = "memory with 1,000 throttled connections";
+
+const ALONE: &str = "alone";
+const FLOODED: &str = "flooded";
+const JAVA_ALONE: &str = "Java alone";
+const JAVA_FLOODED: &str = "Java flooded";
+
+const PACED_RATE: f64 = 5000.0;
+const FLOOD: &str = "send -c8 -w32 --topic=flood";
+const FLOOD_QUOTA: u64 = 5000;
+/// The key with the bound of what a broker holds because of quotas.
+const HELD_BYTES_KEY: &str = "quotaHeldBytesMax";
+/// What a connection may cost beside that: the beginning of a frame, and its responses.
+const CONNECTION_MIB: f64 = 1.0 / 16.0;
+
+/// Which rows are measured, and for how long.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Only rows whose names contain one of these: rate reached has without disk memory
+    #[arg(long, num_args = 1.., value_delimiter = '|', value_name = "PART")]
+    only: Vec<String>,
+    /// Runs of each load
+    #[arg(short = 'n', long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
+    /// How long one run is measured
+    #[arg(short, long, default_value = "2s", value_parser = duration)]
+    duration: Duration,
+    /// How long each run warms up
+    #[arg(long, default_value = "500ms", value_parser = duration)]
+    warmup: Duration,
+    /// How long the rates are measured against their quotas
+    #[arg(long, default_value = "30s", value_parser = duration)]
+    rate_duration: Duration,
+    /// The longest that the Java broker warms up
+    #[arg(long, default_value = "24s", value_parser = duration)]
+    jvm_warmup: Duration,
+    /// Do not start the Java broker
+    #[arg(long)]
+    without_java: bool,
+    /// Size of the backlog for catching up from disk; it must last the consumer for a whole run
+    #[arg(long, default_value_t = 1536, value_parser = clap::value_parser!(u32).range(1..))]
+    backlog_mib: u32,
+    /// Priority of the neighbour's load generator, which on another host would take no CPU time from the broker
+    #[arg(long, value_enum, default_value = "idle")]
+    neighbour_priority: Priority,
+    /// More lines for the configuration of our broker, such as coldReadCpuPercent=10
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
+    set: Vec<(String, String)>,
+    /// Tables for people, or one JSON line per row with the tables on standard error
+    #[arg(short, long, value_enum, default_value = "table")]
+    output: Output,
+}
+
+fn key_and_value(text: &str) -> anyhow::Result<(String, String)> {
+    let (key, value) = text.split_once('=').context("expected KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
+impl Options {
+    fn turns(&self) -> Turns {
+        let window = Window {
+            warmup: self.warmup,
+            duration: self.duration,
+        };
+        Turns {
+            rounds: self.rounds,
+            window,
+        }
+    }
+
+    fn keys(&self) -> Vec<(&str, String)> {
+        let pairs = self.set.iter();
+        pairs.map(|(key, it)| (key.as_str(), it.clone())).collect()
+    }
+
+    fn start_broker(&self) -> anyhow::Result<Alone<'static>> {
+        Alone::start_with(Side::Ours, &self.keys(), rmq_net::ClientSecurity::default())
+    }
+}
+
+/// Measures the selected rows. Returns whether all of them were measured and met their goals.
+pub fn compare_quotas(options: &Options) -> anyhow::Result<bool> {
+    let all = vec![RATE, UNREACHED, LIMITED, UNLIMITED, DISK, MEMORY];
+    let (names, begun) = (select_from(all, &options.only)?, Instant::now());
+    let mut rows = Vec::new();
+    for (number, name) in (1..).zip(&names) {
+        let seconds = begun.elapsed().as_secs();
+        eprintln!("[{number}/{}, {seconds} s] {name}", names.len());
+        let measured = match *name {
+            RATE => rates(options),
+            UNREACHED => unreached(options),
+            LIMITED => limited_flood(options),
+            UNLIMITED => unlimited_flood(options),
+            DISK => {
+                let consumer = (options.backlog_mib, options.neighbour_priority);
+                catch_up::measure_with(name, options.turns(), consumer, &options.keys())
+            }
+            _ => memory(options),
+        };
+        let row = measured.unwrap_or_else(|error| Row::failed(name, &error));
+        options.output.print(&row)?;
+        rows.push(row);
+    }
+    Ok(summarize(&rows, begun))
+}
+
+fn call(broker: &Alone<'_>, request: Command) -> anyhow::Result<Command> {
+    let response = broker.runtime.block_on(async {
+        let client = Client::new(ClientOptions::default());
+        (client.call(&broker.address, request, Duration::from_secs(30))).await
+    })?;
+    let (code, remark) = (response.code, &response.remark);
+    anyhow::ensure!(code == response_code::SUCCESS, "code {code}: {remark:?}");
+    Ok(response)
+}
+
+/// Without a value, the entry deletes the quota.
+fn quota(kind: QuotaKind, name: &str, limit: QuotaLimit, value: Option<u64>) -> QuotaEntry {
+    QuotaEntry {
+        kind,
+        name: name.to_owned(),
+        quota: Quota::default().with(limit, value),
+    }
+}
+
+fn send_quota(topic: &str, value: Option<u64>) -> QuotaEntry {
+    let limit = QuotaLimit::SendMessagesPerSecond;
+    quota(QuotaKind::Topic, topic, limit, value)
+}
+
+fn set_quotas(broker: &Alone<'_>, quotas: Vec<QuotaEntry>) -> anyhow::Result<()> {
+    let request = Command::request(SET_QUOTAS).with_body(QuotaList { quotas }.to_json());
+    call(broker, request).context("cannot set quotas").map(drop)
+}
+
+/// Four clients, each held by another of the four rates, ask for as much as they can get.
+fn rates(options: &Options) -> anyhow::Result<Row> {
+    use QuotaKind::{ConsumerGroup, Topic};
+    const MESSAGES: u64 = 500;
+    // So large that a record's other bytes count for little.
+    const SIZE: u64 = 32 * 1024;
+    let loads = [
+        ("sent messages", Topic, QuotaLimit::SendMessagesPerSecond, 1),
+        ("sent bytes", Topic, QuotaLimit::SendBytesPerSecond, SIZE),
+        (
+            "read messages",
+            ConsumerGroup,
+            QuotaLimit::ReadMessagesPerSecond,
+            1,
+        ),
+        (
+            "read bytes",
+            ConsumerGroup,
+            QuotaLimit::ReadBytesPerSecond,
+            SIZE,
+        ),
+    ];
+    let broker = options.start_broker()?;
+    let address = broker.address.as_str();
+    let mut arguments = Vec::new();
+    for (_, kind, limit, size) in loads {
+        let name = limit.name();
+        let what = format!("--topic={name} -s{}", size.max(1024));
+        arguments.push(if kind == Topic {
+            format!("send -c4 {what}")
+        } else {
+            fill(address, &format!("{what} --group={name}"), 2048)?;
+            format!("pull -c8 --fill=0 --no-create {what} --group={name}")
+        });
+        set_quotas(
+            &broker,
+            vec![quota(kind, name, limit, Some(MESSAGES * size))],
+        )?;
+    }
+    let window = Window {
+        warmup: Duration::from_secs(2),
+        duration: options.rate_duration,
+    };
+    let reports: Vec<_> = std::thread::scope(|scope| {
+        let runs: Vec<_> = (arguments.iter())
+            .map(|load| scope.spawn(move || bench(address, load, window)))
+            .collect();
+        runs.into_iter().map(|run| run.join().ok()).collect()
+    });
+    let allowed = Figures::from([(Figure::MessagesPerSecond, MESSAGES as f64)]);
+    let mut row = Row::new(RATE, vec![Series::new("quota", vec![allowed])]);
+    for ((name, ..), report) in loads.into_iter().zip(reports) {
+        let mut figures = report.context("a load panicked")??.figures();
+        // It is that of all four.
+        figures.remove(&Figure::CpuMicrosPerMessage);
+        row.series.push(Series::new(name, vec![figures]));
+        row.compare(name, "quota", &[Figure::MessagesPerSecond.goal(0.9)]);
+        if row.value(name, Figure::MessagesPerSecond) > Some(MESSAGES as f64 * 1.05) {
+            row.missed.push(format!("{name}: above 1.05 of the quota"));
+        }
+    }
+    Ok(row)
+}
+
+/// One of the quotas is that of the topic under load.
+fn unreached(options: &Options) -> anyhow::Result<Row> {
+    const NAMES: [&str; 4] = ["none, 64×1", "quotas, 64×1", "none, 8×32", "quotas, 8×32"];
+    let (broker, turns) = (options.start_broker()?, options.turns());
+    let series = turns.take(&NAMES, |name| {
+        let value = name.starts_with("quotas").then_some(1_000_000_000);
+        let each = |number| send_quota(&format!("topic-{number}"), value);
+        set_quotas(&broker, (0..10_000).map(each).collect())?;
+        let shape = if name.ends_with("64×1") {
+            "-c64"
+        } else {
+            "-c8 -w32"
+        };
+        let load = format!("send {shape} --topic=topic-0");
+        Ok(bench(&broker.address, &load, turns.window)?.figures())
+    })?;
+    let mut row = Row::new(UNREACHED, series);
+    for pair in NAMES.chunks(2) {
+        row.compare(pair[1], pair[0], &[Figure::MessagesPerSecond.goal(0.95)]);
+    }
+    Ok(row)
+}
+
+/// The paced client alone and beside the flood, under these two names.
+fn flood_in_turn(
+    address: &str,
+    names: [&'static str; 2],
+    options: &Options,
+) -> anyhow::Result<Vec<Series>> {
+    let turns = options.turns();
+    let paced = format!("send -c4 -w16 --rate={PACED_RATE} --topic=paced");
+    let send = || bench(address, &paced, turns.window);
+    turns.take(&names, |name| {
+        let (sent, flood) = if name == names[0] {
+            (send()?, None)
+        } else {
+            let flood = |window| bench_at(options.neighbour_priority, address, FLOOD, window);
+            let (sent, flood) = beside(turns.window, send, flood)?;
+            (sent, Some(flood))
+        };
+        let mut figures = sent.figures();
+        // It would charge the flood's cost to the paced client.
+        figures.remove(&Figure::CpuMicrosPerMessage);
+        if let Some(flood) = flood {
+            anyhow::ensure!(flood.messages > 0.0, "the flood sent no message");
+            figures.insert(Figure::FloodPerSecond, flood.messages / flood.seconds);
+        }
+        Ok(figures)
+    })
+}
+
+fn limited_flood(options: &Options) -> anyhow::Result<Row> {
+    let broker = options.start_broker()?;
+    set_quotas(&broker, vec![send_quota("flood", Some(FLOOD_QUOTA))])?;
+    let series = flood_in_turn(&broker.address, [ALONE, FLOODED], options)?;
+    let mut row = Row::new(LIMITED, series);
+    row.compare(FLOODED, ALONE, &[Figure::P99Micros.goal(1.5)]);
+    row.require_pace(FLOODED, PACED_RATE);
+    Ok(row)
+}
+
+fn unlimited_flood(options: &Options) -> anyhow::Result<Row> {
+    let broker = options.start_broker()?;
+    let series = flood_in_turn(&broker.address, [ALONE, FLOODED], options)?;
+    drop(broker);
+    let mut row = Row::new(UNLIMITED, series);
+    row.compare(FLOODED, ALONE, &[Figure::P99Micros.goal(5.0)]);
+    row.require_pace(FLOODED, PACED_RATE);
+    if options.without_java {
+        row.notes.push("Java was not measured".to_owned());
+    } else if let Err(error) = add_java(&mut row, options) {
+        row.missed.push(format!("Java was not measured: {error:#}"));
+    }
+    Ok(row)
+}
+
+fn add_java(row: &mut Row, options: &Options) -> anyhow::Result<()> {
+    let tools = JavaTools::prepare_for_measurements()?;
+    let java = Alone::start(Side::Java(&tools))?;
+    let note = jit::warm_up("Java", options.jvm_warmup, |time| {
+        bench(&java.address, FLOOD, Window::without_warmup(time))?;
+        Ok(java.pid())
+    })?;
+    row.notes.extend(note);
+    let names = [JAVA_ALONE, JAVA_FLOODED];
+    row.series
+        .extend(flood_in_turn(&java.address, names, options)?);
+    row.compare(FLOODED, JAVA_FLOODED, &[Figure::P99Micros.goal(1.0)]);
+    let p99 = |name| row.value(name, Figure::P99Micros).unwrap_or(f64::NAN);
+    let (ours, theirs) = (
+        p99(FLOODED) / p99(ALONE),
+        p99(JAVA_FLOODED) / p99(JAVA_ALONE),
+    );
+    (row.notes).push(format!(
+        "the flood multiplies our p99 by {ours:.2}, and Java's by {theirs:.2}"
+    ));
+    if ours >= theirs {
+        row.missed
+            .push("that factor is not below Java's".to_owned());
+    }
+    Ok(())
+}
+
+/// The connections offer four times the bound, so some sends are held and the others are refused.
+fn memory(options: &Options) -> anyhow::Result<Row> {
+    const CONNECTIONS: u64 = 1000;
+    const SIZE: u64 = 16 * 1024;
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    setrlimit(Resource::Nofile, files).context("cannot raise the limit of open files")?;
+    let broker = options.start_broker()?;
+    let config = call(&broker, Command::request(request_code::GET_BROKER_CONFIG))?;
+    let bound: u64 = java_properties::parse_map(&config.body)?
+        .get(HELD_BYTES_KEY)
+        .with_context(|| format!("the broker has no key {HELD_BYTES_KEY}"))?
+        .parse()?;
+    // High enough that the bound in bytes is reached before the limit on the time of a hold.
+    set_quotas(&broker, vec![send_quota("flood", Some(2 * bound / SIZE))])?;
+    let in_flight = (4 * bound).div_ceil(CONNECTIONS * SIZE);
+    let load = format!("send -c{CONNECTIONS} -w{in_flight} -s{SIZE} --topic=flood");
+    let (address, window) = (
+        broker.address.as_str(),
+        Window::without_warmup(4 * options.duration),
+    );
+    let before = broker.usage()?.anonymous_mib;
+    let mut peak = before;
+    let report = std::thread::scope(|scope| {
+        let run = scope.spawn(|| bench(address, &load, window));
+        while !run.is_finished() {
+            peak = peak.max(broker.usage()?.anonymous_mib);
+            std::thread::park_timeout(Duration::from_millis(50));
+        }
+        run.join().ok().context("the load panicked")?
+    })?;
+    let mut row = Row::new(
+        MEMORY,
+        vec![Series::new("throttled", vec![report.figures()])],
+    );
+    let (grown, held) = (peak - before, bound as f64 / f64::from(1 << 20));
+    let allowed = held + CONNECTIONS as f64 * CONNECTION_MIB;
+    row.notes.push(format!(
+        "anonymous memory grew by {grown:.0} MiB; the bound is {allowed:.0}, of which {held:.0} for held requests"
+    ));
+    if grown > allowed {
+        row.missed.push("memory grew beyond the bound".to_owned());
+    }
+    let refused = report.failures_with(response_code::FLOW_CONTROL);
+    if refused < 1.0 {
+        row.missed
+            .push("no send was refused, so the bound was not tested".to_owned());
+    }
+    if report.failures() > refused {
+        row.missed
+            .push("sends failed for another reason than the quota".to_owned());
+    }
+    Ok(row)
+}

@@ -109,50 +109,42 @@ pub(crate) fn connect(
         retry_timeout: Duration::from_secs(10),
         ..RetryConfig::default()
     };
-    let endpoint = Some(settings.endpoint.trim_end_matches('/')).filter(|it| !it.is_empty());
+    // The library's three builders have the same methods, and no trait for them.
+    macro_rules! build {
+        ($builder:expr, $cloud:literal, $given:expr) => {
+            keyed(credentials, $cloud, $given)
+                .fold($builder, |it, (key, value)| it.with_config(key, value))
+                .with_client_options(options(settings)?)
+                .with_retry(retry)
+                .build()
+                .map(shared)
+        };
+    }
+    let endpoint = settings.endpoint.trim_end_matches('/');
     let built = match location.scheme {
         Scheme::File => Ok(shared(
             LocalFileSystem::new()
                 .with_fsync(true)
                 .with_automatic_cleanup(true),
         )),
-        Scheme::S3 => s3(location, settings, endpoint, credentials)
-            .with_client_options(options(settings)?)
-            .with_retry(retry)
-            .build()
-            .map(shared),
+        Scheme::S3 => {
+            let given = [
+                ("aws_endpoint", endpoint),
+                ("aws_region", &settings.region),
+                ("aws_server_side_encryption", &settings.encryption),
+                ("aws_sse_kms_key_id", &settings.kms_key_id),
+            ];
+            build!(s3(location, settings, endpoint), "AWS", &given)
+        }
         Scheme::Gcs => {
-            let builder = keyed(
-                credentials,
-                "GOOGLE",
-                &[("google_base_url", endpoint.unwrap_or_default())],
-            )
-            .fold(GoogleCloudStorageBuilder::from_env(), |it, (key, value)| {
-                it.with_config(key, value)
-            })
-            .with_bucket_name(&location.bucket)
-            .with_disable_bulk_delete(true);
-            builder
-                .with_client_options(options(settings)?)
-                .with_retry(retry)
-                .build()
-                .map(shared)
+            let builder = GoogleCloudStorageBuilder::from_env()
+                .with_bucket_name(&location.bucket)
+                .with_disable_bulk_delete(true);
+            build!(builder, "GOOGLE", &[("google_base_url", endpoint)])
         }
         Scheme::Azure => {
-            let builder = keyed(
-                credentials,
-                "AZURE",
-                &[("azure_endpoint", endpoint.unwrap_or_default())],
-            )
-            .fold(MicrosoftAzureBuilder::from_env(), |it, (key, value)| {
-                it.with_config(key, value)
-            })
-            .with_container_name(&location.bucket);
-            builder
-                .with_client_options(options(settings)?)
-                .with_retry(retry)
-                .build()
-                .map(shared)
+            let builder = MicrosoftAzureBuilder::from_env().with_container_name(&location.bucket);
+            build!(builder, "AZURE", &[("azure_endpoint", endpoint)])
         }
     };
     built.map_err(|error| {
@@ -163,25 +155,11 @@ pub(crate) fn connect(
     })
 }
 
-fn s3(
-    location: &Location,
-    settings: &BucketSettings,
-    endpoint: Option<&str>,
-    credentials: &Credentials,
-) -> AmazonS3Builder {
-    let given = [
-        ("aws_endpoint", endpoint.unwrap_or_default()),
-        ("aws_region", &settings.region),
-        ("aws_server_side_encryption", &settings.encryption),
-        ("aws_sse_kms_key_id", &settings.kms_key_id),
-    ];
-    keyed(credentials, "AWS", &given)
-        .fold(AmazonS3Builder::from_env(), |it, (key, value)| {
-            it.with_config(key, value)
-        })
+fn s3(location: &Location, settings: &BucketSettings, endpoint: &str) -> AmazonS3Builder {
+    AmazonS3Builder::from_env()
         .with_bucket_name(&location.bucket)
         .with_virtual_hosted_style_request(
-            settings.is_virtual_hosted || endpoint.is_none() && !location.bucket.contains('.'),
+            settings.is_virtual_hosted || endpoint.is_empty() && !location.bucket.contains('.'),
         )
         // Several compatible stores lack it, or want other checksums with it.
         .with_disable_bulk_delete(true)

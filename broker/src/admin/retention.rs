@@ -31,14 +31,14 @@ pub(crate) fn report(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         Some(topic) => vec![shared.tables.topic(topic)?],
         None => users_topics(shared),
     };
-    let (mut topics, problem) = (listed(features, &topics), None);
+    let mut topics = listed(features, &topics);
     for topic in &mut topics {
         topic.oldest_message_at = oldest(shared, topic);
     }
     let report = RetentionReport {
         has_archive: settings.has_archive(),
         log_millis: retention::log_millis(&settings),
-        problem,
+        problem: features.archive.status().problem,
         topics,
     };
     Ok(success().with_body(report.to_json()))
@@ -54,13 +54,19 @@ fn users_topics(shared: &Shared) -> Vec<Arc<TopicConfig>> {
 fn listed(features: &Features, topics: &[Arc<TopicConfig>]) -> Vec<TopicRetention> {
     let settings = features.shared.settings.get();
     let default = retention::by_default(&settings);
+    let (usages, now) = (features.archive.usages(), features.shared.now().millis());
     let describe = |config: &Arc<TopicConfig>| {
         let (name, attributes) = (&config.topic_name, &config.attributes);
+        let in_force = retention::in_force(name, attributes, default);
+        let usage = usages.as_ref().map(|all| all.get(name).copied());
+        // Expired messages stay in the archive for a while, so the first retained one is only known to be later.
+        let oldest = usage.flatten().zip(in_force.map(|it| it.cutoff(now)));
+        let oldest = oldest.filter(|(usage, cutoff)| usage.newest_at >= *cutoff);
         TopicRetention {
-            archived_bytes: None,
-            oldest_message_at: None,
+            archived_bytes: usage.map(|it| it.map_or(0, |it| it.bytes)),
+            oldest_message_at: oldest.map(|(usage, cutoff)| usage.oldest_at.max(cutoff)),
             retention_millis: change::millis_of(&settings, name, attributes),
-            source: match retention::in_force(name, attributes, default) {
+            source: match in_force {
                 None => RetentionSource::Log,
                 Some(_) if Retention::of(attributes).is_some() => RetentionSource::Topic,
                 Some(_) => RetentionSource::Archive,

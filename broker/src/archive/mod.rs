@@ -4,10 +4,11 @@
 //! |---|---|
 //! | `tenure` | one period as master: what may be uploaded, and the snapshots of the tables |
 //! | `upload` | when objects and heads are written, and old ones deleted |
+//! | `compaction` | what the compactor keeps, its rate, and the copy from the source of a restore |
 //! | `watched` | the bucket, with each request counted and timed |
 //! | `rotation` | noticing new credentials or a new CA |
 //! | `branches` | the lineage of a broker without replicas |
-//! | `table` | the replicated progress and seal, and the hold on the log |
+//! | `table` | the replicated progress, seal and source of a restore, and the hold on the log |
 //! | `seal` | stopping and resuming the group's writes |
 //! | `report`, `requests` | the status and the metrics; what tools ask |
 //!
@@ -15,6 +16,7 @@
 //! no hold and no record in the log.
 
 mod branches;
+mod compaction;
 mod report;
 pub(crate) mod requests;
 mod rotation;

@@ -2,15 +2,21 @@
 //!
 //! **Invariant:** a status waits for neither the bucket nor the disk.
 
-use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use parking_lot::{Condvar, Mutex};
 use rmq_archive::{ArchiveError, Head, StorageError, StorageFault};
 use rmq_bucket::Location;
-use rmq_protocol::body::{ArchiveGap, ArchiveProblem, ArchiveStatus, ArchiveWindow, SealState};
+use rmq_protocol::body::{
+    ArchiveGap, ArchiveProblem, ArchiveStatus, ArchiveWindow, RestoreSource, SealState,
+};
 use tokio::{sync::Notify, time::timeout};
 
-use super::{Archive, tenure::confirmed};
+use super::{Archive, compaction::Usages, tenure::confirmed};
 use crate::metrics::{Page, counter};
 
 /// A request that takes this long is reported as a problem.
@@ -49,6 +55,10 @@ struct OfTenure {
     gaps: usize,
     problem: Option<ArchiveProblem>,
     sweep_problem: Option<ArchiveProblem>,
+    compaction_problem: Option<ArchiveProblem>,
+    /// The log is compacted below this offset.
+    compacted_to: Option<u64>,
+    usages: Option<Arc<Usages>>,
     /// Why the store refused the last deletion of an old head.
     deletion_problem: Option<ArchiveProblem>,
     /// When the request that is under way began.
@@ -120,7 +130,12 @@ impl Reports {
     }
 
     pub(super) fn note_head(&self, head: &Head) {
-        let gaps = &head.line.gaps;
+        let (line, compacted) = (&head.line, head.line.compacted.as_ref());
+        let older = compacted.iter().flat_map(|it| &it.gaps);
+        let older = older.filter(|gap| line.gaps.iter().all(|it| it.from != gap.from));
+        let gaps: Vec<_> = older.chain(&line.gaps).cloned().collect();
+        let compacted_bytes = compacted.map_or(0, rmq_archive::Compacted::stored_bytes);
+        let plain_bytes: u64 = head.lines().map(rmq_archive::Line::stored_bytes).sum();
         let summary = ArchiveStatus {
             gaps: gaps[gaps.len().saturating_sub(GAPS_MAX)..].to_vec(),
             manifest_checksum: (head.manifest.as_ref()).map(|it| crc32fast::hash(it.as_bytes())),
@@ -129,12 +144,33 @@ impl Reports {
             } else {
                 SealState::Open
             },
-            stored_bytes: head.lines().map(rmq_archive::Line::stored_bytes).sum(),
+            source: source_of(head),
+            compacted_bytes,
+            stored_bytes: plain_bytes + compacted_bytes,
             window: head.window(),
             ..ArchiveStatus::default()
         };
         let mut state = self.state.lock();
         (state.tenure.head, state.tenure.gaps) = (Some(summary), gaps.len());
+        state.tenure.compacted_to = compacted.map(|it| it.to);
+    }
+
+    pub(super) fn note_usages(&self, usages: Arc<Usages>) {
+        self.state.lock().tenure.usages = Some(usages);
+    }
+
+    /// The outcome of a step of compaction. A failure comes with its reason.
+    pub(super) fn note_compaction(&self, failure: Option<(&'static str, ArchiveProblem)>) {
+        let mut state = self.state.lock();
+        let before = state.tenure.compaction_problem.take();
+        if let Some((reason, mut problem)) = failure {
+            if before.is_none() {
+                tracing::warn!(reason, "{}; will retry", problem.message);
+            }
+            problem.since = before.map_or(problem.since, |it| it.since);
+            *state.failures.entry(reason).or_default() += 1;
+            state.tenure.compaction_problem = Some(problem);
+        }
     }
 
     pub(super) fn note_backlog(&self, archived: u64, since: i64) {
@@ -195,6 +231,18 @@ impl Reports {
     }
 }
 
+/// As far as the head can tell. The table may still name a source that the head does not.
+fn source_of(head: &Head) -> Option<RestoreSource> {
+    let compacted = head.line.compacted.as_ref();
+    let copy = compacted.and_then(|it| Some((it.origin.as_ref()?, it.to)));
+    let copied_from = copy.map(|(origin, _)| &origin.place.incarnation);
+    Some(RestoreSource {
+        incarnation: copied_from.or(head.restored_from.as_ref())?.clone(),
+        may_be_deleted: copy.is_none() && head.window().is_some(),
+        remaining_bytes: copy.map_or(0, |(origin, to)| origin.end.saturating_sub(to)),
+    })
+}
+
 impl OfTenure {
     fn problem(&self, url: &Location, now: i64) -> Option<ArchiveProblem> {
         let hangs_since = (self.request_since).filter(|since| now - since >= HANG_MILLIS);
@@ -208,12 +256,18 @@ impl OfTenure {
         });
         let problem = hang.or_else(|| self.problem.clone());
         let problem = problem.or_else(|| self.sweep_problem.clone());
+        let problem = problem.or_else(|| self.compaction_problem.clone());
         problem.or_else(|| self.deletion_problem.clone())
     }
 }
 
 impl Archive {
-    pub(super) fn status(&self) -> ArchiveStatus {
+    /// What the compacted part holds of each topic, if this master has read that.
+    pub(crate) fn usages(&self) -> Option<Arc<Usages>> {
+        self.reports.state.lock().tenure.usages.clone()
+    }
+
+    pub(crate) fn status(&self) -> ArchiveStatus {
         let (shared, settings) = (&self.shared, self.shared.settings.get());
         let Ok(url) = Location::parse(&settings.archive_url) else {
             return ArchiveStatus::default();
@@ -243,6 +297,10 @@ impl Archive {
         };
         let is_lost = archived < min && (head.is_some() || archived > 0);
         let mut status = head.unwrap_or_default();
+        if let Some(origin) = self.table.origin() {
+            let source = status.source.get_or_insert_default();
+            (source.incarnation, source.may_be_deleted) = (origin.place.incarnation, false);
+        }
         // The catalogue gets this gap only when the bucket is back.
         if is_lost && !shared.awaits_older_log() {
             let from = since.unwrap_or(now);
@@ -299,7 +357,7 @@ pub(super) fn metrics(archive: &Archive, page: &mut Page) {
     let state = archive.reports.state.lock();
     let failures = counter(
         "rocketmq_archive_failures_total",
-        "Failed attempts to upload the log or to delete expired objects.",
+        "Failed attempts to upload the log, to compact it or to delete expired objects.",
     );
     page.by(failures, "reason", &state.failures);
     let requests = counter(
@@ -313,8 +371,15 @@ pub(super) fn metrics(archive: &Archive, page: &mut Page) {
         state.uploaded_bytes,
     );
     let gaps = state.tenure.gaps.max(status.gaps.len());
+    let compacted_to = state.tenure.compacted_to;
     drop(state);
     if status.is_uploading {
+        let volume_start = archive.shared.store.min_offset().get();
+        page.gauge(
+            "rocketmq_archive_compaction_behind_bytes",
+            "Bytes of the log that have left the master's volume and await compaction.",
+            compacted_to.map_or(0, |to| volume_start.saturating_sub(to)),
+        );
         metrics_of_master(&status, gaps, page);
     }
 }
@@ -344,6 +409,16 @@ fn metrics_of_master(status: &ArchiveStatus, gaps: usize, page: &mut Page) {
         "rocketmq_archive_stored_bytes",
         "Size of the objects that the group's catalogue lists.",
         status.stored_bytes,
+    );
+    page.gauge(
+        "rocketmq_archive_compacted_bytes",
+        "The part of that size that holds only retained topics.",
+        status.compacted_bytes,
+    );
+    page.gauge(
+        "rocketmq_archive_source_needed",
+        "1 while a restored group depends on the archive from which it was restored.",
+        (status.source.as_ref()).is_some_and(|it| !it.may_be_deleted),
     );
     if let Some(window) = status.window {
         page.gauge(

@@ -1,4 +1,5 @@
-//! What every member knows about the archive: how far it reaches, and whether the group is sealed.
+//! What every member knows about the archive: how far it reaches, whether the group is sealed, and whether it still
+//! needs the source of its restore.
 //!
 //! The progress is a cache of the catalogue. A master logs it only when it reaches another log file or moves back,
 //! so logging it does not keep the uploader busy.
@@ -12,6 +13,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use rmq_archive::Origin;
 use rmq_protocol::{
     body::{ArchiveStatus, SealState},
     header::GET_ARCHIVE_STATUS,
@@ -26,6 +28,7 @@ use crate::{
     config::{Settings, WhenFull},
     files::{LoadError, PersistError, read_json, write_json},
     metadata::{Changes, TakeOverError},
+    restore,
     shared::{ReplicatedTable, Shared},
 };
 
@@ -45,11 +48,14 @@ pub(super) struct Progress {
 struct Stored {
     incarnation: String,
     progress: Progress,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    origin: Option<Origin>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     progress: Progress,
+    origin: Option<Origin>,
     is_unsaved: bool,
     is_unsent: bool,
 }
@@ -84,6 +90,10 @@ impl Table {
             path: Mutex::new(path),
             shared,
         };
+        if settings.has_archive() {
+            // Counts only until the table itself says something.
+            table.state.lock().origin = restore::origin(&settings)?;
+        }
         if let Some(stored) = stored {
             // Replaced, so that an old seal does not come back with an old incarnation.
             table.state.lock().is_unsaved = stored.incarnation != table.incarnation;
@@ -95,6 +105,24 @@ impl Table {
 
     pub(super) fn get(&self) -> Progress {
         self.state.lock().progress
+    }
+
+    /// The source of the group's restore, until the group's own archive has all that it retains.
+    pub(super) fn origin(&self) -> Option<Origin> {
+        self.state.lock().origin.clone()
+    }
+
+    /// On a master: the source may be deleted, so a retention that is lengthened later must not look for it.
+    pub(super) fn release_origin(&self) {
+        let mut state = self.state.lock();
+        if let Some(origin) = state.origin.take() {
+            (state.is_unsaved, state.is_unsent) = (true, self.is_replicated());
+            let incarnation = origin.place.incarnation;
+            tracing::info!(
+                incarnation,
+                "this group no longer needs the source of its restore"
+            );
+        }
     }
 
     /// Changes the table on this member, and applies it to the store.
@@ -132,16 +160,17 @@ impl Table {
         if !std::mem::take(&mut state.is_unsaved) {
             return Ok(());
         }
-        let text = self.text_of(state.progress);
+        let text = self.text_of(&state);
         drop(state);
         write_json(&path, &text).inspect_err(|_| self.state.lock().is_unsaved = true)
     }
 
-    /// The text of a change that sets the table to `progress`.
-    fn text_of(&self, progress: Progress) -> Vec<u8> {
+    /// The text of a change that sets the table to `state`.
+    fn text_of(&self, state: &State) -> Vec<u8> {
         let stored = Stored {
             incarnation: self.incarnation.clone(),
-            progress,
+            progress: state.progress,
+            origin: state.origin.clone(),
         };
         serde_json::to_vec(&stored).unwrap_or_default()
     }
@@ -153,6 +182,9 @@ impl Table {
     fn take_over(&self, stored: &Stored) {
         if !self.incarnation.is_empty() && stored.incarnation == self.incarnation {
             self.update(|progress| *progress = stored.progress);
+            let mut state = self.state.lock();
+            state.is_unsaved |= state.origin != stored.origin;
+            state.origin.clone_from(&stored.origin);
         }
     }
 
@@ -170,7 +202,7 @@ impl ReplicatedTable for Archive {
     fn queue_changes(&self, out: &Changes) {
         let mut state = self.table.state.lock();
         if std::mem::take(&mut state.is_unsent) {
-            out.push(FILE, self.table.text_of(state.progress));
+            out.push(FILE, self.table.text_of(&state));
         }
     }
 
@@ -182,7 +214,7 @@ impl ReplicatedTable for Archive {
     fn snapshot(&self, out: &Changes) {
         if self.table.is_replicated() {
             let state = self.table.state.lock();
-            out.push(FILE, self.table.text_of(state.progress));
+            out.push(FILE, self.table.text_of(&state));
         }
     }
 
@@ -197,7 +229,9 @@ impl ReplicatedTable for Archive {
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
         let status: ArchiveStatus = serde_json::from_slice(whole)?;
         if status.is_uploading {
+            let is_released = status.source.is_some_and(|it| it.may_be_deleted);
             self.table.take_over(&Stored {
+                origin: self.table.origin().filter(|_| !is_released),
                 incarnation: status.incarnation,
                 progress: Progress {
                     archived_offset: status.archived_offset,

@@ -144,11 +144,15 @@ impl<'a> Tenure<'a> {
 
     /// Tells a writer of the snapshots and the deleted topics.
     pub(super) fn brief(&self, writer: &mut Writer) {
-        self.collect_deleted();
-        let notes = self.notes.lock();
-        for base in &notes.bases {
+        for base in &self.notes.lock().bases {
             writer.note_base(*base);
         }
+        self.brief_deletions(writer);
+    }
+
+    pub(super) fn brief_deletions(&self, writer: &mut Writer) {
+        self.collect_deleted();
+        let notes = self.notes.lock();
         let deleted = notes.deleted.iter().cloned();
         writer.note_deleted(deleted.map(|(offset, topic)| DeletedTopic { offset, topic }));
     }

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rmq_archive::{ArchiveError, IDLE_MILLIS, Writer, survey};
+use rmq_archive::{ArchiveError, IDLE_MILLIS, Next, Writer, survey};
 use rmq_bucket::Bucket;
 use rmq_protocol::message::record;
 use rmq_store::LogCopy;
@@ -20,6 +20,7 @@ use tokio::{task::yield_now, time::sleep};
 
 use super::{
     Archive, TICK,
+    compaction::{Compaction, share_of},
     rotation::Rotation,
     seal::log_changes,
     tenure::{self, Tenure},
@@ -75,6 +76,7 @@ struct Round {
 pub(super) struct Uploader<'a> {
     archive: &'a Archive,
     tenure: &'a Tenure<'a>,
+    compaction: Compaction<'a>,
     buffer: Vec<u8>,
     round: Option<Round>,
     round_began: Option<Instant>,
@@ -110,6 +112,7 @@ impl<'a> Uploader<'a> {
         Self {
             archive,
             tenure,
+            compaction: Compaction::new(archive),
             buffer: Vec::new(),
             round: None,
             round_began: None,
@@ -180,7 +183,8 @@ impl<'a> Uploader<'a> {
             is_dry_run: false,
         };
         if let Some(writer) = writer {
-            return self.step(&storage, writer, ticket).await;
+            let has_advanced = self.step(&storage, writer, ticket).await?;
+            return Ok(self.compact(&storage, writer).await? || has_advanced);
         }
         *writer = self.open(&storage).await?;
         Ok(writer.is_some())
@@ -198,6 +202,7 @@ impl<'a> Uploader<'a> {
             return Ok(None);
         }
         self.published_end = None;
+        self.compaction = Compaction::new(self.archive);
         self.archive.table.note_archived(writer.next());
         self.archive.reports.note_head(writer.head());
         (self.is_changed, self.round, self.round_began) = (true, None, None);
@@ -256,6 +261,32 @@ impl<'a> Uploader<'a> {
         Ok(has_advanced)
     }
 
+    /// One step of compaction follows each of the upload. Returns whether another may follow at once.
+    async fn compact(
+        &mut self,
+        storage: &Watched<'_>,
+        writer: &mut Writer,
+    ) -> Result<bool, ArchiveError> {
+        // A sealed archive stays as its standby has seen it.
+        if self.archive.table.get().is_sealed || self.archive.is_stopped() || !self.tenure.leads() {
+            return Ok(false);
+        }
+        self.tenure.brief_deletions(writer);
+        match Box::pin(self.compaction.step(storage, writer)).await? {
+            Next::Idle => return Ok(false),
+            Next::Continue | Next::Copy => {}
+            Next::Publish => self.publish(storage, writer).await?,
+            Next::Delete => {
+                if self.archive.shared.role.is_member() && !self.confirm_mastership().await {
+                    return Ok(false);
+                }
+                let outcome = writer.delete_garbage(storage).await;
+                self.archive.reports.note_sweep(outcome.err(), self.now());
+            }
+        }
+        Ok(true)
+    }
+
     async fn check_if_due(
         &mut self,
         storage: &Watched<'_>,
@@ -275,7 +306,7 @@ impl<'a> Uploader<'a> {
     fn is_rate_used_up(&self, settings: &Settings) -> bool {
         let rate = settings.archive_max_bytes_per_second.get().unsigned_abs();
         let (began, bytes) = self.last_object;
-        rate > 0 && began.elapsed() < Duration::from_millis(bytes * 1000 / rate)
+        began.elapsed() < share_of(bytes, rate)
     }
 
     fn begin_round_if_due(&mut self, writer: &Writer, settings: &Settings, ticket: u64) {
@@ -388,6 +419,7 @@ impl<'a> Uploader<'a> {
         } = self.archive;
         self.is_changed = true;
         self.tenure.brief(writer);
+        self.compaction.brief(writer);
         if let Some(manifest) = reports.manifest() {
             writer.note_manifest(manifest);
         }
@@ -402,6 +434,9 @@ impl<'a> Uploader<'a> {
         self.move_hold();
         reports.note_head(writer.head());
         reports.succeed();
+        if self.tenure.leads() {
+            self.compaction.note_published(writer);
+        }
         if !is_marked && self.tenure.leads() {
             self.archive.note_unmarked(self.tenure.term);
         }

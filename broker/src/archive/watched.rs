@@ -2,6 +2,8 @@
 //!
 //! **Invariant:** a request that hangs shows in the status long before the client gives it up.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use rmq_archive::{Storage, StorageError};
 use rmq_bucket::Bucket;
@@ -36,6 +38,10 @@ impl Storage for Watched<'_> {
 
     async fn get(&self, key: &str) -> Result<Option<Bytes>, StorageError> {
         self.watch("get", self.bucket.get(key)).await
+    }
+
+    async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>, StorageError> {
+        self.watch("get", self.bucket.get_range(key, range)).await
     }
 
     async fn list(&self, folder: &str, limit: usize) -> Result<Vec<String>, StorageError> {

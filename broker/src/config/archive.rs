@@ -146,7 +146,7 @@ fn check_restore(settings: &Settings) -> Result<(), String> {
     }
     let follows = !matches!(
         settings.restore_mode,
-        RestoreMode::Restore | RestoreMode::Wait
+        RestoreMode::Restore | RestoreMode::Wait | RestoreMode::Completed
     );
     if settings.restore_time_millis()?.is_some() && follows {
         return Err(format!(

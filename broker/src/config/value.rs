@@ -41,6 +41,7 @@ choice! {
         Standby = "Standby",
         Promote = "Promote",
         ForcePromote = "ForcePromote",
-        Wait = "Wait"
+        Wait = "Wait",
+        Completed = "Completed"
     }
 }

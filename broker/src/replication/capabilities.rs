@@ -62,6 +62,7 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
 fn publish(role: &RoleState, missing: &BTreeMap<String, Vec<Capability>>) {
     let all = missing.values().flatten().copied();
     role.capabilities().set_missing(all);
+    role.capabilities().set_reported(missing.len());
 }
 
 async fn ask(shared: Arc<Shared>, address: String) -> Option<(String, Vec<Capability>)> {

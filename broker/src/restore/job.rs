@@ -24,7 +24,7 @@ use super::{
     error::describe,
     filling::Filling,
     folder::Folder,
-    marker::Marker,
+    marker::{Marker, save_origin},
     progress::status_of,
     source::Source,
 };
@@ -301,6 +301,14 @@ impl Job {
         let mut status = final_status(&filling, &base);
         status.notes.extend(notes);
         let mut settings = self.order.settings.clone();
+        let compacted = filling.plan.line.compacted.as_ref();
+        if !settings.has_archive() && compacted.is_some_and(|it| it.stored_bytes() > 0) {
+            status.notes.push(
+                "the source retains messages that are older than the restored log; only a broker with an \
+                 archive of its own and restoreUrl copies and serves them"
+                    .to_owned(),
+            );
+        }
         settings.broker_name.clone_from(&filling.plan.place.group);
         let file_bytes = filling.file_bytes();
         settings.mapped_file_size_commit_log =
@@ -317,6 +325,7 @@ impl Job {
         let finished = self.folder.run(move |folder| {
             folder.keep(file_bytes, &filling.held)?;
             folder.clear_derived()?;
+            save_origin(&folder.root, &filling.plan.origin())?;
             let notes = rebuild(&settings, &base).map_err(RestoreError::Rebuild)?;
             status.notes.extend(notes);
             status.notes.extend(crowding(folder, &settings));

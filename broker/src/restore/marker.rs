@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use rmq_archive::Origin;
 use rmq_protocol::body::RestoreStatus;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +16,8 @@ use crate::{
 };
 
 pub(super) const FILE: &str = "restore.json";
+/// Beside the marker, whose form earlier releases must still read.
+const ORIGIN_FILE: &str = "restoreOrigin.json";
 
 /// The content of the file.
 #[derive(Debug, Serialize, Deserialize)]
@@ -40,11 +43,24 @@ impl Marker {
     }
 
     pub(super) fn save(&self, root: &Path) -> Result<(), RestoreError> {
-        let path = root.join(FILE);
-        let text = serde_json::to_vec(self).map_err(std::io::Error::other);
-        let saved = text.and_then(|text| write_json(&path, &text).map_err(|error| error.source));
-        saved.map_err(RestoreError::io("write", &path))
+        save(&root.join(FILE), self)
     }
+}
+
+fn save(path: &Path, content: &impl Serialize) -> Result<(), RestoreError> {
+    let text = serde_json::to_vec(content).map_err(std::io::Error::other);
+    let saved = text.and_then(|text| write_json(path, &text).map_err(|error| error.source));
+    saved.map_err(RestoreError::io("write", path))
+}
+
+pub(super) fn save_origin(root: &Path, origin: &Origin) -> Result<(), RestoreError> {
+    save(&root.join(ORIGIN_FILE), origin)
+}
+
+/// Where the messages are that precede the log which was restored into this broker's folder. Reads a file.
+pub(crate) fn origin(settings: &Settings) -> Result<Option<Origin>, LoadError> {
+    let path = Path::new(&settings.store_path_root_dir).join(ORIGIN_FILE);
+    read_json(&path, |text| serde_json::from_slice(text))
 }
 
 /// The incarnation from which this broker's folder was restored. A member that copied its log from another has

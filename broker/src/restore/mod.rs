@@ -28,6 +28,7 @@ mod source;
 mod start;
 
 pub use error::RestoreError;
+pub(crate) use marker::origin;
 pub use marker::restored_from;
 pub use offline::RestoreOptions;
 pub(crate) use offline::into_folder;

@@ -47,7 +47,8 @@ pub(crate) async fn before_start(
 ) -> Result<(), StartError> {
     let root = Path::new(&settings.store_path_root_dir);
     let marker = Marker::load(root).map_err(|error| StartError::Setting(error.to_string()))?;
-    let bucket = match (marker, settings.restore_bucket()) {
+    let restores = settings.restore_mode != RestoreMode::Completed;
+    let bucket = match (marker, settings.restore_bucket().filter(|_| restores)) {
         (Some(Marker::Complete(status)), _) => {
             progress.begin(Arc::clone(clock));
             progress.complete(*status);
@@ -57,8 +58,8 @@ pub(crate) async fn before_start(
         (None, None) => return Ok(()),
         (Some(Marker::Filling(_)), None) => {
             return Err(StartError::Setting(format!(
-                "{} holds a standby or a restore that has not completed (see {}): set restoreUrl again \
-                 to resume or promote it, or empty the folder",
+                "{} holds a standby or a restore that has not completed (see {}): set restoreUrl and \
+                 restoreMode again to resume or promote it, or empty the folder",
                 root.display(),
                 marker::FILE
             )));
@@ -213,7 +214,7 @@ impl Start {
         let mode = self.order.settings.restore_mode;
         let mut notes = Vec::new();
         match mode {
-            RestoreMode::Restore | RestoreMode::Wait => {
+            RestoreMode::Restore | RestoreMode::Wait | RestoreMode::Completed => {
                 // Also now, so that nobody learns of it only after hours of copying.
                 self.check_may_serve().await?;
                 job.catch_up(false).await?;

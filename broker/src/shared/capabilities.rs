@@ -3,7 +3,7 @@
 //! **Invariant:** a feature is refused while a member's last report lacks it. A member that has never responded
 //! blocks nothing, because an outage of one member must not stop sends.
 
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 
 use rmq_protocol::remoting::response_code;
 use tokio::sync::Notify;
@@ -59,6 +59,8 @@ impl Capability {
 #[derive(Debug, Default)]
 pub(crate) struct Capabilities {
     missing: AtomicU8,
+    /// The members whose reports that is based on.
+    reported: AtomicUsize,
     /// A replica has connected. It may have restarted with another release, so all members are asked again.
     pub(crate) outdated: Notify,
 }
@@ -69,6 +71,16 @@ impl Capabilities {
             missing.fold(0, |bits, one| bits | one.bit()),
             Ordering::Relaxed,
         );
+    }
+
+    /// Must follow [`Self::set_missing`].
+    pub(crate) fn set_reported(&self, members: usize) {
+        self.reported.store(members, Ordering::Release);
+    }
+
+    /// Whether all `others` have said that they have it.
+    pub(crate) fn is_confirmed(&self, capability: Capability, others: usize) -> bool {
+        self.reported.load(Ordering::Acquire) >= others && self.require(capability).is_ok()
     }
 
     /// Fails with a code on which producers try another broker.

@@ -122,6 +122,17 @@ impl TestArchive {
         self.path().join(place().object(&entry.name))
     }
 
+    /// The number of its files with this extension.
+    pub(in crate::tests) fn count(&self, extension: &str) -> usize {
+        let (mut left, mut count) = (vec![self.path()], 0);
+        while let Some(path) = left.pop() {
+            let inside = fs::read_dir(&path).into_iter().flatten().flatten();
+            left.extend(inside.map(|it| it.path()));
+            count += usize::from(path.extension().is_some_and(|it| it == extension));
+        }
+        count
+    }
+
     pub(in crate::tests) async fn contains(&self, text: &str) -> bool {
         let is_it = |part: &[u8]| part == text.as_bytes();
         let pieces = self.pieces().await;

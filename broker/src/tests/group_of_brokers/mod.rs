@@ -15,6 +15,7 @@ mod popping;
 mod rebuilt;
 mod repair;
 mod restored;
+mod retention;
 mod rig;
 mod roles;
 mod routes;

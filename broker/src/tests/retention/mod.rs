@@ -1,5 +1,7 @@
 //! The retention of topics on one broker, and what its tests share.
 
+pub(super) mod compaction;
+
 use std::time::Duration;
 
 use rmq_protocol::{

@@ -4,11 +4,11 @@
 
 use std::fmt::Write as _;
 
-use rmq_archive::{Catalogue, Incarnation, Line};
+use rmq_archive::{Catalogue, Incarnation};
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 use serde::Serialize;
 
-use super::{Source, source::missing_groups, words};
+use super::{Source, source::missing_groups, walk, words};
 use crate::{
     admin::output::{Output, table},
     say::visible,
@@ -41,6 +41,10 @@ struct GroupView {
     window: Option<ArchiveWindow>,
     written_at: i64,
     stored_bytes: u64,
+    /// The part of it that holds retained topics.
+    compacted_bytes: u64,
+    /// The incarnation that still has retained messages of this group, and must not be deleted yet.
+    depends_on: Option<String>,
     sealed: bool,
     gaps: Vec<ArchiveGap>,
     replaced_logs: Vec<ReplacedLog>,
@@ -58,7 +62,9 @@ impl GroupView {
     fn of(catalogue: &Catalogue) -> Self {
         let head = &catalogue.head;
         let mut gaps = Vec::new();
-        for gap in head.lines().flat_map(|line| &line.gaps) {
+        let compacted = head.line.compacted.as_ref();
+        let older = compacted.iter().flat_map(|it| &it.gaps);
+        for gap in older.chain(head.lines().flat_map(|line| &line.gaps)) {
             // A replaced log shares the gaps before its fork.
             if !gaps.contains(gap) {
                 gaps.push(gap.clone());
@@ -73,7 +79,10 @@ impl GroupView {
             group: catalogue.place.group.clone(),
             window: head.window(),
             written_at: head.written_at,
-            stored_bytes: sum(head.lines().map(Line::stored_bytes)),
+            stored_bytes: walk::stored_bytes(head),
+            compacted_bytes: walk::compacted_bytes(head),
+            depends_on: compacted
+                .and_then(|it| Some(it.origin.as_ref()?.place.incarnation.clone())),
             sealed: head.is_sealed,
             gaps,
             replaced_logs: replaced.collect(),
@@ -110,7 +119,18 @@ impl GroupView {
         let damaged = damaged.map(move |error| format!("{group} lacks its last uploads: {error}"));
         let early = self.window.is_none();
         let early = early.then(|| format!("{group} has not completed its first upload"));
-        gaps.chain(replaced).chain(damaged).chain(early)
+        let retained = (self.compacted_bytes > 0).then(|| {
+            let size = words::size(self.compacted_bytes);
+            format!("{group} keeps {size} of that for the retention of its topics")
+        });
+        let source = self.depends_on.iter().map(move |source| {
+            format!("{group} still copies retained messages from incarnation {source}; do not delete that yet")
+        });
+        let notes = retained.into_iter().chain(source);
+        gaps.chain(replaced)
+            .chain(damaged)
+            .chain(early)
+            .chain(notes)
     }
 }
 

@@ -1,13 +1,14 @@
-//! `archive verify`: reads every page and object, and compares every checksum.
+//! `archive verify`: reads every page, object and compacted segment, and compares every checksum.
 //!
 //! **Invariant:** the exit code is 0 only if every selected group can be restored and has neither damage nor a
 //! gap. Memory holds one page and `--parallel` objects, beside the findings.
 
-use std::fmt::Write as _;
+use std::{fmt::Write as _, sync::Arc};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rmq_archive::{
-    ArchiveError, Catalogue, Entry, Incarnation, Line, Object, Piece, Place, Storage,
+    ArchiveError, Catalogue, Entry, Incarnation, IndexCache, Line, Object, Piece, Place, Reader,
+    Storage,
 };
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 use serde::Serialize;
@@ -15,7 +16,7 @@ use serde::Serialize;
 use super::{
     Source,
     source::missing_groups,
-    walk::{self, Stretch, patiently},
+    walk::{self, CACHE_BYTES, Stretch, patiently},
     words::{self, Meter},
 };
 use crate::{
@@ -97,6 +98,7 @@ impl<S: Storage> Check<'_, S> {
         for (line, own_start) in walk::lines(&catalogue.head) {
             self.line(line, own_start).await?;
         }
+        self.compacted(&catalogue.head.line).await?;
         if self.view.damaged.is_empty() {
             return Ok(());
         }
@@ -158,6 +160,54 @@ impl<S: Storage> Check<'_, S> {
             }
         }
         Ok(())
+    }
+
+    /// Compaction replaces objects, so damage counts only if a later catalogue has the same compacted part.
+    async fn compacted(&mut self, line: &Line) -> anyhow::Result<()> {
+        let (storage, place) = (self.storage, self.place);
+        let cache = Arc::new(IndexCache::new(CACHE_BYTES));
+        let (mut line, mut next) = (line.clone(), 0);
+        let mut reader = Reader::new(place.clone(), line.clone(), cache.clone());
+        for gap in line.compacted.iter().flat_map(|it| &it.gaps) {
+            if self.view.gaps.iter().all(|it| it.from != gap.from) {
+                self.view.gaps.push(gap.clone());
+            }
+        }
+        loop {
+            let found = patiently(|| reader.segment_from(storage, next)).await;
+            let is_sound = match &found {
+                Ok(segment) => segment.as_ref().is_none_or(|it| it.lost.is_empty()),
+                Err(error) => !matches!(error, ArchiveError::Damaged { .. }),
+            };
+            if !is_sound
+                && let Some(later) = patiently(|| Catalogue::open(storage, place)).await?
+                && later.head.line.compacted != line.compacted
+            {
+                line = later.head.line;
+                reader = Reader::new(place.clone(), line.clone(), cache.clone());
+                continue;
+            }
+            let segment = match found {
+                Ok(Some(segment)) => segment,
+                Ok(None) => return Ok(()),
+                Err(error) if is_sound => return Err(error.into()),
+                // Without its index node the later segments cannot be found.
+                Err(error) => {
+                    self.view.damaged.push(Damaged::of(&error));
+                    return Ok(());
+                }
+            };
+            next = segment.log.end;
+            self.view.objects += 1;
+            self.view.bytes = self.view.bytes.saturating_add(segment.bytes);
+            self.meter.advance(segment.bytes, || "verifying".to_owned());
+            let lost = segment.lost.into_iter().map(|gap| Damaged {
+                stored: Some(gap.stored).filter(|it| it.to != 0),
+                error: gap.reason,
+                ..Damaged::default()
+            });
+            self.view.damaged.extend(lost);
+        }
     }
 
     /// A gap that the catalogue does not record stands for a damaged page.
@@ -266,7 +316,7 @@ pub(super) async fn run(source: &Source, args: &VerifyArgs, out: Output) -> anyh
     let is_wanted = |group: &str| args.group.as_deref().is_none_or(|it| it == group);
     let all = found.iter().flat_map(|(_, it)| &it.groups);
     let wanted = all.filter(|it| is_wanted(&it.place.group));
-    let sizes = wanted.flat_map(|it| it.head.lines().map(Line::stored_bytes));
+    let sizes = wanted.map(|it| walk::stored_bytes(&it.head));
     let mut meter = Meter::new(sizes.fold(0, u64::saturating_add));
     let mut views = Vec::new();
     for (cluster, incarnation) in &found {

@@ -4,10 +4,12 @@
 
 use std::{cmp::Reverse, ops::Range, time::Duration};
 
-use rmq_archive::{ArchiveError, Branch, Head, Line, Lineage, StorageFault};
+use rmq_archive::{ArchiveError, Branch, Compacted, Head, Line, Lineage, StorageFault};
 use serde::{Deserialize, Serialize};
 
 const ATTEMPTS_MAX: u32 = 5;
+/// For the indexes of a compacted part.
+pub(super) const CACHE_BYTES: usize = 16 << 20;
 
 /// A range of one log, which can be found again in a later catalogue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,15 +17,27 @@ pub(super) struct Stretch {
     /// The branch that wrote its last byte.
     branch: Option<Branch>,
     pub(super) range: Range<u64>,
+    /// It is read from the compacted part, and not from log objects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_compacted: bool,
 }
 
 impl Stretch {
+    pub(super) const fn compacted(range: Range<u64>) -> Self {
+        Self {
+            branch: None,
+            range,
+            is_compacted: true,
+        }
+    }
+
     pub(super) fn of(line: &Line, range: Range<u64>) -> Self {
         let branches = &line.lineage.0;
         let branch = branches.iter().rfind(|it| it.start < range.end);
         Self {
             branch: branch.or(branches.first()).copied(),
             range,
+            is_compacted: false,
         }
     }
 
@@ -50,6 +64,20 @@ pub(super) fn lines(head: &Head) -> impl Iterator<Item = (&Line, u64)> {
         });
         (line, shared.fold(line.start, u64::max))
     })
+}
+
+/// The size of the compacted part. A replaced log shares its own with its successor.
+pub(super) fn compacted_bytes(head: &Head) -> u64 {
+    head.line
+        .compacted
+        .as_ref()
+        .map_or(0, Compacted::stored_bytes)
+}
+
+/// The size of all that a head lists.
+pub(super) fn stored_bytes(head: &Head) -> u64 {
+    let sizes = head.lines().map(Line::stored_bytes);
+    sizes.fold(compacted_bytes(head), u64::saturating_add)
 }
 
 /// Repeats a request while the store does not respond, so that a short outage does not end hours of work.
@@ -88,10 +116,8 @@ mod tests {
     fn a_stretch_is_found_again_without_what_expired_or_was_dropped() {
         let stretch = Stretch::of(&line(0..100, &[(1, 0), (2, 100)]), 10..100);
         let found = |line| {
-            let head = Head {
-                line,
-                ..Head::default()
-            };
+            let mut head = Head::default();
+            head.line = line;
             stretch.find(&head).map(|(_, range)| range)
         };
         assert_eq!(found(line(0..500, &[(1, 0)])), Some(10..100));

@@ -78,13 +78,17 @@ const DECLARED: &[(&str, &str, &str)] = &[
     ("process_threads", "gauge", ""),
     ("rocketmq_archive_behind_bytes", "gauge", ""),
     ("rocketmq_archive_behind_seconds", "gauge", ""),
+    ("rocketmq_archive_compacted_bytes", "gauge", ""),
+    ("rocketmq_archive_compaction_behind_bytes", "gauge", ""),
     ("rocketmq_archive_failing", "gauge", ""),
     ("rocketmq_archive_failures_total", "counter", "reason"),
     ("rocketmq_archive_gaps", "gauge", ""),
     ("rocketmq_archive_interval_seconds", "gauge", ""),
     ("rocketmq_archive_requests_total", "counter", "operation"),
     ("rocketmq_archive_sealed", "gauge", ""),
+    ("rocketmq_archive_source_needed", "gauge", ""),
     ("rocketmq_archive_stored_bytes", "gauge", ""),
+    ("rocketmq_archive_topic_bytes", "gauge", "topic"),
     ("rocketmq_archive_uploaded_bytes_total", "counter", ""),
     ("rocketmq_archive_uploading", "gauge", ""),
     ("rocketmq_archive_window_end_timestamp_seconds", "gauge", ""),
@@ -137,6 +141,8 @@ const DECLARED: &[(&str, &str, &str)] = &[
     ("rocketmq_tls_handshake_failures_total", "counter", ""),
     ("rocketmq_tls_reload_failing", "gauge", ""),
     ("rocketmq_topic_create_execution_time", "histogram", CREATE_LABELS),
+    ("rocketmq_topic_oldest_message_timestamp_seconds", "gauge", "topic"),
+    ("rocketmq_topic_retention_seconds", "gauge", "topic"),
 ];
 
 #[derive(Debug, Default)]

@@ -6,6 +6,7 @@
 use std::{
     cell::{Cell, RefCell},
     num::NonZeroU32,
+    ops::Range,
     time::Duration,
 };
 
@@ -17,7 +18,10 @@ use rmq_bucket::Bucket;
 use rmq_protocol::{body::ArchiveGap, message::Record};
 use tokio::time::{Instant, sleep_until};
 
-use super::plan::{GroupPlan, Plan, StateFile, lacking, overlaps};
+use super::{
+    history,
+    plan::{GroupPlan, Plan, StateFile, lacking, overlaps},
+};
 use crate::{
     admin::advice::Advice as _,
     archive::{
@@ -32,6 +36,7 @@ const GROUPS_AT_ONCE: usize = 4;
 /// Objects that a group downloads at a time, and the bytes of the log at which it takes no further one.
 const ROUND_OBJECTS: usize = 16;
 const ROUND_BYTES: u64 = 16 << 20;
+const HAS_LEFT: &str = "a part of the range has left the archive since the replay began";
 
 /// One run of a plan.
 pub(super) struct Drive<'a> {
@@ -89,7 +94,11 @@ impl Drive<'_> {
             let catalogue = groups.find(|it| it.place.group == name);
             let catalogue = catalogue
                 .with_context(|| format!("cannot read the catalogue of {name} any more"))?;
-            self.stretch(index, catalogue, &stretch).await?;
+            if stretch.is_compacted {
+                self.history(index, catalogue, stretch.range).await?;
+            } else {
+                self.stretch(index, catalogue, &stretch).await?;
+            }
             if self.is_stopping.get() {
                 break;
             }
@@ -111,8 +120,7 @@ impl Drive<'_> {
         let found = stretch.find(&catalogue.head);
         let start = found.as_ref().map_or(u64::MAX, |(_, range)| range.start);
         if start > stretch.range.start && !stretch.range.is_empty() {
-            let reason = "a part of the range has left the archive since the replay began";
-            self.lose(index, lacking(times, reason.to_owned()))?;
+            self.lose(index, lacking(times, HAS_LEFT.to_owned()))?;
         }
         let Some((line, mut left)) = found else {
             return Ok(());
@@ -138,6 +146,53 @@ impl Drive<'_> {
                     self.advance(index, left.start);
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Sends a range of the compacted part, one segment at a time.
+    async fn history(
+        &self,
+        index: usize,
+        catalogue: &Catalogue,
+        mut left: Range<u64>,
+    ) -> anyhow::Result<()> {
+        let (topic, times) = {
+            let plan = self.plan.borrow();
+            (plan.request.topic.clone(), plan.times)
+        };
+        let Some(reader) = history::reader(catalogue, left.end) else {
+            return self.lose(index, lacking(times, HAS_LEFT.to_owned()));
+        };
+        let is_of_topic = |bytes: &[u8]| Record::decode(bytes).is_ok_and(|it| it.0.topic == topic);
+        while let Some(segment) = patiently(|| reader.segment_from(self.bucket, left.start)).await?
+        {
+            for gap in segment.lost {
+                // A segment that cannot be read at all does not tell its times.
+                if gap.stored.to == 0 {
+                    self.lose(
+                        index,
+                        ArchiveGap {
+                            stored: times,
+                            ..gap
+                        },
+                    )?;
+                } else if overlaps(gap.stored, times) {
+                    self.lose(index, gap)?;
+                }
+            }
+            let records = segment.records.iter();
+            let records =
+                records.filter(|it| left.contains(&it.log_offset) && is_of_topic(&it.bytes));
+            let records: Vec<_> = records
+                .map(|it| (it.log_offset, it.bytes.to_vec()))
+                .collect();
+            self.records(index, &records).await?;
+            if self.is_stopping.get() {
+                break;
+            }
+            left.start = segment.log.end;
+            self.advance(index, left.start);
         }
         Ok(())
     }

@@ -4,6 +4,7 @@
 //! topic's own queues are read, so a delayed or transactional message is sent as it was delivered.
 
 mod drive;
+mod history;
 mod plan;
 
 use std::{

@@ -16,6 +16,7 @@ use rmq_archive::{ArchiveError, Catalogue, IDLE_MILLIS, Incarnation, Piece, Stor
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 use serde::{Deserialize, Serialize};
 
+use super::history;
 use crate::archive::{
     source::missing_groups,
     walk::{self, Stretch, patiently},
@@ -91,7 +92,7 @@ pub(super) fn lacking(stored: ArchiveWindow, reason: String) -> ArchiveGap {
 }
 
 impl Plan {
-    /// Reads the pages of the range, and no object.
+    /// Reads the pages and indexes of the range, and no log object.
     pub(super) async fn new(
         storage: &impl Storage,
         incarnation: &Incarnation,
@@ -101,8 +102,15 @@ impl Plan {
         let mut groups = Vec::new();
         for catalogue in &incarnation.groups {
             let mut group = GroupPlan::new(storage, catalogue, times).await?;
+            let history = history::find(storage, catalogue, &request.topic, times).await?;
+            if let Some(range) = history.range {
+                group.stretches.insert(0, Stretch::compacted(range));
+            }
+            for gap in history.gaps {
+                group.tally.note_gap(gap);
+            }
             if request.from != super::FIRST {
-                let lost = lost_start(storage, catalogue, times).await?;
+                let lost = lost_start(storage, catalogue, times, history.oldest).await?;
                 group.tally.gaps.extend(lost);
             }
             let lost = lost_end(catalogue, times, request.until.is_some());
@@ -177,11 +185,13 @@ impl GroupPlan {
     }
 }
 
-/// The part of the range that has expired, or was deleted before the archive was turned on.
+/// The part of the range that has expired, or was deleted before the archive was turned on. `retained` is the store time
+/// of the topic's first compacted message.
 async fn lost_start(
     storage: &impl Storage,
     catalogue: &Catalogue,
     times: ArchiveWindow,
+    retained: Option<i64>,
 ) -> Result<Option<ArchiveGap>, ArchiveError> {
     let oldest = catalogue.head.lines().next();
     let Some(line) = oldest.filter(|line| line.start > 0) else {
@@ -191,6 +201,7 @@ async fn lost_start(
     let pieces = patiently(|| line.pieces(storage, place, line.start..line.end)).await?;
     let mut starts = pieces.iter().map(|it| it.stored().from);
     let first = starts.find(|at| *at != 0).unwrap_or(line.complete_at);
+    let first = retained.map_or(first, |it| it.min(first));
     let stored = ArchiveWindow {
         to: first.min(times.to),
         ..times

@@ -1,0 +1,92 @@
+//! The retention of topics while the master changes.
+
+use std::time::Duration;
+
+use super::{Group, durability::PAIR};
+use crate::tests::{
+    archive::rig::{TestArchive, fill, flush},
+    ok,
+    retention::compaction::compacted,
+};
+
+/// Broker 0 is master, and broker 1 is in sync.
+async fn pair(lines: &str) -> Group {
+    let first = format!("syncBrokerMetadataPeriod=200\nslaveReadEnable=true\n{lines}");
+    let mut group = Group::start(1, &first, &[]).await;
+    group.in_sync(0).await;
+    group.join(&format!("{PAIR}{first}")).await;
+    assert_eq!(group.in_sync(1).await, 0);
+    group.send("T", "old").await;
+    group
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_replica_hides_what_its_master_hides_and_still_does_as_master() {
+    let mut group = pair("").await;
+    for broker in &group.brokers {
+        broker.let_pass(Duration::from_hours(2));
+    }
+    group.send("T", "new").await;
+    ok(group.brokers[0].retain("T", "+retention=1h").await);
+    let hides = async || (group.brokers[1].shared().retained_start("T", 0) == 1).then_some(());
+    group.until(hides).await;
+    assert!(
+        group.brokers[1]
+            .pull("G", ("T", 0), 0)
+            .await
+            .bodies
+            .is_empty()
+    );
+
+    group.brokers[0].kill();
+    assert_eq!(group.master().await, 1);
+    assert_eq!(group.brokers[1].retained("T").await, ["new"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_successor_continues_the_compaction_and_loses_no_retained_message() {
+    let archive = TestArchive::new();
+    let mut group = pair(&archive.lines()).await;
+    let master = &group.brokers[0];
+    ok(master.retain("Audit", "+retention=30d").await);
+    master.send_audit(0..20).await;
+    fill(master, 1).await;
+    flush(master).await;
+    master.empty_volume().await;
+    let before = compacted(master, &archive).await.compacted_bytes;
+    master.send_audit(20..40).await;
+    fill(master, 1).await;
+    flush(master).await;
+    master.empty_volume().await;
+
+    group.brokers[0].kill();
+    assert_eq!(group.master().await, 1);
+    let successor = &group.brokers[1];
+    successor.send_audit(40..60).await;
+    fill(successor, 1).await;
+    flush(successor).await;
+    successor.empty_volume().await;
+    let status = compacted(successor, &archive).await;
+    assert!(status.compacted_bytes > before && status.gaps.is_empty());
+    successor.serves_audit(0..60).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_format_of_the_archive_changes_only_when_every_member_has_said_that_it_reads_it() {
+    let archive = TestArchive::new();
+    let mut group = pair(&archive.lines()).await;
+    group.brokers[1].stop().await;
+    group.in_sync(0).await;
+    group.brokers[0].restart().await;
+    assert_eq!(group.master().await, 0);
+    ok(group.brokers[0].retain("Audit", "+retention=30d").await);
+    for _ in 0..2 {
+        fill(&group.brokers[0], 1).await;
+        flush(&group.brokers[0]).await;
+    }
+    assert_eq!(archive.head().await.version(), 1);
+
+    group.brokers[1].start_again().await;
+    let has_changed = async || (archive.head().await.version() == 2).then_some(());
+    group.until(has_changed).await;
+}

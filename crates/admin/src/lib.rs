@@ -24,6 +24,7 @@ mod delivery;
 mod denial;
 mod endpoints;
 mod error;
+mod field;
 mod follow;
 mod group;
 mod history;
@@ -84,6 +85,7 @@ pub use endpoints::{Risk, has_certificate};
 pub use error::{
     AskError, FollowError, NameServerError, OffsetError, ReadError, SendError, TargetError,
 };
+pub use field::{FieldError, FieldFilter};
 pub use follow::{Batch, Event, FollowOptions, Follower, StartAt, TagFilter, Trouble};
 pub use group::{GroupChange, GroupDeletion, GroupOutcome, Groups};
 pub use history::ResentLetters;

@@ -2,7 +2,7 @@
 
 use rmq_selector::Selector;
 
-use crate::{Message, TagFilter, text::from_gbk};
+use crate::{FieldFilter, Message, TagFilter, text::from_gbk};
 
 /// Selects the messages that meet all of its conditions. The default selects every message.
 #[derive(Clone, Debug, Default)]
@@ -13,6 +13,8 @@ pub struct MessageFilter {
     pub sql: Option<Selector>,
     /// Text that the body contains after decompression.
     pub body: Option<String>,
+    /// Conditions on the fields of a JSON body.
+    pub fields: Option<FieldFilter>,
     /// The topic to which the producer sent the message.
     pub origin_topic: Option<String>,
     /// The fewest failed deliveries.
@@ -29,6 +31,10 @@ impl MessageFilter {
             String::from_utf8_lossy(&message.body).contains(text)
                 || from_gbk(&message.body).is_some_and(|body| body.contains(text))
         };
+        let in_fields = |fields: &FieldFilter| match from_gbk(&message.body) {
+            Some(body) => fields.matches(body.as_bytes()),
+            None => fields.matches(&message.body),
+        };
         self.tags.wants(message.tags())
             && message.reconsume_times.max(0) >= self.min_attempts
             && self
@@ -37,5 +43,6 @@ impl MessageFilter {
                 .is_none_or(|topic| topic == message.origin_topic())
             && self.sql.as_ref().is_none_or(|sql| sql.matches(properties))
             && self.body.as_deref().is_none_or(in_body)
+            && self.fields.as_ref().is_none_or(in_fields)
     }
 }

@@ -4,7 +4,9 @@
 
 use std::time::{Duration, Instant};
 
-use rmq_admin::{AdminClient, Cursor, Found, Gap, Search, SearchError, Selector, TagFilter};
+use rmq_admin::{
+    AdminClient, Cursor, FieldFilter, Found, Gap, Search, SearchError, Selector, TagFilter,
+};
 use rmq_types::{Clock as _, SystemClock, TopicName};
 
 use super::{advice::advise, time};
@@ -34,6 +36,9 @@ pub(super) struct SearchArgs {
     /// Only messages whose body contains this text
     #[arg(long, value_name = "TEXT")]
     contains: Option<String>,
+    /// Only messages with a JSON body whose fields match, such as 'customer.id = 7 AND total > 100'
+    #[arg(long, value_name = "CONDITIONS")]
+    field: Option<FieldFilter>,
     /// Start with the newest message; a search by key always does
     #[arg(long)]
     newest_first: bool,
@@ -50,6 +55,7 @@ impl SearchArgs {
         let texts = [&self.from, &self.to, &self.tags, &self.contains];
         texts.iter().any(|text| text.is_some())
             || self.sql.is_some()
+            || self.field.is_some()
             || self.newest_first
             || self.max.is_some()
             || self.cursor.is_some()
@@ -71,6 +77,7 @@ impl SearchArgs {
         search.filter.tags = TagFilter::tags(self.tags.as_deref().unwrap_or_default());
         search.filter.sql.clone_from(&self.sql);
         search.filter.body.clone_from(&self.contains);
+        search.filter.fields.clone_from(&self.field);
 
         let max = self.max.unwrap_or(default_max);
         let mut cursor = self.cursor.clone();

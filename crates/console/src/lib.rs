@@ -11,6 +11,7 @@
 mod frame;
 mod messages;
 mod monitor;
+mod oidc;
 mod options;
 mod pages;
 pub mod time;
@@ -20,6 +21,7 @@ use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::net::TcpListener;
 
 use frame::{App, Routes};
+pub use oidc::{GroupUser, OidcOptions};
 pub use options::{LocalUser, Options, Owner, Owners};
 
 /// How long a shutdown waits for changes that are running.
@@ -36,6 +38,9 @@ pub enum StartError {
     /// The local user has an empty name or password.
     #[error("the console's user needs a name and a password that are not empty")]
     LocalUser,
+    /// The settings of single sign-on are wrong.
+    #[error("cannot set up single sign-on: {0}")]
+    Oidc(&'static str),
     /// Anybody on the network could make changes.
     #[error("changes without a login are allowed only on a loopback address, not on {0}")]
     NotLoopback(SocketAddr),

@@ -7,7 +7,7 @@ use rmq_types::ClusterName;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::StartError;
+use crate::{OidcOptions, StartError};
 
 /// The settings of a console.
 #[derive(Clone, Debug)]
@@ -27,6 +27,8 @@ pub struct Options {
     pub anonymous_changes: bool,
     /// Who may log in to make changes on a cluster without ACL.
     pub local_user: Option<LocalUser>,
+    /// The identity provider through which people may log in as users of a cluster with ACL.
+    pub oidc: Option<OidcOptions>,
     /// How often the lists of topics, groups and producers are read.
     pub refresh: Duration,
     /// Which topics, groups and users are managed by Kubernetes objects.
@@ -44,6 +46,7 @@ impl Options {
             allowed_hosts: Vec::new(),
             anonymous_changes: false,
             local_user: None,
+            oidc: None,
             refresh: Duration::from_secs(10),
             owners: watch::channel(Owners::default()).1,
         }
@@ -73,6 +76,9 @@ impl Options {
             .is_some_and(|user| user.name.is_empty() || user.password.is_empty())
         {
             return Err(StartError::LocalUser);
+        }
+        if let Some(oidc) = &self.oidc {
+            oidc.check().map_err(StartError::Oidc)?;
         }
         Ok(self)
     }

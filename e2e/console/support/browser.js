@@ -19,7 +19,7 @@ export function launch() {
     '--disable-component-update',
     '--disable-sync',
     '--no-proxy-server',
-    '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
+    '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 127.0.0.2',
   ];
   return chromium.launch({ executablePath, args, timeout: 2 * LIMIT_MILLIS });
 }
@@ -29,8 +29,9 @@ export function launch() {
  * @param {import('playwright-core').Browser} browser
  * @param {string} baseURL
  * @param {(page: Page) => Promise<void>} body
+ * @param {string[]} others Further sites that it may load.
  */
-export async function visit(browser, baseURL, body) {
+export async function visit(browser, baseURL, body, others = []) {
   // Not UTC, so that a time in the wrong zone shows.
   const context = await browser.newContext({ baseURL, locale: 'en-US', timezoneId: 'Asia/Shanghai' });
   // Without this cookie the first page reloads itself, at a moment that a test cannot foresee.
@@ -49,7 +50,7 @@ export async function visit(browser, baseURL, body) {
   });
   page.on('request', (request) => {
     const url = request.url();
-    if (url.startsWith('http') && !url.startsWith(baseURL)) problems.push(`request to ${url}`);
+    if (url.startsWith('http') && ![baseURL, ...others].some((it) => url.startsWith(it))) problems.push(`request to ${url}`);
   });
   try {
     await body(page);

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** a broken file fails the start. Later it is logged, and its last good content stays in use.
 
+use super::oidc::OidcSecrets;
 use anyhow::{Context as _, ensure};
 use rmq_console::{Owner, Owners};
 use rmq_operator::owners::{ObjectNames, OwnersFile};
@@ -28,10 +29,15 @@ pub(super) struct Accounts {
     pub(super) login: Option<Account>,
     /// The brokers' user for background reads.
     pub(super) credentials: Option<Account>,
+    pub(super) oidc: OidcSecrets,
 }
 
 impl Accounts {
-    pub(super) fn read(login: Option<&Path>, credentials: Option<&Path>) -> anyhow::Result<Self> {
+    pub(super) fn read(
+        login: Option<&Path>,
+        credentials: Option<&Path>,
+        oidc: OidcSecrets,
+    ) -> anyhow::Result<Self> {
         let account = |dir: &Path, name: &str, password: &str| {
             anyhow::Ok(Account {
                 name: read_text(&dir.join(name))?,
@@ -43,6 +49,7 @@ impl Accounts {
         Ok(Self {
             login: login.transpose()?,
             credentials: credentials.transpose()?,
+            oidc,
         })
     }
 }
@@ -108,7 +115,7 @@ fn parse_owners(text: &str) -> anyhow::Result<Owners> {
 }
 
 /// The text of a file, without the byte order mark and final line break that editors add.
-fn read_text(path: &Path) -> anyhow::Result<String> {
+pub(super) fn read_text(path: &Path) -> anyhow::Result<String> {
     let (mut text, shown) = (String::new(), path.display());
     std::fs::File::open(path)
         .and_then(|file| {

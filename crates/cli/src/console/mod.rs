@@ -4,6 +4,7 @@
 //! listener, which ends every login.
 
 mod files;
+mod oidc;
 
 use crate::observe::{LogFormat, init_log};
 use crate::role::{NAMESRV_VARIABLE, StopSignal};
@@ -79,11 +80,17 @@ pub(crate) struct ConsoleArgs {
     stop_with_stdin: bool,
     #[command(flatten)]
     security: SecurityArgs,
+    #[command(flatten)]
+    oidc: oidc::OidcArgs,
 }
 
 impl ConsoleArgs {
     fn accounts(&self) -> anyhow::Result<Accounts> {
-        Accounts::read(self.login_dir.as_deref(), self.credentials_dir.as_deref())
+        Accounts::read(
+            self.login_dir.as_deref(),
+            self.credentials_dir.as_deref(),
+            self.oidc.secrets()?,
+        )
     }
 
     fn options(&self) -> anyhow::Result<Options> {
@@ -100,6 +107,7 @@ impl ConsoleArgs {
             path_prefix: self.path_prefix.clone().unwrap_or_default(),
             allowed_hosts: self.allow_host.clone(),
             anonymous_changes: self.allow_changes,
+            oidc: self.oidc.options()?,
             refresh: Duration::from_secs(self.refresh),
             ..Options::new(AdminClient::new(&name_servers, admin))
         })
@@ -161,6 +169,9 @@ fn prepare(mut options: Options, accounts: Accounts) -> anyhow::Result<Console> 
         options.admin = options
             .admin
             .with_credentials(Credentials::new(name, password));
+    }
+    if let Some(oidc) = &mut options.oidc {
+        accounts.oidc.add_to(oidc);
     }
     Ok(Console::new(options)?)
 }

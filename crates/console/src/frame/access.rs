@@ -4,7 +4,7 @@
 //! see. The same request without credentials shows whether they authenticate at all.
 //!
 //! **Invariant:** nothing is shown before a broker has allowed it, and a broker without ACL, which
-//! accepts any password, logs nobody in.
+//! accepts any password, logs nobody in. With single sign-on, nothing is shown without a login.
 
 use std::{
     sync::{
@@ -30,7 +30,7 @@ use super::{
     input::Input,
     session::{Sessions, Throttle},
 };
-use crate::Options;
+use crate::{GroupUser, Options, oidc::Person};
 
 /// A changed password or permission reaches the lists after this time, and other pages at once.
 const RECHECK_AFTER: Duration = Duration::from_secs(10);
@@ -41,6 +41,8 @@ const CREDENTIAL_BYTES_MAX: usize = 1024;
 /// The user of one request.
 pub(super) struct Viewer {
     pub(super) user: Option<String>,
+    /// Who acts as that user, after a single sign-on.
+    pub(super) person: Option<Arc<Person>>,
     pub(super) admin: AdminClient,
     pub(super) visible: Arc<VisibleNames>,
     pub(super) may_change: bool,
@@ -50,7 +52,7 @@ pub(super) struct Viewer {
 #[derive(Clone)]
 enum Login {
     Local(String),
-    Broker(String, Arc<Client>),
+    Broker(String, Arc<Client>, Option<Arc<Person>>),
 }
 
 /// A client of the brokers, with their latest verdict on it.
@@ -102,6 +104,7 @@ impl Access {
     pub(super) fn nobody(&self) -> Viewer {
         Viewer {
             user: None,
+            person: None,
             admin: self.anonymous.admin.clone(),
             visible: Arc::default(),
             may_change: false,
@@ -123,6 +126,10 @@ impl Access {
             Some(visible) if visible.authentication => Err(Error::unavailable(
                 "the brokers accept the console's requests without credentials, so users' permissions \
                  cannot be enforced; give the console an access key instead of a peer certificate",
+            )),
+            Some(_) if self.options.oidc.is_some() => Err(Error::unavailable(
+                "single sign-on needs brokers that enforce access control, and these do not; set \
+                 spec.security.accessControl to Enforced",
             )),
             verdict => Ok(verdict),
         }
@@ -150,11 +157,12 @@ impl Access {
                 ..self.nobody()
             });
         }
-        if let Some(Login::Broker(user, client)) = login
+        if let Some(Login::Broker(user, client, person)) = login
             && let Some(visible) = self.verdict(&client).await?
         {
             return Ok(Viewer {
                 user: Some(user),
+                person,
                 admin: client.admin.clone(),
                 visible,
                 may_change: true,
@@ -173,18 +181,59 @@ impl Access {
         let login = self
             .throttled(input, user, self.check_password(input, user, password))
             .await?;
+        self.start_session(input, user, login)
+    }
+
+    /// Starts a session in which a person acts as their group's user, and returns its key.
+    pub(super) async fn log_in_person(
+        &self,
+        input: &Input,
+        person: Arc<Person>,
+        entry: &GroupUser,
+    ) -> Result<String> {
+        // Fails unless the brokers check passwords.
+        self.public_names().await?;
+        let GroupUser {
+            group,
+            user,
+            account,
+        } = entry;
+        let Some((access_key, credentials)) = account else {
+            return Err(Error::unavailable(format!(
+                "the group {group} acts as the user {user}, whose password the console does not \
+                 have; create that user, and try again in two minutes"
+            )));
+        };
+        let client = Client::new(self.options.admin.with_credentials(credentials.clone()));
+        if self.verdict(&client).await?.is_none() {
+            return Err(Error::forbidden(format!(
+                "the group {group} acts as the user {user}, which the brokers refuse; check that it \
+                 exists and is enabled"
+            )));
+        }
+        // Sessions are counted for each person, so that a team does not share one user's limit.
+        let owner = format!("person {}", person.id);
+        let login = Login::Broker(access_key.clone(), Arc::new(client), Some(person));
+        self.start_session(input, &owner, login)
+    }
+
+    fn start_session(&self, input: &Input, owner: &str, login: Login) -> Result<String> {
         let key = guard::random_token()?;
         self.log_out(input);
         self.browsers
             .lock()
-            .insert(key.clone(), user, login, Instant::now());
+            .insert(key.clone(), owner, login, Instant::now());
         Ok(key)
     }
 
-    pub(super) fn log_out(&self, input: &Input) {
-        self.browsers
-            .lock()
-            .remove(input.cookie(guard::SESSION_COOKIE).unwrap_or_default());
+    /// Ends the browser's session, and returns its user and person.
+    pub(super) fn log_out(&self, input: &Input) -> Option<(String, Option<Arc<Person>>)> {
+        let key = input.cookie(guard::SESSION_COOKIE)?;
+        let login = self.browsers.lock().remove(key)?;
+        Some(match login {
+            Login::Local(user) => (user, None),
+            Login::Broker(user, _, person) => (user, person),
+        })
     }
 
     async fn basic_login(&self, input: &Input) -> Result<Option<Login>> {
@@ -254,7 +303,7 @@ impl Access {
                     .with_credentials(Credentials::new(user, password)),
             );
             let verdict = self.verdict(&client).await?;
-            verdict.map(|_| Login::Broker(user.to_owned(), Arc::new(client)))
+            verdict.map(|_| Login::Broker(user.to_owned(), Arc::new(client), None))
         } else {
             let hash = |text: &str| digest(&SHA256, text.as_bytes());
             let local = self.options.local_user.as_ref().filter(|local| {

@@ -319,9 +319,12 @@ struct AuditLine {
 
 impl Drop for AuditLine {
     fn drop(&mut self) {
+        let person = self.cx.viewer.person.as_deref();
         tracing::info!(
             target: "audit",
             user = self.cx.viewer.user.as_deref().unwrap_or("(anonymous)"),
+            person = person.map(|it| it.name.as_str()),
+            person_id = person.map(|it| it.id.as_str()),
             remote = self.cx.input.remote.map(tracing::field::display),
             action = self.report.action,
             subject = self.report.subject.as_str(),

@@ -123,6 +123,14 @@ impl Input {
             })
     }
 
+    /// Whether a proxy in front says that the browser uses TLS.
+    pub(super) fn is_https(&self) -> bool {
+        let first = self
+            .header("x-forwarded-proto")
+            .and_then(|it| it.split(',').next());
+        first == Some("https")
+    }
+
     pub(super) fn is_json(&self) -> bool {
         let media_type = self
             .header("content-type")

@@ -23,10 +23,11 @@ use tokio::{sync::Semaphore, task::JoinSet};
 pub(crate) use action::{CommandLine, Outcome, Plan};
 pub(crate) use context::Context;
 pub(crate) use error::{Error, Result};
+pub(crate) use guard::random_token;
 pub(crate) use routes::Routes;
 pub(crate) use view::View;
 
-use crate::{Options, monitor::Monitor};
+use crate::{Options, monitor::Monitor, oidc::Oidc};
 
 const API: &str = "/api/v1";
 const HANDLERS_MAX: usize = 16;
@@ -36,6 +37,7 @@ pub(crate) struct App {
     pub(crate) options: Options,
     pub(crate) monitor: Monitor,
     access: access::Access,
+    oidc: Option<Oidc>,
     csrf: guard::Csrf,
     files: files::Files,
     templates: template::Templates,
@@ -51,6 +53,7 @@ impl App {
         Ok(Self {
             monitor: Monitor::new(options.clone()),
             access: access::Access::new(&options),
+            oidc: options.oidc.clone().map(Oidc::new).transpose()?,
             csrf: guard::Csrf::new()?,
             templates: template::Templates::new(&files)?,
             permits: Semaphore::new(HANDLERS_MAX),

@@ -1,7 +1,7 @@
 //! Registers handlers, and takes every request through the same checks.
 //!
 //! **Invariant:** no handler runs before the Host header, the CSRF token of a POST and, except on
-//! the login page, the user's identity have been checked.
+//! the login pages, the user's identity have been checked.
 
 use std::{sync::Arc, time::Duration};
 
@@ -49,6 +49,16 @@ impl Routes {
             is_public: true,
         };
         routes.add("/login", GET_OR_POST, public(boxed(login::log_in)));
+        routes.add(
+            "/login/oidc",
+            MethodFilter::GET,
+            public(boxed(login::begin)),
+        );
+        routes.add(
+            login::CALLBACK,
+            MethodFilter::GET,
+            public(boxed(login::finish)),
+        );
         routes.add(
             "/logout",
             MethodFilter::POST,

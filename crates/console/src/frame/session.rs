@@ -67,8 +67,8 @@ impl<T: Clone> Sessions<T> {
         Some(session.login.clone())
     }
 
-    pub(super) fn remove(&mut self, key: &str) {
-        self.0.remove(key);
+    pub(super) fn remove(&mut self, key: &str) -> Option<T> {
+        self.0.remove(key).map(|session| session.login)
     }
 }
 

@@ -28,7 +28,7 @@ use super::{
 const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 const UNKNOWN: &str = "–";
 /// Parameters that are never written back into a page.
-const NOT_ECHOED: [&str; 4] = ["password", "csrf", "confirm", "lang"];
+const NOT_ECHOED: [&str; 5] = ["password", "code", "csrf", "confirm", "lang"];
 
 type Rendered<T = String> = Result<T, minijinja::Error>;
 
@@ -109,6 +109,7 @@ impl Object for Visit {
         } = &self.cx;
         Some(match key.as_str()? {
             "user" => viewer.user.clone().into(),
+            "person" => viewer.person.as_ref().map(|it| it.name.clone()).into(),
             "mayChange" => viewer.may_change.into(),
             "now" => self.cx.now().millis().into(),
             "csrf" => self.csrf.clone().into(),

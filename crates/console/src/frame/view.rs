@@ -36,6 +36,8 @@ enum Content {
         body: Body,
     },
     Redirect(String),
+    /// A redirect to another site.
+    Leave(String),
 }
 
 impl View {
@@ -70,6 +72,11 @@ impl View {
             "/"
         };
         Self::of(Content::Redirect(path.to_owned())).status(StatusCode::SEE_OTHER)
+    }
+
+    /// Redirects to another site, whose address must not come from the request.
+    pub(super) fn leave(url: String) -> Self {
+        Self::of(Content::Leave(url)).status(StatusCode::SEE_OTHER)
     }
 
     pub(super) fn error(error: &Error, cx: &Context, format: Format) -> Self {
@@ -148,6 +155,7 @@ impl View {
                 };
                 [(header::LOCATION, format!("{prefix}{api}{path}"))].into_response()
             }
+            Content::Leave(url) => [(header::LOCATION, url)].into_response(),
         };
         *response.status_mut() = self.status;
         if cx.param("lang").is_some() {
@@ -156,8 +164,7 @@ impl View {
                 cx.input.language()
             ));
         }
-        let is_https = cx.input.header("x-forwarded-proto") == Some("https");
-        let secure = if is_https { "; Secure" } else { "" };
+        let secure = if cx.input.is_https() { "; Secure" } else { "" };
         for cookie in self.cookies {
             let cookie = format!("{cookie}; Path={prefix}/; HttpOnly; SameSite=Lax{secure}");
             response.headers_mut().append(

@@ -18,7 +18,7 @@ impl Context {
         };
         let (kind, subject, needs) = match action {
             "topic.create" => ("Topic", "", "Create"),
-            "topic.edit" => ("Topic", subject, "Update or Create"),
+            "topic.edit" | "topic.retention" => ("Topic", subject, "Update or Create"),
             "topic.delete" => ("Topic", subject, "Delete"),
             "message.send" | "timer.recall" => ("Topic", subject, "Pub"),
             "group.create" => ("Group", "", "Create"),
@@ -28,7 +28,7 @@ impl Context {
             // A resend to the original topic needs only the permission to send.
             "dlq.resend" if self.require_permission("message.send", "").is_ok() => return Ok(()),
             "dlq.resend" | "message.consume" => ("Group", subject, "Sub or Update"),
-            "transaction.resume" => ("Cluster", "", "Update"),
+            "transaction.resume" | "quota.set" | "quota.delete" => ("Cluster", "", "Update"),
             _ => return Err(Error::forbidden("this change needs a super user")),
         };
         let names = if kind == "Topic" {

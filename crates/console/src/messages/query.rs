@@ -55,6 +55,7 @@ pub(super) fn search(cx: &Context, topic: TopicName) -> Result<Search> {
             tags: TagFilter::tags(cx.param("tags").unwrap_or_default()),
             sql: cx.parse("sql")?,
             body: cx.param("contains").map(str::to_owned),
+            fields: cx.parse("field")?,
             origin_topic: cx.parse("origin")?,
             min_attempts: cx.parse::<u16>("minAttempts")?.unwrap_or(0).into(),
         },
@@ -72,6 +73,7 @@ pub(super) fn with_filters(command: CommandLine, cx: &Context, search: &Search) 
         .optional("--tags", cx.param("tags"))
         .optional("--sql", cx.param("sql"))
         .optional("--contains", cx.param("contains"))
+        .optional("--field", cx.param("field"))
 }
 
 /// The message that the parameters name: by ID, by offset, or as a group's oldest in a queue.

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use rmq_admin::{Answers, GroupBacklog, QueueBacklog};
 use rmq_protocol::body::{
     Connection, ConsumeType, ConsumerConnection, GroupHistory, MessageModel, MessageQueue,
-    TopicBacklog,
+    QuotaKind, TopicBacklog,
 };
 use rmq_types::{GroupName, system};
 use serde::Serialize;
@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::topic::ROWS_MAX;
+use super::{quotas::Usage, topic::ROWS_MAX};
 use crate::{
     frame::{Context, Error, Result, View},
     monitor::{Backlog, Metric},
@@ -190,7 +190,10 @@ impl Client {
 }
 
 pub(super) async fn show(cx: Context) -> Result<View> {
-    let group = Group::read(&cx).await?;
+    let name = cx.group()?;
+    let usage = Usage::read(&cx, QuotaKind::ConsumerGroup, name.as_str());
+    let (group, usage) = tokio::join!(Group::read(&cx), usage);
+    let group = group?;
     let (name, how) = (group.name.as_str(), group.consumption());
     let inventory = cx.monitor().inventory().await.ok();
     let row = inventory
@@ -210,6 +213,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         "owner": cx.owner(|owners| owners.groups.get(name)),
         "enabled": row.map(|row| row.enabled),
         "pops": pops,
+        "usage": usage,
         "backlog": group.backlog(),
         "dead": group.dead().ok(),
         "deadProblem": group.dead().err(),

@@ -1,18 +1,15 @@
-//! Creating, editing and deleting a consumer group, and resetting its offsets.
+//! Creating, editing and deleting a consumer group.
 
-use std::collections::BTreeSet;
-
-use rmq_admin::{GroupChange, ResetTo};
+use rmq_admin::GroupChange;
 use rmq_protocol::body::SubscriptionGroupConfig;
-use rmq_types::{GroupName, TopicName, system};
+use rmq_types::GroupName;
 use serde_json::{Value, json};
 
 use super::{
     change::{Applied, Differences, command, refuse_owned},
     group::Group,
-    topic::ROWS_MAX,
 };
-use crate::frame::{CommandLine, Context, Error, Plan, Result};
+use crate::frame::{Context, Error, Plan, Result};
 
 pub(super) async fn create(cx: Context) -> Result<Plan> {
     let defaults = SubscriptionGroupConfig::default();
@@ -150,57 +147,5 @@ pub(super) async fn delete(cx: Context) -> Result<Plan> {
             applied.add_deletion(topic);
         }
         Ok(applied.outcome())
-    }))
-}
-
-pub(super) async fn reset(cx: Context) -> Result<Plan> {
-    let group = Group::read(&cx).await?;
-    let topics: BTreeSet<_> = group
-        .queues()
-        .map(|queue| &queue.topic)
-        .filter(|topic| !topic.starts_with(system::RETRY_PREFIX))
-        .collect();
-    let mut preview = json!({ "topics": topics });
-    let plan = |preview: &Value| {
-        Plan::new("group.reset", "groups/reset.html", preview).subject(&group.name)
-    };
-    let (Some(topic), Some(target)) = (
-        cx.parse::<TopicName>("topic")?,
-        cx.choice("to", &["earliest", "latest", "time"])?,
-    ) else {
-        return Ok(plan(&preview).refuse("the parameters topic and to are required"));
-    };
-    let name = group.name.clone();
-    let command = CommandLine::new("offset reset")
-        .option("--group", &name)
-        .option("--topic", &topic);
-    let (to, command) = match (target, cx.time("time")?) {
-        ("earliest", _) => (ResetTo::First, command.option("--to", "first")),
-        ("latest", _) => (ResetTo::Last, command.option("--to", "last")),
-        (_, Some(time)) => (ResetTo::Timestamp(time), command.option("--since", time)),
-        (_, None) => return Err(Error::invalid("a reset to a point in time needs that time")),
-    };
-    let brokers = cx.admin().preview_reset(&name, &topic, to).await?;
-    Error::unless_any(&brokers)?;
-    let moves: Vec<_> = brokers.successes().flat_map(|(_, moves)| moves).collect();
-    let counts = cx
-        .admin()
-        .count_reset((&name, &topic), &brokers, |_| true)
-        .await?;
-    preview["skipped"] = counts.skipped.into();
-    preview["repeated"] = counts.repeated.into();
-    preview["filter"] = counts.filter.into();
-    preview["estimated"] = counts.estimated.into();
-    preview["broadcasting"] = counts.broadcasting.into();
-    preview["queueCount"] = moves.len().into();
-    preview["queues"] = moves.iter().take(ROWS_MAX).map(|it| json!({ "broker": it.queue.broker, "queue": it.queue.id, "from": it.from, "to": it.to })).collect();
-    preview["gaps"] = json!(brokers.gaps());
-    Ok(plan(&preview).command(command).apply(async move {
-        let answers = cx
-            .admin()
-            .reset_offsets(&name, &topic, None, to)
-            .await
-            .map_err(Error::unavailable)?;
-        Ok(Applied::of(&answers)?.outcome())
     }))
 }

@@ -1,4 +1,4 @@
-//! The pages about the cluster, its archive, migration, topics, groups, producers and users.
+//! The pages about the cluster, its archive, migration, topics, groups, producers, quotas and users.
 
 mod archive;
 mod change;
@@ -7,6 +7,10 @@ mod group_actions;
 mod lists;
 mod migration;
 mod overview;
+mod quota_actions;
+mod quotas;
+mod reset;
+mod retention;
 mod switchover;
 mod topic;
 mod topic_actions;
@@ -24,16 +28,21 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.page("/topics/{topic}", topic::show);
     routes.action("/new-topic", topic_actions::create);
     routes.action("/topics/{topic}/edit", topic_actions::edit);
+    routes.action("/topics/{topic}/retention", retention::plan);
     routes.action("/topics/{topic}/delete", topic_actions::delete);
 
     routes.page("/groups", lists::groups);
     routes.page("/groups/{group}", group::show);
     routes.action("/new-group", group_actions::create);
     routes.action("/groups/{group}/edit", group_actions::edit);
-    routes.action("/groups/{group}/reset", group_actions::reset);
+    routes.action("/groups/{group}/reset", reset::plan);
     routes.action("/groups/{group}/delete", group_actions::delete);
 
     routes.page("/producers", lists::producers);
+
+    routes.page("/quotas", quotas::show);
+    routes.action("/quotas/set", quota_actions::set);
+    routes.action("/quotas/delete", quota_actions::delete);
 
     routes.page("/users", users::list);
     routes.page("/users/{user}", users::show);

@@ -1,10 +1,11 @@
-//! One topic: its settings, its queues and the groups that consume it.
+//! One topic: its settings, its retention, its queues and the groups that consume it.
 
 use rmq_admin::{Answers, QueueStatus};
-use rmq_protocol::body::{PERM_READ, PERM_WRITE, TopicConfig};
+use rmq_protocol::body::{PERM_READ, PERM_WRITE, QuotaKind, TopicConfig};
 use rmq_types::{Timestamp, TopicName};
 use serde_json::{Value, json};
 
+use super::{quotas::Usage, retention};
 use crate::{
     frame::{Context, Error, Result, View},
     monitor::{Metric, Row as _, is_system_topic},
@@ -92,8 +93,13 @@ pub(super) async fn consumers(cx: &Context, topic: &str) -> Option<Vec<Value>> {
 }
 
 pub(super) async fn show(cx: Context) -> Result<View> {
-    let topic = Topic::read(&cx).await?;
-    let name = topic.name.as_str();
+    let name = cx.topic()?;
+    let (topic, retention, usage) = tokio::join!(
+        Topic::read(&cx),
+        retention::summary(&cx, &name),
+        Usage::read(&cx, QuotaKind::Topic, name.as_str()),
+    );
+    let (topic, name) = (topic?, name.as_str());
     let groups = consumers(&cx, name).await;
     let inventory = cx.monitor().inventory().await.ok();
     let queues = topic.queues().take(ROWS_MAX).map(|status| {
@@ -111,6 +117,8 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         "system": topic.is_system,
         "owner": cx.owner(|owners| owners.topics.get(name)),
         "settings": topic.settings(),
+        "retention": retention,
+        "usage": usage,
         "messages": topic.messages_from(0),
         "rate": inventory.and_then(|inventory| inventory.topics.get(name)?.activity.rate),
         "lastStoredAt": topic.queues().filter_map(|status| status.last_stored_at).max().map(Timestamp::millis),

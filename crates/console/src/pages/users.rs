@@ -5,11 +5,14 @@
 use std::collections::BTreeMap;
 
 use rmq_admin::{AccessChange, Gap};
-use rmq_protocol::body::{PolicyEntryInfo, PolicyInfo, UserInfo};
+use rmq_protocol::body::{PolicyEntryInfo, PolicyInfo, QuotaKind, UserInfo};
 use serde::Serialize;
 use serde_json::json;
 
-use super::change::{Applied, Differences, command, refuse_owned};
+use super::{
+    change::{Applied, Differences, command, refuse_owned},
+    quotas::Usage,
+};
 use crate::{
     Owner,
     frame::{CommandLine, Context, Error, Outcome, Plan, Result, View},
@@ -136,9 +139,10 @@ pub(super) async fn list(cx: Context) -> Result<View> {
 pub(super) async fn show(cx: Context) -> Result<View> {
     let (user, gaps) = User::read(&cx).await?;
     let permissions = user.permissions(&cx).await?;
+    let usage = Usage::read(&cx, QuotaKind::User, &user.name).await;
     Ok(View::new(
         "users/show.html",
-        &json!({ "user": user, "permissions": permissions, "gaps": gaps }),
+        &json!({ "user": user, "permissions": permissions, "usage": usage, "gaps": gaps }),
     ))
 }
 

@@ -1,6 +1,7 @@
 //! The console's pages about messages, against real processes.
 
 mod groups;
+mod limits;
 mod presentation;
 
 use rmq_net::{Client, ClientOptions};

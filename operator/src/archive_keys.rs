@@ -14,8 +14,21 @@ use std::collections::BTreeMap;
 
 /// The keys of [`archive`] that a running broker takes.
 pub const LIVE: [&str; 2] = ["archiveIntervalMillis", "archiveRecoveryWindowMillis"];
+/// The live key for topics without a retention of their own.
+pub const RETENTION: &str = "archiveRetentionMillis";
 /// The key that says what a restoring broker does.
 pub const RESTORE_MODE: &str = "restoreMode";
+/// The mode of a broker that never restores, and reads older messages from the source.
+pub const COMPLETED: &str = "Completed";
+/// The keys that say how the source of a restore is reached.
+const SOURCE: [&str; 6] = [
+    "restoreUrl",
+    "restoreEndpoint",
+    "restoreRegion",
+    "restoreVirtualHosted",
+    "restoreCaFile",
+    "restoreCredentialsDir",
+];
 
 /// Where a broker finds what it needs to reach a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,6 +64,10 @@ pub fn archive(spec: &ArchiveSpec, incarnation: &str, files: &BucketFiles) -> Ve
         ("archiveKmsKeyId", spec.kms_key_id.clone()),
         (LIVE[0], millis(spec.interval.get())),
         (LIVE[1], millis(spec.recovery_window.get())),
+        (
+            RETENTION,
+            (spec.retention.as_ref()).and_then(|it| millis(it.get())),
+        ),
     ];
     given(names, spec.bucket(), files, own)
 }
@@ -64,14 +81,6 @@ pub fn restore(
     ordinal: i32,
     files: &BucketFiles,
 ) -> Vec<Key> {
-    let names = [
-        "restoreUrl",
-        "restoreEndpoint",
-        "restoreRegion",
-        "restoreVirtualHosted",
-        "restoreCaFile",
-        "restoreCredentialsDir",
-    ];
     let mode = match promotion {
         _ if ordinal > 0 => "Wait",
         Some(Promotion::Planned) => "Promote",
@@ -86,7 +95,15 @@ pub fn restore(
         ("restoreTime", time),
         ("restoreAcceptGaps", flag(spec.accept_gaps)),
     ];
-    given(names, spec.bucket(), files, own)
+    given(SOURCE, spec.bucket(), files, own)
+}
+
+/// The keys of every member of a restored group, while it copies what it retains from the source into its own archive.
+#[must_use]
+pub fn restored(spec: &RestoreFromSpec, files: &BucketFiles) -> Vec<Key> {
+    let mode = (RESTORE_MODE, Some(COMPLETED.to_owned()));
+    let gaps = ("restoreAcceptGaps", flag(spec.accept_gaps));
+    given(SOURCE, spec.bucket(), files, [mode, gaps])
 }
 
 fn flag(is_set: bool) -> Option<String> {

@@ -29,6 +29,10 @@ pub struct ClusterArchiveStatus {
     pub stored_bytes: i64,
     /// Whether every group has stopped its writes and archived its end.
     pub sealed: bool,
+    /// After a restore: whether this archive holds all that the cluster retains. Until then, keep the
+    /// source's archive and `spec.restoreFrom`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_may_be_deleted: Option<bool>,
     /// The newest ranges that cannot be restored, at most 20.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 20))]

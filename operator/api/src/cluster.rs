@@ -19,6 +19,7 @@ use crate::defaults;
 use crate::duration::DurationText;
 use crate::keys::ANNOTATION_PAUSE;
 use crate::quantity::ByteQuantity;
+use crate::quota::UserQuota;
 use crate::status::RocketMQClusterStatus;
 use archive::{ArchiveSpec, RestoreFromSpec};
 use brokers::BrokersSpec;
@@ -209,13 +210,19 @@ pub struct RocketMQClusterSpec {
     ).message(crate::rules::NEEDS_INTERNAL_TLS))]
     pub security: Option<Box<SecuritySpec>>,
 
+    /// Limits of each user on each broker group, where the user's own `quota` omits them. Users exist
+    /// only with `security.accessControl`. A change restarts no pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_user_quota: Option<Box<UserQuota>>,
+
     /// Continuous copy of the brokers' logs in object storage, from which the cluster can be
     /// restored. If omitted, nothing is archived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<Box<ArchiveSpec>>,
 
     /// The archive from which a new cluster gets its data. It needs empty volumes and the source's
-    /// `clusterName`, broker names and `brokers.groups`. Ignored once the restore is complete.
+    /// `clusterName`, broker names and `brokers.groups`. Keep it until the restore is complete and,
+    /// with `archive`, until `status.archive.sourceMayBeDeleted` is true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_from: Option<Box<RestoreFromSpec>>,
 

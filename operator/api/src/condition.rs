@@ -292,6 +292,8 @@ words! {
         PartlyApplied,
         /// An object was refused by a broker.
         RefusedByBroker,
+        /// A shorter retention waits for its annotation.
+        RetentionNotConfirmed,
         /// The cluster an object names is not there.
         ClusterNotFound,
         /// The cluster an object names is paused.
@@ -352,6 +354,7 @@ const READY: &[R] = &[
     R::Applied,
     R::PartlyApplied,
     R::RefusedByBroker,
+    R::RetentionNotConfirmed,
     R::ClusterNotFound,
     R::ClusterPaused,
     R::NameConflict,

@@ -4,7 +4,9 @@
 //! `deletionPolicy: Delete`.
 
 use crate::defaults;
-use crate::topic::{ManagedMode, ObjectDeletionPolicy};
+use crate::duration::LongDurationText;
+use crate::quota::ConsumerGroupQuota;
+use crate::topic::{ManagedMode, ManagedSetting, ObjectDeletionPolicy, StoredStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -71,6 +73,13 @@ pub struct ConsumerGroupSpec {
     #[serde(default = "one")]
     #[schemars(range(min = 1, max = 1024))]
     pub retry_queues: i32,
+    /// How long the group's dead letters can be read, such as `90d`. It follows the rules of a
+    /// `Topic`'s `retention`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_letter_retention: Option<LongDurationText>,
+    /// Limits on each broker group, for all consumers of the group together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<ConsumerGroupQuota>,
     /// What happens to the consumer group when this object is deleted. `Retain`: nothing. `Delete`:
     /// it is deleted on every broker, with its offsets.
     #[serde(default)]
@@ -101,6 +110,14 @@ pub struct ConsumerGroupStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub topics: Vec<TopicLag>,
+    /// What the brokers hold of the dead letters. Present with `deadLetterRetention`, if every broker
+    /// group reports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_letters: Option<StoredStatus>,
+    /// Settings that the operator removes from the brokers when they leave the spec.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub managed_settings: Vec<ManagedSetting>,
     /// Names of the broker groups on which the consumer group matches this spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]

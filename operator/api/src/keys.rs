@@ -46,6 +46,8 @@ pub const ANNOTATION_ALLOW_DATA_LOSS: &str = "rocketmq.rs/allow-data-loss";
 pub const ANNOTATION_RESTART_POD: &str = "rocketmq.rs/restart-pod";
 /// Annotation of the cluster: its own name lets a protected deletion go on.
 pub const ANNOTATION_ALLOW_DELETION: &str = "rocketmq.rs/allow-deletion";
+/// Annotation of a Topic, a ConsumerGroup or the cluster: confirms a shorter retention by repeating it.
+pub const ANNOTATION_ALLOW_RETENTION: &str = "rocketmq.rs/allow-retention";
 /// Annotation of a Topic or ConsumerGroup: `true` lets it go although brokers still have what it means.
 pub const ANNOTATION_SKIP_CLEANUP: &str = "rocketmq.rs/skip-cleanup";
 /// Annotation of the cluster: a new value replaces the operator's CA.

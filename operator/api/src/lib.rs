@@ -43,6 +43,7 @@ mod migration_status;
 mod operation;
 mod problem;
 mod quantity;
+mod quota;
 pub mod rules;
 #[expect(
     unreachable_pub,
@@ -121,6 +122,7 @@ pub use operation::{
 };
 pub use problem::{Field, Problem, Reason};
 pub use quantity::{ByteQuantity, QuantityError};
+pub use quota::{ByteRate, ConsumerGroupQuota, DefaultUserQuotaStatus, TopicQuota, UserQuota};
 pub use status::{
     ControllersStatus, Endpoints, FailoverRecord, GroupCounts, NameServerStatus, NameServersStatus,
     OutsideEndpoints, ProxiesStatus, RocketMQClusterStatus, RolloutStatus, VersionStatus,
@@ -128,8 +130,8 @@ pub use status::{
 };
 pub use suggest::nearest;
 pub use topic::{
-    LeavingGroup, ManagedMode, ObjectDeletionPolicy, Topic, TopicPermission, TopicSpec,
-    TopicStatus, TopicType,
+    LeavingGroup, ManagedMode, ManagedSetting, ObjectDeletionPolicy, StoredStatus, Topic,
+    TopicPermission, TopicSpec, TopicStatus, TopicType,
 };
 pub use user::{PasswordSecretRef, User, UserSpec, UserStatus, UserType};
 pub use validate::{

@@ -7,6 +7,7 @@ use crate::archive_status::{ClusterArchiveStatus, ClusterRestoreStatus};
 use crate::cluster::security::SecurityStatus;
 use crate::condition::Phase;
 use crate::migration_status::ClusterMigrationStatus;
+use crate::quota::DefaultUserQuotaStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -47,6 +48,9 @@ pub struct RocketMQClusterStatus {
     /// Security settings in effect, and the state of the certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security: Option<SecurityStatus>,
+    /// How far `spec.defaultUserQuota`, or its removal, is applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_user_quota: Option<DefaultUserQuotaStatus>,
     /// State of the archive. Absent without `spec.archive`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<Box<ClusterArchiveStatus>>,

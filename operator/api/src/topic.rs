@@ -4,6 +4,8 @@
 //! or moving the topic, deletes messages only with `deletionPolicy: Delete`.
 
 use crate::defaults;
+use crate::duration::LongDurationText;
+use crate::quota::TopicQuota;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -32,6 +34,18 @@ use serde::{Deserialize, Serialize};
         json_path = r#".status.conditions[?(@.type=="Ready")].status"#
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(
+        name = "Retention",
+        type_ = "string",
+        json_path = ".status.stored.retention",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Oldest",
+        type_ = "date",
+        json_path = ".status.stored.oldestMessageAt",
+        priority = 1
+    ),
     validation = Rule::new("has(self.spec.topic) || self.metadata.name.size() <= 127")
         .message("set spec.topic: metadata.name exceeds the 127-byte limit for a topic name")
 )]
@@ -78,6 +92,14 @@ pub struct TopicSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128), inner(range(min = 0, max = 127)))]
     pub groups: Vec<i32>,
+    /// How long messages can be read, such as `36h` or `400d`. More than the log's retention needs
+    /// `archive` on the cluster; less hides messages and frees no space on the volumes. Shortening it
+    /// waits for the annotation `rocketmq.rs/allow-retention`. If omitted, the cluster's default applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<LongDurationText>,
+    /// Limits on each broker group, for all clients of the topic together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<TopicQuota>,
     /// What happens to the topic when this object is deleted, and on a group that the topic has
     /// left. `Retain`: nothing. `Delete`: it is deleted, with its messages.
     #[serde(default)]
@@ -180,6 +202,14 @@ pub struct TopicStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     pub leaving: Vec<LeavingGroup>,
+    /// What the brokers hold. Present if the topic or the cluster's `archive` has a `retention`, and
+    /// every broker group reports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored: Option<StoredStatus>,
+    /// Settings that the operator removes from the brokers when they leave the spec.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub managed_settings: Vec<ManagedSetting>,
     /// Number of up-to-date broker groups out of those that should host the topic, such as `2/2`.
     #[serde(default)]
     pub summary: String,
@@ -187,6 +217,29 @@ pub struct TopicStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// What the brokers hold of a topic.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct StoredStatus {
+    /// The retention in force; the shortest, if the broker groups differ.
+    pub retention: String,
+    /// Its share of the archive in bytes, rounded. Absent without an archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archived_bytes: Option<i64>,
+    /// When the oldest message that can be read was stored. Absent if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_message_at: Option<Time>,
+}
+
+/// An optional setting that the operator has applied.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub enum ManagedSetting {
+    /// The quota.
+    Quota,
+    /// The retention of the topic, or of the dead letters.
+    Retention,
 }
 
 /// A broker group that a topic is leaving.

@@ -4,7 +4,8 @@
 
 use crate::acl_policy::Permission;
 use crate::duration::DurationText;
-use crate::topic::ObjectDeletionPolicy;
+use crate::quota::UserQuota;
+use crate::topic::{ManagedSetting, ObjectDeletionPolicy};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -66,6 +67,9 @@ pub struct UserSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub permissions: Vec<Permission>,
+    /// Limits on each broker group. Those that are omitted come from the cluster's `defaultUserQuota`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<UserQuota>,
     /// What happens to the user when this object is deleted. `Delete`: it is deleted on every
     /// broker. `Retain`: it stays, and so does its Secret.
     #[serde(default = "deletion_policy")]
@@ -107,6 +111,10 @@ pub struct UserStatus {
     /// When the previous password stops working. Absent if only one password is valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_password_expires_at: Option<Time>,
+    /// Settings that the operator removes from the brokers when they leave the spec.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub managed_settings: Vec<ManagedSetting>,
     /// Number of up-to-date broker groups out of all, such as `2/2`.
     #[serde(default)]
     pub summary: String,

@@ -270,6 +270,7 @@ pub fn owned_broker_key(key: &str) -> Option<&'static str> {
         | "archiveEncryption"
         | "archiveKmsKeyId"
         | "archiveIntervalMillis"
+        | "archiveRetentionMillis"
         | "archiveRecoveryWindowMillis" => "spec.archive",
         "restoreUrl"
         | "restoreEndpoint"

@@ -51,7 +51,7 @@ impl<'a> Build<'a> {
         })
     }
 
-    /// None once the group is restored: a member that loses its volume must not return to the old time.
+    /// Once the group is restored, at most the way to the source: a member that loses its volume must not return to the old time.
     pub(super) fn restore_keys(&self, index: i32, ordinal: i32) -> Vec<Key> {
         let group = self.restored_group(index);
         let (Some(spec), Some(record), Some(None)) = (
@@ -59,13 +59,20 @@ impl<'a> Build<'a> {
             restore_record(self.cluster),
             group.map(|group| &group.completed_at),
         ) else {
-            return Vec::new();
+            return group.and_then(|_| self.source_keys()).unwrap_or_default();
         };
         let pinned = RestoreFromSpec {
             incarnation: (spec.incarnation.clone()).or_else(|| record.incarnation.clone()),
             ..spec.clone()
         };
         archive_keys::restore(&pinned, record.promotion, ordinal, &files(spec.bucket()))
+    }
+
+    fn source_keys(&self) -> Option<Vec<Key>> {
+        let spec = self.cluster.spec.restore_from.as_deref()?;
+        let archive = self.cluster.status.as_ref()?.archive.as_deref()?;
+        let is_needed = archive.source_may_be_deleted == Some(false);
+        is_needed.then(|| archive_keys::restored(spec, &files(spec.bucket())))
     }
 
     /// Mounts the credentials and CAs of the stores that group `index` uses.

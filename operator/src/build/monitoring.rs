@@ -36,7 +36,7 @@ const LAST_PART: i64 = 8;
 const DAY_SECONDS: i64 = 86_400;
 
 /// Name, condition, for how long, severity, and what it means.
-const ALERTS: [(&str, Condition, &str, &str, &str); 24] = [
+const ALERTS: [(&str, Condition, &str, &str, &str); 28] = [
     (
         "RocketMQPodDown",
         Pod("up", "== 0"),
@@ -162,6 +162,26 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 24] = [
         "messages of a consumer group were moved to the dead-letter queue",
     ),
     (
+        "RocketMQQuotaThrottling",
+        While(
+            "max by (kind, name, limit) (rate(rocketmq_quota_throttled_seconds_total{SELF}[5m])) > 0.5",
+        ),
+        "10m",
+        "warning",
+        "a quota slows a user, topic or consumer group most of the time: rocketmq admin quota usage shows it",
+    ),
+    (
+        "RocketMQQuotaRefusing",
+        Counted(
+            "rocketmq_quota_refused_total",
+            "10m",
+            "max by (kind, name, limit) ",
+        ),
+        "0m",
+        "warning",
+        "a quota has refused requests, which clients see as errors: rocketmq admin quota usage shows it",
+    ),
+    (
         "RocketMQCertificateEnds",
         Expiring(
             "rocketmq_proxy_certificate_end_timestamp_seconds",
@@ -213,6 +233,22 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 24] = [
         "0m",
         "warning",
         "a broker group's archive lacks a part of its log, which no restore can bring back",
+    ),
+    (
+        "RocketMQArchiveReadsFailing",
+        While(
+            "sum by (rocketmq_rs_group, reason) (rate(rocketmq_archive_read_failures_total{SELF}[5m])) > 0",
+        ),
+        "10m",
+        "warning",
+        "a broker cannot read retained messages from the archive, so their consumers wait",
+    ),
+    (
+        "RocketMQArchiveMessagesSkipped",
+        Counted("rocketmq_archive_read_skipped_messages_total", "1h", ""),
+        "0m",
+        "warning",
+        "a consumer skipped retained messages that the archive lacks",
     ),
     (
         "RocketMQStandbyBehind",

@@ -116,6 +116,8 @@ pub struct ProcessPlan {
     /// The keys of a broker's restore. They are added to that text until it has listened once, so that
     /// it never restores again.
     pub restore: String,
+    /// The keys that are added instead from then on: the way to the source's older messages.
+    pub restored: String,
 }
 
 impl ProcessPlan {
@@ -323,6 +325,7 @@ fn name_server(cluster: &RocketMQCluster, placement: &Placement, index: u16) -> 
         health: address(placement, NAME_SERVER_HEALTH_PORT + index),
         config,
         restore: String::new(),
+        restored: String::new(),
     }
 }
 
@@ -351,6 +354,7 @@ fn controller(
         health: address(placement, port + CONTROLLER_HEALTH_STEP),
         config,
         restore: String::new(),
+        restored: String::new(),
     }
 }
 
@@ -417,6 +421,7 @@ fn broker(
         health: address(placement, BROKER_HEALTH_PORT + ports),
         config,
         restore: String::new(),
+        restored: String::new(),
     }
 }
 
@@ -440,6 +445,7 @@ fn proxy(cluster: &RocketMQCluster, placement: &Placement) -> ProcessPlan {
         health: address(placement, PROXY_HEALTH_PORT),
         config,
         restore: String::new(),
+        restored: String::new(),
     }
 }
 

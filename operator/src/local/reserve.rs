@@ -164,6 +164,7 @@ mod tests {
             dir: PathBuf::from("/d"),
             config: String::new(),
             restore: String::new(),
+            restored: String::new(),
         }
     }
 

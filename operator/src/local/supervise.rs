@@ -128,8 +128,10 @@ impl Supervisor {
 
     async fn run_once(&self) -> End {
         let mut plan = self.plan.clone();
-        if self.cell.state.borrow().address.is_none() {
+        if self.cell.state.borrow().address.is_none() && !self.plan.restore.is_empty() {
             plan.config.push_str(&self.plan.restore);
+        } else {
+            plan.config.push_str(&self.plan.restored);
         }
         let mut child = match Child::spawn(&self.program, &plan, &self.addresses()) {
             Ok(child) => child,

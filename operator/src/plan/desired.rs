@@ -363,6 +363,9 @@ fn group(
     // Brokers archive until they restart, and a default window that is shorter would delete objects.
     let mut live_defaults = defaults.clone();
     live_defaults.retain(|key, _| !archive_keys::LIVE.contains(&key.as_str()));
+    if cluster.spec.archive.is_none() {
+        live_defaults.remove(archive_keys::RETENTION);
+    }
     let mut live_config = live(&brokers.config_of(index), classify);
     let of_migration = migrate_keys::live(&cluster.spec, index).into_iter();
     live_config.extend(of_migration.map(|(key, value)| (key.to_owned(), value)));

@@ -11,7 +11,9 @@ mod runtime;
 pub(crate) mod security;
 
 pub use cluster::preview::{ObjectChange, Preview, PreviewError, preview};
-pub(crate) use resources::consumer_group::wanted as wanted_group;
+pub(crate) use resources::consumer_group::{dead_letters, wanted as wanted_group};
+pub(crate) use resources::quota::{QuotaTables, QuotaWish};
+pub(crate) use resources::retention::{Applied, RetentionWish};
 pub(crate) use resources::topic::wanted as wanted_topic;
 pub use runtime::guarded::Guarded;
 pub use runtime::health::OperatorProbe;

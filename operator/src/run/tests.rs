@@ -18,6 +18,7 @@ mod ends;
 mod figures;
 mod foreign;
 mod held;
+mod limits;
 mod members;
 mod migrations;
 mod moves;

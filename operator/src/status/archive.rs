@@ -20,19 +20,21 @@ pub(super) fn status(facts: &Facts<'_>) -> Option<Box<ClusterArchiveStatus>> {
     let view = &facts.observed.archive.uploads;
     let groups = view.groups.iter();
     let gaps = gaps(groups.filter_map(|it| Some((it.name.as_str(), it.status()?.gaps.as_slice()))));
+    let before = facts.previous.and_then(|status| status.archive.as_deref());
     let mut fresh = ClusterArchiveStatus {
         incarnation: facts.desired.incarnation.clone()?,
         behind_seconds: whole(view.behind_millis() / 1000),
         behind_bytes: rounded(whole(view.behind_bytes())),
         stored_bytes: rounded(whole(view.stored_bytes())),
         sealed: view.seal() == SealState::Sealed,
+        source_may_be_deleted: (view.source_may_be_deleted())
+            .or_else(|| before?.source_may_be_deleted),
         gaps,
         silent_groups: view.silent().map(|(name, _)| name.to_owned()).collect(),
         updated_at: Some(time(facts.now)),
         ..ClusterArchiveStatus::default()
     };
     set_window(&mut fresh, view);
-    let before = facts.previous.and_then(|status| status.archive.as_deref());
     let held = before.filter(|before| is_current(before, &fresh, facts.now));
     Some(Box::new(held.cloned().unwrap_or(fresh)))
 }
@@ -55,7 +57,8 @@ fn is_current(before: &ClusterArchiveStatus, fresh: &ClusterArchiveStatus, now: 
     let state = |it: &ClusterArchiveStatus| {
         let lists = (it.gaps.clone(), it.silent_groups.clone());
         let has_window = it.recoverable_to.is_some();
-        (it.incarnation.clone(), it.sealed, has_window, lists)
+        let flags = (it.sealed, has_window, it.source_may_be_deleted);
+        (it.incarnation.clone(), flags, lists)
     };
     let figures = |it: &ClusterArchiveStatus| {
         let bytes = (it.behind_bytes, it.stored_bytes);

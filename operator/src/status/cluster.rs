@@ -53,6 +53,7 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
             previous.security.is_some() || *now != rmq_operator_api::SecurityStatus::default()
         }),
         archive,
+        default_user_quota: previous.default_user_quota.clone(),
         restore,
         migration,
         rollout: rollout(facts, previous),

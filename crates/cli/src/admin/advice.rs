@@ -209,7 +209,7 @@ fn advice_for(error: &AskError) -> &'static str {
             "the topic is not on this broker"
         }
         response_code::SYSTEM_BUSY | response_code::FLOW_CONTROL => {
-            "the broker is overloaded; retry at a lower rate"
+            "the broker is overloaded or a quota is exceeded; retry at a lower rate"
         }
         response_code::REQUEST_CODE_NOT_SUPPORTED => {
             "the server may not be a broker, or its version does not support this request"

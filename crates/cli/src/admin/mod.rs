@@ -21,7 +21,9 @@ mod outcome;
 pub(crate) mod output;
 mod partial;
 mod progress;
+mod quota;
 mod replication;
+mod retention;
 mod route;
 mod scope;
 mod search;
@@ -80,6 +82,9 @@ enum Verb {
     /// Manage the permissions of users, and import plain_acl.yml
     #[command(subcommand)]
     Acl(access::acl::AclVerb),
+    /// Manage the quotas of users, topics and consumer groups, and show their usage
+    #[command(subcommand)]
+    Quota(quota::QuotaVerb),
     /// Send messages, from an argument or from the lines of standard input
     Send(send::SendArgs),
     /// Count, list and recall pending timer messages
@@ -132,6 +137,7 @@ async fn perform(args: AdminArgs) -> anyhow::Result<()> {
         Verb::Group(verb) => group::run(&admin, &verb, out).await,
         Verb::User(verb) => access::user::run(&admin, &verb, out).await,
         Verb::Acl(verb) => access::acl::run(&admin, &verb, out).await,
+        Verb::Quota(verb) => quota::run(&admin, &verb, out).await,
         Verb::Send(args) => send::run(&admin, &args, out).await,
         Verb::Timer(verb) => timer::run(&admin, &verb, out).await,
         Verb::Transaction(verb) => transaction::run(&admin, &verb, out).await,

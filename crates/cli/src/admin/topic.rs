@@ -1,4 +1,4 @@
-//! `admin topic`: list, create, alter, delete, route, status.
+//! `admin topic`: list, create, alter, delete, route, status, retention.
 
 use std::{collections::BTreeSet, str::FromStr};
 
@@ -8,7 +8,10 @@ use rmq_admin::{
     AdminClient, Answers, NameServerError, Scope, TargetError, TopicChange, TopicDeletion,
     TopicOutcome, TopicSettings,
 };
-use rmq_protocol::body::{ClusterInfo, TopicConfig};
+use rmq_protocol::{
+    body::{ClusterInfo, TopicConfig},
+    retention::{ATTRIBUTE, Retention},
+};
 use rmq_types::{ClusterName, NameError, TopicName, limits, system};
 use serde::Serialize;
 
@@ -16,6 +19,7 @@ use super::{
     advice::advise,
     outcome::{ChangeView, Row, require_all},
     output::{Output, table},
+    retention::{self, OwnRetention, RetentionArgs},
     route::{self, StatusArgs},
     scope::ScopeArgs,
 };
@@ -34,6 +38,8 @@ pub(super) enum TopicVerb {
     Route(StatusArgs),
     /// Show the minimum and maximum offset of each queue of a topic
     Status(StatusArgs),
+    /// Show how long topics keep their messages, their archived bytes and their oldest message
+    Retention(RetentionArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -65,6 +71,10 @@ pub(super) struct CreateArgs {
     /// Order messages across brokers, by fixing the list of queues in the NameServers
     #[arg(long)]
     ordered: bool,
+    /// How long messages can be read, such as 36h or 400d; more than the log's retention needs an
+    /// archive [default: the cluster's]
+    #[arg(long, value_name = "DURATION")]
+    retention: Option<Retention>,
     /// Topic attribute, such as message.type=FIFO; can be repeated
     #[arg(short = 'a', long = "attribute", value_name = "NAME=VALUE", value_parser = pair)]
     attributes: Vec<(String, String)>,
@@ -98,6 +108,16 @@ pub(super) struct AlterArgs {
     /// Remove an attribute; can be repeated
     #[arg(long, value_name = "NAME")]
     remove_attribute: Vec<String>,
+    /// How long messages can be read, such as 36h or 400d, or default for the cluster's; more than
+    /// the log's retention needs an archive
+    #[arg(long, value_name = "DURATION|default")]
+    retention: Option<OwnRetention>,
+    /// Show how many messages the change would remove, and change nothing
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Confirm a shorter retention, which removes messages
+    #[arg(long)]
+    yes: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -166,6 +186,7 @@ pub(super) async fn run(admin: &AdminClient, verb: &TopicVerb, out: Output) -> a
         TopicVerb::Delete(args) => delete(admin, args, out).await,
         TopicVerb::Route(args) => route::show(admin, args, out).await,
         TopicVerb::Status(args) => route::status(admin, args, out).await,
+        TopicVerb::Retention(args) => retention::list(admin, args, out).await,
     }
 }
 
@@ -223,12 +244,15 @@ fn is_of_system(topic: &str) -> bool {
 }
 
 async fn create(admin: &AdminClient, args: &CreateArgs, out: Output) -> anyhow::Result<()> {
+    let retention = args
+        .retention
+        .map(|it| (ATTRIBUTE.to_owned(), it.to_string()));
     let settings = TopicSettings {
         read_queues: args.queues,
         write_queues: args.write_queues.unwrap_or(args.queues),
         perm: args.perm.0,
         ordered: args.ordered,
-        attributes: args.attributes.iter().cloned().collect(),
+        attributes: args.attributes.iter().cloned().chain(retention).collect(),
     };
     let (topic, scope) = (&args.topic, args.scope.scope_or(Scope::OnlyCluster));
     let answers = admin
@@ -261,7 +285,7 @@ async fn create(admin: &AdminClient, args: &CreateArgs, out: Output) -> anyhow::
 }
 
 async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Result<()> {
-    let change_of = TopicChange {
+    let mut change_of = TopicChange {
         read_queues: args.queues.or(args.read_queues),
         write_queues: args.queues.or(args.write_queues),
         perm: args.perm.map(|perm| perm.0),
@@ -269,6 +293,9 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         set: args.attributes.iter().cloned().collect(),
         remove: args.remove_attribute.iter().cloned().collect(),
     };
+    if let Some(OwnRetention(retention)) = args.retention {
+        change_of = change_of.with_retention(retention);
+    }
     ensure!(
         change_of != TopicChange::default(),
         "nothing to change: pass at least one setting (see --help)"
@@ -277,6 +304,14 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         &args.topic,
         args.scope.scope_or(Scope::Having(args.topic.clone())),
     );
+    if args.dry_run || (change_of.touches_retention() && !args.yes) {
+        let previews = admin.preview_topic_change(topic, &change_of, &scope).await;
+        let previews = previews.map_err(|error| nothing_to("alter", error))?;
+        if args.dry_run {
+            return retention::preview(topic, &previews, out);
+        }
+        retention::guard(topic, &previews, out)?;
+    }
     let answers = admin
         .alter_topic(topic, &change_of, &scope)
         .await

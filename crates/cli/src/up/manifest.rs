@@ -9,7 +9,8 @@ use rmq_operator::config_files;
 use rmq_operator::local::{Contents, check_user};
 use rmq_operator_api::{
     AccessControl, AclPolicy, ArchiveSpec, ConsumerGroup, MANIFEST_BYTES_MAX, Manifest,
-    RestoreFromSpec, RocketMQCluster, RocketMQClusterSpec, Topic, User, UserType, read_manifest,
+    RestoreFromSpec, RocketMQCluster, RocketMQClusterSpec, Topic, User, UserQuota, UserType,
+    read_manifest,
 };
 use rmq_types::{GroupName, TopicName};
 use std::io::Read;
@@ -24,6 +25,7 @@ pub(super) struct Objects {
     pub(super) consumer_groups: Vec<ConsumerGroup>,
     pub(super) users: Vec<User>,
     pub(super) acl_policies: Vec<AclPolicy>,
+    pub(super) default_user_quota: Option<Box<UserQuota>>,
     /// Read before the cluster starts.
     pub(super) contents: Contents,
 }
@@ -97,6 +99,7 @@ fn objects(manifest: Manifest, problems: &mut Vec<String>) -> (Objects, Vec<Stri
     used.extend(passwords.map(|secret| format!("Secret {}", secret.name)));
     left_out.retain(|title| !used.contains(title));
     objects.contents = manifest.contents;
+    objects.default_user_quota = manifest.cluster.spec.default_user_quota;
     for topic in manifest.topics {
         let title = format!("Topic {}", topic.topic_name().escape_debug());
         let (write, read) = (topic.spec.write_queues, topic.spec.read_queues);

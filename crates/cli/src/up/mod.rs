@@ -217,6 +217,7 @@ async fn serve(
             Box::pin(archive::await_window(&cluster)).await;
             apply(&cluster, objects).await;
             apply_users(&cluster, objects, None).await;
+            Box::pin(apply_user_quotas(&cluster, objects)).await;
             console = Box::pin(console::start(&cluster, access, options, args)).await;
             let report = console.as_ref().map(ConsoleReport::of);
             show(&cluster, report, options, output).await
@@ -284,6 +285,15 @@ async fn apply_users(cluster: &LocalCluster, objects: &Objects, master: Option<&
             Ok(()) => say!("applied User {name}; its password is in {}", path.display()),
             Err(why) => say!("warning: cannot apply User {name}: {why}"),
         }
+    }
+}
+
+async fn apply_user_quotas(cluster: &LocalCluster, objects: &Objects) {
+    let default = objects.default_user_quota.as_deref();
+    let applied = cluster.apply_user_quotas(default, &objects.users).await;
+    let failed = |error| vec![format!("the quotas of users were not applied: {error}")];
+    for failure in applied.unwrap_or_else(failed) {
+        say!("warning: {failure}");
     }
 }
 

@@ -1,6 +1,7 @@
 //! A cluster on this computer, as a user sees it: up, a crash, a stop, and up again.
 
 mod archive;
+mod limits;
 mod manifests;
 mod recovery;
 mod security;

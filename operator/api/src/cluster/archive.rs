@@ -58,6 +58,11 @@ pub struct ArchiveSpec {
     /// How far back a restore can go, such as `36h` or `7d`. A change restarts no pod.
     #[serde(default = "defaults::recovery_window")]
     pub recovery_window: LongDurationText,
+    /// How long topics without a `retention` of their own keep their messages, such as `90d`. If
+    /// omitted, as long as the log (`fileReservedTime`). A change restarts no pod; shortening it
+    /// waits for the annotation `rocketmq.rs/allow-retention`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<LongDurationText>,
 }
 
 /// The archive from which a new cluster gets its data.
@@ -179,6 +184,7 @@ impl ArchiveSpec {
             kms_key_id: None,
             interval: defaults::archive_interval(),
             recovery_window: defaults::recovery_window(),
+            retention: None,
         }
     }
 

@@ -54,6 +54,9 @@ fn archive(spec: &ArchiveSpec, found: &mut Findings) {
     if !bounds.contains(&spec.recovery_window.get()) {
         found.rule("archive.recoveryWindow", "must be from 1s to 36500d");
     }
+    if (spec.retention.as_ref()).is_some_and(|it| !bounds.contains(&it.get())) {
+        found.rule("archive.retention", "must be from 1s to 36500d");
+    }
 }
 
 fn restore(spec: &RestoreFromSpec, own_name: &str, found: &mut Findings) {

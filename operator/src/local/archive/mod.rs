@@ -152,7 +152,7 @@ impl Record {
                 return Err(ArchiveError::AlreadyRestored);
             }
             (Some(_), Some(_)) if self.stage == Stage::AllGroups => notes.push(
-                "this data directory has been restored already, so the source is ignored"
+                "this data directory has been restored already, so it is not restored again"
                     .to_owned(),
             ),
             (Some(held), Some(asked)) => {
@@ -229,8 +229,16 @@ impl LocalArchive {
             record,
             ..Self::default()
         };
-        if let Some(source) = this.record.unfinished() {
+        // With an archive of its own, a restored cluster goes on reading the source until it has copied what it retains.
+        let lasting = this.record.source.as_ref().filter(|_| spec.is_some());
+        if let Some(source) = this.record.unfinished().or(lasting) {
             this.source_files = secrets::provide(dir, source.bucket(), contents, &mut notes)?;
+        }
+        let keys = lasting.map(|source| archive_keys::restored(source, &this.source_files));
+        for (key, value) in keys.unwrap_or_default() {
+            for broker in &mut plan.brokers {
+                line(&mut broker.restored, key, &value);
+            }
         }
         if let Some(spec) = spec {
             // A folder that has gone since the last run may be a volume that is not mounted.

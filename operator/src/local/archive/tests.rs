@@ -113,6 +113,18 @@ fn once_a_group_is_restored_another_time_is_refused_and_afterwards_the_same_is_i
 }
 
 #[test]
+fn a_restored_cluster_keeps_the_way_to_its_source_only_with_an_archive() {
+    let dir = TempDir::new().unwrap();
+    let mut archive = run(&dir, RESTORE).unwrap().archive;
+    archive.reach(Stage::AllGroups).unwrap();
+    assert_eq!(run(&dir, "").unwrap().plan.brokers[0].restored, "");
+    for broker in run(&dir, ARCHIVE).unwrap().plan.brokers {
+        assert!(broker.restored.contains("restoreMode=Completed\n"));
+        assert!(broker.restored.contains("restoreUrl=") && broker.restore.is_empty());
+    }
+}
+
+#[test]
 fn a_standby_ends_only_by_a_promotion_that_reaches_every_group() {
     let dir = TempDir::new().unwrap();
     let promote = || run_with(&dir, ("", ""), true, None);

@@ -1,13 +1,18 @@
-//! The topics and consumer groups of a manifest, applied once to the masters of a cluster on this host.
+//! The topics, consumer groups and quotas of a manifest, applied once to the masters of a cluster on this host.
 //!
 //! **Invariant:** brokers get the settings that the operator would give them. Nothing is deleted, and with
 //! `managed: AdoptOnly` nothing that exists is changed.
 
 use super::LocalCluster;
-use crate::run::{wanted_group, wanted_topic};
-use rmq_admin::{AdminClient, AskError, TargetError};
-use rmq_operator_api::{ConsumerGroup, ManagedMode, Topic};
+use crate::run::{
+    Applied, QuotaTables, QuotaWish, RetentionWish, dead_letters, wanted_group, wanted_topic,
+};
+use rmq_admin::{AdminClient, TargetError};
+use rmq_operator_api::{ConsumerGroup, ManagedMode, Topic, User, UserQuota};
 use rmq_types::TopicName;
+use std::error::Error;
+
+type Failure = Box<dyn Error + Send + Sync>;
 
 impl LocalCluster {
     /// Applies the objects to every group that they are meant for. Returns one line for each that a group
@@ -33,16 +38,58 @@ impl LocalCluster {
             let is_meant =
                 |topic: &Topic| topic.spec.groups.is_empty() || topic.spec.groups.contains(&index);
             for (name, topic) in topics.iter().filter(|(_, topic)| is_meant(topic)) {
-                if let Err(error) = put_topic(&admin, &master.address, name, topic).await {
+                if let Err(error) = Box::pin(put_topic(&admin, &master.address, name, topic)).await
+                {
                     failures.push(format!("cannot apply topic {name} to {group}: {error}"));
                 }
             }
             for wanted in consumer_groups {
-                if let Err(error) = put_group(&admin, &master.address, wanted).await {
+                if let Err(error) = Box::pin(put_group(&admin, &master.address, wanted)).await {
                     let name = wanted.group_name();
                     failures.push(format!(
                         "cannot apply consumer group {name} to {group}: {error}"
                     ));
+                }
+            }
+        }
+        Ok(failures)
+    }
+
+    /// Gives every group the default quota of users, and their own. Returns one line for each that a group did
+    /// not take.
+    pub async fn apply_user_quotas(
+        &self,
+        default: Option<&UserQuota>,
+        users: &[User],
+    ) -> Result<Vec<String>, TargetError> {
+        let mut wishes = vec![(
+            "defaultUserQuota".to_owned(),
+            QuotaWish::of_default(default, false),
+        )];
+        let of_user = |user: &User| {
+            (
+                format!("the quota of User {}", user.username()),
+                QuotaWish::of_user(user),
+            )
+        };
+        wishes.extend(users.iter().map(of_user));
+        wishes.retain(|(_, wish)| !matches!(wish, Ok(None)));
+        let mut failures = Vec::new();
+        if wishes.is_empty() {
+            return Ok(failures);
+        }
+        let (admin, views) = (self.admin(), self.views().await?);
+        for group in self.plan.groups() {
+            let status = views.statuses.get(&group);
+            let Some(master) = status.and_then(|status| status.current_master.as_ref()) else {
+                failures.push(format!(
+                    "{group} has no master, so quotas were not applied to it"
+                ));
+                continue;
+            };
+            for (title, wish) in &wishes {
+                if let Err(error) = put_quota(&admin, &master.address, wish.clone()).await {
+                    failures.push(format!("cannot apply {title} to {group}: {error}"));
                 }
             }
         }
@@ -55,20 +102,48 @@ async fn put_topic(
     at: &str,
     name: &TopicName,
     topic: &Topic,
-) -> Result<(), AskError> {
+) -> Result<(), Failure> {
+    let retention = RetentionWish::of_topic(topic)?;
     let has = admin.topic_config(at, name).await?;
     let wanted = wanted_topic(topic, has.as_ref());
-    if has.is_some_and(|has| has == wanted || topic.spec.managed == ManagedMode::AdoptOnly) {
-        return Ok(());
+    if has.is_none_or(|has| has != wanted && topic.spec.managed == ManagedMode::Full) {
+        admin.put_topic_config(at, &wanted).await?;
     }
-    admin.put_topic_config(at, &wanted).await
+    put_quota(admin, at, QuotaWish::of_topic(topic)).await?;
+    match retention {
+        Some(wish) => confirmed(wish.apply(admin, at, name).await?),
+        None => Ok(()),
+    }
 }
 
-async fn put_group(admin: &AdminClient, at: &str, group: &ConsumerGroup) -> Result<(), AskError> {
+async fn put_group(admin: &AdminClient, at: &str, group: &ConsumerGroup) -> Result<(), Failure> {
+    let retention = dead_letters(group)?;
     let has = admin.groups_at(at).await?.remove(group.group_name());
     let wanted = wanted_group(group, has.as_ref());
-    if has.is_some_and(|has| has == wanted || group.spec.managed == ManagedMode::AdoptOnly) {
-        return Ok(());
+    if has.is_none_or(|has| has != wanted && group.spec.managed == ManagedMode::Full) {
+        admin.put_group_config(at, &wanted).await?;
     }
-    admin.put_group_config(at, &wanted).await
+    put_quota(admin, at, QuotaWish::of_group(group)).await?;
+    match retention {
+        Some((topic, wish)) => confirmed(wish.apply(admin, at, &topic).await?),
+        None => Ok(()),
+    }
+}
+
+async fn put_quota(
+    admin: &AdminClient,
+    at: &str,
+    wish: Result<Option<QuotaWish>, String>,
+) -> Result<(), Failure> {
+    if let Some(wish) = wish? {
+        wish.apply(admin, at, &QuotaTables::default()).await?;
+    }
+    Ok(())
+}
+
+fn confirmed(applied: Applied) -> Result<(), Failure> {
+    match applied {
+        Applied::Held(why) => Err(why.into()),
+        Applied::Yes | Applied::Differs => Ok(()),
+    }
 }

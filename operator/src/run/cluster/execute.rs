@@ -300,6 +300,7 @@ impl<'a> Hands<'a> {
             Box::pin(user::seed(self.parts, &master))
                 .await
                 .map_err(StepError::Users)?;
+            Box::pin(self.copy_quotas(&master)).await?;
         }
         if let Some(object) = self.parts.group(group) {
             let mut status = object.status.clone().unwrap_or_default();
@@ -309,6 +310,18 @@ impl<'a> Hands<'a> {
                 .await?;
         }
         self.permit(group, ordinal, READ_WRITE).await
+    }
+
+    /// Gives a new group the quotas of one that serves, so that those set with the CLI hold there too.
+    async fn copy_quotas(&self, master: &str) -> Result<(), StepError> {
+        let mut serving =
+            (self.observed.groups.iter()).filter(|(_, it)| it.opened && !it.follows());
+        if let Some((group, ordinal)) = serving.find_map(|(index, it)| Some((*index, it.master()?)))
+        {
+            let source = self.broker_address(group, ordinal)?;
+            self.admin().copy_quotas(&source, master).await?;
+        }
+        Ok(())
     }
 
     /// A broker that knows no NameServer leaves those that have it, and clients go to other members when

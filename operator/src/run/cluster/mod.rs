@@ -8,6 +8,8 @@
 pub(super) mod address_map;
 pub(super) mod addresses;
 mod catalog;
+mod default_quota;
+mod default_retention;
 mod execute;
 mod finalize;
 mod layout;
@@ -40,7 +42,9 @@ use execute::{Hands, StepError};
 use kube::Resource as _;
 use kube::runtime::controller::Action;
 use objects::Parts;
-use rmq_operator_api::{EventReason, Field, ListenerSpec, Problem, Reason, RocketMQCluster};
+use rmq_operator_api::{
+    DefaultUserQuotaStatus, EventReason, Field, ListenerSpec, Problem, Reason, RocketMQCluster,
+};
 use rmq_types::{Clock as _, SystemClock, Timestamp};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -64,6 +68,7 @@ pub(super) struct Pass<'a> {
     pub(super) opened: &'a BTreeSet<i32>,
     /// What is wrong with the manifest.
     pub(super) problems: &'a [Problem],
+    pub(super) default_user_quota: Option<&'a DefaultUserQuotaStatus>,
     pub(super) now: Timestamp,
 }
 
@@ -78,6 +83,7 @@ impl Reconcile for RocketMQCluster {
         };
         let mut problems = problems(&named, context);
         problems.extend(missing);
+        problems.extend(Box::pin(default_retention::problem(parts)).await);
         // Boxed, like the calls below, to keep the future of a reconcile small.
         let mut desired = Box::new(desired(parts));
         desired.controllers.target = controllers;
@@ -104,6 +110,7 @@ impl Reconcile for RocketMQCluster {
         };
         Box::pin(roster::align(&hands)).await;
         Box::pin(manifest::store(&hands)).await;
+        let default_user_quota = Box::pin(default_quota::align(&hands)).await;
         let (failures, opened) = Box::pin(carry_out(&hands, &plan)).await;
         if ends(&plan, &failures) {
             context.forget(self);
@@ -126,6 +133,7 @@ impl Reconcile for RocketMQCluster {
             plan: &plan,
             opened: &opened,
             problems: &problems,
+            default_user_quota: default_user_quota.as_ref(),
             now,
         };
         Box::pin(told::write(parts, &pass)).await?;

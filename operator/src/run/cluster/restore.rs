@@ -5,7 +5,7 @@
 
 use super::addresses::file;
 use super::objects::Parts;
-use crate::archive_keys::RESTORE_MODE;
+use crate::archive_keys::{COMPLETED, RESTORE_MODE};
 use crate::build::archive::{restore_record, restore_revision};
 use crate::build::labels::Component;
 use crate::run::runtime::context::Context;
@@ -80,7 +80,7 @@ fn recovered(parts: Parts<'_>, sets: &[Arc<StatefulSet>]) -> Option<ClusterResto
         };
         record.promotion = record.promotion.max(promotion);
         record.standby |= promotion.is_some() || mode.flatten().is_some_and(|it| it == "Standby");
-        let is_over = mode == Some(None);
+        let is_over = mode.is_some_and(|mode| mode.is_none_or(|it| it == COMPLETED));
         record.groups.push(GroupRestoreStatus {
             name: names.broker_name(index),
             step: if is_over { "Completed" } else { "Unknown" }.to_owned(),

@@ -51,7 +51,8 @@ pub(in crate::run) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(
         }
         members.push(after);
     }
-    let after = status::cluster(&facts, &members);
+    let mut after = status::cluster(&facts, &members);
+    after.default_user_quota = pass.default_user_quota.cloned();
     if context
         .write_status(cluster, cluster.status.as_ref(), &after)
         .await?

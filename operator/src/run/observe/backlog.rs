@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 
 /// Questions that wait for an answer at the same time.
 const AT_ONCE: usize = 8;
+const HOUR_MILLIS: i64 = 3_600_000;
 
 /// Adds their backlog to the groups that are drained. Consumers are the master's: a group without one gets none.
 pub(crate) async fn add(
@@ -81,13 +82,29 @@ async fn backlog(
     } else {
         None
     };
+    let mut retention_hours = number(&config, "fileReservedTime").unwrap_or_default();
+    if policy == ScaleInPolicy::WaitRetention {
+        retention_hours = retained_hours(admin, address).await?.max(retention_hours);
+    }
     Ok(Backlog {
         remaining,
         undelivered,
         slowest_group: slowest,
         newest_at,
-        retention_hours: number(&config, "fileReservedTime").unwrap_or_default(),
+        retention_hours,
     })
+}
+
+/// The longest retention of a topic that may still have messages: the group's archive is unreadable without it.
+async fn retained_hours(admin: &AdminClient, address: &str) -> Result<i64, AskError> {
+    let report = match admin.retention_at(address, None).await {
+        Err(error) if error.is_unsupported() => return Ok(0),
+        other => other?,
+    };
+    let topics = report.topics.iter();
+    let holders = topics.filter(|it| it.oldest_message_at.is_some() || report.problem.is_some());
+    let millis = holders.map(|it| it.retention_millis).max().unwrap_or(0);
+    Ok(millis.saturating_add(HOUR_MILLIS - 1) / HOUR_MILLIS)
 }
 
 /// What consumer groups have left in the topics of which they have offsets here. Asked about all groups, a

@@ -5,6 +5,7 @@
 //! over all of them again, so that a group that comes later gets it too. Nothing is deleted on a
 //! broker without `deletionPolicy: Delete`, and nothing is written to one while its cluster is paused.
 
+use super::retention::Applied;
 use crate::build::migrate;
 use crate::run::cluster::addresses::broker_address;
 use crate::run::cluster::objects::Parts;
@@ -15,7 +16,8 @@ use kube::{Resource, ResourceExt};
 use rmq_admin::{Answers, AskError};
 use rmq_operator_api::keys::ANNOTATION_SKIP_CLEANUP;
 use rmq_operator_api::{
-    ConditionReason, ConditionType, DrainPhase, GroupMigrationStatus, RocketMQCluster,
+    ConditionReason, ConditionType, DrainPhase, GroupMigrationStatus, ManagedSetting,
+    RocketMQCluster,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -113,6 +115,8 @@ pub(crate) struct Outcome {
     pub(crate) failed: Vec<String>,
     /// Groups that have it otherwise, and it is to be left so.
     pub(crate) differs: Vec<String>,
+    /// What groups wait to have confirmed.
+    pub(crate) held: Vec<String>,
     /// A broker refused it.
     pub(crate) refused: bool,
     /// What is still to come on groups that it shall leave.
@@ -147,10 +151,11 @@ pub(crate) fn names(asked: &Answers<()>) -> Vec<String> {
 
 impl Outcome {
     /// Notes whether a broker has the object as it is written.
-    pub(crate) fn record(&mut self, broker: String, is_same: Result<bool, AskError>) {
-        match is_same {
-            Ok(true) => self.applied.push(broker),
-            Ok(false) => self.differs.push(broker),
+    pub(crate) fn record(&mut self, broker: String, applied: Result<impl Into<Applied>, AskError>) {
+        match applied.map(Into::into) {
+            Ok(Applied::Yes) => self.applied.push(broker),
+            Ok(Applied::Differs) => self.differs.push(broker),
+            Ok(Applied::Held(why)) => self.held.push(format!("{broker}: {why}")),
             Err(error) => {
                 self.refused |= error.code().is_some();
                 self.failed.push(format!("{broker}: {error}"));
@@ -167,19 +172,39 @@ impl Outcome {
         }
     }
 
+    fn outstanding(&self) -> usize {
+        self.failed.len() + self.differs.len() + self.held.len()
+    }
+
+    /// The optional settings that brokers may have from an object: those that are `set` in its spec, and those
+    /// recorded `before` until every group has dropped them. A retention that no group took is not the operator's.
+    pub(crate) fn managed(
+        &self,
+        before: &[ManagedSetting],
+        set: &[(ManagedSetting, bool)],
+    ) -> Vec<ManagedSetting> {
+        let reached_any = !self.applied.is_empty();
+        let is_done = reached_any && self.outstanding() == 0;
+        let managed = set.iter().filter(|(setting, is_set)| {
+            let is_taken = *is_set && (reached_any || *setting == ManagedSetting::Quota);
+            is_taken || (before.contains(setting) && !is_done)
+        });
+        managed.map(|(setting, _)| *setting).collect()
+    }
+
     pub(crate) fn summary(&self) -> String {
-        let all = self.applied.len() + self.failed.len() + self.differs.len();
+        let all = self.applied.len() + self.outstanding();
         format!("{}/{all}", self.applied.len())
     }
 
     /// Status, reason and text of the condition `Ready`.
     pub(crate) fn verdict(&self) -> (bool, ConditionReason, String) {
-        if self.failed.is_empty() && self.differs.is_empty() && self.pending.is_empty() {
+        if self.outstanding() == 0 && self.pending.is_empty() {
             let all = self.applied.len();
             let text = format!("applied to all {all} broker groups");
             return (true, ConditionReason::Applied, text);
         }
-        let mut told: Vec<String> = self.failed.clone();
+        let mut told = [&self.held[..], &self.failed[..]].concat();
         told.extend(
             self.differs
                 .iter()
@@ -188,8 +213,10 @@ impl Outcome {
         told.extend_from_slice(&self.pending);
         let reason = if self.refused {
             ConditionReason::RefusedByBroker
-        } else {
+        } else if self.held.is_empty() {
             ConditionReason::PartlyApplied
+        } else {
+            ConditionReason::RetentionNotConfirmed
         };
         (false, reason, told.join("; "))
     }

@@ -4,16 +4,20 @@
 //! rounded and told at a pace, so that the status of a group that consumes is not written all the time.
 
 use super::broker_object::{self, Master, Outcome};
-use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target};
+use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, invalid};
+use super::quota::QuotaWish;
+use super::retention::{self, Applied, RetentionWish};
 use crate::build::Kind;
 use crate::run::runtime::context::{Context, ReconcileError};
 use crate::run::runtime::scope::{Guarded, Stores};
 use crate::run::runtime::store::Store;
 use crate::status::rounded;
 use rmq_admin::{AdminClient, AskError, BrokerProgress, Scope};
-use rmq_operator_api::{ConsumerGroup, ConsumerGroupStatus, ManagedMode, TopicLag};
+use rmq_operator_api::{
+    ConsumerGroup, ConsumerGroupStatus, ManagedMode, ManagedSetting, StoredStatus, TopicLag,
+};
 use rmq_protocol::body::SubscriptionGroupConfig;
-use rmq_types::{ClusterName, GroupName};
+use rmq_types::{ClusterName, GroupName, TopicName, system};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Most topics that a status names.
@@ -28,6 +32,7 @@ pub(crate) struct Use {
     known: bool,
     /// Whether a broker group did not report, so that any sum would be too small.
     partial: bool,
+    dead_letters: Option<StoredStatus>,
 }
 
 impl Use {
@@ -96,7 +101,10 @@ impl BrokerResource for ConsumerGroup {
         name: &GroupName,
         target: &Target<'_>,
     ) -> Result<(Outcome, Use), NotApplied> {
+        let quota = QuotaWish::of_group(self).map_err(invalid)?;
+        let dead_letters = dead_letters(self).map_err(invalid)?;
         let (mut outcome, mut seen) = (Outcome::default(), Use::default());
+        let (admin, mut addresses) = (&target.admin, Vec::new());
         for Master { broker, address } in broker_object::masters(target.context, target.cluster) {
             let address = match address {
                 Ok(address) => address,
@@ -105,11 +113,30 @@ impl BrokerResource for ConsumerGroup {
                     continue;
                 }
             };
-            let is_same = at_broker(self, target.context, &target.admin, &address).await;
-            if is_same.is_ok() {
-                look(&target.admin, &address, name, &mut seen).await;
+            let applied = async {
+                let mut is_same = at_broker(self, target.context, admin, &address).await?;
+                if let Some(quota) = &quota {
+                    is_same &= quota
+                        .apply(admin, &address, &target.context.quota_tables)
+                        .await?;
+                }
+                match &dead_letters {
+                    Some((topic, wish)) if is_same => wish.apply(admin, &address, topic).await,
+                    _ => Ok(Applied::from(is_same)),
+                }
+            };
+            let applied = Box::pin(applied).await;
+            if applied.is_ok() {
+                look(admin, &address, name, &mut seen).await;
             }
-            outcome.record(broker, is_same);
+            outcome.record(broker, applied);
+            addresses.push(address);
+        }
+        if let Some((topic, _)) = &dead_letters
+            && self.spec.dead_letter_retention.is_some()
+            && outcome.failed.is_empty()
+        {
+            seen.dead_letters = retention::stored(admin, &addresses, topic).await;
         }
         seen.partial |= !outcome.failed.is_empty();
         Ok((outcome, seen))
@@ -139,7 +166,17 @@ impl BrokerResource for ConsumerGroup {
     ) -> Result<(), ReconcileError> {
         let old = self.status.clone().unwrap_or_default();
         let seen = report.details.unwrap_or_default();
+        let manages = self.spec.managed == ManagedMode::Full;
+        let set = [
+            (ManagedSetting::Quota, manages && self.spec.quota.is_some()),
+            (
+                ManagedSetting::Retention,
+                manages && self.spec.dead_letter_retention.is_some(),
+            ),
+        ];
         let status = ConsumerGroupStatus {
+            managed_settings: report.outcome.managed(&old.managed_settings, &set),
+            dead_letters: seen.dead_letters.clone(),
             observed_generation: self.metadata.generation,
             group: Some(self.group_name().to_owned()),
             members: seen
@@ -159,6 +196,10 @@ impl BrokerResource for ConsumerGroup {
             members: old.members,
             lag: old.lag,
             topics: old.topics.clone(),
+            dead_letters: retention::besides_figures(
+                status.dead_letters.as_ref(),
+                old.dead_letters.as_ref(),
+            ),
             ..status.clone()
         };
         if besides_figures != old || (status != old && context.figures.are_due(self)) {
@@ -168,6 +209,17 @@ impl BrokerResource for ConsumerGroup {
         }
         Ok(())
     }
+}
+
+/// The group's dead-letter topic and its retention, if the operator looks after that.
+pub(crate) fn dead_letters(
+    group: &ConsumerGroup,
+) -> Result<Option<(TopicName, RetentionWish)>, String> {
+    let Some(wish) = RetentionWish::of_dead_letters(group)? else {
+        return Ok(None);
+    };
+    let topic = TopicName::parse(&system::dlq_topic(group.group_name()));
+    Ok(Some((topic.map_err(|error| error.to_string())?, wish)))
 }
 
 /// Whether the broker has the group as it is written, afterwards.

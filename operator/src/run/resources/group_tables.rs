@@ -1,12 +1,13 @@
 //! What brokers said of all their consumer groups a moment ago: a broker tells its whole table or nothing,
-//! and each `ConsumerGroup` asks about one line of it.
+//! and each `ConsumerGroup` asks about one line of it. Their quotas are kept in the same way.
 //!
 //! **Invariant:** a table is never used for longer than [`KEPT`], and all of them together have at most
 //! [`GROUPS_MAX`] lines. Whoever changes a group asks its broker anew.
 
 use parking_lot::Mutex;
-use rmq_admin::{AskError, Groups};
-use std::collections::HashMap;
+use rmq_admin::AskError;
+use rmq_protocol::body::SubscriptionGroupConfig;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -17,22 +18,30 @@ const KEPT: Duration = Duration::from_secs(10);
 const GROUPS_MAX: usize = 50_000;
 
 /// Tables by the address of their broker.
-#[derive(Debug, Default)]
-pub(crate) struct GroupTables(Mutex<HashMap<String, Table>>);
-
 #[derive(Debug)]
-struct Table {
-    asked_at: Instant,
-    groups: Arc<Groups>,
+pub(crate) struct GroupTables<K = String, V = SubscriptionGroupConfig>(
+    Mutex<HashMap<String, Table<K, V>>>,
+);
+
+impl<K, V> Default for GroupTables<K, V> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
 }
 
-impl GroupTables {
+#[derive(Debug)]
+struct Table<K, V> {
+    asked_at: Instant,
+    groups: Arc<BTreeMap<K, V>>,
+}
+
+impl<K, V> GroupTables<K, V> {
     /// The table of a broker, from a moment ago or by `ask`.
     pub(crate) async fn recent(
         &self,
         address: &str,
-        ask: impl Future<Output = Result<Groups, AskError>>,
-    ) -> Result<Arc<Groups>, AskError> {
+        ask: impl Future<Output = Result<BTreeMap<K, V>, AskError>>,
+    ) -> Result<Arc<BTreeMap<K, V>>, AskError> {
         match self.kept(address) {
             Some(groups) => Ok(groups),
             None => self.anew(address, ask).await,
@@ -43,8 +52,8 @@ impl GroupTables {
     pub(crate) async fn anew(
         &self,
         address: &str,
-        ask: impl Future<Output = Result<Groups, AskError>>,
-    ) -> Result<Arc<Groups>, AskError> {
+        ask: impl Future<Output = Result<BTreeMap<K, V>, AskError>>,
+    ) -> Result<Arc<BTreeMap<K, V>>, AskError> {
         let asked_at = Instant::now();
         let groups = Arc::new(ask.await?);
         self.keep(address, asked_at, &groups);
@@ -57,15 +66,15 @@ impl GroupTables {
         tables.clear();
     }
 
-    fn kept(&self, address: &str) -> Option<Arc<Groups>> {
+    fn kept(&self, address: &str) -> Option<Arc<BTreeMap<K, V>>> {
         let tables = self.0.lock();
         let table = tables.get(address)?;
         (table.asked_at.elapsed() < KEPT).then(|| Arc::clone(&table.groups))
     }
 
-    fn keep(&self, address: &str, asked_at: Instant, groups: &Arc<Groups>) {
+    fn keep(&self, address: &str, asked_at: Instant, groups: &Arc<BTreeMap<K, V>>) {
         let mut tables = self.0.lock();
-        let newer = |table: &Table| table.asked_at > asked_at;
+        let newer = |table: &Table<K, V>| table.asked_at > asked_at;
         if tables.get(address).is_some_and(newer) {
             // Answers may overtake each other.
             return;
@@ -83,7 +92,7 @@ impl GroupTables {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rmq_protocol::body::SubscriptionGroupConfig;
+    use rmq_admin::Groups;
     use std::cell::Cell;
 
     fn groups(count: usize) -> Groups {
@@ -97,7 +106,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn many_who_look_within_moments_ask_a_broker_once() {
-        let (tables, asked) = (GroupTables::default(), Cell::new(0));
+        let (tables, asked) = (<GroupTables>::default(), Cell::new(0));
         let ask = || async {
             asked.set(asked.get() + 1);
             Ok(groups(asked.get()))
@@ -114,7 +123,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_older_answer_takes_no_newer_ones_place_and_after_a_deletion_none_counts() {
-        let tables = GroupTables::default();
+        let tables = <GroupTables>::default();
         let late = tables.anew("a:1", async {
             tokio::time::advance(Duration::from_secs(1)).await;
             let newer = tables.anew("a:1", async { Ok(groups(2)) });
@@ -131,7 +140,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_is_kept_has_a_bound() {
-        let tables = GroupTables::default();
+        let tables = <GroupTables>::default();
         let lines = || {
             let tables = tables.0.lock();
             let all = tables.values().map(|table| table.groups.len());

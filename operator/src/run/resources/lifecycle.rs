@@ -22,6 +22,11 @@ use std::collections::HashSet;
 /// The reason and message of a `Ready` condition that is false before any broker was asked.
 pub(crate) type NotApplied = (ConditionReason, String);
 
+/// For `map_err`, on a spec that cannot be applied.
+pub(crate) fn invalid(why: String) -> NotApplied {
+    (ConditionReason::InvalidSpec, why)
+}
+
 /// The fields that all of these kinds have.
 pub(crate) struct Common<'a> {
     /// The `RocketMQCluster`, in the object's namespace.
@@ -142,7 +147,7 @@ async fn apply<K: BrokerResource>(
         let text = format!("the older {kind} {other} already manages the same {noun}");
         return Err((ConditionReason::NameConflict, text));
     }
-    let name = K::parse_name(common.name).map_err(|why| (ConditionReason::InvalidSpec, why))?;
+    let name = K::parse_name(common.name).map_err(invalid)?;
     object
         .apply(&name, &Target::new(context, &cluster).await?)
         .await
@@ -162,6 +167,8 @@ async fn delete<K: BrokerResource>(object: &K, context: &Context) -> Result<(), 
         let deleted = object
             .delete(&name, cluster_name, &Target::new(context, &cluster).await?)
             .await;
+        // Its quota went with it, and another object may ask for the same a moment later.
+        context.quota_tables.forget();
         let brokers = deleted.map_err(|why| broker_object::not_deleted(&why))?;
         if let Some(why) = broker_object::passed_over(context, &cluster, &brokers) {
             return Err(broker_object::not_deleted(&why));

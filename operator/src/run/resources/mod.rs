@@ -9,5 +9,7 @@ pub(super) mod consumer_group;
 pub(super) mod group_tables;
 pub(super) mod lifecycle;
 pub(super) mod owners;
+pub(super) mod quota;
+pub(super) mod retention;
 pub(super) mod topic;
 pub(super) mod user;

@@ -5,7 +5,8 @@
 
 use super::acl_policy::{acl_of, ensure_access_control};
 use super::broker_object::{Outcome, on_every_master};
-use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, in_force};
+use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, in_force, invalid};
+use super::quota::QuotaWish;
 use crate::build::Kind;
 use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::{Context, ReconcileError};
@@ -19,7 +20,9 @@ use crate::security::passwords::{Passwords, is_admin};
 use kube::{Resource as _, ResourceExt as _};
 use rmq_admin::AskError;
 use rmq_operator_api::keys::ANNOTATION_ROTATE_PASSWORD;
-use rmq_operator_api::{ConditionReason, EventReason, ObjectDeletionPolicy, User, UserStatus};
+use rmq_operator_api::{
+    ConditionReason, EventReason, ManagedSetting, ObjectDeletionPolicy, User, UserStatus,
+};
 use rmq_protocol::remoting::response_code::REQUEST_CODE_NOT_SUPPORTED;
 use rmq_types::ClusterName;
 
@@ -64,13 +67,20 @@ impl BrokerResource for User {
             &user_info(self, &credentials.passwords, now),
             acl_of(name, parts),
         );
+        let quota = QuotaWish::of_user(self).map_err(invalid);
         let valid_acl = acl.as_ref().ok();
+        let valid_quota = quota.as_ref().ok().and_then(Option::as_ref);
         let outcome = on_every_master(parts, |master| async move {
             admin.put_user_at(&master, info).await?;
-            match valid_acl {
-                Some(acl) => admin.replace_acl_at(&master, name, acl).await,
-                None => Ok(()),
+            if let Some(acl) = valid_acl {
+                admin.replace_acl_at(&master, name, acl).await?;
             }
+            if let Some(quota) = valid_quota {
+                quota
+                    .apply(admin, &master, &parts.context.quota_tables)
+                    .await?;
+            }
+            Ok(())
         })
         .await;
         if is_admin(self) {
@@ -89,6 +99,7 @@ impl BrokerResource for User {
             }
         }
         acl?;
+        quota?;
         if let Some(error) = credentials.unreadable {
             return Err(error.into());
         }
@@ -119,7 +130,13 @@ impl BrokerResource for User {
         context: &Context,
         report: Report<Self::Details>,
     ) -> Result<(), ReconcileError> {
+        let before = self
+            .status
+            .as_ref()
+            .map_or(&[][..], |it| &it.managed_settings);
+        let set = [(ManagedSetting::Quota, self.spec.quota.is_some())];
         let status = UserStatus {
+            managed_settings: report.outcome.managed(before, &set),
             observed_generation: self.metadata.generation,
             secret: Some(self.secret_name()),
             previous_password_expires_at: report.details.flatten().map(time),

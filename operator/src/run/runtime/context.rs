@@ -15,6 +15,7 @@ use crate::build::{Kind, Object};
 use crate::run::cluster::addresses::Refusals;
 use crate::run::observe::readers;
 use crate::run::resources::group_tables::GroupTables;
+use crate::run::resources::quota::QuotaTables;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Client;
 use kube::runtime::controller::Action;
@@ -48,6 +49,7 @@ pub(crate) struct Context {
     pub(crate) options: Arc<OperatorOptions>,
     pub(crate) admin: AdminPool,
     pub(crate) group_tables: GroupTables,
+    pub(crate) quota_tables: QuotaTables,
     pub(crate) figures: Figures,
     pub(crate) readers: readers::Memory,
     pub(crate) refused_addresses: Refusals,
@@ -70,6 +72,7 @@ impl Context {
             events: Events::new(client.clone(), &options.identity),
             admin: AdminPool::default(),
             group_tables: GroupTables::default(),
+            quota_tables: QuotaTables::default(),
             figures: Figures::default(),
             readers: readers::Memory::default(),
             refused_addresses: Refusals::default(),

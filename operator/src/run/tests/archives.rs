@@ -127,6 +127,21 @@ impl Restore {
 }
 
 #[tokio::test]
+async fn a_restored_group_keeps_the_way_to_its_source_until_that_may_be_deleted() {
+    let mut restore = Restore::new(false).await;
+    restore.finish().await;
+    (restore.scene.world).edit(&json!({"archive": {"url": "s3://own"}}));
+    for may in [false, true] {
+        let status =
+            json!({"url": "s3://own", "isUploading": true, "source": {"mayBeDeleted": may}});
+        (restore.scene.brokers[0].says).insert(GET_ARCHIVE_STATUS, status.to_string());
+        restore.scene.settle().await;
+        assert_eq!(restore.scene.status()["archive"]["sourceMayBeDeleted"], may);
+        assert_eq!(restore.file().contains("restoreMode=Completed\n"), !may);
+    }
+}
+
+#[tokio::test]
 async fn a_restore_happens_once_and_its_end_restarts_no_pod() {
     let mut restore = Restore::new(false).await;
     assert_eq!(restore.scene.status()["phase"], "Restoring");

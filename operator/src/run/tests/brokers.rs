@@ -33,6 +33,7 @@ pub(super) struct Broker {
     pub(super) manifest: Option<String>,
     /// The one topic that it can have.
     pub(super) orders: moves::Orders,
+    pub(super) limits: limits::Limits,
 }
 
 impl Broker {
@@ -99,6 +100,7 @@ fn reply(all: &Answering, group: Option<usize>) -> Reply {
     Arc::new(move |request| {
         let mut all = all.lock().unwrap();
         let body = match group {
+            Some(index) if let Some(answer) = all[index].limits.answer(request) => return answer,
             Some(index) if let Some(answer) = all[index].orders.answer(request) => return answer,
             Some(index) => all[index].answer(request),
             None => name_server(&mut all, request),

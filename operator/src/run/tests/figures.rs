@@ -106,6 +106,7 @@ async fn the_lag_of_a_replica_is_written_at_a_pace_and_any_other_change_at_once(
             plan: &Plan::default(),
             opened: &BTreeSet::new(),
             problems: &[],
+            default_user_quota: None,
             now: rmq_types::Timestamp::default(),
         };
         let write = Box::pin(async { told::write(parts, &pass).await.unwrap() });

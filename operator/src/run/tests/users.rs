@@ -14,10 +14,14 @@ use tokio::task::JoinSet;
 struct Master {
     user: Value,
     acl: Value,
+    limits: limits::Limits,
 }
 
 impl Master {
     fn respond(&mut self, request: &Command) -> Command {
+        if let Some(answer) = self.limits.answer(request) {
+            return answer;
+        }
         let (body, done) = (
             serde_json::from_slice(&request.body),
             Command::success(request.opaque),
@@ -177,4 +181,16 @@ async fn a_user_can_be_disabled_although_its_password_secret_is_gone_and_a_permi
     assert_eq!(rig.edit::<User>(disabled).await, "InvalidSpec");
     assert_eq!(rig.on_broker("userStatus"), "disable");
     assert!(!rig.allows("orders"));
+}
+
+#[tokio::test]
+async fn a_users_quota_follows_its_spec_and_an_invalid_one_changes_nothing() {
+    let mut rig = Rig::with_user(&json!({"quota": {"topics": 0}})).await;
+    let topics = |rig: &Rig| Some(rig.master.lock().limits.quotas.values().next()?.topics);
+    assert_eq!(topics(&rig), Some(Some(0)));
+    let invalid = json!({"spec": {"quota": {"topics": 3, "sendBytesPerSecond": "0"}}});
+    assert_eq!(rig.edit::<User>(invalid).await, "InvalidSpec");
+    assert_eq!(topics(&rig), Some(Some(0)));
+    rig.edit::<User>(json!({"spec": {"quota": null}})).await;
+    assert_eq!(topics(&rig), None);
 }

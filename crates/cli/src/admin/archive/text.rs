@@ -79,6 +79,14 @@ pub(crate) fn summary(view: &ArchiveView) -> String {
         parts.push(format!("{} behind", duration(view.behind_millis())));
         parts.push(format!("{} stored", size(view.stored_bytes())));
     }
+    parts.extend(view.source_may_be_deleted().map(|may| {
+        let state = if may {
+            "may be deleted"
+        } else {
+            "is still needed"
+        };
+        format!("the source of the restore {state}")
+    }));
     match view.seal() {
         SealState::Open => {}
         SealState::Sealing => parts.push("partly sealed".to_owned()),

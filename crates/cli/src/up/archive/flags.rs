@@ -157,6 +157,7 @@ impl ArchiveFlags {
                 Some(own) => ArchiveSpec {
                     interval: own.interval,
                     recovery_window: own.recovery_window,
+                    retention: own.retention,
                     ..plain
                 },
             }));

@@ -7,14 +7,19 @@ mod departure;
 mod placement;
 
 use super::broker_object::{self, Outcome};
-use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target};
+use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, invalid};
+use super::quota::QuotaWish;
+use super::retention::{self, RetentionWish};
 use crate::build::Kind;
 use crate::run::runtime::context::{Context, ReconcileError};
 use crate::run::runtime::scope::{Guarded, Stores};
 use crate::run::runtime::store::Store;
 use kube::ResourceExt as _;
-use rmq_operator_api::{LeavingGroup, RocketMQCluster, Topic, TopicStatus};
+use rmq_operator_api::{
+    LeavingGroup, ManagedMode, ManagedSetting, RocketMQCluster, StoredStatus, Topic, TopicStatus,
+};
 use rmq_protocol::body::TopicConfig;
+use rmq_protocol::retention::ATTRIBUTE;
 use rmq_types::{ClusterName, TopicName};
 use std::collections::BTreeSet;
 
@@ -25,7 +30,7 @@ impl BrokerResource for Topic {
     const KIND: Kind = Kind::Topic;
     const NOUN: &'static str = "topic";
     type Name = TopicName;
-    type Details = Vec<LeavingGroup>;
+    type Details = Details;
 
     fn store(stores: &Stores) -> &Store<Guarded<Self>> {
         &stores.topics
@@ -48,7 +53,10 @@ impl BrokerResource for Topic {
     }
 
     async fn apply(&self, name: &TopicName, target: &Target<'_>) -> Result<Looked, NotApplied> {
+        let quota = QuotaWish::of_topic(self).map_err(invalid)?;
         let placement = placement::Placement {
+            quota: quota.as_ref(),
+            retention: RetentionWish::of_topic(self).map_err(invalid)?,
             topic: self,
             name,
             admin: &target.admin,
@@ -77,17 +85,37 @@ impl BrokerResource for Topic {
         report: Report<Self::Details>,
     ) -> Result<(), ReconcileError> {
         let old = self.status.clone().unwrap_or_default();
+        let manages = self.spec.managed == ManagedMode::Full;
+        let set = [
+            (ManagedSetting::Quota, manages && self.spec.quota.is_some()),
+            (
+                ManagedSetting::Retention,
+                manages && self.spec.retention.is_some(),
+            ),
+        ];
+        let Details { leaving, stored } = report.details.unwrap_or_else(|| Details {
+            leaving: old.leaving.clone(),
+            stored: None,
+        });
         let status = TopicStatus {
+            managed_settings: report.outcome.managed(&old.managed_settings, &set),
             observed_generation: self.metadata.generation,
             topic: Some(self.topic_name().to_owned()),
             summary: report.outcome.summary(),
             applied: report.outcome.applied,
-            leaving: report.details.unwrap_or(old.leaving),
+            leaving,
+            stored,
             conditions: vec![report.ready],
         };
-        context
-            .write_status(self, self.status.as_ref(), &status)
-            .await?;
+        let besides_figures = TopicStatus {
+            stored: retention::besides_figures(status.stored.as_ref(), old.stored.as_ref()),
+            ..status.clone()
+        };
+        if besides_figures != old || (status != old && context.figures.are_due(self)) {
+            context
+                .write_status(self, self.status.as_ref(), &status)
+                .await?;
+        }
         Ok(())
     }
 }
@@ -128,10 +156,16 @@ fn of_placed(
         .collect()
 }
 
-/// What came of a look, and the groups that the topic is leaving.
-type Looked = (Outcome, Vec<LeavingGroup>);
+/// What the status shows besides the [`Outcome`].
+pub(crate) struct Details {
+    leaving: Vec<LeavingGroup>,
+    stored: Option<StoredStatus>,
+}
 
-/// Pure: the topic as it is written, over what a broker has.
+type Looked = (Outcome, Details);
+
+/// Pure: the topic as it is written, over what a broker has. Only a new topic gets its retention here: a change
+/// of it is guarded.
 pub(crate) fn wanted(topic: &Topic, has: Option<&TopicConfig>) -> TopicConfig {
     let mut wanted = has
         .cloned()
@@ -145,6 +179,11 @@ pub(crate) fn wanted(topic: &Topic, has: Option<&TopicConfig>) -> TopicConfig {
         wanted
             .attributes
             .insert(MESSAGE_TYPE.to_owned(), kind.to_owned());
+    }
+    let retention = topic.spec.retention.as_ref().filter(|_| has.is_none());
+    if let Some(Ok(retention)) = retention.map(retention::parse) {
+        let text = retention.to_string();
+        wanted.attributes.insert(ATTRIBUTE.to_owned(), text);
     }
     wanted
 }

@@ -5,14 +5,18 @@
 //! operator may end between any two.
 
 use super::departure::{Remains, longest_delay};
-use super::{Looked, wanted};
+use super::{Details, Looked, wanted};
 use crate::run::cluster::objects::Parts;
 use crate::run::observe::backlog::sum;
 use crate::run::resources::broker_object::{self, Master, Outcome};
+use crate::run::resources::quota::{QuotaTables, QuotaWish};
+use crate::run::resources::retention::{self, Applied, RetentionWish};
 use crate::run::runtime::context::Context;
 use crate::status::{rounded, time, timestamp};
 use rmq_admin::{AdminClient, AskError, Groups};
-use rmq_operator_api::{LeavingGroup, ManagedMode, ObjectDeletionPolicy, RocketMQCluster, Topic};
+use rmq_operator_api::{
+    LeavingGroup, ManagedMode, ObjectDeletionPolicy, RocketMQCluster, StoredStatus, Topic,
+};
 use rmq_protocol::body::{PERM_WRITE, TopicConfig};
 use rmq_types::pop::PopTopic;
 use rmq_types::{Clock as _, GroupName, QueueOffset, SystemClock, Timestamp, TopicName, system};
@@ -24,6 +28,8 @@ pub(super) struct Placement<'a> {
     pub(super) topic: &'a Topic,
     pub(super) name: &'a TopicName,
     pub(super) admin: &'a AdminClient,
+    pub(super) quota: Option<&'a QuotaWish>,
+    pub(super) retention: Option<RetentionWish>,
     /// The cluster's `scaleIn.quietPeriod`.
     pub(super) quiet_period: Duration,
 }
@@ -78,9 +84,10 @@ impl Placement<'_> {
                 self.add_readers(&place, &mut readers).await;
             }
         }
-        for home in homes {
-            self.arrive(home, &readers, &mut outcome).await;
+        for home in &homes {
+            Box::pin(self.arrive(home, &readers, &context.quota_tables, &mut outcome)).await;
         }
+        let stored = Box::pin(self.stored(cluster, &homes, &others)).await;
         let may_close = takes_sends && outcome.verdict().0;
         let mut leaving = Vec::new();
         for Place { broker, found } in others {
@@ -98,7 +105,24 @@ impl Placement<'_> {
             leaving.extend(told);
         }
         self.steady(context, &mut leaving);
-        (outcome, leaving)
+        (outcome, Details { leaving, stored })
+    }
+
+    /// Only for those who use retention: an older CRD refuses a status with this field.
+    async fn stored(
+        self,
+        cluster: &RocketMQCluster,
+        homes: &[Place],
+        others: &[Place],
+    ) -> Option<StoredStatus> {
+        let default = (cluster.spec.archive.as_ref()).and_then(|it| it.retention.as_ref());
+        self.topic.spec.retention.as_ref().or(default)?;
+        if homes.iter().chain(others).any(|it| it.found.is_err()) {
+            return None;
+        }
+        let holders = found(homes).chain(found(others).filter(|it| it.config.is_some()));
+        let addresses: Vec<String> = holders.map(|it| it.address.clone()).collect();
+        retention::stored(self.admin, &addresses, self.name).await
     }
 
     async fn place(self, Master { broker, address }: Master) -> Place {
@@ -151,20 +175,38 @@ impl Placement<'_> {
 
     async fn arrive(
         self,
-        Place { broker, found }: Place,
+        Place { broker, found }: &Place,
         readers: &Readers,
+        quotas: &QuotaTables,
         outcome: &mut Outcome,
     ) {
         // A topic of all groups does not wait for one that is down.
         let doubt = (readers.doubt.as_ref()).filter(|_| !self.topic.spec.groups.is_empty());
-        let same = match (&found, doubt) {
+        let same = match (found, doubt) {
             (Err(why), _) => return outcome.failed.push(format!("{broker}: {why}")),
             (Ok(home), Some(why)) if self.is_new(home) => {
                 return outcome.failed.push(format!("{broker}: {why}"));
             }
-            (Ok(home), _) => self.make(home, &readers.groups).await,
+            (Ok(home), _) => self.apply(home, &readers.groups, quotas).await,
         };
-        outcome.record(broker, same);
+        outcome.record(broker.clone(), same);
+    }
+
+    /// The retention comes last, so that its wait for a confirmation holds up nothing else.
+    async fn apply(
+        self,
+        home: &Found,
+        readers: &Groups,
+        quotas: &QuotaTables,
+    ) -> Result<Applied, AskError> {
+        let mut is_same = self.make(home, readers).await?;
+        if let Some(quota) = self.quota {
+            is_same &= quota.apply(self.admin, &home.address, quotas).await?;
+        }
+        match self.retention {
+            Some(wish) if is_same => wish.apply(self.admin, &home.address, self.name).await,
+            _ => Ok(is_same.into()),
+        }
     }
 
     /// Whether the broker has the topic as it is written, afterwards.

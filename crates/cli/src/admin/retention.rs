@@ -1,0 +1,253 @@
+//! `admin topic retention`, and the preview that comes before a change of retention.
+//!
+//! **Invariant:** without `--yes`, no broker gets a shorter retention unless every broker has reported that it
+//! would lose nothing.
+
+use std::str::FromStr;
+
+use anyhow::bail;
+use rmq_admin::{AdminClient, Answers, Scope, needs_confirmation, text::size};
+use rmq_protocol::{
+    body::{RetentionPreview, RetentionReport, RetentionSource, TopicRetention},
+    retention::Retention,
+};
+use rmq_types::TopicName;
+use serde::Serialize;
+
+use super::{
+    advice::advise,
+    archive::text::moment,
+    outcome::require_all,
+    output::{Output, cell, table},
+    scope::ScopeArgs,
+};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct RetentionArgs {
+    /// Name of the topic [default: all topics]
+    #[arg(value_name = "TOPIC")]
+    topic: Option<TopicName>,
+    #[command(flatten)]
+    scope: ScopeArgs,
+}
+
+/// A topic's own retention, or none for `default`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OwnRetention(pub(super) Option<Retention>);
+
+impl FromStr for OwnRetention {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text == "default" {
+            return Ok(Self(None));
+        }
+        let retention = text.parse::<Retention>();
+        Ok(Self(Some(
+            retention.map_err(|it| format!("{it}, or default"))?,
+        )))
+    }
+}
+
+#[derive(Debug, Default, Serialize)]
+struct ListView {
+    topics: Vec<TopicRow>,
+    /// Groups whose figures of the archive are absent or old.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct TopicRow {
+    broker: String,
+    #[serde(flatten)]
+    report: TopicRetention,
+}
+
+impl ListView {
+    fn of<'a>(reports: impl Iterator<Item = (&'a str, &'a RetentionReport)>) -> Self {
+        let mut view = Self::default();
+        for (broker, report) in reports {
+            view.topics.extend(report.topics.iter().map(|it| TopicRow {
+                broker: broker.to_owned(),
+                report: it.clone(),
+            }));
+            view.warnings.extend(report.problem.as_ref().map(|it| {
+                format!(
+                    "the archive's figures of {broker} are missing or old: {}",
+                    it.message
+                )
+            }));
+        }
+        view.topics
+            .sort_by(|a, b| a.report.topic.cmp(&b.report.topic));
+        view
+    }
+
+    fn text(&self) -> String {
+        let rows = self.topics.iter().map(|TopicRow { broker, report }| {
+            let source = match report.source {
+                RetentionSource::Topic => "topic",
+                RetentionSource::Archive => "archive",
+                RetentionSource::Log => "log",
+            };
+            [
+                report.topic.clone(),
+                broker.clone(),
+                show(report.retention_millis),
+                source.to_owned(),
+                cell(report.archived_bytes.map(size)),
+                cell(report.oldest_message_at.map(moment)),
+            ]
+        });
+        let head = [
+            "TOPIC",
+            "BROKER",
+            "RETENTION",
+            "SET BY",
+            "ARCHIVED",
+            "OLDEST MESSAGE",
+        ];
+        [&[table(head, rows)], &self.warnings[..]]
+            .concat()
+            .join("\n")
+    }
+}
+
+fn show(millis: i64) -> String {
+    cell(Retention::from_millis(millis))
+}
+
+pub(super) async fn list(
+    admin: &AdminClient,
+    args: &RetentionArgs,
+    out: Output,
+) -> anyhow::Result<()> {
+    let all = args.topic.clone().map_or(Scope::AllClusters, Scope::Having);
+    let scope = args.scope.scope_or(all);
+    let answers = admin
+        .retention(args.topic.as_ref(), &scope)
+        .await
+        .map_err(advise)?;
+    let view = ListView::of(answers.successes().map(|(target, it)| (target.label(), it)));
+    out.report(&view, &answers, ListView::text)
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PreviewView {
+    topic: String,
+    removed_messages: u64,
+    needs_confirmation: bool,
+    /// The groups on which the retention would change.
+    brokers: Vec<PreviewRow>,
+}
+
+#[derive(Debug, Serialize)]
+struct PreviewRow {
+    broker: String,
+    #[serde(flatten)]
+    preview: RetentionPreview,
+}
+
+impl PreviewView {
+    fn of(topic: &TopicName, answers: &Answers<Option<RetentionPreview>>) -> Self {
+        let rows = answers.successes().filter_map(|(target, preview)| {
+            Some(PreviewRow {
+                broker: target.label().to_owned(),
+                preview: (*preview)?,
+            })
+        });
+        let brokers: Vec<_> = rows.collect();
+        let removed = brokers.iter().map(|it| it.preview.removed_messages);
+        Self {
+            topic: topic.to_string(),
+            removed_messages: removed.fold(0, u64::saturating_add),
+            needs_confirmation: brokers.iter().any(|it| needs_confirmation(&it.preview)),
+            brokers,
+        }
+    }
+
+    fn text(&self) -> String {
+        let rows = self.brokers.iter().map(|PreviewRow { broker, preview }| {
+            [
+                broker.clone(),
+                show(preview.current_millis),
+                show(preview.next_millis),
+                preview.removed_messages.to_string(),
+                preview.kept_messages.to_string(),
+            ]
+        });
+        let rows = table(
+            ["BROKER", "RETENTION", "NEW RETENTION", "REMOVED", "KEPT"],
+            rows,
+        );
+        let only_hides = |it: &PreviewRow| it.preview.shortens() && !it.preview.frees_space;
+        let space = if self.brokers.iter().any(only_hides) {
+            "; it only hides messages, and frees no space"
+        } else {
+            ""
+        };
+        let (topic, removed) = (&self.topic, self.removed_messages);
+        format!("{rows}\nthe change would remove {removed} messages of topic {topic} now{space}")
+    }
+}
+
+/// Prints what a change would remove.
+pub(super) fn preview(
+    topic: &TopicName,
+    answers: &Answers<Option<RetentionPreview>>,
+    out: Output,
+) -> anyhow::Result<()> {
+    out.report(&PreviewView::of(topic, answers), answers, PreviewView::text)
+}
+
+/// Fails with the preview, unless the change is harmless on every broker.
+pub(super) fn guard(
+    topic: &TopicName,
+    answers: &Answers<Option<RetentionPreview>>,
+    out: Output,
+) -> anyhow::Result<()> {
+    let view = PreviewView::of(topic, answers);
+    if view.needs_confirmation {
+        out.report(&view, answers, PreviewView::text)?;
+        bail!(
+            "nothing was changed: the shorter retention removes {} messages of topic {topic} now, \
+             and later ones sooner; pass --yes to confirm it",
+            view.removed_messages
+        );
+    }
+    require_all(answers).map_err(|error| error.context("nothing was changed"))
+}
+
+#[cfg(test)]
+mod tests {
+    use rmq_protocol::body::ArchiveProblem;
+
+    use super::*;
+
+    #[test]
+    fn a_list_of_retentions_names_the_group_whose_archive_cannot_be_read() {
+        let topic = TopicRetention {
+            archived_bytes: Some(2048),
+            oldest_message_at: Some(1_700_000_000_000),
+            retention_millis: 400 * 86_400_000,
+            source: RetentionSource::Topic,
+            topic: "audit".to_owned(),
+        };
+        let report = RetentionReport {
+            problem: Some(ArchiveProblem {
+                message: "access denied".to_owned(),
+                ..ArchiveProblem::default()
+            }),
+            topics: vec![topic],
+            ..RetentionReport::default()
+        };
+        assert_eq!(
+            ListView::of([("a", &report)].into_iter()).text(),
+            "TOPIC  BROKER  RETENTION  SET BY  ARCHIVED  OLDEST MESSAGE\n\
+             audit  a       400d       topic   2.0 KiB   2023-11-14T22:13:20.000Z\n\
+             the archive's figures of a are missing or old: access denied"
+        );
+    }
+}

@@ -1,0 +1,83 @@
+//! Holds back a shorter `archive.retention` until an annotation confirms it.
+//!
+//! **Invariant:** the groups' files say what their brokers were told, so the guard needs no broker. Only the number
+//! in its message does.
+
+use super::addresses::file;
+use super::objects::Parts;
+use crate::archive_keys::RETENTION;
+use crate::build::config::Keys;
+use crate::run::resources::broker_object::masters;
+use crate::run::resources::retention::{is_confirmed, parse, warning};
+use rmq_operator_api::{Field, Problem, Reason};
+use rmq_protocol::retention::Retention;
+
+const HOUR_MILLIS: i64 = 3_600_000;
+/// The default of `fileReservedTime`.
+const LOG_HOURS: i64 = 72;
+
+/// Why the manifest's default retention is not applied, with what it would remove.
+pub(super) async fn problem(parts: Parts<'_>) -> Option<Problem> {
+    let spec = &parts.cluster.spec;
+    let text = spec.archive.as_ref().and_then(|it| it.retention.as_ref());
+    // Validation reports a text that is not valid.
+    let next = text.map(parse).transpose().ok()?;
+    let is_shorter = (0..spec.brokers.groups).any(|index| {
+        let pod = parts.build().names().broker_pod(index, 0);
+        let wanted = spec.brokers.config_of(index);
+        file(parts, index, &pod).is_some_and(|told| shortens(&told, next, &wanted))
+    });
+    if !is_shorter || is_confirmed(&parts.cluster.metadata, next) {
+        return None;
+    }
+    let says = warning(next, removed(parts, next).await);
+    Some(Problem {
+        field: Field::Spec("archive.retention".to_owned()),
+        reason: Reason::Program { says },
+    })
+}
+
+/// Without a default retention, topics live as long as the log. A change of that alone is not guarded.
+fn shortens(told: &Keys, next: Option<Retention>, wanted: &Keys) -> bool {
+    let number = |keys: &Keys, key: &str| keys.get(key)?.trim().parse::<i64>().ok();
+    let log = |keys: &Keys| {
+        let hours = number(keys, "fileReservedTime").unwrap_or(LOG_HOURS);
+        hours.saturating_mul(HOUR_MILLIS)
+    };
+    let (before, next) = (number(told, RETENTION), next.map(Retention::millis));
+    before != next && next.unwrap_or_else(|| log(wanted)) < before.unwrap_or_else(|| log(told))
+}
+
+/// None unless every master reports its number.
+async fn removed(parts: Parts<'_>, next: Option<Retention>) -> Option<u64> {
+    let (admin, mut sum) = (parts.admin(), 0_u64);
+    for master in masters(parts.context, parts.cluster) {
+        let address = master.address.ok()?;
+        let preview = admin.preview_retention_at(&address, None, next).await;
+        sum = sum.saturating_add(preview.ok()?.removed_messages);
+    }
+    Some(sum)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_retention_of_the_log_stands_in_for_a_default_that_is_not_set() {
+        let week = Keys::from([(RETENTION.to_owned(), "604800000".to_owned())]);
+        let hour = Keys::from([("fileReservedTime".to_owned(), "1".to_owned())]);
+        let plain = Keys::new();
+        for (told, next, wanted, expected) in [
+            (&week, "6d", &plain, true),
+            (&week, "8d", &plain, false),
+            (&week, "none", &plain, true),
+            (&plain, "2d", &plain, true),
+            (&plain, "4d", &hour, false),
+            (&plain, "none", &hour, false),
+        ] {
+            let found = shortens(told, next.parse().ok(), wanted);
+            assert_eq!(found, expected, "{told:?} to {next}");
+        }
+    }
+}

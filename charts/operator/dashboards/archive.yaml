@@ -48,6 +48,25 @@ graphs:
   query: max by (rocketmq_rs_group) (rocketmq_archive_stored_bytes{SELF})
   unit: bytes
   legend: '{{rocketmq_rs_group}}'
+- title: Archive size by topic
+  query: topk(20, sum by (topic) (max by (rocketmq_rs_group, topic) (rocketmq_archive_topic_bytes{SELF})))
+  unit: bytes
+  legend: '{{topic}}'
+- title: Age of the oldest message
+  query: topk(20, time() - min by (topic) (rocketmq_topic_oldest_message_timestamp_seconds{SELF}))
+  unit: s
+  legend: '{{topic}}'
+- title: Not yet compacted
+  query: max by (rocketmq_rs_group) (rocketmq_archive_compaction_behind_bytes{SELF})
+  unit: bytes
+  legend: '{{rocketmq_rs_group}}'
+- title: Fetched for consumers
+  query: sum by (pod) (rate(rocketmq_archive_read_fetched_bytes_total{SELF}[$__rate_interval]))
+  unit: Bps
+  legend: '{{pod}}'
+- title: Reads that wait for the bucket
+  query: max by (pod) (rocketmq_archive_read_waiting_requests{SELF})
+  legend: '{{pod}}'
 - title: Standby behind its source
   query: max by (rocketmq_rs_group) (rocketmq_standby_behind_seconds{SELF})
   unit: s

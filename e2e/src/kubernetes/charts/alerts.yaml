@@ -205,6 +205,22 @@ RocketMQDeadLetters:
     rocketmq_send_to_dlq_messages_total{$recreated,consumer_group="g",topic="t"}: _x17 1x4
   quiet: [14]
   fires: [17]
+RocketMQQuotaThrottling:
+- name: a client that stays at its limit
+  series:
+    rocketmq_quota_throttled_seconds_total{$master,kind="user",name="app",limit="sendBytesPerSecond"}: 0x4 60+60x19 1200x9
+  quiet: [14, 32]
+  fires: [19]
+- name: short bursts
+  series:
+    rocketmq_quota_throttled_seconds_total{$master,kind="user",name="app",limit="sendBytesPerSecond"}: 0+5x30
+  quiet: [30]
+RocketMQQuotaRefusing:
+- name: the first refusals
+  series:
+    rocketmq_quota_refused_total{$master,kind="user",name="app",limit="connections"}: 0x4 3x24
+  quiet: [4, 25]
+  fires: [6]
 RocketMQCertificateEnds:
 - name: a certificate for a year reaches the last 14 days
   series:
@@ -294,6 +310,22 @@ RocketMQArchiveGap:
     rocketmq_archive_gaps{$replica}: _x9 1x9
   quiet: [4]
   fires: [5, 8, 15]
+RocketMQArchiveReadsFailing:
+- name: the bucket is away for twenty minutes
+  series:
+    rocketmq_archive_read_failures_total{$replica,reason="Unreachable"}: 0x4 10+10x19 200x9
+  quiet: [13, 32]
+  fires: [17]
+- name: a single failure
+  series:
+    rocketmq_archive_read_failures_total{$master,reason="Unreachable"}: 0x4 1x24
+  quiet: [6, 16]
+RocketMQArchiveMessagesSkipped:
+- name: the first skipped messages
+  series:
+    rocketmq_archive_read_skipped_messages_total{$master}: 0x4 40x74
+  quiet: [4, 75]
+  fires: [6]
 RocketMQStandbyBehind:
 - name: the source stops writing
   series:

@@ -15,7 +15,9 @@ use std::time::Duration;
 /// Several scrapes.
 const SCRAPED: Duration = Duration::from_secs(30);
 /// Metrics that have no series on a healthy cluster without a certificate, an archive, a restore or a migration.
-const RARE: [&str; 9] = [
+const RARE: [&str; 11] = [
+    "rocketmq_quota_",
+    "rocketmq_topic_oldest_message_timestamp_seconds",
     "rocketmq_archive_",
     "rocketmq_migration_",
     "rocketmq_restore_done_bytes",

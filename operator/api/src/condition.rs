@@ -244,6 +244,8 @@ words! {
         DamagedObject,
         /// Archived: another broker writes to the same folder.
         OtherWriter,
+        /// Archived: the catalogue was deleted from the bucket, and the log on the volumes is archived again.
+        ArchiveDeleted,
         /// Restored: the archive cannot give that moment.
         OutsideWindow,
         /// Restored: that moment has not come yet.
@@ -463,6 +465,7 @@ const ARCHIVED: &[R] = &[
     R::FirstUpload,
     R::DamagedObject,
     R::OtherWriter,
+    R::ArchiveDeleted,
     R::Behind,
     R::Gap,
     R::NoResponse,

@@ -82,6 +82,11 @@ enum Command {
     ///
     /// Build with --release first, and leave the host alone. Succeeds if every row meets its goal.
     CompareArchive(ArchiveOptions),
+    /// Measure reads from the bucket, compaction, and what a long history costs a broker
+    ///
+    /// Build this runner and the binary with --release first, and leave the host alone. Succeeds if
+    /// every row meets its goal.
+    CompareRetention(suite::RetentionOptions),
     /// Used by the suites: ask the runner to restart the broker
     Restart {
         /// The runner's socket
@@ -102,6 +107,7 @@ fn main() -> ExitCode {
         Command::Campaign(options) => suite::run_campaign(&options),
         Command::CompareCost(options) => suite::compare_cost(&options),
         Command::CompareArchive(options) => suite::compare_archive(&options),
+        Command::CompareRetention(options) => suite::compare_retention(&options),
         Command::Run {
             suite,
             against,

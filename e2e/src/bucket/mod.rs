@@ -188,6 +188,28 @@ impl Bucket {
     pub(crate) fn files(&self) -> PathBuf {
         self.folder.join("data").join(NAME)
     }
+
+    /// The keys that MinIO holds, in order, each with the size of its files.
+    pub(crate) fn objects(&self) -> anyhow::Result<Vec<(String, u64)>> {
+        let (mut objects, mut folders) = (Vec::new(), vec![self.files()]);
+        while let Some(folder) = folders.pop() {
+            if folder.join("xl.meta").exists() {
+                let key = folder.strip_prefix(self.files())?.display().to_string();
+                objects.push((key, size_of_files(&folder)));
+            } else if let Ok(entries) = folder.read_dir() {
+                folders.extend(entries.flatten().map(|it| it.path()));
+            }
+        }
+        objects.sort();
+        Ok(objects)
+    }
+}
+
+fn size_of_files(path: &Path) -> u64 {
+    match path.read_dir() {
+        Ok(entries) => entries.flatten().map(|it| size_of_files(&it.path())).sum(),
+        Err(_) => path.metadata().map_or(0, |file| file.len()),
+    }
 }
 
 /// Fills a folder as a mounted Secret would.

@@ -1,15 +1,17 @@
-//! An HTTP proxy in front of a store, which counts requests and fails them on demand.
+//! An HTTP proxy in front of a store, which counts requests and bytes, and delays or fails requests on demand.
 //!
 //! **Invariant:** it changes nothing that is signed. A connection carries one request, so a fault applies to
 //! every request that arrives after it was set.
 
-use crate::poll::until;
+use crate::poll::{until, until_every};
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_mins(1);
+/// A client that has made no request for so long has finished.
+const QUIET: Duration = Duration::from_millis(300);
 
 /// What goes wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +32,9 @@ pub(crate) enum Fault {
 struct State {
     fault: Option<Fault>,
     requests: u64,
+    /// Of the store's responses, with their heads.
+    bytes: u64,
+    delay: Duration,
     /// Requests that the current fault has hit.
     failed: u64,
     is_closed: bool,
@@ -93,6 +98,22 @@ impl FaultProxy {
         })
     }
 
+    /// Makes every request wait so long before it reaches the store.
+    pub(crate) fn delay(&self, delay: Duration) {
+        self.shared.state().delay = delay;
+    }
+
+    /// Waits until requests have stopped, and returns how many bytes the store has responded with.
+    pub(crate) fn settled_bytes(&self) -> anyhow::Result<u64> {
+        let mut last = None;
+        until_every(QUIET, LIMIT, "a pause in the requests", || {
+            let state = self.shared.state();
+            let now = Some((state.requests, state.bytes));
+            Ok(std::mem::replace(&mut last, now) == now)
+        })?;
+        Ok(self.shared.state().bytes)
+    }
+
     /// How many requests have arrived.
     pub(crate) fn requests(&self) -> u64 {
         self.shared.state().requests
@@ -138,14 +159,18 @@ impl Shared {
             Some(Fault::Throttling) => ("503 Service Unavailable", "SlowDown"),
             Some(Fault::WriteDenied) => ("403 Forbidden", "AccessDenied"),
             Some(Fault::ResponseLost) | None => {
+                let delay = self.state().delay;
+                std::thread::park_timeout(delay);
                 let mut store = TcpStream::connect(&self.store)?;
                 store.set_nodelay(true)?;
                 store.write_all(format!("{head}Connection: close\r\n\r\n").as_bytes())?;
                 io::copy(&mut body, &mut store)?;
-                return match fault {
-                    None => io::copy(&mut store, &mut client).map(drop),
-                    Some(_) => io::copy(&mut store, &mut io::sink()).map(drop),
+                let bytes = match fault {
+                    None => io::copy(&mut store, &mut client)?,
+                    Some(_) => io::copy(&mut store, &mut io::sink())?,
                 };
+                self.state().bytes += bytes;
+                return Ok(());
             }
         };
         // A socket that is closed with unread bytes sends a reset, which can overtake the response.

@@ -22,6 +22,7 @@ pub use failover::unnoticed::{GapsOptions, compare_gaps};
 pub use failover::{ArchiveOptions, compare_archive};
 pub use failover::{CampaignOptions, CostOptions, compare_cost, compare_failover, run_campaign};
 pub(crate) use failover::{Endurance, Said, takeover, unnoticed};
+pub use failover::{RetentionOptions, compare_retention};
 
 use crate::target::Against;
 use serde::Serialize;
@@ -85,6 +86,12 @@ pub enum Suite {
     Archive,
     /// The same with every official client, Azurite, TLS, and a Java broker on a restored folder.
     ArchiveOthers,
+    /// Topics that outlive the volumes, read from MinIO by official clients.
+    Retention,
+    /// The same through an outage of the bucket that lasts a minute.
+    RetentionOthers,
+    /// Official clients under every kind of quota, on every path.
+    Quotas,
     /// A Java 4.9 master and slave that our group takes over from, under the official client.
     Migrate,
     /// The same from other releases, through faults, and by the other routes.
@@ -215,6 +222,9 @@ pub fn run(
         Suite::Upgrade => failover::run_upgrade(against, only)?,
         Suite::Archive => failover::run_archive(against, only)?,
         Suite::ArchiveOthers => failover::run_archive_others(against, only)?,
+        Suite::Retention => failover::run_retention(against, only)?,
+        Suite::RetentionOthers => failover::run_retention_others(against, only)?,
+        Suite::Quotas => failover::run_quotas(against, only)?,
         Suite::Migrate => failover::run_migrate(against, only)?,
         Suite::MigrateOthers => failover::run_migrate_others(against, only)?,
         Suite::Charts => crate::kubernetes::run_charts(only)?,

@@ -93,6 +93,10 @@ const UPGRADE: Step = Step::own_suite("upgrade under load", "upgrade").in_turn(T
 const ARCHIVE: Step = Step::suite("archive and restore", "archive").in_turn(Turn::Alone);
 const ARCHIVE_OTHERS: Step =
     Step::suite("archive, other stores", "archive-others").in_turn(Turn::Alone);
+const RETENTION: Step = Step::suite("reads from the bucket", "retention").in_turn(Turn::Alone);
+const RETENTION_OTHERS: Step =
+    Step::suite("reads through a long outage", "retention-others").in_turn(Turn::Alone);
+const QUOTAS: Step = Step::suite("clients under quotas", "quotas").in_turn(Turn::Alone);
 const MIGRATE: Step = Step::suite("migration from Java 4.9", "migrate").in_turn(Turn::Alone);
 const MIGRATE_OTHERS: Step =
     Step::suite("migration, other cases", "migrate-others").in_turn(Turn::Alone);
@@ -147,6 +151,8 @@ const COMMON: &[Step] = &[
     UNIT,
     FAILOVER,
     ARCHIVE,
+    RETENTION,
+    QUOTAS,
     MIGRATE,
     JAVA,
     CONSOLE,
@@ -170,6 +176,7 @@ const REST: &[Step] = &[
     FAILOVER_JAVA,
     UPGRADE,
     ARCHIVE_OTHERS,
+    RETENTION_OTHERS,
     MIGRATE_OTHERS,
     UNNOTICED,
     SWAP,
@@ -230,6 +237,8 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "durability" => &[PROGRAMS, DURABILITY],
         "upgrade" => &[PROGRAMS, UPGRADE],
         "archive" => &[PROGRAMS, ARCHIVE, ARCHIVE_OTHERS],
+        "retention" => &[PROGRAMS, RETENTION, RETENTION_OTHERS],
+        "quotas" => &[PROGRAMS, QUOTAS],
         "migrate" => &[PROGRAMS, MIGRATE, MIGRATE_OTHERS],
         "simulation" => &[SIMULATION],
         "charts" => &[PROGRAMS, CHARTS],
@@ -239,8 +248,8 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" if given_image() => &[PROGRAMS, KUBERNETES_SOAK],
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
-            "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, archive, migrate, \
-             java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, rest and all"
+            "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, archive, retention, \
+             quotas, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, rest and all"
         ),
     };
     Ok(steps.to_vec())
@@ -343,6 +352,8 @@ fn provide(steps: &[Step]) -> anyhow::Result<()> {
             UNNOTICED,
             SECURITY_OTHERS,
             ARCHIVE_OTHERS,
+            RETENTION,
+            QUOTAS,
         ]
         .iter()
         .any(|step| steps.contains(step));

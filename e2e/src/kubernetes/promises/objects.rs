@@ -5,7 +5,7 @@
 
 use super::super::Found;
 use super::super::command::{timeout, until};
-use super::super::rocketmq::{CHANGE, SPREAD, is};
+use super::super::rocketmq::{CHANGE, RocketMq, SPREAD, is};
 use super::replicas::Group;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(super) fn check(group: &Group<'_>) -> Found {
 apiVersion: rocketmq.rs/v1alpha1
 kind: Topic
 metadata: {{name: kept, namespace: {namespace}}}
-spec: {{cluster: {name}, writeQueues: 3, readQueues: 3}}
+spec: {{cluster: {name}, writeQueues: 3, readQueues: 3, retention: 90m, quota: {{sendMessagesPerSecond: 777}}}}
 ---
 apiVersion: rocketmq.rs/v1alpha1
 kind: Topic
@@ -27,7 +27,7 @@ spec: {{cluster: {name}, topic: Gone_Topic, deletionPolicy: Delete}}
 apiVersion: rocketmq.rs/v1alpha1
 kind: ConsumerGroup
 metadata: {{name: billing, namespace: {namespace}}}
-spec: {{cluster: {name}}}
+spec: {{cluster: {name}, quota: {{readBytesPerSecond: 1Mi}}}}
 "
     ))?;
     for (kind, name) in [("rmqt", "kept"), ("rmqt", "gone"), ("rmqcg", "billing")] {
@@ -44,6 +44,7 @@ spec: {{cluster: {name}}}
     let later = |topic: &str| cluster.admin(&["send", topic, "x", "--broker", "broker-1"]);
     later("kept")?;
     later("Gone_Topic")?;
+    retention_and_quotas(cluster)?;
     let limit = timeout(Duration::from_secs(25));
     for object in ["rmqt/kept", "rmqt/gone"] {
         kube.slow_kubectl(&["-n", namespace, "delete", object, &limit])?;
@@ -57,4 +58,36 @@ spec: {{cluster: {name}}}
         "a topic that should stay is gone: {topics}"
     );
     Ok(String::new())
+}
+
+/// Both reach a group that was added later, and follow an edit of the object.
+fn retention_and_quotas(cluster: &RocketMq<'_>) -> anyhow::Result<()> {
+    let (kube, namespace) = (cluster.kube, cluster.namespace());
+    let quotas = || cluster.admin(&["quota", "list", "-b", "broker-1", "-o", "json"]);
+    until(CHANGE, "the later group has both quotas", || {
+        let listed = quotas()?;
+        Ok(listed.contains(r#""sendMessagesPerSecond":777"#)
+            && listed.contains(r#""readBytesPerSecond":1048576"#))
+    })?;
+    let expect_retention = |retention: &str| {
+        let what = format!("the status shows a retention of {retention}");
+        kube.until_object((namespace, "rmqt", "kept"), CHANGE, &what, |object| {
+            is(object, "Ready") && object["status"]["stored"]["retention"] == retention
+        })
+    };
+    expect_retention("90m")?;
+    let edit = r#"{"spec":{"retention":"3h","quota":null}}"#;
+    kube.kubectl(&[
+        "-n",
+        namespace,
+        "patch",
+        "rmqt/kept",
+        "--type=merge",
+        "-p",
+        edit,
+    ])?;
+    expect_retention("3h")?;
+    until(SPREAD, "the topic's quota is gone", || {
+        Ok(!quotas()?.contains("sendMessagesPerSecond"))
+    })
 }

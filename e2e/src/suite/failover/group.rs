@@ -5,6 +5,7 @@
 
 use super::nodes::Nodes;
 use super::wire::{TOPIC, Wire};
+use crate::access::Login;
 use crate::cluster::{self, Cluster, program, project_root};
 use crate::poll::{until_done, until_every};
 use crate::report::BrokerReport;
@@ -82,6 +83,8 @@ pub(super) struct Group<P = Cluster> {
     pub(super) wire: Wire,
     /// The binary whose `admin` is used.
     pub(super) binary: PathBuf,
+    /// Who signs the administrator's requests, if the cluster has users.
+    login: Option<Login>,
 }
 
 /// A member with its process.
@@ -94,7 +97,12 @@ pub(super) struct Broker {
 }
 
 impl<P: Processes> Group<P> {
-    fn new(cluster: P, name: BrokerName, binary: PathBuf) -> anyhow::Result<Self> {
+    fn new(
+        cluster: P,
+        name: BrokerName,
+        binary: PathBuf,
+        login: Option<Login>,
+    ) -> anyhow::Result<Self> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -108,6 +116,7 @@ impl<P: Processes> Group<P> {
             let within = |seconds| {
                 let options = AdminOptions {
                     timeout: Duration::from_secs(seconds),
+                    security: login.map(Login::security).unwrap_or_default(),
                     ..AdminOptions::default()
                 };
                 AdminClient::new(&name_servers, options)
@@ -123,6 +132,7 @@ impl<P: Processes> Group<P> {
             name,
             wire,
             binary,
+            login,
         })
     }
 
@@ -143,7 +153,11 @@ impl<P: Processes> Group<P> {
     /// Runs `rocketmq admin`, whatever its exit code.
     pub(super) fn admin_output(&self, arguments: &[&str]) -> anyhow::Result<Output> {
         let name_servers = self.cluster.addresses(Role::NameServer).join(";");
-        Command::new(&self.binary)
+        let mut command = match self.login {
+            Some(login) => login.rocketmq()?,
+            None => Command::new(&self.binary),
+        };
+        command
             .args(["admin", "-n", &name_servers, "-o", "json"])
             .args(["--timeout", "30"])
             .args(arguments)
@@ -239,7 +253,7 @@ impl Group<Nodes> {
     /// The group of these servers. Its brokers may be added later.
     pub(super) fn on(nodes: Nodes) -> anyhow::Result<Self> {
         let name = BrokerName::parse(nodes.group)?;
-        Self::new(nodes, name, program()?)
+        Self::new(nodes, name, program()?, None)
     }
 }
 
@@ -258,9 +272,18 @@ impl Group<Cluster> {
 
     /// The first group of a running cluster.
     pub(super) fn of(cluster: Cluster, binary: PathBuf) -> anyhow::Result<Self> {
+        Self::signed(cluster, binary, None)
+    }
+
+    /// The same for a cluster that may have users.
+    pub(super) fn signed(
+        cluster: Cluster,
+        binary: PathBuf,
+        login: Option<Login>,
+    ) -> anyhow::Result<Self> {
         let first = cluster.report().brokers.first();
         let name = BrokerName::parse(&first.context("a cluster without broker")?.group)?;
-        Self::new(cluster, name, binary)
+        Self::new(cluster, name, binary, login)
     }
 
     /// The processes of the group, in the order of `up`'s table.

@@ -3,23 +3,23 @@
 //! **Invariant:** both sides of a row get the same load, of bodies that compress about 2:1. A run in which a send
 //! failed is an error. The bucket is MinIO on this host, and its CPU time is not the broker's.
 
-use super::lab::{GROUP, Lab, find_logs, json_lines};
+use super::lab::{GROUP, Lab, json_lines};
 use super::lone::Lone;
 use crate::bucket::{ACCESS_KEY, Fault, NAME, SECRET_KEY, Store};
 use crate::cluster::program;
-use crate::java::path_text;
 use crate::process::output;
 use anyhow::Context as _;
 use serde_json::Value;
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::ops::RangeInclusive;
+use std::path::Path;
 use std::process::Command;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-const MIB: f64 = 1_048_576.0;
-const ROUNDS: usize = 3;
+pub(super) const MIB: f64 = 1_048_576.0;
+pub(super) const ROUNDS: usize = 3;
 const SAMPLE: Duration = Duration::from_millis(20);
 /// About 23 MiB of log in a second.
 const FILLING: &str = "--batch 10 --rate 2000 --connections 4 --warmup 0";
@@ -48,7 +48,7 @@ enum Subject {
 }
 
 #[derive(Debug)]
-struct Row {
+pub(super) struct Row {
     name: &'static str,
     baseline: f64,
     measured: f64,
@@ -57,7 +57,7 @@ struct Row {
 }
 
 impl Row {
-    fn at_most(name: &'static str, [baseline, measured]: [f64; 2], limit: f64) -> Self {
+    pub(super) fn at_most(name: &'static str, [baseline, measured]: [f64; 2], limit: f64) -> Self {
         Self {
             name,
             baseline,
@@ -66,7 +66,7 @@ impl Row {
         }
     }
 
-    fn at_least(name: &'static str, [baseline, measured]: [f64; 2], limit: f64) -> Self {
+    pub(super) fn at_least(name: &'static str, [baseline, measured]: [f64; 2], limit: f64) -> Self {
         Self {
             name,
             baseline,
@@ -75,7 +75,7 @@ impl Row {
         }
     }
 
-    fn holds(&self) -> bool {
+    pub(super) fn holds(&self) -> bool {
         self.goal.contains(&(self.measured / self.baseline))
     }
 }
@@ -95,9 +95,14 @@ pub fn compare_archive(options: &ArchiveOptions) -> anyhow::Result<bool> {
         }
         anyhow::Ok(())
     });
+    print(&rows)?;
+    measured.map(|()| rows.iter().all(Row::holds))
+}
+
+pub(super) fn print(rows: &[Row]) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "{:<60}  BASELINE  MEASURED  RATIO  GOAL", "")?;
-    for row in &rows {
+    for row in rows {
         let (name, baseline, measured) = (row.name, row.baseline, row.measured);
         let goal = if row.goal.end().is_finite() {
             format!("at most {}", row.goal.end())
@@ -113,7 +118,7 @@ pub fn compare_archive(options: &ArchiveOptions) -> anyhow::Result<bool> {
             "{name:<60}{baseline:>10.1}{measured:>10.1}{ratio:>7.2}  {goal}{mark}"
         )?;
     }
-    measured.map(|()| rows.iter().all(Row::holds))
+    Ok(())
 }
 
 /// A running broker with the default size of log files, and with an archive if it has an interval.
@@ -131,7 +136,7 @@ fn start<'a>(lab: &'a Lab, interval: Option<&str>) -> anyhow::Result<Lone<'a>> {
 }
 
 /// The report of `rocketmq bench send`.
-fn bench(address: &str, seconds: f64, options: &str) -> anyhow::Result<Value> {
+pub(super) fn bench(address: &str, seconds: f64, options: &str) -> anyhow::Result<Value> {
     let mut command = Command::new(program()?);
     command.args(["bench", "-o", "json", "send", address, "--random", "50"]);
     command.args(["--duration", &seconds.to_string()]);
@@ -141,14 +146,14 @@ fn bench(address: &str, seconds: f64, options: &str) -> anyhow::Result<Value> {
     Ok(report)
 }
 
-fn figure(report: &Value, path: &str) -> anyhow::Result<f64> {
+pub(super) fn figure(report: &Value, path: &str) -> anyhow::Result<f64> {
     let value = report.pointer(path).and_then(Value::as_f64);
     value.with_context(|| format!("no {path} in {report}"))
 }
 
-fn median(mut samples: [f64; ROUNDS]) -> f64 {
+pub(super) fn median<const N: usize>(mut samples: [f64; N]) -> f64 {
     samples.sort_by(f64::total_cmp);
-    samples[ROUNDS / 2]
+    samples[N / 2]
 }
 
 /// The interval is as short as the warm-up, so that every run holds the uploads of its own sends.
@@ -261,7 +266,7 @@ fn size(lab: &Lab) -> anyhow::Result<Vec<Row>> {
 }
 
 /// MiB that a process holds apart from the pages of files.
-fn memory(pid: u32) -> anyhow::Result<f64> {
+pub(super) fn memory(pid: u32) -> anyhow::Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status.lines().find_map(|it| it.strip_prefix("RssAnon:"));
     let kib = line.and_then(|line| line.split_whitespace().next());
@@ -286,33 +291,37 @@ fn peak_memory(lone: &Lone, work: impl FnOnce() -> anyhow::Result<()>) -> anyhow
     })
 }
 
+/// A command that fetches these objects from MinIO, four at a time, and drops them. Its list goes to `folder`.
+pub(super) fn download(lab: &Lab, keys: &[String], folder: &Path) -> anyhow::Result<Command> {
+    let (address, list) = (&lab.bucket.direct, folder.join("objects"));
+    let mut lines = String::new();
+    for key in keys {
+        writeln!(
+            lines,
+            "url = http://{address}/{NAME}/{key}\noutput = /dev/null"
+        )?;
+    }
+    std::fs::write(&list, lines)?;
+    let mut command = lab.bucket.command("curl");
+    command
+        .args(["-sS", "--fail", "--fail-early"])
+        .args(["--parallel", "--parallel-max", "4"])
+        .args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--user"])
+        .arg(format!("{ACCESS_KEY}:{SECRET_KEY}"))
+        .args(["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--config"])
+        .arg(list);
+    Ok(command)
+}
+
 /// Both sides go to MinIO directly, and find its files in the page cache.
 fn restore(lab: &Lab) -> anyhow::Result<Row> {
     let (endpoint, home) = (
         format!("http://{}", lab.bucket.direct),
         lab.folder("restore")?,
     );
-    let (objects, list) = (lab.bucket.files(), home.path().join("objects"));
-    let mut lines = String::new();
-    for object in find_logs(&objects, &[])? {
-        let key = path_text(object.strip_prefix(&objects)?)?;
-        writeln!(lines, "url = {endpoint}/{NAME}/{key}\noutput = /dev/null")?;
-    }
-    std::fs::write(&list, lines)?;
-    let mut download = lab.bucket.command("curl");
-    download
-        .args([
-            "-sS",
-            "--fail",
-            "--fail-early",
-            "--parallel",
-            "--parallel-max",
-            "4",
-        ])
-        .args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--user"])
-        .arg(format!("{ACCESS_KEY}:{SECRET_KEY}"))
-        .args(["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--config"])
-        .arg(list);
+    let objects = lab.bucket.objects()?.into_iter().map(|(key, _)| key);
+    let keys: Vec<_> = objects.filter(|key| key.contains(".log")).collect();
+    let mut download = download(lab, &keys, home.path())?;
     let (data, file) = (home.path().join("data"), home.path().join("written"));
     let mut restore = lab.bucket.archive_command(&endpoint)?;
     restore.args(["restore", "-o", "json", "--group", GROUP, "--store"]);

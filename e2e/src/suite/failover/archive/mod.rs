@@ -8,6 +8,7 @@ mod lab;
 mod lone;
 mod problems;
 mod restores;
+pub(super) mod retention;
 mod site;
 mod standby;
 mod tools;

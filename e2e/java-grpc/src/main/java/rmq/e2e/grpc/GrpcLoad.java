@@ -66,7 +66,7 @@ public final class GrpcLoad {
     }
 
     /** On a busy host, a new JVM can need more than the default request timeout for its first TLS handshake. */
-    private static <T> T retry(Callable<T> start) throws Exception {
+    static <T> T retry(Callable<T> start) throws Exception {
         for (int attempt = 1; ; attempt++) {
             try {
                 return start.call();

@@ -1,0 +1,60 @@
+package rmq.e2e.grpc;
+
+import java.io.IOException;
+import java.util.Map;
+import org.apache.rocketmq.client.apis.ClientConfiguration;
+import org.apache.rocketmq.client.apis.ClientConfigurationBuilder;
+import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
+import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
+import org.apache.rocketmq.client.apis.consumer.FilterExpression;
+import org.apache.rocketmq.client.apis.consumer.PushConsumerBuilder;
+import org.apache.rocketmq.client.apis.producer.Producer;
+import rmq.e2e.jobs.Job;
+
+/**
+ * The runner's jobs by the gRPC client with every setting at its default.
+ *
+ * <pre>GrpcJobs JOURNAL</pre>
+ */
+public final class GrpcJobs {
+    private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
+
+    private GrpcJobs() {
+    }
+
+    public static void main(String[] args) throws IOException {
+        Job.serve(args[0], job -> {
+            ClientConfigurationBuilder builder = ClientConfiguration.newBuilder().setEndpoints(job.address());
+            if (job.user() != null) {
+                builder.setCredentialProvider(new StaticSessionCredentialsProvider(job.user(), job.password()));
+            }
+            if (job.kind().equals("send")) {
+                send(job, builder.build());
+            } else {
+                consume(job, builder.build());
+            }
+        });
+    }
+
+    private static void send(Job job, ClientConfiguration configuration) throws Exception {
+        Producer producer =
+            GrpcLoad.retry(PROVIDER.newProducerBuilder().setClientConfiguration(configuration).setTopics(job.topic())::build);
+        job.produce(body -> producer.send(PROVIDER.newMessageBuilder().setTopic(job.topic()).setBody(body).build()));
+    }
+
+    /** The consumer group's settings decide the order and the number of retries. */
+    private static void consume(Job job, ClientConfiguration configuration) throws Exception {
+        PushConsumerBuilder consumer = PROVIDER.newPushConsumerBuilder()
+            .setClientConfiguration(configuration)
+            .setConsumerGroup(job.name())
+            .setSubscriptionExpressions(Map.of(job.topic(), FilterExpression.SUB_ALL))
+            .setMessageListener(message -> {
+                byte[] body = new byte[message.getBody().remaining()];
+                message.getBody().duplicate().get(body);
+                return job.consume(body, message.getDeliveryAttempt() <= 1) ? ConsumeResult.SUCCESS : ConsumeResult.FAILURE;
+            });
+        job.write("began", "");
+        GrpcLoad.retry(consumer::build);
+    }
+}

@@ -1,0 +1,1 @@
+../../../../../../../java/src/main/java/rmq/e2e/jobs/Job.java

@@ -1,0 +1,108 @@
+package rmq.e2e.jobs;
+
+import java.io.BufferedReader;
+import java.io.FileOutputStream;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.io.PrintStream;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.List;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.LockSupport;
+
+/**
+ * One line of the runner's orders, whose format and journal {@code failover/jobs.rs} describes. It uses no client
+ * class, so that both Java clients can share it. {@code user} is null for a job without credentials.
+ */
+public record Job(String kind, String name, String address, String topic, String user, String password, List<String> more) {
+    private static final int THREADS = 4;
+    private static final int BODY_BYTES = 1000;
+    private static final Duration CRAWL = Duration.ofMillis(200);
+
+    private static volatile long gate = Long.MAX_VALUE;
+    private static volatile PrintStream journal;
+
+    /** Starts a job's client. */
+    @FunctionalInterface
+    public interface Starter {
+        void start(Job job) throws Exception;
+    }
+
+    /** One synchronous send, which throws unless the message was acknowledged. */
+    @FunctionalInterface
+    public interface Sender {
+        void send(byte[] body) throws Exception;
+    }
+
+    /** Starts a job for each line of standard input, and ends the process with that input. */
+    public static void serve(String file, Starter starter) throws IOException {
+        journal = new PrintStream(new FileOutputStream(file, true), true);
+        System.out.println("started");
+        new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> {
+            List<String> words = List.of(line.split(" "));
+            if (words.get(0).equals("gate")) {
+                gate = Long.parseLong(words.get(1));
+                return;
+            }
+            String user = words.get(4).equals("-") ? null : words.get(4);
+            Job job = new Job(words.get(0), words.get(1), words.get(2), words.get(3), user, words.get(5),
+                words.subList(6, words.size()));
+            try {
+                starter.start(job);
+            } catch (Exception e) {
+                job.fail(e);
+            }
+        });
+        Runtime.getRuntime().halt(0);
+    }
+
+    /** Sends from a few threads, and never repeats a send that failed. */
+    public void produce(Sender sender) {
+        AtomicInteger left = new AtomicInteger(Integer.parseInt(more.get(0)));
+        long pause = Duration.ofSeconds(THREADS).toNanos() / Long.parseLong(more.get(1));
+        byte[] body = new byte[BODY_BYTES];
+        Arrays.fill(body, (byte) 'x');
+        write("began", "");
+        for (int thread = 0; thread < THREADS; thread++) {
+            new Thread(() -> {
+                while (left.getAndDecrement() > 0) {
+                    long next = System.nanoTime() + pause;
+                    try {
+                        sender.send(body);
+                        write("done", "");
+                    } catch (Exception e) {
+                        fail(e);
+                    }
+                    LockSupport.parkNanos(next - System.nanoTime());
+                }
+            }).start();
+        }
+    }
+
+    /** Handles one delivery, and returns whether it succeeds. */
+    public boolean consume(byte[] body, boolean isFirstAttempt) {
+        String label = new String(body, 0, Math.min(body.length, 32)).split("\\.")[0];
+        if (kind.equals("reject") || kind.startsWith("retry") && isFirstAttempt) {
+            write("declined", label);
+            return false;
+        }
+        if (Long.parseLong(label.split("/")[1]) >= gate) {
+            LockSupport.parkNanos(CRAWL.toNanos());
+        }
+        write("done", label);
+        return true;
+    }
+
+    public void write(String event, String text) {
+        journal.println(String.join("\t", name, event, Long.toString(System.currentTimeMillis()), text.replaceAll("\\s+", " ")));
+    }
+
+    private void fail(Exception error) {
+        StringBuilder text = new StringBuilder();
+        for (Throwable cause = error; cause != null; cause = cause.getCause()) {
+            text.append(cause).append(' ');
+        }
+        write("error", text.toString());
+    }
+}

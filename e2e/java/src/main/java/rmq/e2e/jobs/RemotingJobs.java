@@ -1,0 +1,107 @@
+package rmq.e2e.jobs;
+
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.io.PrintStream;
+import java.util.stream.Stream;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
+import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
+import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
+import org.apache.rocketmq.client.exception.MQClientException;
+import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.SendStatus;
+import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.remoting.RPCHook;
+import org.apache.rocketmq.tools.command.MQAdminStartup;
+
+/**
+ * The runner's jobs by the remoting client with every setting at its default, and by mqadmin.
+ *
+ * <pre>RemotingJobs JOURNAL</pre>
+ */
+public final class RemotingJobs {
+    private static final int ONE_SECOND = 1;
+    private static final int DEAD_LETTER = -1;
+
+    private RemotingJobs() {
+    }
+
+    /** Gives each run commands of its own: they keep state between two runs in one JVM. */
+    private static final class Startup extends MQAdminStartup {
+        static void run(String[] arguments, RPCHook signer) {
+            SUB_COMMANDS.clear();
+            main0(arguments, signer);
+        }
+    }
+
+    public static void main(String[] args) throws IOException {
+        Job.serve(args[0], job -> {
+            switch (job.kind()) {
+                case "send" -> send(job);
+                case "mqadmin" -> mqadmin(job);
+                default -> consume(job);
+            }
+        });
+    }
+
+    private static RPCHook signer(Job job) {
+        return job.user() == null ? null : new AclClientRPCHook(new SessionCredentials(job.user(), job.password()));
+    }
+
+    private static void send(Job job) throws MQClientException {
+        DefaultMQProducer producer = new DefaultMQProducer(job.name(), signer(job));
+        producer.setNamesrvAddr(job.address());
+        producer.start();
+        job.produce(body -> {
+            SendStatus status = producer.send(new Message(job.topic(), body)).getSendStatus();
+            if (status != SendStatus.SEND_OK) {
+                throw new IllegalStateException("the send's status is " + status);
+            }
+        });
+    }
+
+    private static void consume(Job job) throws MQClientException {
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(signer(job));
+        consumer.setConsumerGroup(job.name());
+        consumer.setNamesrvAddr(job.address());
+        consumer.subscribe(job.topic(), "*");
+        consumer.setClientRebalance(!job.kind().endsWith("pop"));
+        // By default a listener gets one message at a time.
+        if (job.kind().equals("orderly")) {
+            consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
+                job.consume(messages.get(0).getBody(), true);
+                return ConsumeOrderlyStatus.SUCCESS;
+            });
+        } else {
+            consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+                MessageExt message = messages.get(0);
+                context.setDelayLevelWhenNextConsume(job.kind().equals("reject") ? DEAD_LETTER : ONE_SECOND);
+                boolean succeeds = job.consume(message.getBody(), message.getReconsumeTimes() == 0);
+                return succeeds ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER;
+            });
+        }
+        job.write("began", "");
+        consumer.start();
+    }
+
+    /** Reports what mqadmin printed, which is all that shows whether it succeeded. */
+    private static void mqadmin(Job job) {
+        PrintStream out = System.out;
+        PrintStream err = System.err;
+        ByteArrayOutputStream captured = new ByteArrayOutputStream();
+        System.setOut(new PrintStream(captured, true));
+        System.setErr(System.out);
+        try {
+            Startup.run(Stream.concat(job.more().stream(), Stream.of("-n", job.address())).toArray(String[]::new), signer(job));
+        } finally {
+            System.setOut(out);
+            System.setErr(err);
+        }
+        job.write("done", captured.toString());
+    }
+}

@@ -369,6 +369,11 @@ impl Group<Cluster> {
         Ok(pid)
     }
 
+    /// For the end of a test: a proxy that is stopped first waits for the long polls of its clients.
+    pub(super) fn kill_proxy(&self) -> anyhow::Result<()> {
+        self.signal("proxy-0", Signal::KILL).map(drop)
+    }
+
     /// Waits until another process has the folder.
     pub(super) fn await_next_process(&self, name: &str, old: u32) -> anyhow::Result<()> {
         until_every(

@@ -69,6 +69,7 @@ pub(in crate::suite) fn run(against: Against, only: Option<&str>) -> anyhow::Res
     } else {
         teams.group.cluster.discard_data();
     }
+    teams.group.kill_proxy()?;
     Ok(cases)
 }
 

@@ -87,6 +87,7 @@ pub(super) fn through_faults(lab: &Lab, outage: Duration) -> anyhow::Result<Stri
     proxy.set(None);
     await_offset(&mut jobs, LENGTH).context("after the outage")?;
 
+    run.group.kill_proxy()?;
     let mut repeated = 0;
     for library in Library::ALL {
         repeated += jobs.progress(&name(library))?.done.len() - QUEUES * LENGTH as usize;

@@ -94,6 +94,7 @@ pub(super) fn every_read(lab: &Lab) -> anyhow::Result<String> {
     );
 
     decline(&group, &mut jobs)?;
+    group.kill_proxy()?;
     Ok(format!("{} kinds of reads", reads.len() + CONSUMERS.len()))
 }
 

@@ -3,6 +3,8 @@ package rmq.e2e.jobs;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.PrintStream;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
 import org.apache.rocketmq.acl.common.SessionCredentials;
@@ -87,6 +89,17 @@ public final class RemotingJobs {
         }
         job.write("began", "");
         consumer.start();
+        repeatFirstHeartbeat(consumer);
+    }
+
+    /**
+     * A consumer that gets its queues while it starts can fail to announce its new subscription, because its first
+     * heartbeat holds the lock. It would then be refused until the next heartbeat, half a minute later.
+     */
+    @SuppressWarnings("deprecation")
+    private static void repeatFirstHeartbeat(DefaultMQPushConsumer consumer) {
+        CompletableFuture.delayedExecutor(1, TimeUnit.SECONDS)
+            .execute(consumer.getDefaultMQPushConsumerImpl().getmQClientFactory()::sendHeartbeatToAllBrokerWithLock);
     }
 
     /** Reports what mqadmin printed, which is all that shows whether it succeeded. */

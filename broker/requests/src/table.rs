@@ -49,7 +49,7 @@ macro_rules! read_rows { ($reader:ident) => { $reader! {
     code::QUERY_CONSUMER_OFFSET => Quick(shared, offset::query), Log, OFFSET_GET, GroupQuery, Named;
     code::UPDATE_CONSUMER_OFFSET => Quick(shared, offset::update), Progress, OFFSET_COMMIT, Progress, Named;
     code::GET_MAX_OFFSET => Quick(shared, offset::max), Log, TOPIC_GET, LogQuery, Named;
-    code::GET_MIN_OFFSET => Quick(shared, offset::min), Log, TOPIC_GET, LogQuery, Named;
+    code::GET_MIN_OFFSET => Parking(shared, offset::min), Log, TOPIC_GET, LogQuery, Named;
     code::SEARCH_OFFSET_BY_TIMESTAMP => Slow(shared, offset::search), Log, TOPIC_GET, LogQuery, Named;
     code::GET_EARLIEST_MSG_STORETIME => Slow(shared, offset::earliest), Log, TOPIC_GET, LogQuery, Nowhere;
 

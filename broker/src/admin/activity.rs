@@ -46,11 +46,11 @@ pub(crate) fn summary(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
 }
 
 fn topic(shared: &Shared, config: &TopicConfig) -> TopicActivity {
-    let store = &shared.store;
     let name = config.topic_name.as_str();
     let queues = 0..config.read_queue_nums.max(config.write_queue_nums).max(0) as u32;
-    let sizes = queues.filter_map(|queue| {
-        Some(store.max_queue_offset(name, queue)? - store.min_queue_offset(name, queue)?)
+    let sizes = queues.map(|queue| {
+        let bounds = shared.queues().bounds(name, queue);
+        bounds.max - bounds.min
     });
     let (stats, now) = (&shared.stats, shared.now());
     TopicActivity {
@@ -86,7 +86,7 @@ fn group(
 
 fn backlog(features: &Features, group: &str, topic: String) -> Option<TopicBacklog> {
     let shared = &features.shared;
-    let store = &shared.store;
+    let queues = shared.queues();
     let topics = shared.tables.topics();
     let config = topics
         .get(&topic)
@@ -104,12 +104,13 @@ fn backlog(features: &Features, group: &str, topic: String) -> Option<TopicBackl
         ..TopicBacklog::default()
     };
     for (queue, offsets) in &stats.offset_table {
-        let first = store.min_queue_offset(&queue.topic, queue.queue_id as u32);
-        let (ready, in_flight) = offsets.ready_and_in_flight(first.unwrap_or(0));
+        let first = queues.min(&queue.topic, queue.queue_id as u32);
+        let (ready, in_flight) = offsets.ready_and_in_flight(first);
         backlog.ready += ready;
         backlog.in_flight += in_flight;
         if ready + in_flight > 0 {
-            let age = progress::span(features, &queue.topic, group, queue.queue_id).delay_time;
+            let age =
+                progress::span(features, &queues, (&queue.topic, group, queue.queue_id)).delay_time;
             backlog.oldest_millis = backlog.oldest_millis.max((age > 0).then_some(age));
         }
     }

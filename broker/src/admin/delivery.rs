@@ -37,8 +37,7 @@ pub(crate) fn of_message(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let mut delivery = from_pops
         .flatten()
         .unwrap_or_else(|| pulled(shared, &header, committed));
-    let first = shared.store.min_queue_offset(topic, id).unwrap_or(0);
-    let end = shared.store.max_queue_offset(topic, id).unwrap_or(0);
+    let (first, end) = shared.estimate(|it| (it.min(topic, id), it.max(topic, id)));
     let mut oldest = delivery.oldest.max(first);
     if delivery
         .ordered

@@ -21,7 +21,7 @@ use crate::{
     metrics::Stat,
     pop::GroupFigures,
     replication::FOR_REPLICA_FIELD,
-    shared::{Answer, Call, Failure, Shared, namespace, success},
+    shared::{Answer, Call, Failure, Queues, Shared, namespace, success},
 };
 
 /// Most topics of one `topicList`.
@@ -87,7 +87,7 @@ pub(super) fn add_queues(
         let id = queue_id as u32;
         let consumer_offset = committed.get(&queue_id).copied().unwrap_or(0).max(0);
         let pulled = offsets.pulled(topic, group, queue_id).unwrap_or(0);
-        let end = shared.store.max_queue_offset(topic, id).unwrap_or(0);
+        let end = shared.queues().max(topic, id);
         let popped = popped.iter().find(|one| one.queue == id);
         let (consumer_offset, pulled) = match popped {
             // What is in flight counts as not consumed, whether a record holds it or not.
@@ -95,7 +95,7 @@ pub(super) fn add_queues(
             // A client may commit any number, and tools would show a negative lag.
             None => (consumer_offset.min(end), pulled.min(end)),
         };
-        let last = shared.store.store_time_of(topic, id, consumer_offset - 1);
+        let last = shared.stored_by(topic, id, consumer_offset - 1);
         let entry = OffsetWrapper {
             broker_offset: end,
             consumer_offset,
@@ -158,22 +158,29 @@ pub(crate) fn time_span(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     namespace::topic(&features.shared, call, &mut header.topic);
     namespace::group(&features.shared, call, &mut header.group);
     let config = features.shared.tables.topic(&header.topic)?;
-    let spans = (0..config.write_queue_nums)
-        .map(|queue_id| span(features, &header.topic, &header.group, queue_id));
-    let body = ConsumeTimeSpan {
-        consume_time_span_set: spans.collect(),
-    };
+    let body = features.shared.estimate(|queues| {
+        let of = |id| span(features, queues, (&header.topic, &header.group, id));
+        ConsumeTimeSpan {
+            consume_time_span_set: (0..config.write_queue_nums).map(of).collect(),
+        }
+    });
     Ok(success().with_body(body.to_json()))
 }
 
-pub(super) fn span(features: &Features, topic: &str, group: &str, queue_id: i32) -> QueueTimeSpan {
+pub(super) fn span(
+    features: &Features,
+    queues: &Queues<'_>,
+    (topic, group, queue_id): (&str, &str, i32),
+) -> QueueTimeSpan {
     let shared = &features.shared;
-    let store = &shared.store;
     let offsets = shared.tables.offsets();
     let id = queue_id as u32;
-    let time = |index: i64| store.store_time_of(topic, id, index).map(Timestamp::millis);
-    let min = store.min_queue_offset(topic, id).unwrap_or(0);
-    let max = store.max_queue_offset(topic, id).unwrap_or(0);
+    let time = |index: i64| {
+        queues
+            .store_time_of(topic, id, index)
+            .map(Timestamp::millis)
+    };
+    let (min, max) = (queues.min(topic, id), queues.max(topic, id));
     let oldest = time(min).unwrap_or(-1);
     let committed = offsets
         .committed(topic, group, queue_id)
@@ -206,7 +213,6 @@ pub(super) fn span(features: &Features, topic: &str, group: &str, queue_id: i32)
 /// Code 308: per queue the least offset of all groups; none is due where the compared group is
 /// behind it (Java's `Long.MAX_VALUE`).
 pub(crate) fn corrections(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let store = &shared.store;
     let offsets = shared.tables.offsets();
     let mut header: QueryCorrectionOffset<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
@@ -225,7 +231,7 @@ pub(crate) fn corrections(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
             continue;
         }
         for (queue, offset) in offsets.of_group(topic, &group) {
-            let min = store.min_queue_offset(topic, queue as u32).unwrap_or(0);
+            let min = shared.queues().min(topic, queue as u32);
             if offset >= min {
                 least
                     .entry(queue)

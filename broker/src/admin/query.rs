@@ -7,15 +7,18 @@ use std::sync::Arc;
 use rmq_protocol::{
     body::{ConsumeQueueData, QueryConsumeQueueResponse},
     header::{QueryConsumeQueue, QueryMessage, QueryMessageResponse, ViewMessage},
+    message::Record,
     remoting::{Command, response_code},
 };
-use rmq_store::{MessageStore, RecordSlice};
+use rmq_store::RecordSlice;
 use rmq_types::{CommitLogOffset, Timestamp, limits};
 
 use crate::shared::{Answer, Call, Failure, Shared, access::READ, namespace, success};
 
 /// Most bytes of records in one answer: a frame, less its header.
 const ANSWER_BYTES_MAX: usize = limits::FRAME_BYTES_MAX - 64 * 1024;
+/// The field that says where the answer to a lookup by key ends, in Unix milliseconds.
+const SEARCHED_SINCE: &str = "searchedSinceTimestamp";
 /// Most entries of a queue in one answer.
 const ENTRIES_MAX: i32 = 1024;
 
@@ -34,21 +37,31 @@ pub(crate) fn by_key(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
                 "the custom field <maxNum> must be greater than 0, but is {asked}"
             ))
         })?;
+    let since = shared.retained_since(&header.topic).unwrap_or(i64::MIN);
+    let begin = header.begin_timestamp.max(since);
     let found = shared.store.query_by_key(
         &header.topic,
         &header.key,
         most.min(limits::QUERY_MESSAGES_MAX),
-        Timestamp::from_millis(header.begin_timestamp),
+        Timestamp::from_millis(begin),
         Timestamp::from_millis(header.end_timestamp),
     );
     let fields = QueryMessageResponse {
         index_last_update_timestamp: found.last_update.millis(),
         index_last_update_phyoffset: found.last_offset as i64,
     };
+    let respond = |response: Command| {
+        with_limit(
+            shared,
+            (&header.topic, begin),
+            response.with_header(&fields),
+        )
+    };
     if found.messages.is_empty() {
-        return Ok(Command::response(0, response_code::QUERY_NOT_FOUND)
-            .with_remark("can not find message, maybe time range not correct")
-            .with_header(&fields));
+        return Ok(respond(
+            Command::response(0, response_code::QUERY_NOT_FOUND)
+                .with_remark("can not find message, maybe time range not correct"),
+        ));
     }
     // The newest count when not all fit; they are sent oldest first.
     let mut room = ANSWER_BYTES_MAX;
@@ -60,21 +73,48 @@ pub(crate) fn by_key(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let first = found.messages.len() - fitting.count();
     let records = found.messages.iter().skip(first).map(|record| &**record);
     let body = namespace::records(added, records);
-    Ok(success().with_header(&fields).with_body(body))
+    Ok(respond(success().with_body(body)))
 }
 
-pub(super) fn record_at(store: &MessageStore, offset: i64) -> Result<RecordSlice, Failure> {
+/// The archive has no index of keys, so a response says so if it may hold messages stored from `begin` on.
+fn with_limit(shared: &Shared, (topic, begin): (&str, i64), response: Command) -> Command {
+    let store = &shared.store;
+    if store.min_offset().get() == 0 || !shared.reads_archive(topic) {
+        return response;
+    }
+    let from = store
+        .earliest_time()
+        .unwrap_or_else(|| shared.now())
+        .millis();
+    if from <= begin {
+        return response;
+    }
+    let remark = format!(
+        "keys were searched only in messages stored since {}; older ones are in the archive, where they can be \
+         found by time or by offset id",
+        rmq_archive::format_time(from)
+    );
+    response
+        .with_ext(SEARCHED_SINCE, from.to_string())
+        .with_remark(remark)
+}
+
+/// The record at an offset of the log, unless its topic's retention has ended.
+pub(super) fn record_at(shared: &Shared, offset: i64) -> Result<RecordSlice, Failure> {
     let none = || Failure::system(format!("can not find message by the offset, {offset}"));
     let offset = u64::try_from(offset).map_err(|_| none())?;
-    let record = store.read_at(CommitLogOffset::new(offset));
-    record.map_err(|error| Failure::damaged(error).unwrap_or_else(none))
+    let found = shared.ask_queues(|queues| queues.record_at(CommitLogOffset::new(offset)))?;
+    let found = found.map_err(|error| Failure::damaged(error).unwrap_or_else(none))?;
+    let has_expired = Record::decode(&found)
+        .is_ok_and(|(record, _)| shared.retained_since(record.topic) > Some(record.stored_at));
+    if has_expired { Err(none()) } else { Ok(found) }
 }
 
 /// Code 33.
 pub(crate) fn by_offset(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let header: ViewMessage<'_> = call.decode()?;
-    let record = record_at(&shared.store, header.offset)?;
-    shared.authorize(call, |on| on.record(&record, READ))?;
+    let record = record_at(shared, header.offset)?;
+    shared.authorize(call, |on| on.retained_record(&record, READ))?;
     Ok(success().with_body(namespace::record(namespace::of(shared, call), &record).into_owned()))
 }
 

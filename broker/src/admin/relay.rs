@@ -16,7 +16,7 @@ use rmq_protocol::{
     message::OffsetId,
     remoting::{Command, request_code, response_code},
 };
-use rmq_store::MessageStore;
+use rmq_store::RecordSlice;
 
 use super::sessions::not_online;
 use crate::shared::{
@@ -52,11 +52,13 @@ pub(crate) fn consume_directly(shared: &Arc<Shared>, call: &Call<'_>) -> Answer 
         .as_deref()
         .ok_or_else(|| missing("clientId"))?;
     let id = header.msg_id.as_deref().ok_or_else(|| missing("msgId"))?;
-    let record = record_of(&shared.store, id)?;
-    shared.authorize(call, |on| on.record(&record, READ))?;
+    let record = record_of(shared, id)?;
+    shared.authorize(call, |on| on.retained_record(&record, READ))?;
     let member = member_of(&shared.sessions, group, client_id)?;
-    shared.authorize_receiver(call, &member.channel, |on| on.record(&record, Actions::SUB))?;
-    let mut request = passed_on(call).with_body(record);
+    shared.authorize_receiver(call, &member.channel, |on| {
+        on.retained_record(&record, Actions::SUB)
+    })?;
+    let mut request = passed_on(call).with_body(record.to_vec());
     request
         .ext
         .set("brokerName", shared.identity.name.to_string());
@@ -77,13 +79,13 @@ pub(crate) fn consume_directly(shared: &Arc<Shared>, call: &Call<'_>) -> Answer 
 }
 
 /// The record that an offset id names.
-fn record_of(store: &MessageStore, id: &str) -> Result<Vec<u8>, Failure> {
+fn record_of(shared: &Shared, id: &str) -> Result<RecordSlice, Failure> {
     let id = OffsetId::parse(id).map_err(|error| {
         Failure::parameter(format!(
             "the custom field <msgId> is not an offset message id: {error}"
         ))
     })?;
-    Ok(super::query::record_at(store, id.offset)?.to_vec())
+    super::query::record_at(shared, id.offset)
 }
 
 /// The same request with a number of its own.

@@ -10,14 +10,14 @@ use rmq_protocol::{
     body::ResetOffsetBody,
     header::{CloneGroupOffset, ResetOffset},
 };
-use rmq_store::{Boundary, MessageStore};
+use rmq_store::Boundary;
 use rmq_types::{GroupName, Timestamp};
 
 use super::{delivery, is_left_behind, reset_notice};
 use crate::{
     features::Features,
     pop,
-    shared::{Answer, Call, Failure, namespace, success},
+    shared::{Answer, Call, Failure, Queues, namespace, success},
 };
 
 /// Code 222.
@@ -41,14 +41,18 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         )));
     }
     let targets: BTreeMap<i32, i64> = if header.queue_id < 0 {
-        (0..count)
-            .map(|id| (id, offset_at(&shared.store, topic, id, header.timestamp)))
-            .collect()
+        shared.ask_queues(|queues| {
+            let of = |id| (id, offset_at(queues, topic, id, header.timestamp));
+            (0..count).map(of).collect()
+        })?
     } else {
-        let offset = match header.offset.filter(|offset| *offset != -1) {
-            Some(offset) => checked(&shared.store, topic, header.queue_id, offset)?,
-            None => offset_at(&shared.store, topic, header.queue_id, header.timestamp),
-        };
+        let offset =
+            shared.ask_queues(
+                |queues| match header.offset.filter(|offset| *offset != -1) {
+                    Some(offset) => checked(queues, topic, header.queue_id, offset),
+                    None => Ok(offset_at(queues, topic, header.queue_id, header.timestamp)),
+                },
+            )??;
         BTreeMap::from([(header.queue_id, offset)])
     };
     if targets.is_empty() {
@@ -86,21 +90,22 @@ fn move_to(features: &Features, (topic, group, queue_id): (&str, &str, i32), off
 }
 
 /// A time below 0 is the end of the queue.
-fn offset_at(store: &MessageStore, topic: &str, queue_id: i32, time: i64) -> i64 {
+fn offset_at(queues: &Queues<'_>, topic: &str, queue_id: i32, time: i64) -> i64 {
     let queue = queue_id as u32;
-    let found = if time < 0 {
-        store.max_queue_offset(topic, queue)
+    if time < 0 {
+        queues.max(topic, queue)
     } else {
         let time = Timestamp::from_millis(time);
-        store.offset_by_time(topic, queue, time, Boundary::Lower)
-    };
-    found.unwrap_or(0)
+        queues.offset_by_time(topic, queue, time, Boundary::Lower)
+    }
 }
 
-fn checked(store: &MessageStore, topic: &str, queue_id: i32, offset: i64) -> Result<i64, Failure> {
+fn checked(queues: &Queues<'_>, topic: &str, queue_id: i32, offset: i64) -> Result<i64, Failure> {
     let queue = queue_id as u32;
-    let min = store.min_queue_offset(topic, queue).unwrap_or(0);
-    let max = store.max_queue_offset(topic, queue).unwrap_or(0);
+    let (min, max) = (
+        queues.min_for(topic, queue, offset),
+        queues.max(topic, queue),
+    );
     if (min..=max.saturating_add(1)).contains(&offset) {
         return Ok(offset);
     }

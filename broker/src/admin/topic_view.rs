@@ -13,7 +13,6 @@ use rmq_protocol::{
     },
     header::{GetAllTopics, TopicHeader},
 };
-use rmq_store::MessageStore;
 use rmq_types::Timestamp;
 
 use super::{
@@ -23,7 +22,7 @@ use super::{
 use crate::{
     metadata::system_topics,
     metrics::Stat,
-    shared::{Answer, Call, Shared, namespace, success},
+    shared::{Answer, Call, Queues, Shared, namespace, success},
 };
 
 /// Code 351.
@@ -87,13 +86,11 @@ pub(crate) fn stats(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let topic = header.topic.as_ref();
     let config = shared.tables.topic(topic)?;
     let count = config.read_queue_nums.max(config.write_queue_nums);
-    let mut offset_table = BTreeMap::new();
-    for queue_id in 0..count {
-        let queue = shared
-            .identity
-            .queue(namespace::shown(added, topic), queue_id);
-        offset_table.insert(queue, bounds(&shared.store, topic, queue_id as u32));
-    }
+    let offset_table: BTreeMap<_, _> = shared.estimate(|queues| {
+        let named = |id| shared.identity.queue(namespace::shown(added, topic), id);
+        let of = |id| (named(id), bounds(queues, topic, id as u32));
+        (0..count).map(of).collect()
+    });
     let (stats, now) = (&shared.stats, shared.now());
     let body = TopicStatsTable {
         offset_table,
@@ -102,12 +99,12 @@ pub(crate) fn stats(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     Ok(success().with_body(body.to_json()))
 }
 
-fn bounds(store: &MessageStore, topic: &str, queue: u32) -> TopicOffset {
-    let max = store.max_queue_offset(topic, queue).unwrap_or(0);
-    let last = store.store_time_of(topic, queue, max - 1);
+fn bounds(queues: &Queues<'_>, topic: &str, queue: u32) -> TopicOffset {
+    let max = queues.max(topic, queue);
+    let last = queues.store_time_of(topic, queue, max - 1);
     TopicOffset {
         last_update_timestamp: last.map_or(0, Timestamp::millis),
         max_offset: max,
-        min_offset: store.min_queue_offset(topic, queue).unwrap_or(0),
+        min_offset: queues.min(topic, queue),
     }
 }

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 use super::{listener::Arrivals, local_time};
 use crate::{
-    archive::{self, Archive},
+    archive::{self, Archive, ArchiveReads},
     config::{
         self, FlushDiskType, Identity, LiveSettings, Settings, parse_addresses, parse_levels,
         tuning,
@@ -43,6 +43,7 @@ use crate::{
         access::Access,
         change_log::{ChangeLog, snapshot::replace_tables},
         commit::Parked,
+        elsewhere::Elsewhere,
         registrar::Ask,
         role::MigrationState,
         session::Sessions,
@@ -181,6 +182,7 @@ fn assemble(
         identity,
         clock,
         store,
+        elsewhere: Elsewhere::default(),
         tables: Tables::open(&folder, topics, logs_changes)?,
         sessions: Sessions::default(),
         selectors: Mutex::default(),
@@ -264,6 +266,7 @@ fn open_features(
             retentions.clone(),
             follower.clone(),
             cut_overs.clone(),
+            Arc::new(ArchiveReads::new(shared.clone())),
         ],
     ));
     let _ = shared.registry.set(Arc::downgrade(&registry));

@@ -10,13 +10,15 @@
 //! | `branches` | the lineage of a broker without replicas |
 //! | `table` | the replicated progress, seal and source of a restore, and the hold on the log |
 //! | `seal` | stopping and resuming the group's writes |
+//! | `read` | serving messages that have left the volume |
 //! | `report`, `requests` | the status and the metrics; what tools ask |
 //!
-//! **Invariant:** only this feature's own thread waits for the bucket. Without `archiveUrl` there is no thread,
+//! **Invariant:** only this feature's own threads wait for the bucket. Without `archiveUrl` there is no thread,
 //! no hold and no record in the log.
 
 mod branches;
 mod compaction;
+mod read;
 mod report;
 pub(crate) mod requests;
 mod rotation;
@@ -50,6 +52,7 @@ use table::Table;
 use tenure::Tenure;
 use upload::Uploader;
 
+pub(crate) use read::ArchiveReads;
 pub(crate) use table::hold_log;
 
 /// How often the thread checks the role and the log.

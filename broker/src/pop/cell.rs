@@ -102,6 +102,8 @@ pub(crate) struct Cell {
     armed: AtomicU64,
     /// A pop found it locked: whoever unlocks it wakes somebody.
     missed: AtomicBool,
+    /// Its next message is being fetched from the archive, after which somebody is woken.
+    pub(super) is_fetching: AtomicBool,
     /// The group is known to have an offset in so many queues, from this one on.
     pub(super) placed: AtomicU32,
     /// Where its acks are counted; looked up once.
@@ -126,6 +128,7 @@ impl Cell {
             }),
             armed: AtomicU64::new(NEVER),
             missed: AtomicBool::new(false),
+            is_fetching: AtomicBool::new(false),
             placed: AtomicU32::new(0),
             acks: OnceLock::new(),
         }

@@ -18,7 +18,7 @@ use rmq_protocol::{
         properties::{self, names},
     },
 };
-use rmq_store::{Append, ReadRequest, ReadStatus, RecordSlice};
+use rmq_store::{Append, Patience, ReadRequest, ReadStatus, RecordSlice};
 use rmq_types::{QueueOffset, pop::PopTopic, system::dlq_topic};
 
 use super::{Cell, Pops, step::locked};
@@ -26,7 +26,7 @@ use crate::{
     config::FlushDiskType,
     metadata::{PERM_READ, PERM_WRITE},
     metrics::{MessageType, Stat},
-    shared::{Shared, change_log, copy},
+    shared::{Filter, Shared, change_log, copy},
 };
 
 /// Copies of one append.
@@ -50,7 +50,7 @@ impl Copy {
         }
     }
 
-    fn offset(self) -> QueueOffset {
+    pub(super) fn offset(self) -> QueueOffset {
         match self {
             Self::Again(message) => message.offset,
             Self::Dead(offset) => offset,
@@ -145,14 +145,15 @@ fn prepare(shared: &Shared, cell: &Cell, copy: Copy) -> Result<Ready, Copied> {
 
 /// The message at exactly this offset.
 fn read(shared: &Shared, cell: &Cell, offset: QueueOffset) -> Result<RecordSlice, Copied> {
-    let outcome = shared.read_queue(&ReadRequest {
+    let request = ReadRequest {
         topic: cell.place.stored.as_str(),
         queue_id: cell.place.queue,
         offset: offset.get() as i64,
         max_messages: 1,
         max_bytes: usize::MAX,
         filter: &|_| true,
-    });
+    };
+    let outcome = shared.read_filtered(&request, &Filter::All, Patience::Waits);
     let exact = outcome.queue_offsets.first() == Some(&(offset.get() as i64));
     let (topic, queue) = (cell.place.stored.as_str(), cell.place.queue);
     let max = outcome.max;
@@ -162,8 +163,10 @@ fn read(shared: &Shared, cell: &Cell, offset: QueueOffset) -> Result<RecordSlice
     };
     match (outcome.status, outcome.messages.into_iter().next()) {
         (ReadStatus::Found, Some(slice)) if exact => Ok(slice),
-        // The queue's file could not be read, or the message waits for a repair: perhaps later.
-        (ReadStatus::OffsetFoundNull | ReadStatus::Damaged, _) => Err(Copied::Failed),
+        // The queue's file or the archive could not be read, or the message waits for a repair: perhaps later.
+        (ReadStatus::OffsetFoundNull | ReadStatus::Damaged | ReadStatus::Elsewhere, _) => {
+            Err(Copied::Failed)
+        }
         // After a start it may be read again only when enough replicas say that they have it.
         _ if is_hidden() => Err(Copied::Failed),
         _ => Err(Copied::Gone),

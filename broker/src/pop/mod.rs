@@ -8,6 +8,7 @@
 //! | `revive` | records of the revive topic, and up to where they are done with |
 //! | `copies` | redelivered messages and dead letters |
 //! | `take` | one pop over several queues |
+//! | `archived` | pops and copies whose messages are being fetched from the archive |
 //! | `waits` | pops that wait |
 //! | `alarms` | the thread that does what is due |
 //! | `marks` | what a killed process had in flight |
@@ -23,6 +24,7 @@
 //! the requests and responses.
 
 mod alarms;
+mod archived;
 mod cell;
 mod copies;
 mod figures;

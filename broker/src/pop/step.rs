@@ -10,7 +10,7 @@ use rmq_pop::{Action, Actions, Now, Queue, RecordKey};
 use rmq_types::{CommitLogOffset, Moment, QueueOffset};
 
 use super::{
-    Cell, Pops,
+    Cell, Pops, archived,
     cell::State,
     copies, handler,
     marks::{BLOCKS_MAX, Kept, Slot},
@@ -162,6 +162,7 @@ pub(super) fn carry_out(pops: &Pops, cell: &Arc<Cell>, out: &mut Actions, carrie
     let mut more = Actions::new();
     while !out.is_empty() {
         let copies: Vec<copies::Copy> = out.iter().filter_map(copies::Copy::of).collect();
+        let copies = archived::postpone(pops, cell, copies);
         if !copies.is_empty() {
             copies::make(pops, cell, &copies, &mut more);
         }

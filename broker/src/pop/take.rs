@@ -18,11 +18,11 @@ use rmq_types::{
     pop::{POP_MESSAGES_MAX, PopTopic, REVIVE_QUEUES},
 };
 
-use super::{Cell, Pops, figures::note_taken, priority, step, wake_cell};
+use super::{Cell, Pops, archived, figures::note_taken, priority, step, wake_cell};
 use crate::{
     metadata::PERM_READ,
     pull,
-    shared::{Filter, Shared},
+    shared::{Filter, Queues, Shared},
 };
 
 /// Reads of one queue in one pop: more only when a filter leaves everything out.
@@ -93,6 +93,14 @@ pub(crate) struct Taken {
     pub(crate) revive_queue: u8,
     /// Reads in which an SQL92 filter rejected as many records as the store examines at once.
     fruitless_scans: usize,
+}
+
+impl Taken {
+    /// Whether any of it came from the archive.
+    pub(crate) fn is_archived(&self) -> bool {
+        let mut firsts = self.batches.iter().filter_map(|it| it.records.first());
+        firsts.any(RecordSlice::is_copied)
+    }
 }
 
 /// What it got of one queue.
@@ -173,13 +181,14 @@ fn bounds(shared: &Shared, cell: &Cell, stored: Option<i64>) -> Bounds {
     let place = &cell.place;
     let (topic, queue) = (place.stored.as_str(), place.queue);
     let offset = |value: i64| QueueOffset::new(value.max(0) as u64);
-    let seen = shared.store.queue_bounds(topic, queue).unwrap_or_default();
+    let seen = shared.queues().bounds(topic, queue);
     let is_near = |first: CommitLogOffset| {
         shared.store.max_offset().get().saturating_sub(first.get()) < shared.memory_window
     };
     // A queue that cannot be read is no new one: to begin at its end would pass messages over.
     let first_in_memory = stored.is_none()
         && shared.settings.get().init_pop_offset_by_check_msg_in_mem
+        && !shared.is_archived(topic, queue, 0)
         && shared
             .store
             .log_offset_of(topic, queue, 0)
@@ -265,7 +274,7 @@ pub(crate) fn take(pops: &Pops, wish: &Wish, on_disk: Option<OnDisk>) -> Result<
             return Err(OnDisk { random });
         }
         // Lower priorities must not overtake it.
-        if !is_done && priority::applies_to(&wish.topic) {
+        if (!is_done || archived::is_fetching(&cell)) && priority::applies_to(&wish.topic) {
             break;
         }
     }
@@ -332,6 +341,11 @@ fn take_from(
             &wish.filter
         };
         let outcome = read(&pops.shared, cell, &order, (filter, taken.bytes, waits));
+        if outcome.status == ReadStatus::Elsewhere {
+            step(pops, cell, |queue, _, _| queue.abandon(order.ticket));
+            archived::wake_when_fetched(pops, cell, outcome.next);
+            return true;
+        }
         if outcome.status == ReadStatus::NotInMemory {
             taken.rest += (outcome.max - outcome.next).max(0);
             step(pops, cell, |queue, _, _| queue.abandon(order.ticket));
@@ -479,6 +493,11 @@ fn keep(taken: &mut Taken, source: Source, batch: Batch, outcome: ReadOutcome) {
 
 /// Whether a pop would find something to read.
 pub(crate) fn is_ready(pops: &Pops, wish: &Wish) -> bool {
+    let is_fetching =
+        |source| cell_of(pops, wish, source).is_some_and(|it| archived::is_fetching(&it));
+    if priority::applies_to(&wish.topic) && sources(&pops.shared, wish, 0).any(is_fetching) {
+        return false;
+    }
     sources(&pops.shared, wish, pops.random()).any(|source| {
         let Some(cell) = cell_of(pops, wish, source) else {
             return false;
@@ -495,6 +514,9 @@ pub(crate) fn is_ready(pops: &Pops, wish: &Wish) -> bool {
         if pending {
             return true;
         }
+        if archived::is_fetching(&cell) {
+            return false;
+        }
         let bounds = bounds(&pops.shared, &cell, stored);
         let now = pops.now();
         let state = cell.lock();
@@ -509,8 +531,8 @@ pub(crate) fn is_ready(pops: &Pops, wish: &Wish) -> bool {
     })
 }
 
-/// Reads what a pop would give, without giving it out; `None`: it is on the disk only, and `waits` is
-/// not set.
+/// Reads what a pop would give, without giving it out; `None`: it is on the disk only and `waits` is
+/// not set, or the archive has not supplied it.
 pub(crate) fn peek(pops: &Pops, wish: &Wish, waits: bool) -> Option<(Vec<RecordSlice>, i64)> {
     let WishKind::Pop { max, .. } = wish.kind else {
         return Some((Vec::new(), 0));
@@ -534,8 +556,16 @@ pub(crate) fn peek(pops: &Pops, wish: &Wish, waits: bool) -> Option<(Vec<RecordS
             max_bytes: pull::ANSWER_BYTES_MAX.saturating_sub(bytes),
             filter: &|_| true,
         };
+        if waits && records.is_empty() {
+            let fetch = |queues: &Queues<'_>| queues.fetch(topic, request.queue_id, request.offset);
+            pops.shared.ask_queues(fetch).ok()?;
+        }
         let outcome = read_store(&pops.shared, &request, &Filter::All, waits);
-        if outcome.status == ReadStatus::NotInMemory && records.is_empty() {
+        let is_away = matches!(
+            outcome.status,
+            ReadStatus::NotInMemory | ReadStatus::Elsewhere
+        );
+        if is_away && records.is_empty() {
             return None;
         }
         bytes += outcome.bytes;

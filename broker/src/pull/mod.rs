@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** a pull that waits is answered once, by whoever takes it out of the table.
 
+mod archived;
 mod hold;
 pub(crate) mod offset;
 mod serve;

@@ -53,12 +53,13 @@ pub(crate) fn query(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 fn begins_at_0(shared: &Shared, header: &QueryConsumerOffset<'_>) -> Result<bool, Failure> {
     let (topic, id) = (header.topic.as_ref(), header.queue_id);
     let queue = queue_number(id);
-    let next = shared.store.next_queue_offset(topic, queue).unwrap_or(0);
-    if next == 0 {
+    let volume = shared.volume_bounds(topic, queue);
+    if volume.next == 0 {
         let config = shared.tables.topics().get(topic);
         return Ok(config.is_some_and(|config| (0..config.read_queue_nums).contains(&id)));
     }
-    if shared.store.min_queue_offset(topic, queue) > Some(0) {
+    // A message in the archive is far back.
+    if volume.min > 0 || shared.retained_start(topic, queue) > 0 {
         return Ok(false);
     }
     // A queue that cannot be read is no new one: "not found" would let the group begin at the end.
@@ -110,26 +111,34 @@ pub(crate) fn max(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: GetMaxOffset<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
     let queue = queue_number(header.queue_id);
+    let bounds = shared.volume_bounds(&header.topic, queue);
     let offset = if header.committed {
-        shared.store.max_queue_offset(&header.topic, queue)
+        bounds.max
     } else {
-        shared.store.next_queue_offset(&header.topic, queue)
+        bounds.next
     };
-    Ok(offset_answer(offset.unwrap_or(0)))
+    Ok(offset_answer(offset))
 }
 
-/// Code 31.
-pub(crate) fn min(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let store = &shared.store;
+/// Code 31. A worker responds if the archive must be asked.
+pub(crate) fn min(shared: &Arc<Shared>, call: &Call<'_>) -> Result<Option<Command>, Failure> {
     let mut header: QueueHeader<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
-    let offset = store.min_queue_offset(&header.topic, queue_number(header.queue_id));
-    Ok(offset_answer(offset.unwrap_or(0)))
+    let (queues, id) = (shared.queues(), queue_number(header.queue_id));
+    let offset = queues.exact_min(&header.topic, id);
+    if queues.is_answered() {
+        return Ok(Some(offset_answer(offset)));
+    }
+    let topic = header.topic.into_owned();
+    shared.serve_on_worker(call.kept(), Needs::Log, move |shared, _| {
+        let offset = shared.ask_queues(|queues| queues.exact_min(&topic, id))?;
+        Ok(offset_answer(offset))
+    })?;
+    Ok(None)
 }
 
 /// Code 29.
 pub(crate) fn search(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let store = &shared.store;
     let mut header: SearchOffset<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
     let upper = header
@@ -142,16 +151,16 @@ pub(crate) fn search(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     };
     let time = Timestamp::from_millis(header.timestamp);
     let queue = queue_number(header.queue_id);
-    let offset = store.offset_by_time(&header.topic, queue, time, boundary);
-    Ok(offset_answer(offset.unwrap_or(0)))
+    let offset = shared.ask_queues(|it| it.offset_by_time(&header.topic, queue, time, boundary))?;
+    Ok(offset_answer(offset))
 }
 
 /// Code 32.
 pub(crate) fn earliest(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let store = &shared.store;
     let mut header: QueueHeader<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
-    let time = store.earliest_time_of(&header.topic, queue_number(header.queue_id));
+    let (topic, id) = (header.topic.as_ref(), queue_number(header.queue_id));
+    let time = shared.ask_queues(|it| it.store_time_of(topic, id, it.exact_min(topic, id)))?;
     let timestamp = time.map_or(-1, Timestamp::millis);
     Ok(success().with_header(&TimestampResponse { timestamp }))
 }

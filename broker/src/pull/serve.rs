@@ -17,7 +17,7 @@ use rmq_replica::Reader;
 use rmq_store::{Patience, ReadOutcome, ReadRequest, ReadStatus};
 use rmq_types::system;
 
-use super::{HeldPull, Pulls, hold::Waiter};
+use super::{HeldPull, Pulls, archived, hold::Waiter};
 use crate::{
     config::Settings,
     metadata::PERM_READ,
@@ -82,11 +82,18 @@ fn answer(
         &admitted.filter,
         Patience::InMemory,
     );
+    if outcome.status == ReadStatus::Elsewhere {
+        if let Err(failure) = archived::wait(shared, held(call, admitted)) {
+            refuse(&shared.stats, call, &failure.into(), out);
+        }
+        return;
+    }
     if outcome.status == ReadStatus::NotInMemory {
         fetch(shared, call, admitted, &outcome, out);
         return;
     }
-    if outcome.bytes > 0 {
+    // A replay from the archive must not make its own decompression yield.
+    if outcome.messages.first().is_some_and(|it| !it.is_copied()) {
         shared.cold.note_cached_read();
     }
     if let Some(failure) = shared.awaited_repair(&header.topic, header.queue_id as u32, &outcome) {
@@ -351,17 +358,13 @@ fn read(
         .keeps_progress()
         .then(|| offsets.take_reset(&header.topic, &header.consumer_group, header.queue_id));
     if let Some(offset) = reset.flatten() {
-        let bound = |end: Option<i64>| end.unwrap_or(0);
-        return ReadOutcome {
-            status: ReadStatus::OffsetOverflowBadly,
-            next: offset,
-            min: bound(shared.store.min_queue_offset(&header.topic, queue)),
-            max: bound(shared.store.max_queue_offset(&header.topic, queue)),
-            messages: Vec::new(),
-            queue_offsets: Vec::new(),
-            bytes: 0,
-            cold: false,
-        };
+        let bounds = shared.queues().bounds(&header.topic, queue);
+        return ReadOutcome::empty(
+            ReadStatus::OffsetOverflowBadly,
+            offset,
+            bounds.min,
+            bounds.max,
+        );
     }
     let wanted = |code| filter.may_match(code);
     let mut outcome = shared.read_filtered(&request(settings, header, &wanted), filter, patience);
@@ -454,6 +457,9 @@ fn suggest(
         .log_offset_of(&header.topic, queue, outcome.next)
         .ok()
         .flatten();
+    // Every member reaches the archive, so such a reader counts as one at the start of the log.
+    let is_archived = shared.is_archived(&header.topic, queue, outcome.next);
+    let next = is_archived.then(|| shared.store.min_offset()).or(next);
     let group = shared.tables.groups().get(&header.consumer_group);
     let reader = Reader {
         group: &header.consumer_group,
@@ -469,9 +475,10 @@ fn suggest(
 fn code_of(outcome: &ReadOutcome, asked: i64) -> i32 {
     match outcome.status {
         ReadStatus::Found => response_code::SUCCESS,
-        ReadStatus::NoMatchedMessage | ReadStatus::MessageWasRemoving | ReadStatus::NotInMemory => {
-            response_code::PULL_RETRY_IMMEDIATELY
-        }
+        ReadStatus::NoMatchedMessage
+        | ReadStatus::MessageWasRemoving
+        | ReadStatus::NotInMemory
+        | ReadStatus::Elsewhere => response_code::PULL_RETRY_IMMEDIATELY,
         _ if is_left_to_master(outcome, asked) => response_code::PULL_RETRY_IMMEDIATELY,
         ReadStatus::NoMatchedLogicQueue | ReadStatus::NoMessageInQueue if asked == 0 => {
             response_code::PULL_NOT_FOUND
@@ -643,6 +650,9 @@ fn note(shared: &Shared, header: &PullMessage<'_>, outcome: &ReadOutcome) {
     if outcome.messages.is_empty() {
         shared.stats.missed();
         return;
+    }
+    if outcome.messages[0].is_copied() {
+        shared.note_cold_read(group, outcome.bytes);
     }
     let (count, bytes) = (outcome.messages.len() as u64, outcome.bytes as u64);
     shared.stats.delivered(topic, group, count, bytes);

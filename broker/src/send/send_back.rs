@@ -82,12 +82,11 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
         Failure::system(format!("look message by offset failed, {}", header.offset))
     })?;
     let slice = shared
-        .store
-        .read_at(CommitLogOffset::new(offset))
+        .ask_queues(|queues| queues.record_at(CommitLogOffset::new(offset)))?
         .map_err(|error| Failure::system(format!("look message by offset failed, {error}")))?;
     let (record, _) = Record::decode(&slice)
         .map_err(|error| Failure::system(format!("look message by offset failed, {error}")))?;
-    shared.authorize(call, |on| on.record(&slice, Actions::SUB))?;
+    shared.authorize(call, |on| on.retained_record(&slice, Actions::SUB))?;
     let limit = retry_limit(call.header.version, header.max_reconsume_times, &config);
     let dead = header.delay_level < 0
         || record.reconsume_times >= limit

@@ -107,7 +107,7 @@ impl Shared {
     }
 
     /// The same for a subscription, and with a choice whether to wait for the disk.
-    pub(crate) fn read_filtered(
+    pub(super) fn read_volume(
         &self,
         request: &ReadRequest<'_>,
         filter: &super::Filter,
@@ -189,7 +189,7 @@ impl Shared {
     /// Whether a reader has to wait because message `index` of a queue lies before this master's log, and
     /// another member may still hold it. A replica sends such a reader to its master.
     pub(crate) fn waits_for_refill(&self, topic: &str, queue: u32, index: i64) -> bool {
-        self.awaits_older_log() && self.store.min_queue_offset(topic, queue) > Some(index)
+        self.awaits_older_log() && self.queues().min(topic, queue) > index
     }
 
     /// The error for a consumer whose read ended in front of damage, if it did. Clients log an error and

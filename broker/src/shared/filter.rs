@@ -98,10 +98,13 @@ impl Filter {
         if matches!(self, Self::All) {
             return store.read_selected(request, patience, None);
         }
-        // A record that cannot be decoded is not skipped silently.
-        let selects =
-            |bytes: &[u8]| record::properties_of(bytes).is_none_or(|text| self.matches(text));
-        store.read_selected(request, patience, Some(&selects))
+        store.read_selected(request, patience, Some(&|bytes| self.selects(bytes)))
+    }
+
+    /// Whether the reader wants this record. One that cannot be decoded is not skipped silently.
+    pub(super) fn selects(&self, bytes: &[u8]) -> bool {
+        matches!(self, Self::All)
+            || record::properties_of(bytes).is_none_or(|text| self.matches(text))
     }
 
     /// Second check, by the text: two tags may have one hash.

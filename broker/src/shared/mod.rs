@@ -12,6 +12,7 @@ pub(crate) mod commit;
 pub(crate) mod copy;
 mod cursor;
 mod damage;
+pub(crate) mod elsewhere;
 mod filter;
 mod gate;
 mod history;
@@ -55,6 +56,7 @@ pub(crate) use change_log::Stamp;
 pub(crate) use cold::ColdReads;
 pub(crate) use cursor::{QueueCursor, Stop};
 pub(crate) use damage::Damage;
+pub(crate) use elsewhere::{Position, Queues};
 pub(crate) use filter::Filter;
 pub(crate) use gate::Gate;
 pub(crate) use history::{History, HistoryUpkeep};
@@ -89,6 +91,8 @@ pub(crate) struct Shared {
     pub access: access::Access,
 
     pub store: MessageStore,
+    /// The messages that have left it.
+    pub elsewhere: elsewhere::Elsewhere,
     /// What readers know about damage in the log.
     pub damage: Damage,
     /// Where their retention makes queues begin.

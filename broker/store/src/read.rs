@@ -83,6 +83,9 @@ pub enum ReadStatus {
     /// The message at `next` is damaged, and readers are [held](crate::MessageStore::hold_at_damage) until
     /// it is repaired. Not of Java.
     Damaged,
+    /// The message at `next` has left the volume, and the caller is fetching it. The store itself says
+    /// [`Self::OffsetTooSmall`]. Not of Java.
+    Elsewhere,
 }
 
 impl ReadStatus {
@@ -101,6 +104,7 @@ impl ReadStatus {
             Self::NoMessageInQueue => "NO_MESSAGE_IN_QUEUE",
             Self::NotInMemory => "NOT_IN_MEMORY",
             Self::Damaged => "DAMAGED",
+            Self::Elsewhere => "ELSEWHERE",
         }
     }
 }
@@ -127,7 +131,9 @@ pub struct ReadOutcome {
 }
 
 impl ReadOutcome {
-    fn empty(status: ReadStatus, next: i64, min: i64, max: i64) -> Self {
+    /// One without messages.
+    #[must_use]
+    pub fn empty(status: ReadStatus, next: i64, min: i64, max: i64) -> Self {
         Self {
             status,
             next,

@@ -92,7 +92,7 @@ fn of_queues(
         let Some(end) = shared.store.max_queue_offset(topic, queue) else {
             continue;
         };
-        let start = shared.store.min_queue_offset(topic, queue).unwrap_or(0);
+        let start = shared.queues().min(topic, queue);
         let place = Place::of(*progress, (start, end));
         let popped = popped.iter().find(|one| one.queue == queue);
         let (inflight, ready) = match popped {
@@ -110,7 +110,7 @@ fn of_queues(
             None => place,
         };
         let age = |from: i64| {
-            let oldest = (from < end).then(|| shared.store.store_time_of(topic, queue, from));
+            let oldest = (from < end).then(|| shared.stored_by(topic, queue, from));
             oldest
                 .flatten()
                 .map_or(0, |at| shared.now().since(at).max(0))

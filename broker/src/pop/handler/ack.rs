@@ -76,7 +76,7 @@ pub(super) fn named<'a>(
     // What a new master may not show yet was popped from the one before it.
     let seen = shared.store.queue_bounds(&stored, id).unwrap_or_default();
     let (min, max) = (seen.min, seen.next);
-    if offset < min || offset > max + end {
+    if (offset < min && !shared.is_archived(&stored, id, offset)) || offset > max + end {
         return Err(Failure::new(
             response_code::NO_MESSAGE,
             format!("offset {offset} of {stored}@{queue} is not between {min} and {max}"),

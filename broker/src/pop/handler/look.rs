@@ -33,8 +33,11 @@ pub(super) fn peek(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
     }
     let owned = Arc::clone(pops);
     let begun = pops.shared.write_on_worker(call, move |call, buffer| {
-        let found = pop::peek(&owned, &wish, true).unwrap_or_default();
-        write_peeked(&owned.shared, call, &wish, found, buffer);
+        let shared = &owned.shared;
+        match pop::peek(&owned, &wish, true) {
+            Some(found) => write_peeked(shared, call, &wish, found, buffer),
+            None => refuse(&shared.stats, call, &shared.elsewhere.failure(), buffer),
+        }
     });
     if let Err(failure) = begun {
         refuse(&pops.shared.stats, call, &failure, out.buffer());

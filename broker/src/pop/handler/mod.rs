@@ -204,7 +204,7 @@ fn try_answer(pops: &Pops, asker: &Asker, wish: &Wish, out: &mut BytesMut) -> Re
             if taken.count == 0 {
                 return Ok(false);
             }
-            if asker.on_disk.is_some() {
+            if asker.on_disk.is_some() || taken.is_archived() {
                 (pops.shared).note_cold_read(&wish.group.group_name, taken.bytes);
             } else {
                 pops.shared.cold.note_cached_read();

@@ -10,6 +10,7 @@ use rmq_protocol::message::{
     Record,
     properties::{self, names},
 };
+use rmq_store::RecordSlice;
 use rmq_types::{pop::PopTopic, system};
 
 use crate::shared::{Call, Shared, namespace};
@@ -159,6 +160,19 @@ impl<'a> Scope<'a> {
         }) {
             return Err(Denial::SuperOnly);
         }
+        self.topic_of(&record, actions)
+    }
+
+    /// The same for one that may come from the archive, where its queue has confirmed it already.
+    pub(crate) fn retained_record(&self, slice: &RecordSlice, actions: Actions) -> Verdict {
+        if !slice.is_copied() {
+            return self.record(slice, actions);
+        }
+        let (record, _) = Record::decode(slice).map_err(|_| Denial::SuperOnly)?;
+        self.topic_of(&record, actions)
+    }
+
+    fn topic_of(&self, record: &Record<'_>, actions: Actions) -> Verdict {
         let real = properties::get_str(record.properties, names::REAL_TOPIC);
         self.topic(
             real.filter(|_| WAITING_TOPICS.contains(&record.topic))

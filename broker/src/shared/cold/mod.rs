@@ -148,7 +148,6 @@ impl Shared {
     }
 
     /// Runs the CPU work of a read from the archive among the cold reads. `None`: it panicked, or the broker ended.
-    #[allow(dead_code, reason = "for the reader of the archive")]
     pub(crate) async fn run_cold<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce() -> T + Send + 'static,

@@ -36,9 +36,9 @@ impl HistoryUpkeep {
 
 impl Subsystem for HistoryUpkeep {
     fn checkpoint(&self) -> Result<(), PersistError> {
-        let (history, store) = (self.0.tables.history(), &self.0.store);
+        let (history, queues) = (self.0.tables.history(), self.0.queues());
         history.forget_departed_members(&self.0.sessions);
-        self.remove(|topic, queue| 0..store.min_queue_offset(topic, queue).unwrap_or(0));
+        self.remove(|topic, queue| 0..queues.min(topic, queue));
         let mut state = history.state.lock();
         if !std::mem::take(&mut state.is_unsaved) {
             return Ok(());

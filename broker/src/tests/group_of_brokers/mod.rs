@@ -1,6 +1,7 @@
 //! Whole brokers with replicas and a real controller, in one process on free ports.
 
 mod archive;
+mod archive_reads;
 mod durability;
 mod evidence;
 mod failover;

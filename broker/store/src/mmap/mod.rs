@@ -188,7 +188,7 @@ impl Region {
     pub(crate) fn slice(self: &Arc<Self>, start: usize, len: usize) -> Option<RecordSlice> {
         self.bytes().get(start..start.checked_add(len)?)?;
         Some(RecordSlice {
-            region: Arc::clone(self),
+            source: Source::Mapped(Arc::clone(self)),
             start,
             len,
         })
@@ -388,15 +388,40 @@ impl Writer {
 /// Bytes of a stored record; holds its mapping alive, also after the file was deleted.
 #[derive(Clone)]
 pub struct RecordSlice {
-    region: Arc<Region>,
+    source: Source,
     start: usize,
     len: usize,
 }
 
+#[derive(Clone)]
+enum Source {
+    Mapped(Arc<Region>),
+    Copied(Arc<bytes::Bytes>),
+}
+
 impl RecordSlice {
+    /// A record that the caller has read from elsewhere, and verified.
+    #[must_use]
+    pub fn copied(bytes: bytes::Bytes) -> Self {
+        Self {
+            start: 0,
+            len: bytes.len(),
+            source: Source::Copied(Arc::new(bytes)),
+        }
+    }
+
+    /// Whether it was made by [`Self::copied`].
+    #[must_use]
+    pub fn is_copied(&self) -> bool {
+        matches!(self.source, Source::Copied(_))
+    }
+
     /// Reads its bytes into the page cache, and waits for them.
     pub(crate) fn fetch(&self) -> io::Result<()> {
-        self.region.fetch(self.start, self.len)
+        match &self.source {
+            Source::Mapped(region) => region.fetch(self.start, self.len),
+            Source::Copied(_) => Ok(()),
+        }
     }
 }
 
@@ -404,8 +429,12 @@ impl Deref for RecordSlice {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
+        let region = match &self.source {
+            Source::Mapped(region) => region,
+            Source::Copied(bytes) => return bytes,
+        };
         // SAFETY: `slice` checked the range against the watermark, which only grows.
-        unsafe { std::slice::from_raw_parts(self.region.map.as_ptr().add(self.start), self.len) }
+        unsafe { std::slice::from_raw_parts(region.map.as_ptr().add(self.start), self.len) }
     }
 }
 

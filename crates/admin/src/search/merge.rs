@@ -150,6 +150,7 @@ impl Merge {
         let mut page = self.page;
         let mut sources = Vec::new();
         for source in self.sources {
+            page.coverage.keys_since = page.coverage.keys_since.max(source.keys_since);
             if source.overflowed {
                 let reason = "more messages with this key were stored at the same time than the \
                               key index returns; search by time range to see them all";

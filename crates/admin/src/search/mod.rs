@@ -208,6 +208,8 @@ pub struct Coverage {
     pub stop: Stop,
     /// What could not be read.
     pub gaps: Vec<Gap>,
+    /// The key was not searched in messages stored before this time, which are only in the archive.
+    pub keys_since: Option<Timestamp>,
 }
 
 /// Why a page ended.

@@ -46,6 +46,8 @@ pub(super) struct Source {
     pub(super) position: Option<Position>,
     /// The index has more entries for one instant than a query returns, so some were skipped.
     pub(super) overflowed: bool,
+    /// The index begins at this time, and the archive may hold older messages.
+    pub(super) keys_since: Option<Timestamp>,
     buffer: VecDeque<Stored>,
     /// The size of the response that `buffer` keeps in memory.
     pub(super) buffered_bytes: usize,
@@ -59,6 +61,7 @@ impl Source {
             broker,
             position: Some(position),
             overflowed: false,
+            keys_since: None,
             buffer: VecDeque::new(),
             buffered_bytes: 0,
             step: PULL_MESSAGES,
@@ -222,6 +225,10 @@ impl Source {
             end_timestamp: time,
         };
         let response = admin.exchange(addr, request(code, &header)).await?;
+        let since = response.ext.get("searchedSinceTimestamp");
+        self.keys_since = since
+            .and_then(|it| it.parse().ok())
+            .map(Timestamp::from_millis);
         let mut records = match response.code {
             response_code::SUCCESS => split(addr, code, &response.body)?,
             response_code::QUERY_NOT_FOUND => return Ok(None),

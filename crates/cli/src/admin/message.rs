@@ -217,7 +217,7 @@ async fn by_key(
     ensure!(
         !found.is_empty(),
         "topic {topic} has no message with the key {key:?}; a key must match exactly, and its \
-         message may have expired"
+         message may have expired or moved to the archive, which has no index of keys"
     );
     Ok(())
 }

@@ -94,6 +94,7 @@ impl SearchArgs {
                 (scanned, matched) = (scanned + 1, matched + 1);
             }
         }
+        let mut keys_since = None;
         while matched < max {
             search.limit = PAGE_MESSAGES.min((max - matched) as usize);
             let page = admin
@@ -106,6 +107,7 @@ impl SearchArgs {
                 }
             }
             scanned += page.coverage.scanned;
+            keys_since = keys_since.max(page.coverage.keys_since);
             matched += page.found.len() as u64;
             gaps.retain(|gap| !page.coverage.gaps.contains(gap));
             gaps.extend(page.coverage.gaps);
@@ -121,6 +123,9 @@ impl SearchArgs {
             }
         }
         say!("{matched} of {scanned} examined messages matched");
+        if let Some(since) = keys_since.map(time::show) {
+            say!("the key was searched back to {since}; search the archive by time, without --key");
+        }
         if let Some(cursor) = cursor {
             say!("stopped before the end; raise --max, or continue with --cursor {cursor}");
         }

@@ -1,0 +1,85 @@
+//! A group that serves messages from its archive, on every member.
+
+use rmq_protocol::remoting::request_code as code;
+
+use super::{Group, durability::PAIR};
+use crate::tests::{
+    archive::{
+        reads::{ask, list, move_to_archive, number, numbers, pull_from, retain, send_numbers},
+        rig::TestArchive,
+    },
+    ok,
+    pop_client::{ASK, Ask},
+};
+
+/// Broker 1 has joined after messages 0 to 99 of `T` left the volume of broker 0, the master.
+async fn late_pair(archive: &TestArchive) -> Group {
+    let lines = format!(
+        "syncBrokerMetadataPeriod=200\nslaveReadEnable=true\nslaveReadPreferred=true\n{}",
+        archive.lines()
+    );
+    let mut group = Group::start(1, &lines, &[]).await;
+    assert_eq!(group.master().await, 0);
+    retain(&group.brokers[0]).await;
+    send_numbers(&group.brokers[0], 0..100).await;
+    move_to_archive(&group.brokers[0]).await;
+    group.join(&format!("{PAIR}{lines}")).await;
+    assert_eq!(group.in_sync(1).await, 0);
+    let knows_end = async || {
+        let max = ask(&group.brokers[1], code::GET_MAX_OFFSET, &[]).await;
+        (number(&max, "offset") == 100).then_some(())
+    };
+    group.until(knows_end).await;
+    group
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_new_member_serves_a_queue_of_which_it_has_copied_nothing() {
+    let archive = TestArchive::new();
+    let group = late_pair(&archive).await;
+    let (master, replica) = (&group.brokers[0], &group.brokers[1]);
+    assert_eq!(
+        replica.shared().store.min_offset(),
+        master.shared().store.min_offset()
+    );
+    assert_eq!(replica.shared().store.queue_bounds("T", 0), None);
+    assert_eq!(pull_from(replica, 0).await, list(0..100));
+    assert_eq!(
+        number(&ask(replica, code::GET_MIN_OFFSET, &[]).await, "offset"),
+        0
+    );
+    let is_named = async || {
+        let answer = master.pull("G", ("T", 0), 0).await.answer;
+        (answer.code == 0 && number(&answer, "suggestWhichBrokerId") != 0).then_some(())
+    };
+    group.until(is_named).await;
+
+    group.send("T", "100").await;
+    group.has_all(1, "T", 100..101).await;
+    assert_eq!(pull_from(replica, 90).await, list(90..101));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_successor_continues_pops_from_the_archive_and_brings_back_what_was_in_flight() {
+    let archive = TestArchive::new();
+    let mut group = late_pair(&archive).await;
+    let first = group.brokers[0].pop_waiting(&Ask { max: 1, ..ASK }).await;
+    let (response, in_flight) = group.brokers[0].change(&first.messages[0], 700_000).await;
+    ok(response);
+    group
+        .send("Marker", "the checkpoint is on both members")
+        .await;
+    group.brokers[0].kill();
+    assert_eq!(group.master().await, 1);
+
+    let successor = &group.brokers[1];
+    ok(successor.change(&in_flight, 0).await.0);
+    send_numbers(successor, 100..110).await;
+    let mut all = std::collections::BTreeSet::new();
+    while all.len() < 110 {
+        let popped = successor.pop_waiting(&ASK).await;
+        all.extend(numbers(&popped.bodies()));
+        successor.ack_all(&popped).await;
+    }
+    assert_eq!(pull_from(successor, 0).await, Vec::from_iter(all));
+}

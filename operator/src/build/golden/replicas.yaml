@@ -178,7 +178,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 67666fa560a523b6
+    rocketmq.rs/applied-hash: 412976da400ade8a
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus
@@ -231,7 +231,10 @@ spec:
         (rocketmq_restore_planned_bytes{namespace="mq",rocketmq_rs_cluster="shop"} or
         last_over_time(rocketmq_restore_planned_bytes{namespace="mq",rocketmq_rs_cluster="shop"}[1d]) unless on
         (rocketmq_rs_group)
-        last_over_time(rocketmq_store_io_fault{namespace="mq",rocketmq_rs_cluster="shop"}[1d]))) == 0
+        last_over_time(rocketmq_store_io_fault{namespace="mq",rocketmq_rs_cluster="shop"}[1d]))) == 0 unless on (rocketmq_rs_group)
+        (last_over_time(rocketmq_migration_phase{namespace="mq",rocketmq_rs_cluster="shop"}[1d]) unless on
+        (rocketmq_rs_group)
+        last_over_time(rocketmq_migration_phase{namespace="mq",rocketmq_rs_cluster="shop",phase=~"Promoting|Merging|Completed"}[1d]))
       for: 1m
       labels:
         namespace: mq
@@ -396,6 +399,35 @@ spec:
         namespace: mq
         rocketmq_rs_cluster: shop
         severity: warning
+    - alert: RocketMQQuotaThrottling
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqquotathrottling
+        summary: "shop: a quota slows a user, topic or consumer group most of the time: rocketmq admin quota usage shows it"
+      expr: >-
+        max by (kind, name, limit)
+        (rate(rocketmq_quota_throttled_seconds_total{namespace="mq",rocketmq_rs_cluster="shop"}[5m])) > 0.5
+      for: 10m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
+    - alert: RocketMQQuotaRefusing
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqquotarefusing
+        summary: "shop: a quota has refused requests, which clients see as errors: rocketmq admin quota usage shows it"
+      expr: >-
+        max by (kind, name, limit) (increase(max without (rocketmq_rs_role)
+        (rocketmq_quota_refused_total{namespace="mq",rocketmq_rs_cluster="shop"})[10m:30s]) > 0 or
+        max without (rocketmq_rs_role)
+        (rocketmq_quota_refused_total{namespace="mq",rocketmq_rs_cluster="shop"}) - (last_over_time(max without (rocketmq_rs_role)
+        (rocketmq_quota_refused_total{namespace="mq",rocketmq_rs_cluster="shop"})[5m:30s] offset
+        10m) or 0 * max without (rocketmq_rs_role)
+        (rocketmq_quota_refused_total{namespace="mq",rocketmq_rs_cluster="shop"}))) > 0
+      for: 0m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
     - alert: RocketMQCertificateEnds
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqcertificateends
@@ -467,6 +499,33 @@ spec:
         namespace: mq
         rocketmq_rs_cluster: shop
         severity: warning
+    - alert: RocketMQArchiveReadsFailing
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqarchivereadsfailing
+        summary: "shop: a broker cannot read retained messages from the archive, so their consumers wait"
+      expr: >-
+        sum by (rocketmq_rs_group, reason)
+        (rate(rocketmq_archive_read_failures_total{namespace="mq",rocketmq_rs_cluster="shop"}[5m])) > 0
+      for: 10m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
+    - alert: RocketMQArchiveMessagesSkipped
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqarchivemessagesskipped
+        summary: "shop: a consumer skipped retained messages that the archive lacks"
+      expr: >-
+        (increase(max without (rocketmq_rs_role)
+        (rocketmq_archive_read_skipped_messages_total{namespace="mq",rocketmq_rs_cluster="shop"})[1h:30s]) > 0 or max without
+        (rocketmq_rs_role)
+        (rocketmq_archive_read_skipped_messages_total{namespace="mq",rocketmq_rs_cluster="shop"}) - (last_over_time(max without (rocketmq_rs_role)
+        (rocketmq_archive_read_skipped_messages_total{namespace="mq",rocketmq_rs_cluster="shop"})[5m:30s] offset 1h) or 0 * max without (rocketmq_rs_role) (rocketmq_archive_read_skipped_messages_total{namespace="mq",rocketmq_rs_cluster="shop"}))) > 0
+      for: 0m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
     - alert: RocketMQStandbyBehind
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqstandbybehind
@@ -487,6 +546,19 @@ spec:
         max by (rocketmq_rs_group)
         (rocketmq_restore_failing{namespace="mq",rocketmq_rs_cluster="shop"}) == 1
       for: 5m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
+    - alert: RocketMQMigrationFailing
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqmigrationfailing
+        summary: "shop: a broker group cannot go on with its migration, or its old master has taken messages since the cut-over: kubectl rmq status shows which"
+      expr: >-
+        max by (rocketmq_rs_group)
+        (rocketmq_migration_failing{namespace="mq",rocketmq_rs_cluster="shop"} +
+        rocketmq_migration_stray_bytes{namespace="mq",rocketmq_rs_cluster="shop"}) > 0
+      for: 2m
       labels:
         namespace: mq
         rocketmq_rs_cluster: shop

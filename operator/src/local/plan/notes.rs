@@ -35,6 +35,7 @@ const HONOURED: &[&str] = &[
     "proxy.replicas",
     "proxy.tls",
     "security",
+    "defaultUserQuota",
     "archive",
     "restoreFrom",
     "migrateFrom",

@@ -263,7 +263,8 @@ impl Line {
             *to = end.min(*to);
         }
         self.bases.retain(|base| base.to <= end);
-        self.deleted_topics.retain(|it| it.offset <= end);
+        // A deletion at the very end may have been lost with its record. If not, the new master notes it again.
+        self.deleted_topics.retain(|it| it.offset < end);
         if let Some(compacted) = &mut self.compacted {
             compacted.truncate(end);
         }

@@ -1,6 +1,9 @@
 //! The archive over a store in memory. The simulation adds faults and interleavings.
 
+mod compaction;
 mod fixture;
 mod objects;
+mod readers;
 mod restores;
+mod retaining;
 mod writers;

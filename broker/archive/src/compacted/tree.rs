@@ -58,7 +58,9 @@ impl<S: Storage> Tree<'_, S> {
         decode: impl FnOnce(Bytes) -> Option<T> + Send,
     ) -> Result<Arc<T>, ArchiveError> {
         let keys = link.keys(self.place);
-        if let Some(found) = self.cache.get(&keys[0], part.at) {
+        // With the level, so that a node which names itself as its child cannot make a descent endless.
+        let at = u64::from(link.level) << 32 | u64::from(part.at);
+        if let Some(found) = self.cache.get(&keys[0], at) {
             return Ok(found);
         }
         let mut bytes = part.fetch(self.storage, &keys[0]).await;
@@ -68,14 +70,14 @@ impl<S: Storage> Tree<'_, S> {
         let value = Arc::new(decode(bytes?).ok_or_else(|| Damage::Malformed.at(&keys[0]))?);
         // Decoded numbers take about four times the room.
         let weight = 4 * part.length as usize;
-        self.cache.put(&keys[0], part.at, value.clone(), weight);
+        self.cache.put(&keys[0], at, value.clone(), weight);
         Ok(value)
     }
 
     /// A whole index node.
     pub(crate) async fn node(&self, link: &Link) -> Result<Node, ArchiveError> {
         let keys = link.keys(self.place);
-        if let Some(found) = self.cache.get(&keys[0], 0) {
+        if let Some(found) = self.cache.get(&keys[0], whole(link)) {
             return Ok(found);
         }
         let mut damage = Damage::Missing;
@@ -100,7 +102,7 @@ impl<S: Storage> Tree<'_, S> {
         let weight = children.iter().map(|it| 256 + size_of_val(&*it.rows)).sum();
         let node = Arc::new(children);
         self.cache
-            .put(&link.key(self.place), 0, node.clone(), weight);
+            .put(&link.key(self.place), whole(link), node.clone(), weight);
         node
     }
 
@@ -187,6 +189,11 @@ impl<S: Storage> Tree<'_, S> {
         self.remember(&node.link, children.to_vec());
         Ok(node)
     }
+}
+
+/// The position under which a whole node is cached. No part has it.
+fn whole(link: &Link) -> u64 {
+    u64::MAX - u64::from(link.level)
 }
 
 /// The rows of a node with these children.

@@ -27,7 +27,7 @@ impl Writer {
         }
         // Once the line has moved on, older records would not join its own.
         let origin = self.compactor.retention.as_ref()?.origin.as_ref();
-        origin.filter(|it| self.compactor.retains() && it.end > 0 && line.start <= it.end)
+        origin.filter(|it| self.compactor.retains() && it.end > 0 && line.start == it.end)
     }
 
     /// Gives up the copy, and records what is left as a gap.

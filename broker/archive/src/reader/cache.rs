@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-type Key = (String, u32);
+type Key = (String, u64);
 
 /// The indexes that were used last. Readers of successive catalogues share one.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl IndexCache {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn get<T: Send + Sync + 'static>(&self, key: &str, at: u32) -> Option<Arc<T>> {
+    pub(crate) fn get<T: Send + Sync + 'static>(&self, key: &str, at: u64) -> Option<Arc<T>> {
         let (mut entries, key) = (self.entries(), (key.to_owned(), at));
         let cached = entries.remove(&key)?;
         let value = cached.value.clone();
@@ -61,7 +61,7 @@ impl IndexCache {
     pub(crate) fn put<T: Send + Sync + 'static>(
         &self,
         key: &str,
-        at: u32,
+        at: u64,
         value: Arc<T>,
         weight: usize,
     ) {

@@ -28,6 +28,8 @@ pub(super) struct Bucket {
     pub(super) memory: Arc<MemoryStorage>,
     conditions: Arc<Mutex<Conditions>>,
     author: usize,
+    /// While the bucket is flaky, a request or a response fails once in this many.
+    odds: u64,
 }
 
 impl Bucket {
@@ -43,12 +45,21 @@ impl Bucket {
             memory: Arc::default(),
             conditions: Arc::new(Mutex::new(conditions)),
             author: 0,
+            odds: 12,
         }
     }
 
     pub(super) fn of(&self, author: usize) -> Self {
         Self {
             author,
+            ..self.clone()
+        }
+    }
+
+    /// For work that takes many requests in a row, and would otherwise never succeed.
+    pub(super) fn steadier(&self) -> Self {
+        Self {
+            odds: 60,
             ..self.clone()
         }
     }
@@ -72,7 +83,7 @@ impl Bucket {
     async fn travel(&self) -> Result<(), StorageError> {
         pause().await;
         let mut conditions = self.conditions();
-        if conditions.is_away || (conditions.is_flaky && conditions.rng.one_in(12)) {
+        if conditions.is_away || (conditions.is_flaky && conditions.rng.one_in(self.odds)) {
             return Err(StorageError {
                 fault: StorageFault::Unreachable,
                 message: "away".to_owned(),

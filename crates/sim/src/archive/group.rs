@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use rmq_archive::{Base, Lineage};
+use rmq_archive::{Base, DeletedTopic, Lineage};
 use rmq_protocol::message::{Record, body_crc, record};
 
 pub(super) const FILE_BYTES: u64 = 2048;
@@ -15,6 +15,8 @@ pub(super) struct Stored {
     pub(super) at: u64,
     pub(super) end: u64,
     pub(super) time: i64,
+    pub(super) queue: (&'static str, u32),
+    pub(super) queue_offset: u64,
     /// The table after it: a digest of all changes so far.
     pub(super) table: u64,
 }
@@ -41,6 +43,7 @@ pub(super) struct Tenure {
     pub(super) hold: u64,
     /// The snapshots that this process wrote.
     pub(super) bases: Vec<Base>,
+    pub(super) deleted: Vec<DeletedTopic>,
     pub(super) is_deposed: bool,
 }
 
@@ -61,14 +64,35 @@ impl Tenure {
         starts.chain([0]).find(|at| *at <= offset).unwrap_or(0)
     }
 
-    pub(super) fn append(&mut self, topic: &str, value: u64, time: i64) {
+    /// Where a topic was last deleted, as far as the log below `end` tells.
+    pub(super) fn created_at(&self, topic: &str, end: u64) -> u64 {
+        let mut deleted = self.deleted.iter();
+        let last = deleted.rfind(|it| it.topic == topic && it.offset < end);
+        last.map_or(0, |it| it.offset)
+    }
+
+    /// The change of the table follows the deletion in the log.
+    pub(super) fn delete(&mut self, topic: &str, now: i64) {
+        let (offset, topic) = (self.end(), topic.to_owned());
+        self.deleted.push(DeletedTopic { offset, topic });
+        self.append(CHANGE, offset, now);
+    }
+
+    pub(super) fn append(&mut self, topic: &'static str, value: u64, time: i64) {
+        let (queue, created_at) = (
+            (topic, (value % 3) as u32),
+            self.created_at(topic, u64::MAX),
+        );
+        let last = self.records.iter().rfind(|it| it.queue == queue);
+        let last = last.filter(|it| it.at >= created_at);
+        let queue_offset = last.map_or(0, |it| it.queue_offset + 1);
         let host = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         let body = value.to_be_bytes().repeat(1 + value as usize % 12);
         let mut record = Record {
             body_crc: body_crc(&body),
-            queue_id: (value % 3) as i32,
+            queue_id: queue.1 as i32,
             flag: 0,
-            queue_offset: self.records.len() as i64,
+            queue_offset: queue_offset as i64,
             physical_offset: 0,
             sys_flag: 0,
             born_at: time,
@@ -97,6 +121,8 @@ impl Tenure {
             at,
             end: self.end(),
             time,
+            queue,
+            queue_offset,
             table,
         });
     }
@@ -117,6 +143,7 @@ impl Tenure {
         let mut next = self.clone();
         next.log.truncate(end as usize);
         next.records.retain(|it| it.end <= end);
+        next.deleted.retain(|it| it.offset < end);
         next.lineage.0.retain(|branch| branch.start <= end);
         for moment in &mut next.moments {
             moment.confirmed = moment.confirmed.min(end);

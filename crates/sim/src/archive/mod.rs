@@ -1,12 +1,13 @@
 //! The archive of one group through hours of failovers, forced elections, lost volumes, bucket faults and expiry.
 //!
-//! The writers, catalogues and restore plans are the product's, interleaved at every request. The group is a
+//! The writers, compactors, readers and restore plans are the product's, interleaved at every request. The group is a
 //! model that says only what each master holds and has confirmed; the cluster's own simulation covers how it
 //! gets there. **Invariant:** the same seed gives the same [`Report`].
 
 mod bucket;
 mod group;
 mod oracle;
+mod retention;
 mod tasks;
 mod world;
 
@@ -25,6 +26,18 @@ pub enum Bug {
     IgnoresRetention,
     /// An interrupted restore makes a new plan.
     PlansAgain,
+    /// The writer learns of the topics' retention only once the group may compact.
+    NoHoldForRetention,
+    /// A new master compacts before it has its table of topics.
+    CompactsWithoutTopics,
+    /// The writer is not told that a topic was deleted.
+    IgnoresDeletion,
+    /// The compactor is given a longer retention than the topics have.
+    KeepsExpired,
+    /// Replaced segments are deleted before the grace period is over.
+    NoGrace,
+    /// A new master takes over its predecessor's objects but deletes none.
+    SuccessorDeletesNothing,
 }
 
 /// A broken promise.
@@ -48,6 +61,16 @@ pub enum Violation {
     NotRestorable,
     /// The archive did not catch up after the faults had ended.
     Stuck,
+    /// A retained message is neither readable nor in a recorded gap.
+    Unreadable,
+    /// A read gave a message that is not at that offset of its queue, or whose topic was deleted.
+    WrongMessage,
+    /// An expired message was served, or still took room after the grace period.
+    Expired,
+    /// A reader lost a segment within the grace period.
+    DeletedEarly,
+    /// Compacted objects stayed although nothing is retained.
+    LeftBehind,
 }
 
 /// What happened, and how often.
@@ -65,6 +88,14 @@ pub struct Counts {
     pub gaps: u64,
     /// Objects that expired.
     pub expired: u64,
+    /// Messages that were read from segments and compared.
+    pub compacted_reads: u64,
+    /// Steps of compaction that a deposed master took.
+    pub deposed_steps: u64,
+    /// Forks below the end of the compacted part.
+    pub compacted_forks: u64,
+    /// Segments and nodes that were deleted.
+    pub swept: u64,
 }
 
 impl std::ops::AddAssign for Counts {
@@ -75,6 +106,10 @@ impl std::ops::AddAssign for Counts {
         self.disasters += other.disasters;
         self.gaps += other.gaps;
         self.expired += other.expired;
+        self.compacted_reads += other.compacted_reads;
+        self.deposed_steps += other.deposed_steps;
+        self.compacted_forks += other.compacted_forks;
+        self.swept += other.swept;
     }
 }
 
@@ -96,4 +131,10 @@ pub const RUN_HOURS: i64 = 8;
 #[must_use]
 pub fn run(seed: u64, bug: Option<Bug>) -> Report {
     world::World::new(seed, bug).run()
+}
+
+/// Runs the faults of a seed with topics that are retained in the archive, changed and deleted.
+#[must_use]
+pub fn run_retaining(seed: u64, bug: Option<Bug>) -> Report {
+    world::World::new(seed, bug).retaining().run()
 }

@@ -6,14 +6,15 @@ use std::{
 };
 
 use rmq_archive::{
-    ArchiveError, Catalogue, IDLE_MILLIS, Object, Piece, Place, Policy, RestorePlan, Source,
-    Storage, Writer,
+    ArchiveError, Catalogue, IDLE_MILLIS, MemoryStorage, Next, Object, Piece, Place, Policy,
+    RestorePlan, Source, Storage, Writer,
 };
 
 use super::{
     Bug, Counts,
     bucket::{Bucket, pause},
     group::{FILE_BYTES, Tenure},
+    retention::Topics,
 };
 
 pub(super) const POLICY: Policy = Policy {
@@ -24,6 +25,8 @@ pub(super) const POLICY: Policy = Policy {
 const OBJECT_LOG_BYTES: u64 = 700;
 /// Objects between two heads, while the archive is behind.
 const OBJECTS_PER_HEAD: usize = 8;
+/// Steps of compaction between two uploads.
+const STEPS_PER_ROUND: usize = 24;
 
 pub(super) fn place() -> Place {
     Place {
@@ -39,6 +42,8 @@ pub(super) struct Common {
     pub(super) now: Cell<i64>,
     pub(super) counts: RefCell<Counts>,
     pub(super) bug: Option<Bug>,
+    /// `None` in a run without retention.
+    pub(super) topics: RefCell<Option<Topics>>,
 }
 
 pub(super) struct Uploader {
@@ -64,11 +69,59 @@ impl Uploader {
                 return;
             }
             let Ok(mut writer) = opened else { continue };
+            let to = writer.head().line.compacted.as_ref().map(|it| it.to);
+            let is_cut = to.is_some_and(|to| to > 0 && to == writer.next());
+            self.common.counts.borrow_mut().compacted_forks += u64::from(is_cut);
             while !self
-                .round(&mut writer)
+                .work(&mut writer)
                 .await
                 .is_err_and(|it| it.ends_writer())
             {}
+        }
+    }
+
+    /// A deposed master goes on compacting. It deletes nothing new, because its log no longer confirms it.
+    async fn work(&self, writer: &mut Writer) -> Result<(), ArchiveError> {
+        self.round(writer, false).await?;
+        let bucket = self.bucket.steadier();
+        for _ in 0..STEPS_PER_ROUND {
+            self.brief(writer);
+            let step = writer.compact(&bucket, self.common.now.get()).await?;
+            let is_deposed = self.tenure.borrow().is_deposed;
+            self.common.counts.borrow_mut().deposed_steps +=
+                u64::from(is_deposed && step.bytes > 0);
+            match step.next {
+                Next::Continue => {}
+                Next::Publish => self.round(writer, true).await?,
+                Next::Delete if !is_deposed => self.delete(writer, &bucket).await?,
+                Next::Delete | Next::Idle | Next::Copy => break,
+            }
+        }
+        Ok(())
+    }
+
+    async fn delete(&self, writer: &mut Writer, bucket: &Bucket) -> Result<(), ArchiveError> {
+        let is_successor = self.tenure.borrow().lineage.0.len() > 1;
+        let swept = if is_successor && self.common.bug == Some(Bug::SuccessorDeletesNothing) {
+            writer.delete_garbage(&MemoryStorage::default()).await?
+        } else {
+            writer.delete_garbage(bucket).await?
+        };
+        self.common.counts.borrow_mut().swept += swept as u64;
+        Ok(())
+    }
+
+    fn brief(&self, writer: &mut Writer) {
+        let (tenure, bug) = (self.tenure.borrow(), self.common.bug);
+        if bug != Some(Bug::IgnoresDeletion) {
+            writer.note_deleted(tenure.deleted.iter().cloned());
+        }
+        let (topics, now) = (self.common.topics.borrow(), self.common.now.get());
+        if let Some(retention) = topics
+            .as_ref()
+            .and_then(|it| it.retention(&tenure, now, bug))
+        {
+            writer.note_retention(retention);
         }
     }
 
@@ -83,7 +136,7 @@ impl Uploader {
         }
     }
 
-    async fn round(&self, writer: &mut Writer) -> Result<(), ArchiveError> {
+    async fn round(&self, writer: &mut Writer, is_forced: bool) -> Result<(), ArchiveError> {
         pause().await;
         let (began, before) = (self.common.now.get(), writer.next());
         let target = {
@@ -99,7 +152,8 @@ impl Uploader {
         } else {
             IDLE_MILLIS
         };
-        if target.saturating_sub(before) < 4 * OBJECT_LOG_BYTES
+        if !is_forced
+            && target.saturating_sub(before) < 4 * OBJECT_LOG_BYTES
             && began < writer.head().written_at + rest
         {
             return Ok(());
@@ -114,8 +168,13 @@ impl Uploader {
                 .append(&self.bucket, &log, self.common.now.get())
                 .await?;
         }
+        self.brief(writer);
+        let mut policy = POLICY;
+        if self.common.bug == Some(Bug::NoGrace) {
+            policy.grace_millis = POLICY.interval_millis;
+        }
         let published = writer
-            .publish(&self.bucket, POLICY, self.common.now.get())
+            .publish(&self.bucket, policy, self.common.now.get())
             .await;
         if self.tenure.borrow().is_deposed {
             self.common.counts.borrow_mut().deposed_heads += 1;

@@ -15,11 +15,12 @@ use super::{
     bucket::Bucket,
     group::{CHANGE, FILE_BYTES, Moment, Tenure},
     oracle::judge,
+    retention::{Audit, Topics, check_segments},
     tasks::{Common, POLICY, Restored, Uploader, download, place},
 };
 use crate::rng::Rng;
 
-const HOUR: i64 = 3_600_000;
+pub(super) const HOUR: i64 = 3_600_000;
 const BEGIN: i64 = 500_000 * HOUR;
 const STEP: i64 = 20_000;
 /// The last part of a run has no faults.
@@ -49,6 +50,8 @@ pub(super) struct World {
     slow_restore: Option<(Planned, Task<Restored>)>,
     /// Moments that could be restored, which must stay so while they are in the window.
     promises: Vec<Planned>,
+    /// A catalogue that a reader still uses, and when it was opened.
+    stale: Option<(i64, Catalogue)>,
     away_until: i64,
     idle_until: i64,
     was_full: bool,
@@ -73,6 +76,7 @@ impl World {
             uploaders: Vec::new(),
             slow_restore: None,
             promises: Vec::new(),
+            stale: None,
             away_until: 0,
             idle_until: 0,
             was_full: false,
@@ -83,11 +87,22 @@ impl World {
         world
     }
 
+    pub(super) fn retaining(mut self) -> Self {
+        let topics = Topics::new(&mut self.rng, BEGIN);
+        self.common.topics.replace(Some(topics));
+        self
+    }
+
+    fn is_retaining(&self) -> bool {
+        self.common.topics.borrow().is_some()
+    }
+
     pub(super) fn run(mut self) -> Report {
         let end = BEGIN + RUN_HOURS * HOUR;
         let mut steps = (BEGIN..end).step_by(STEP as usize);
         let outcome = steps.try_for_each(|now| self.step(now, now < end - CALM));
-        let violation = outcome.and_then(|()| self.check_end()).err();
+        let outcome = outcome.and_then(|()| self.check_end());
+        let violation = outcome.and_then(|()| self.wind_down(end)).err();
         let counts = *self.common.counts.borrow();
         Report {
             violation,
@@ -101,6 +116,7 @@ impl World {
         if has_faults {
             self.inject(now);
         }
+        self.change_topics(now, has_faults);
         let mut conditions = self.bucket.conditions();
         (conditions.is_away, conditions.is_flaky) =
             (has_faults && now < self.away_until, has_faults);
@@ -109,7 +125,9 @@ impl World {
             self.load(index, now);
         }
         let mut context = Context::from_waker(Waker::noop());
-        for _ in 0..self.rng.between(4, 24) {
+        // Compaction takes several times the requests of the uploads.
+        let pace = if self.is_retaining() { 5 } else { 1 };
+        for _ in 0..pace * self.rng.between(4, 24) {
             self.uploaders.retain_mut(|(_, frozen_until, task)| {
                 now < *frozen_until
                     || self.rng.one_in(4)
@@ -121,7 +139,8 @@ impl World {
         }
         self.restore_slowly(&mut context)?;
         if self.rng.one_in(25) {
-            self.restore_some()
+            self.restore_some()?;
+            self.read_some(false)
         } else {
             Ok(())
         }
@@ -224,10 +243,22 @@ impl World {
         }
     }
 
+    fn change_topics(&mut self, now: i64, has_faults: bool) {
+        let master = self.master();
+        let change = self.common.topics.borrow_mut().as_mut().and_then(|topics| {
+            let change = has_faults.then(|| topics.change(&mut self.rng, &master, now));
+            topics.expire(now);
+            change.flatten()
+        });
+        if let Some(change) = change {
+            self.tell(&change);
+        }
+    }
+
     fn damage(&mut self) {
         let mut objects = self.bucket.memory.objects();
         let at = self.rng.next() as usize % objects.len().max(1);
-        // Heads sort first.
+        // Heads sort first, unless there is a compacted part.
         let Some(key) = objects
             .keys()
             .nth(if self.rng.one_in(4) { 0 } else { at })
@@ -312,18 +343,19 @@ impl World {
         at_once(Catalogue::open(&*self.bucket.memory, &place()))?.ok()?
     }
 
+    /// The tenure that wrote a catalogue which was just opened.
+    fn author(&self, catalogue: &Catalogue) -> Option<usize> {
+        let objects = self.bucket.memory.objects();
+        let mut heads = objects.range(place().heads()..);
+        let (key, _) = heads.nth(catalogue.damaged_heads.len())?;
+        self.bucket.conditions().authors.get(key).copied()
+    }
+
     fn plan(&self, catalogue: &Catalogue, time: i64) -> Option<Planned> {
         let asked = Some(time).filter(|it| *it < i64::MAX);
         let plan = at_once(RestorePlan::new(&*self.bucket.memory, catalogue, asked))?.ok()?;
         let source = if plan.line.replaced_at.is_none() {
-            let key = self
-                .bucket
-                .memory
-                .objects()
-                .keys()
-                .nth(catalogue.damaged_heads.len())?
-                .clone();
-            *self.bucket.conditions().authors.get(&key)?
+            self.author(catalogue)?
         } else {
             let newest = plan.line.lineage.0.last();
             self.tenures
@@ -447,6 +479,67 @@ impl World {
         let is_current = latest.source + 1 == self.tenures.len()
             && latest.plan.reaches > self.common.now.get() - 2 * rmq_archive::IDLE_MILLIS;
         is_current.then_some(()).ok_or(Violation::Stuck)
+    }
+
+    /// Reads every queue from the newest catalogue, and every segment from an earlier one.
+    fn read_some(&mut self, is_settled: bool) -> Result<(), Violation> {
+        let catalogue = self.is_retaining().then(|| self.catalogue()).flatten();
+        let Some((source, catalogue)) = catalogue.and_then(|it| Some((self.author(&it)?, it)))
+        else {
+            return Ok(());
+        };
+        let (now, storage) = (self.common.now.get(), &*self.bucket.memory);
+        let verdict = self
+            .common
+            .topics
+            .borrow()
+            .as_ref()
+            .map_or(Ok(0), |topics| {
+                let audit = Audit {
+                    storage,
+                    catalogue: &catalogue,
+                    source: &self.tenures[source].borrow(),
+                    topics,
+                    now,
+                    was_full: self.was_full,
+                    was_damaged: self.was_damaged,
+                };
+                audit.run(is_settled)
+            });
+        let is_in_grace = |at: i64| now - at < POLICY.grace_millis / 2 && !self.was_damaged;
+        let verdict = verdict.and_then(|reads| match &self.stale {
+            Some((at, stale)) if is_in_grace(*at) => check_segments(storage, stale).map(|()| reads),
+            _ => Ok(reads),
+        });
+        self.stale = Some((now, catalogue));
+        let reads = verdict.map_err(|(violation, details)| {
+            self.tell(&format!("in the head of tenure {source}: {details}"));
+            violation
+        })?;
+        self.common.counts.borrow_mut().compacted_reads += reads;
+        Ok(())
+    }
+
+    /// When no topic is retained any longer, every segment and node must go, whoever wrote it.
+    fn wind_down(&mut self, from: i64) -> Result<(), Violation> {
+        self.read_some(true)?;
+        if !self.is_retaining() || self.was_damaged {
+            return Ok(());
+        }
+        if let Some(topics) = &mut *self.common.topics.borrow_mut() {
+            topics.retain_nothing();
+        }
+        let (folder, mut left) = (place().compacted(), None);
+        for now in (from..from + 6 * HOUR).step_by(STEP as usize) {
+            self.step(now, false)?;
+            let objects = self.bucket.memory.objects();
+            left = objects.keys().next().cloned();
+            if left.as_ref().is_none_or(|key| !key.starts_with(&folder)) {
+                return Ok(());
+            }
+        }
+        self.tell(&format!("{left:?} is left"));
+        Err(Violation::LeftBehind)
     }
 
     fn tell(&mut self, what: &str) {

@@ -26,16 +26,16 @@ pub(crate) fn objects(data: &[u8]) {
 }
 
 pub(crate) fn read_object(bytes: Vec<u8>) -> Option<Bytes> {
-    let object = Object::parse("key", bytes.into()).ok()?;
+    let bytes = Bytes::from(bytes);
+    let object = Object::parse("key", bytes.clone()).ok()?;
     object.first_after(1);
+    crate::compacted::read_plain(&bytes, object.range());
     object.records_of("a", 0..u64::MAX).ok()?;
     object.log(object.range()).ok()
 }
 
-/// Each `CHECKSUM` in the index becomes the checksum of the blocks.
-pub(crate) fn sealed_object(data: &[u8]) -> Option<Vec<u8>> {
-    let (length, rest) = data.split_first()?;
-    let (blocks, mut rest) = rest.split_at_checked(usize::from(*length))?;
+/// Each `CHECKSUM` in an index becomes the checksum of the blocks.
+pub(crate) fn with_checksum(mut rest: &[u8], blocks: &[u8]) -> Vec<u8> {
     let sum = crc32fast::hash(blocks);
     let sum =
         [0, 7, 14, 21, 28].map(|shift| (sum >> shift) as u8 & 0x7f | u8::from(shift < 28) << 7);
@@ -45,6 +45,13 @@ pub(crate) fn sealed_object(data: &[u8]) -> Option<Vec<u8>> {
         index.extend_from_slice(after.map_or(std::slice::from_ref(first), |_| &sum));
         rest = after.unwrap_or(others);
     }
+    index
+}
+
+pub(crate) fn sealed_object(data: &[u8]) -> Option<Vec<u8>> {
+    let (length, rest) = data.split_first()?;
+    let (blocks, rest) = rest.split_at_checked(usize::from(*length))?;
+    let index = with_checksum(rest, blocks);
     let mut covered = lz4_flex::block::compress(&index);
     covered.extend(
         [covered.len() as u32, index.len() as u32, 1]

@@ -7,6 +7,7 @@
 mod archive;
 #[cfg(feature = "broker")]
 mod broker;
+mod compacted;
 mod files;
 #[cfg(feature = "operator")]
 mod operator;
@@ -29,6 +30,7 @@ pub const TARGETS: &[Target] = &[
     Target::new("timer-runs", timer::runs, Made(timer::seeds)),
     Target::new("archive-objects", archive::objects, Texts(&[archive::OBJECT])),
     Target::new("archive-catalogues", archive::catalogues, Texts(&[archive::HEAD])),
+    Target::new("archive-segments", compacted::segments, Texts(&[compacted::TREE])),
     Target::new("checksummed-files", files::checksummed, Made(files::checksummed_seeds)),
     Target::new("config-files", files::config, Texts(files::CONFIG)),
     #[cfg(feature = "broker")]

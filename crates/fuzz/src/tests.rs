@@ -28,6 +28,7 @@ fn the_archive_reads_the_seeds_of_its_objects_and_catalogues() {
     let log = archive::read_object(archive::sealed_object(archive::OBJECT).unwrap());
     assert_eq!(log.unwrap(), archive::OBJECT[1..9]);
     assert_eq!(archive::plan_from(archive::HEAD).unwrap().end, 24);
+    assert_eq!(compacted::read_tree(compacted::TREE), Some(2));
 }
 
 #[cfg(feature = "broker")]

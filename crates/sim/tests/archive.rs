@@ -113,7 +113,9 @@ fn a_restore_that_moves_its_end_after_an_interruption_is_found() {
 #[test]
 fn a_line_that_drops_retained_messages_before_compaction_begins_is_found() {
     is_found_by(
-        run_retaining, 3, Bug::NoHoldForRetention,
+        run_retaining,
+        3,
+        Bug::NoHoldForRetention,
         &[Violation::Unreadable],
     );
 }
@@ -121,7 +123,9 @@ fn a_line_that_drops_retained_messages_before_compaction_begins_is_found() {
 #[test]
 fn a_master_that_compacts_without_its_topics_is_found() {
     is_found_by(
-        run_retaining, 2, Bug::CompactsWithoutTopics,
+        run_retaining,
+        2,
+        Bug::CompactsWithoutTopics,
         &[Violation::Unreadable],
     );
 }
@@ -129,7 +133,9 @@ fn a_master_that_compacts_without_its_topics_is_found() {
 #[test]
 fn a_deleted_topic_that_is_served_as_its_successor_is_found() {
     is_found_by(
-        run_retaining, 0, Bug::IgnoresDeletion,
+        run_retaining,
+        0,
+        Bug::IgnoresDeletion,
         &[Violation::WrongMessage],
     );
 }
@@ -147,7 +153,9 @@ fn a_deletion_within_the_grace_period_is_found() {
 #[test]
 fn a_successor_that_leaves_garbage_behind_is_found() {
     is_found_by(
-        run_retaining, 0, Bug::SuccessorDeletesNothing,
+        run_retaining,
+        0,
+        Bug::SuccessorDeletesNothing,
         &[Violation::LeftBehind],
     );
 }

@@ -23,6 +23,8 @@ const PART: u64 = 256 * 1024;
 const AHEAD: u64 = 2 * 1024 * 1024;
 /// What one system call requests.
 const STEP: usize = 64 * 1024;
+/// How far ahead of a reader its queue is read.
+const AHEAD_ENTRIES: i64 = 1024;
 const REMEMBERED_PARTS: usize = 1024;
 
 #[derive(Debug)]
@@ -80,6 +82,8 @@ impl MessageStore {
             segment.region.allow_read_ahead(is_on);
         }
         if is_on {
+            // An io thread reads the entries before it knows that their records are cold.
+            offset_of(outcome.next.saturating_add(AHEAD_ENTRIES));
             let messages = outcome.next.abs_diff(request.offset);
             for part in core.cold.parts_after(&(first..next), messages) {
                 request_part(core, part * PART);

@@ -327,19 +327,25 @@ fn add_java(row: &mut Row, options: &Options) -> anyhow::Result<()> {
 fn memory(options: &Options) -> anyhow::Result<Row> {
     const CONNECTIONS: u64 = 1000;
     const SIZE: u64 = 16 * 1024;
+    // One quota may hold only a part of the bound.
+    const TOPICS: u64 = 8;
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files).context("cannot raise the limit of open files")?;
     let broker = options.start_broker()?;
+    // The quotas pass the bound in four seconds, so it is reached before the limit on the time of a hold.
+    let longer = Command::request(request_code::UPDATE_BROKER_CONFIG);
+    call(&broker, longer.with_body("quotaHoldMillis=8000"))?;
     let config = call(&broker, Command::request(request_code::GET_BROKER_CONFIG))?;
     let bound: u64 = java_properties::parse_map(&config.body)?
         .get(HELD_BYTES_KEY)
         .with_context(|| format!("the broker has no key {HELD_BYTES_KEY}"))?
         .parse()?;
-    // High enough that the bound in bytes is reached before the limit on the time of a hold.
-    set_quotas(&broker, vec![send_quota("flood", Some(2 * bound / SIZE))])?;
+    let rate = Some(bound / SIZE / TOPICS / 4);
+    let each = |number| send_quota(&format!("flood-{number}"), rate);
+    set_quotas(&broker, (0..TOPICS).map(each).collect())?;
     let in_flight = (4 * bound).div_ceil(CONNECTIONS * SIZE);
-    let load = format!("send -c{CONNECTIONS} -w{in_flight} -s{SIZE} --topic=flood");
+    let load = format!("send -c{CONNECTIONS} -w{in_flight} -s{SIZE} --topic=flood --topics={TOPICS}");
     let (address, window) = (
         broker.address.as_str(),
         Window::without_warmup(4 * options.duration),

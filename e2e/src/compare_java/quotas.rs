@@ -345,7 +345,8 @@ fn memory(options: &Options) -> anyhow::Result<Row> {
     let each = |number| send_quota(&format!("flood-{number}"), rate);
     set_quotas(&broker, (0..TOPICS).map(each).collect())?;
     let in_flight = (4 * bound).div_ceil(CONNECTIONS * SIZE);
-    let load = format!("send -c{CONNECTIONS} -w{in_flight} -s{SIZE} --topic=flood --topics={TOPICS}");
+    let load =
+        format!("send -c{CONNECTIONS} -w{in_flight} -s{SIZE} --topic=flood --topics={TOPICS}");
     let (address, window) = (
         broker.address.as_str(),
         Window::without_warmup(4 * options.duration),

@@ -1,6 +1,7 @@
 package rmq.e2e.mqadmin;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.List;
@@ -69,6 +70,23 @@ class ClusterCommandsTest extends ClusterTest {
         MqAdmin run = MqAdmin.process("brokerStatus");
         assertEquals(1, run.exit);
         assertTrue(run.err.contains("Missing required option"), run.toString());
+    }
+
+    @Test
+    void a_cold_read_threshold_is_set_shown_and_removed() throws Exception {
+        String broker = topology.brokerAddr();
+        String reader = unique("cold");
+        MqAdmin.succeed("updateColdDataFlowCtrGroupConfig", "-b", broker, "-g", reader, "-v", "12345");
+        MqAdmin.succeed("getColdDataFlowCtrInfo", "-b", broker).assertMatches(reader + "\":\\s*12345");
+        MqAdmin.succeed("removeColdDataFlowCtrGroupConfig", "-b", broker, "-g", reader);
+        MqAdmin info = MqAdmin.succeed("getColdDataFlowCtrInfo", "-b", broker);
+        info.assertContains("globalColdReadThreshold");
+        assertFalse(info.out.contains(reader), info.toString());
+    }
+
+    @Test
+    void setCommitLogReadAheadMode_reports_the_new_mode() throws Exception {
+        MqAdmin.succeed("setCommitLogReadAheadMode", "-b", topology.brokerAddr(), "-m", "0").assertContains("success, mode: 0");
     }
 
     @Test

@@ -76,7 +76,7 @@ pub use cluster::brokers::{
     AckPolicy, AntiAffinity, AutoExpandSpec, BrokersSpec, Flush, GroupOverride, PlacementSpec,
     ReadFromReplicaSpec, ReadMode, ReplicationSpec, StorageSpec,
 };
-pub use cluster::console::{ConsoleSecretRef, ConsoleSpec};
+pub use cluster::console::{ConsoleSecretRef, ConsoleSpec, OidcGroup, OidcSpec};
 pub use cluster::dashboard::DashboardSpec;
 pub use cluster::listener::{AdvertisedFrom, AdvertisedSpec, IpFamily, ListenerSpec, ListenerType};
 pub use cluster::migrate::MigrateFromSpec;

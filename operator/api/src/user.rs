@@ -129,7 +129,13 @@ impl User {
     #[must_use]
     pub fn secret_name(&self) -> String {
         let name = self.metadata.name.as_deref().unwrap_or_default();
-        format!("{}-user-{name}", self.spec.cluster)
+        Self::secret_name_of(&self.spec.cluster, name)
+    }
+
+    /// The same for the object with this name.
+    #[must_use]
+    pub fn secret_name_of(cluster: &str, name: &str) -> String {
+        format!("{cluster}-user-{name}")
     }
 
     /// The user's name on the brokers.

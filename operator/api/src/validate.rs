@@ -7,6 +7,7 @@ mod archive;
 mod change;
 mod listeners;
 mod migrate;
+mod oidc;
 mod parts;
 mod security;
 mod unique;
@@ -62,6 +63,7 @@ pub fn validate(cluster: &RocketMQCluster) -> Vec<Problem> {
     }
     if let Some(console) = &spec.console {
         parts::console(console, &mut found);
+        oidc::check(spec, &mut found);
     }
     if let Some(dashboard) = &spec.dashboard {
         parts::dashboard(dashboard, &mut found);

@@ -16,7 +16,7 @@ use rmq_operator_api::{
 use rmq_protocol::java_properties;
 use std::path::Path;
 
-const CA_FILE: &str = "ca.crt";
+pub(super) const CA_FILE: &str = "ca.crt";
 
 /// The id under which a cluster archives. An object that is created again has another one.
 pub(crate) fn incarnation(cluster: &RocketMQCluster) -> String {
@@ -155,7 +155,7 @@ pub(super) fn optional_secret(name: String, secret: &str, items: Option<Vec<KeyT
     volume
 }
 
-fn ca_volume(name: String, ca: &CaBundleRef) -> Volume {
+pub(super) fn ca_volume(name: String, ca: &CaBundleRef) -> Volume {
     let items = Some(vec![KeyToPath {
         key: ca.key.clone(),
         path: CA_FILE.to_owned(),

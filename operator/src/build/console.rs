@@ -3,6 +3,7 @@
 //! **Invariant:** the pod never gets the certificate of a peer, so brokers check each of its requests. Nothing
 //! in the cluster waits for it. Passwords and owners are mounted files, which change without a restart.
 
+use super::archive::{CA_FILE, ca_volume, optional_secret};
 use super::labels::Component;
 use super::pod::{CONFIG_DIR, DATA, Pod, attach, container_port, secret_volume};
 use super::{
@@ -12,9 +13,9 @@ use crate::owners::OwnersFile;
 use k8s_openapi::api::core::v1::{Container, PodSpec, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use rmq_operator_api::{AccessControl, ConsoleSpec, User};
+use rmq_operator_api::{AccessControl, ConsoleSpec, OidcSpec, User};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const WEB: (Component, i32) = (Component::Console, CONSOLE_PORT);
 const GRACE_SECONDS: i64 = 10;
@@ -90,7 +91,56 @@ fn template(build: &Build<'_>, spec: &ConsoleSpec) -> PodTemplateSpec {
         } else if let Some(user) = own_user(build, spec) {
             pass_secret(pod, "credentials", user.secret_name());
         }
+        if let Some(oidc) = &spec.oidc {
+            pass_oidc(pod, oidc, build.names().cluster());
+        }
     })
+}
+
+/// The console's flags for single sign-on, except those that name files.
+#[must_use]
+pub fn oidc_arguments(spec: &OidcSpec) -> Vec<String> {
+    let scopes = spec.scopes.as_ref().map(|scopes| scopes.join(","));
+    let flags = [
+        ("issuer", Some(&spec.issuer)),
+        ("client-id", Some(&spec.client_id)),
+        ("scopes", scopes.as_ref()),
+        ("name-claim", spec.name_claim.as_ref()),
+        ("groups-claim", spec.groups_claim.as_ref()),
+    ];
+    let flags = flags.into_iter();
+    let flags = flags.filter_map(|(name, value)| Some(format!("--oidc-{name}={}", value?)));
+    let groups = spec.groups.iter();
+    let groups = groups.map(|it| format!("--oidc-group={}={}", it.group, it.user));
+    flags.chain(groups).collect()
+}
+
+fn pass_oidc(pod: &mut PodSpec, spec: &OidcSpec, cluster: &str) {
+    let mut arguments = oidc_arguments(spec);
+    let folder = format!("{CONFIG_DIR}-console-oidc");
+    if let Some(secret) = &spec.client_secret_ref {
+        let volume = secret_volume("console-oidc-client".to_owned(), secret.name.clone());
+        attach(pod, volume, &format!("{folder}/client"), &[]);
+        let key = OidcSpec::CLIENT_SECRET_KEY;
+        arguments.push(format!("--oidc-client-secret-file={folder}/client/{key}"));
+    }
+    if let Some(ca) = &spec.ca_bundle {
+        let volume = ca_volume("console-oidc-ca".to_owned(), ca);
+        attach(pod, volume, &format!("{folder}/ca"), &[]);
+        arguments.push(format!("--oidc-ca={folder}/ca/{CA_FILE}"));
+    }
+    let users: BTreeSet<_> = spec.groups.iter().map(|it| &it.user).collect();
+    for (index, user) in users.into_iter().enumerate() {
+        // Optional, so that a `User` that is missing locks out only its own group.
+        let secret = User::secret_name_of(cluster, user);
+        let volume = optional_secret(format!("console-oidc-user-{index}"), &secret, None);
+        attach(pod, volume, &format!("{folder}/users/{user}"), &[]);
+    }
+    arguments.push(format!("--oidc-users-dir={folder}/users"));
+    for container in &mut pod.containers {
+        let all = container.args.get_or_insert_default();
+        all.extend_from_slice(&arguments);
+    }
 }
 
 fn arguments(build: &Build<'_>, spec: &ConsoleSpec) -> Vec<String> {

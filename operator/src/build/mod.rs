@@ -34,7 +34,7 @@ mod security;
 pub mod service;
 mod set;
 
-pub use console::console_user;
+pub use console::{console_user, oidc_arguments};
 pub use keys::{KeyClass, KeyTable};
 pub use names::Names;
 pub use object::{Kind, Object};

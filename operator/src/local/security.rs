@@ -89,7 +89,11 @@ impl SecurityPlan {
     /// The file with a user's password. The user's name must have been checked.
     #[must_use]
     pub fn password_path(&self, user: &User) -> PathBuf {
-        self.dir.join("users").join(user.username())
+        self.passwords_dir().join(user.username())
+    }
+
+    pub(super) fn passwords_dir(&self) -> PathBuf {
+        self.dir.join("users")
     }
 
     /// Creates or renews every file that the servers read, and returns the means to connect as their peer.

@@ -2,12 +2,14 @@
 //!
 //! **Invariant:** a console that cannot start is a warning, never a failure of the cluster.
 
+use super::manifest::Objects;
 use super::{Ports, UpArgs};
 use crate::say::say;
 use rmq_operator::build::{CONSOLE_PORT, Names, console_user};
-use rmq_operator::local::{ConsolePlan, LocalCluster, LocalConsole, RunOptions};
-use rmq_operator_api::{AccessControl, RocketMQCluster, TlsMode, User};
+use rmq_operator::local::{ConsolePlan, LocalCluster, LocalConsole, OidcPlan, RunOptions};
+use rmq_operator_api::{AccessControl, RocketMQCluster, RocketMQClusterSpec, TlsMode, User};
 use std::ffi::OsString;
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// The console in the output of `up`.
@@ -31,18 +33,27 @@ impl ConsoleReport {
 pub(super) struct Access {
     tls: bool,
     user: Option<User>,
+    oidc: Option<OidcPlan>,
 }
 
 impl Access {
-    /// Adds the console's user to `users`, unless the manifest has one of that name.
+    /// Adds the console's user to the objects, unless the manifest has one of that name.
     pub(super) fn prepare(
         manifest: &RocketMQCluster,
-        users: &mut Vec<User>,
+        objects: &mut Objects,
         args: &UpArgs,
-    ) -> Self {
+    ) -> anyhow::Result<Self> {
         let Some(security) = manifest.spec.security.as_ref().filter(|_| !args.no_console) else {
-            return Self::default();
+            return Ok(Self::default());
         };
+        let users = &mut objects.users;
+        let oidc = manifest
+            .spec
+            .console
+            .as_ref()
+            .and_then(|it| it.oidc.as_ref());
+        let oidc = oidc.map(|spec| OidcPlan::new(spec, users, &objects.contents));
+        let oidc = oidc.transpose().map_err(anyhow::Error::msg)?;
         let has_users = security.access_control != AccessControl::Disabled;
         let user = has_users.then(|| console_user(Names::of(manifest)));
         if let Some(user) = &user
@@ -53,8 +64,23 @@ impl Access {
             users.push(user.clone());
         }
         let tls = security.tls.mode != TlsMode::Disabled;
-        Self { tls, user }
+        Ok(Self { tls, user, oidc })
     }
+}
+
+/// The titles of the Secrets and ConfigMaps that the console uses.
+pub(super) fn objects(spec: &RocketMQClusterSpec) -> Vec<String> {
+    let Some(oidc) = spec.console.as_ref().and_then(|it| it.oidc.as_ref()) else {
+        return Vec::new();
+    };
+    let ca = oidc.ca_bundle.as_ref();
+    let named = [
+        ("Secret", oidc.client_secret_ref.as_ref().map(|it| &it.name)),
+        ("Secret", ca.and_then(|ca| ca.secret.as_ref())),
+        ("ConfigMap", ca.and_then(|ca| ca.config_map.as_ref())),
+    ];
+    let title = |(kind, name): (&str, Option<&String>)| Some(format!("{kind} {}", name?));
+    named.into_iter().filter_map(title).collect()
 }
 
 pub(super) async fn start(
@@ -75,16 +101,14 @@ pub(super) async fn start(
         Ports::Usual => CONSOLE_PORT as u16,
         Ports::Free => 0,
     });
+    let warn = |error: &io::Error| say!("warning: cannot start the console: {error}");
     let plan = ConsolePlan {
         program: options.program.clone(),
-        arguments: arguments(cluster, access),
+        arguments: arguments(cluster, access, options).inspect_err(warn).ok()?,
         listen: SocketAddr::new(ip, port),
         log: options.data_dir.join("console/log/console.log"),
     };
-    let started = plan.start().await;
-    let console = started
-        .inspect_err(|error| say!("warning: cannot start the console: {error}"))
-        .ok()?;
+    let console = plan.start().await.inspect_err(warn).ok()?;
     if port != 0 && console.ready.address.port() != port {
         say!("note: port {port} is not available, so the console uses a free port");
     }
@@ -103,7 +127,11 @@ pub(super) async fn supervise(console: Option<&mut LocalConsole>, options: &RunO
     }
 }
 
-fn arguments(cluster: &LocalCluster, access: &Access) -> Vec<OsString> {
+fn arguments(
+    cluster: &LocalCluster,
+    access: &Access,
+    options: &RunOptions,
+) -> io::Result<Vec<OsString>> {
     let report = cluster.report();
     let name_servers: Vec<_> = report
         .name_servers
@@ -132,6 +160,9 @@ fn arguments(cluster: &LocalCluster, access: &Access) -> Vec<OsString> {
             arguments.push("--secret-key-file".into());
             arguments.push(security.password_path(user).into());
         }
+        if let Some(oidc) = &access.oidc {
+            arguments.extend(oidc.provide(&options.data_dir, security)?);
+        }
     }
-    arguments
+    Ok(arguments)
 }

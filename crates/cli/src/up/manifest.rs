@@ -97,6 +97,7 @@ fn objects(manifest: Manifest, problems: &mut Vec<String>) -> (Objects, Vec<Stri
     let passwords = manifest.users.iter();
     let passwords = passwords.filter_map(|user| user.spec.password_secret_ref.as_ref());
     used.extend(passwords.map(|secret| format!("Secret {}", secret.name)));
+    used.extend(super::console::objects(&manifest.cluster.spec));
     left_out.retain(|title| !used.contains(title));
     objects.contents = manifest.contents;
     objects.default_user_quota = manifest.cluster.spec.default_user_quota;

@@ -113,7 +113,7 @@ pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
         .context("cannot start the async runtime")?;
     let chosen = runtime.block_on(Box::pin(args.archive.choose(given, file, &data_dir)))?;
     let (manifest, mut objects) = manifest::check(chosen.manifest, &chosen.title)?;
-    let access = console::Access::prepare(&manifest, &mut objects.users, args);
+    let access = console::Access::prepare(&manifest, &mut objects, args)?;
     let ports = match args.ports {
         Ports::Usual => PortChoice::Usual,
         Ports::Free => PortChoice::Free,

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** a manifest names the Secrets with passwords and never holds one.
 
+use super::archive::CaBundleRef;
 use super::pod::{PodTemplate, ResourcesSpec};
 use super::policy::PeerSpec;
 use schemars::JsonSchema;
@@ -21,6 +22,10 @@ pub struct ConsoleSpec {
     /// a read-only `User` for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<ConsoleSecretRef>,
+
+    /// Single sign-on through an OpenID Connect provider. Needs `security.accessControl: Enforced`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oidc: Option<OidcSpec>,
 
     /// Host names under which an Ingress or Gateway exposes the console, such as `mq.example.com`
     /// or `*.example.com`. `localhost`, IP addresses and the Service's names are always accepted.
@@ -49,6 +54,71 @@ pub struct ConsoleSpec {
     /// Customization of the console pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
+}
+
+/// The identity provider, and which of its groups act as which users.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct OidcSpec {
+    /// URL of the provider, exactly as its tokens name it, such as
+    /// `https://login.example.com/realms/staff`.
+    #[schemars(length(max = 1024), regex(pattern = r"^https?://[^?#@ ]+$"))]
+    pub issuer: String,
+
+    /// The console's client ID at the provider. Register the redirect URI
+    /// `https://HOST/PATH_PREFIX/login/callback` for it.
+    #[schemars(length(min = 1, max = 256))]
+    pub client_id: String,
+
+    /// Secret with the key `clientSecret`. If omitted, the console is a public client.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_secret_ref: Option<ConsoleSecretRef>,
+
+    /// Certificates that are trusted for the provider, beside the public ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_bundle: Option<CaBundleRef>,
+
+    /// Scopes to request beside `openid`. If omitted, `profile` and `email`. Some providers send
+    /// groups only for the scope `groups`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 16),
+        inner(length(max = 256), regex(pattern = r"^[^, ]+$"))
+    )]
+    pub scopes: Option<Vec<String>>,
+
+    /// Claim that names a person on pages and in the audit log. If omitted, `preferred_username`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub name_claim: Option<String>,
+
+    /// Claim that lists a person's groups, or a path to it such as `realm_access.roles`. If
+    /// omitted, `groups`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub groups_claim: Option<String>,
+
+    /// Who may log in. The first entry whose group a person is in applies.
+    #[schemars(length(min = 1, max = 64))]
+    pub groups: Vec<OidcGroup>,
+}
+
+impl OidcSpec {
+    /// The key of `clientSecretRef`'s Secret.
+    pub const CLIENT_SECRET_KEY: &str = "clientSecret";
+}
+
+/// A group of the identity provider, whose members act as one user.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct OidcGroup {
+    /// The group, as the claim names it.
+    #[schemars(length(min = 1, max = 512))]
+    pub group: String,
+
+    /// `metadata.name` of a `User` of this cluster, whose permissions the members get.
+    #[schemars(length(max = 200), regex(pattern = r"^[a-z0-9][a-z0-9.-]*$"))]
+    pub user: String,
 }
 
 /// A Secret that the console reads when it starts.

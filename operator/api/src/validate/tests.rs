@@ -172,3 +172,27 @@ fn a_config_map_has_a_bound() {
         "spec.brokers.config: has 257 keys, but at most 256 are allowed"
     );
 }
+
+#[test]
+fn single_sign_on_needs_access_control_https_and_distinct_groups() {
+    let spec = |access: &str, issuer: &str, second: &str| {
+        format!(
+            "security: {{accessControl: {access}}}\nconsole: {{oidc: {{issuer: '{issuer}', clientId: c, \
+             groups: [{{group: a, user: u}}, {{group: {second}, user: u}}]}}}}"
+        )
+    };
+    for issuer in [
+        "https://a.example",
+        "http://127.0.0.1:9/a",
+        "http://[::1]:9",
+    ] {
+        let valid = format!("version: 0.1.0\n{}", spec("Enforced", issuer, "b"));
+        assert_eq!(problems("a", &valid), Vec::<String>::new());
+    }
+    let found = one(&spec("Audit", "https://a.example", "b"));
+    assert!(found.contains("accessControl: Enforced"), "{found}");
+    let found = one(&spec("Enforced", "http://localhost.example", "b"));
+    assert!(found.contains("https://"), "{found}");
+    let found = one(&spec("Enforced", "https://a.example", "a"));
+    assert!(found.contains("groups[1].group"), "{found}");
+}

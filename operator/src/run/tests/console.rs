@@ -86,3 +86,32 @@ async fn with_access_control_a_console_gets_a_read_only_user_and_only_the_ca() {
             .contains_key(&path(Kind::User, "shop-console"))
     );
 }
+
+#[tokio::test]
+async fn with_single_sign_on_a_console_mounts_the_secret_of_each_mapped_user_once() {
+    let entry = |group: &str, user: &str| json!({"group": group, "user": user});
+    let oidc = json!({
+        "issuer": "https://login.example", "clientId": "mq", "scopes": ["email", "groups"],
+        "clientSecretRef": {"name": "sso"}, "caBundle": {"configMap": "roots"},
+        "groups": [entry("cn=ops", "root"), entry("dev", "app"), entry("qa", "app")],
+    });
+    let mut world = World::new();
+    world.edit(&json!({"console": {"oidc": oidc}, "security": {"accessControl": "Enforced"}}));
+    world.edit(&json!({"nameServer": {"externalRef": [], "replicas": 1}}));
+    to_rest(&mut world).await;
+    let pod = &object(&world, Kind::Deployment)["spec"]["template"]["spec"];
+    let volumes = pod["volumes"].as_array().unwrap().iter();
+    let of_app = volumes.filter(|it| it["secret"]["secretName"] == "shop-user-app");
+    let optional: Vec<_> = of_app.map(|it| it["secret"]["optional"].clone()).collect();
+    assert_eq!(optional, [json!(true)]);
+    let text = pod["containers"][0].to_string();
+    for part in [
+        r#""--oidc-scopes=email,groups","--oidc-group=cn=ops=root","--oidc-group=dev=app""#,
+        "--oidc-client-secret-file=/etc/rocketmq-console-oidc/client/clientSecret",
+        "--oidc-ca=/etc/rocketmq-console-oidc/ca/ca.crt",
+        "--oidc-users-dir=/etc/rocketmq-console-oidc/users",
+        r#""mountPath":"/etc/rocketmq-console-oidc/users/root""#,
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}

@@ -1,6 +1,6 @@
 // The forms for retention, quotas, a field filter and the reset of one queue.
 import assert from 'node:assert/strict';
-import { writeFile } from 'node:fs/promises';
+import { mkdtemp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { follow, launch, openWith, shows, texts, visit } from './support/browser.js';
@@ -64,6 +64,26 @@ test('a shorter retention shows what it removes and asks for the name', () =>
     await page.goto('/topics/audits');
     await shows(page, '[data-stat=retention]', /1 s\s*Set for this topic/);
   }));
+
+test('with an archive, a longer retention needs no name, and the archived bytes are shown', async (t) => {
+  const archived = new Cluster();
+  t.after(() => archived.stop());
+  const bucket = await mkdtemp(join(cluster.dir, 'bucket-'));
+  await archived.start({
+    spec: { archive: { url: `file://${bucket}`, interval: '100ms' } },
+    objects: [object('Topic', 'orders'), object('ConsumerGroup', 'billing', { deadLetterRetention: '30d' })],
+  });
+  await visit(browser, archived.url, async (page) => {
+    for (const topic of ['orders', '%25DLQ%25billing']) {
+      await openWith(page, `/topics/${topic}`, '#set-retention');
+      await page.goto(`/topics/${topic}/retention?retention=400d`);
+      await follow(page, '#confirm');
+      await page.goto(`/topics/${topic}`);
+      await shows(page, '[data-stat=retention]', '400 d');
+      await shows(page, '[data-stat=archived]', /\d.*B\s*After compression/);
+    }
+  });
+});
 
 test('a quota is set, shows whom it slows and why, and is deleted', () =>
   visit(browser, cluster.url, async (page) => {

@@ -365,6 +365,24 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_key_search_that_ends_at_the_archive_does_not_call_itself_complete() {
+        let search = |since: Option<i64>| {
+            let results = serde_json::json!({"messages": [], "scanned": 0, "keysSince": since});
+            page(
+                "messages/search.html",
+                serde_json::json!({"tab": "key", "results": results}),
+            )
+        };
+        let html = search(Some(86_400_000)).await;
+        assert!(
+            html.contains("Keys were searched back to 1970-01-02"),
+            "{html}"
+        );
+        assert!(html.contains("to=86400000") && !html.contains("The search is complete."));
+        assert!(search(None).await.contains("The search is complete."));
+    }
+
+    #[tokio::test]
     async fn the_migration_page_shows_lag_problems_strays_and_silent_groups() {
         let copying = MigrationStatus {
             behind_bytes: 2048,

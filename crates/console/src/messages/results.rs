@@ -66,6 +66,8 @@ pub(super) struct Results {
     reached: Option<i64>,
     pub(super) stop: &'static str,
     pub(super) gaps: Vec<Gap>,
+    /// The key was not searched in messages stored before this time, which are only in the archive.
+    pub(super) keys_since: Option<i64>,
     /// In a search of all topics: how many are still to be searched.
     pub(super) topics_left: Option<usize>,
     /// In a search of all topics: those that have more matches than are listed.
@@ -92,6 +94,7 @@ impl From<SearchPage> for Results {
                 Stop::Budget => "budget",
             },
             gaps: coverage.gaps,
+            keys_since: coverage.keys_since.map(Timestamp::millis),
             topics_left: None,
             more_in: Vec::new(),
         }

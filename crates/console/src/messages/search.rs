@@ -121,6 +121,7 @@ async fn in_all_topics(cx: &Context) -> Result<Results> {
             let page = page?;
             all.messages.extend(page.messages);
             all.scanned += page.scanned;
+            all.keys_since = all.keys_since.max(page.keys_since);
             all.more_in.extend(page.next.map(|_| topic.to_string()));
             all.add_gaps(page.gaps);
         }

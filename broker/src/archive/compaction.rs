@@ -16,7 +16,7 @@ use rmq_archive::{
 use rmq_bucket::Bucket;
 use rmq_protocol::body::DataVersion;
 
-use super::{Archive, watched::Watched};
+use super::{Archive, reprieve::Reprieves, watched::Watched};
 use crate::{
     config::Settings,
     shared::{Capability, Shared, retention},
@@ -25,8 +25,6 @@ use crate::{
 /// The pause after a failure doubles between these.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// The retention of a topic whose history is kept only for the grace period.
-const UNLIMITED: i64 = i64::MAX / 2;
 
 /// What the compacted part holds of a topic, expired messages included.
 #[derive(Clone, Copy, Debug)]
@@ -46,8 +44,6 @@ struct Basis {
     volume_start: u64,
     may_compact: bool,
     has_origin: bool,
-    /// Abandoned topics whose grace has ended.
-    overdue: usize,
 }
 
 /// The state of one writer's compaction.
@@ -58,8 +54,7 @@ pub(super) struct Compaction<'a> {
     /// The compacted part and the number of deleted topics by which `usages` was read.
     measured: Option<(Option<Compacted>, usize)>,
     usages: Arc<Usages>,
-    /// Topics with history and without a retention, and when this master first saw that.
-    abandoned: BTreeMap<String, i64>,
+    reprieves: Reprieves,
     source: Option<Bucket>,
     /// When the last step began, and its bytes.
     last_step: (Instant, u64),
@@ -84,7 +79,7 @@ impl<'a> Compaction<'a> {
             basis: None,
             measured: None,
             usages: Arc::default(),
-            abandoned: BTreeMap::new(),
+            reprieves: Reprieves::default(),
             source: None,
             last_step: (Instant::now(), 0),
             failure: None,
@@ -102,33 +97,19 @@ impl<'a> Compaction<'a> {
             return false;
         }
         let (settings, now) = (shared.settings.get(), self.now());
-        let is_overdue = |since: &i64| now - since >= settings.archive_grace_millis.get();
+        let grace = settings.archive_grace_millis.get();
         let basis = Basis {
             topics: shared.tables.topics().version(),
             default_millis: settings.archive_retention_millis.get(),
             volume_start: shared.store.min_offset().get(),
             may_compact: may_compact(shared),
             has_origin: origin.is_some(),
-            overdue: self.abandoned.values().filter(|it| is_overdue(it)).count(),
         };
-        if self.basis.replace(basis) == Some(basis) {
+        if self.basis.replace(basis) == Some(basis) && !self.reprieves.is_due(now, grace) {
             return true;
         }
         let mut topics = retained_topics(shared, &settings);
-        // A table of topics that was lost and rebuilt has no attributes, which must not cost the history at once.
-        (self.abandoned).retain(|it, _| !topics.contains_key(it) && self.usages.contains_key(it));
-        for topic in self.usages.keys() {
-            if topics.contains_key(topic) {
-                continue;
-            }
-            let since = self.abandoned.entry(topic.clone()).or_insert_with(|| {
-                tracing::warn!(topic, "this topic has no retention any more; its messages leave the archive after archiveGraceMillis");
-                now
-            });
-            if !is_overdue(since) {
-                topics.insert(topic.clone(), UNLIMITED);
-            }
-        }
+        self.reprieves.apply(&mut topics, self.usages.keys(), (now, grace));
         writer.note_retention(Retention {
             topics,
             volume_start: basis.volume_start,

@@ -5,6 +5,7 @@
 //! | `tenure` | one period as master: what may be uploaded, and the snapshots of the tables |
 //! | `upload` | when objects and heads are written, and old ones deleted |
 //! | `compaction` | what the compactor keeps, its rate, and the copy from the source of a restore |
+//! | `reprieve` | the grace period before a shorter retention reaches the compactor |
 //! | `watched` | the bucket, with each request counted and timed |
 //! | `rotation` | noticing new credentials or a new CA |
 //! | `branches` | the lineage of a broker without replicas |
@@ -20,6 +21,7 @@ mod branches;
 mod compaction;
 mod read;
 mod report;
+mod reprieve;
 pub(crate) mod requests;
 mod rotation;
 mod seal;

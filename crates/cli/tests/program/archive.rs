@@ -4,7 +4,7 @@ mod bucket;
 mod replay;
 
 use crate::program::{refusal, run};
-use bucket::{Archive, BEGIN, damage, order};
+use bucket::{Archive, BEGIN, Stored, damage, order};
 use serde_json::{Value, json};
 
 const MANIFEST: &str = "\
@@ -191,4 +191,40 @@ async fn a_directory_is_a_url_and_a_future_time_or_an_empty_replay_is_named() {
     let misspelt = ["replay", "--topic=ordres", "--from=first", "--dry-run"];
     let (_, _, notes) = said(&archive.args(&misspelt));
     assert!(notes.contains("no message of topic ordres"), "{notes}");
+}
+
+#[tokio::test]
+async fn messages_that_only_the_compacted_part_has_are_listed_verified_and_replayed() {
+    let archive = Archive::new();
+    let mut group = archive.group("shop", "broker-0").await;
+    let other = Stored {
+        topic: "other",
+        ..order("dropped", 15)
+    };
+    group.upload(&[order("a", 10), other, order("b", 20)]).await;
+    group.compact().await;
+    group
+        .upload(&[order("two days later", 2 * 86_400_000)])
+        .await;
+    assert_eq!(group.writer.head().line.start, 1 << 20);
+
+    let listed = json(&archive.args(&["list"]), true);
+    assert!(listed[0]["groups"][0]["compactedBytes"].as_u64() > Some(0));
+    let verify = archive.args(&["verify"]);
+    assert_eq!(json(&verify, true)[0]["objects"], 2);
+    let count = |from: &str, succeeds| {
+        let args = ["replay", "--topic=orders", "--dry-run", "--from", from];
+        json(&archive.args(&args), succeeds)[0]["messages"].clone()
+    };
+    assert_eq!(count("first", true), 3);
+    assert_eq!(count(&(BEGIN + 11).to_string(), true), 2);
+    // The range begins before the topic's history.
+    assert_eq!(count(&BEGIN.to_string(), false), 3);
+
+    damage(&group.files("seg")[0]);
+    assert_eq!(
+        json(&verify, false)[0]["damaged"].as_array().unwrap().len(),
+        1
+    );
+    assert_eq!(count("first", false), 1);
 }

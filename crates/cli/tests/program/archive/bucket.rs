@@ -1,9 +1,9 @@
 //! Archives in a folder, written as a broker writes them.
 
-use rmq_archive::{Base, Branch, Lineage, Place, Policy, Source, Writer};
+use rmq_archive::{Base, Branch, Lineage, Next, Place, Policy, Retention, Source, Writer};
 use rmq_bucket::{Bucket, BucketSettings};
-use rmq_protocol::message::{Record, body_crc};
-use std::path::PathBuf;
+use rmq_protocol::message::{Record, body_crc, record::MAGIC_FILLER};
+use std::{collections::BTreeMap, path::PathBuf};
 use tempfile::TempDir;
 
 /// Store times count from here.
@@ -48,6 +48,8 @@ pub(super) struct Group {
     root: PathBuf,
     bucket: Bucket,
     now: i64,
+    /// The next offset of each queue.
+    queues: BTreeMap<(String, i32), i64>,
 }
 
 impl Archive {
@@ -111,6 +113,7 @@ impl Archive {
             root: self.dir.path().join("bucket"),
             bucket: self.bucket.clone(),
             now,
+            queues: BTreeMap::new(),
         }
     }
 }
@@ -122,11 +125,14 @@ impl Group {
         for message in messages {
             self.now = self.now.max(BEGIN + message.at);
             let host = "127.0.0.1:10911".parse().unwrap();
+            let queue = (message.topic.to_owned(), message.queue);
+            let next = self.queues.entry(queue).or_default();
+            *next += 1;
             let record = Record {
                 body_crc: body_crc(message.body.as_bytes()),
                 queue_id: message.queue,
                 flag: 0,
-                queue_offset: 0,
+                queue_offset: *next - 1,
                 physical_offset: self.writer.next() as i64 + log.len() as i64,
                 sys_flag: 0,
                 born_at: BEGIN,
@@ -156,6 +162,40 @@ impl Group {
     pub(super) async fn upload(&mut self, messages: &[Stored<'_>]) {
         self.append(messages).await;
         self.publish().await;
+    }
+
+    /// Begins a new log file with a snapshot, and compacts the messages of `orders` before it.
+    pub(super) async fn compact(&mut self) {
+        let start = self.writer.next().next_multiple_of(1 << 20);
+        let mut filler = vec![0; (start - self.writer.next()) as usize];
+        let head = [
+            (filler.len() as i32).to_be_bytes(),
+            MAGIC_FILLER.to_be_bytes(),
+        ]
+        .concat();
+        filler[..8].copy_from_slice(&head);
+        let appended = self.writer.append(&self.bucket, &filler, self.now).await;
+        appended.unwrap();
+        self.writer.note_base(Base {
+            at: self.now,
+            log_start: start,
+            from: start,
+            to: start,
+        });
+        self.writer.note_retention(Retention {
+            topics: BTreeMap::from([("orders".to_owned(), 365 * POLICY.window_millis)]),
+            volume_start: start,
+            may_compact: true,
+            ..Retention::default()
+        });
+        loop {
+            let step = self.writer.compact(&self.bucket, self.now).await;
+            match step.unwrap().next {
+                Next::Idle => return,
+                Next::Publish => self.publish().await,
+                _ => {}
+            }
+        }
     }
 
     /// Its files with this extension, in the order of the log; heads have none.

@@ -3,7 +3,7 @@
 //! **Invariant:** a report and a scrape never wait for the bucket. A preview does, and fails rather than count too
 //! few messages.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use rmq_protocol::{
     body::{RetentionPreview, RetentionReport, RetentionSource, TopicConfig, TopicRetention},
@@ -17,7 +17,7 @@ use crate::{
     features::Features,
     metrics::{Page, gauge},
     retention::change,
-    shared::{Answer, Call, Failure, Shared, retention, success},
+    shared::{Answer, Call, Failure, Queues, Shared, retention, success},
 };
 
 /// Topics that have series of their own.
@@ -120,29 +120,37 @@ pub(crate) fn preview(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         ..RetentionPreview::default()
     };
     let now = shared.now().millis();
-    for topic in topics.iter().map(|it| it.topic_name.as_str()) {
-        for queue in shared.store.queues(topic) {
-            let start = |it: Option<Retention>| {
-                start_at(shared, (topic, queue), it.map(|it| it.cutoff(now)))
-            };
-            let from = start(current);
-            let to = start(next).max(from);
-            let end = shared.store.max_queue_offset(topic, queue).unwrap_or(0);
-            preview.removed_messages += (to - from).unsigned_abs();
-            preview.kept_messages += (end - to).max(0).unsigned_abs();
-        }
-    }
+    let cutoff = next.map(|it| Timestamp::from_millis(it.cutoff(now)));
+    let counts = shared.ask_queues(|queues| count(shared, queues, &topics, cutoff))?;
+    (preview.removed_messages, preview.kept_messages) = counts;
     Ok(success().with_body(preview.to_json()))
 }
 
-/// Where a queue begins if it keeps the messages from `cutoff` on, or without one, what the volume holds.
-fn start_at(shared: &Shared, (topic, queue): (&str, u32), cutoff: Option<i64>) -> i64 {
-    let store = &shared.store;
-    let start = match cutoff.map(Timestamp::from_millis) {
-        Some(time) => store.offset_by_time(topic, queue, time, Boundary::Lower),
-        None => store.min_queue_offset(topic, queue),
-    };
-    start.unwrap_or(0)
+/// The readable messages before `cutoff` and from it on. Without one, the border is the start of the volume.
+fn count(
+    shared: &Shared,
+    queues: &Queues<'_>,
+    topics: &[Arc<TopicConfig>],
+    cutoff: Option<Timestamp>,
+) -> (u64, u64) {
+    let (mut removed, mut kept) = (0, 0);
+    for config in topics {
+        let topic = config.topic_name.as_str();
+        // A queue whose messages are all in the archive may be unknown to the store.
+        let mut ids: BTreeSet<u32> = (0..config.read_queue_nums.unsigned_abs()).collect();
+        ids.extend(shared.store.queues(topic));
+        for id in ids {
+            let from = queues.exact_min(topic, id);
+            let border = match cutoff {
+                Some(time) => queues.offset_by_time(topic, id, time, Boundary::Lower),
+                None => shared.volume_bounds(topic, id).min,
+            };
+            let border = border.max(from);
+            removed += (border - from).unsigned_abs();
+            kept += (queues.max(topic, id) - border).max(0).unsigned_abs();
+        }
+    }
+    (removed, kept)
 }
 
 /// On a master, for the topics that have a retention: the largest in the archive, then those with one of their own.

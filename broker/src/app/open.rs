@@ -266,7 +266,7 @@ fn open_features(
             retentions.clone(),
             follower.clone(),
             cut_overs.clone(),
-            Arc::new(ArchiveReads::new(shared.clone())),
+            Arc::new(ArchiveReads::new(archive.clone())),
         ],
     ));
     let _ = shared.registry.set(Arc::downgrade(&registry));

@@ -109,7 +109,8 @@ impl<'a> Compaction<'a> {
             return true;
         }
         let mut topics = retained_topics(shared, &settings);
-        self.reprieves.apply(&mut topics, self.usages.keys(), (now, grace));
+        self.reprieves
+            .apply(&mut topics, self.usages.keys(), (now, grace));
         writer.note_retention(Retention {
             topics,
             volume_start: basis.volume_start,

@@ -25,9 +25,12 @@ use super::{
     questions::{Job, Questions, Target, Ticket, Wanted, Work},
     view::{ReadError, Store, View},
 };
-use crate::shared::{
-    Shared,
-    elsewhere::{ArchivedMessage, Chunk, Pending},
+use crate::{
+    archive::Archive,
+    shared::{
+        Shared,
+        elsewhere::{ArchivedMessage, Chunk, Pending},
+    },
 };
 
 /// Blocks that are fetched at a time.
@@ -39,6 +42,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 const MESSAGE_BYTES: usize = 112;
 
 pub(super) struct Jobs<'a> {
+    archive: &'a Archive,
     shared: &'a Arc<Shared>,
     questions: &'a Questions,
     view: Mutex<Option<Arc<View>>>,
@@ -98,9 +102,10 @@ fn chunk_of(mut records: Vec<Archived>, offsets: Range<i64>, block_bytes: usize)
 }
 
 impl<'a> Jobs<'a> {
-    pub(super) fn new(shared: &'a Arc<Shared>, questions: &'a Questions) -> Self {
+    pub(super) fn new(archive: &'a Archive, questions: &'a Questions) -> Self {
         Self {
-            shared,
+            archive,
+            shared: &archive.shared,
             questions,
             view: Mutex::default(),
             opening: tokio::sync::Mutex::new(Opening {
@@ -136,7 +141,7 @@ impl<'a> Jobs<'a> {
             opening.index_bytes = bytes;
         }
         let indexes = Arc::clone(&opening.indexes);
-        let view = View::open(self.shared, indexes, &self.questions.traffic).await;
+        let view = View::open(self.archive, indexes, &self.questions.traffic).await;
         opening.failed = view.as_ref().err().map(|it| (Instant::now(), it.clone()));
         let view = Arc::new(view?);
         *self.view.lock() = Some(Arc::clone(&view));

@@ -28,7 +28,7 @@ use futures::{StreamExt as _, stream::poll_fn};
 use parking_lot::Mutex;
 use tokio::{sync::mpsc::Receiver, time::sleep};
 
-use super::TICK;
+use super::{Archive, TICK};
 use crate::{
     config::Settings,
     metrics::{Page, counter},
@@ -45,6 +45,7 @@ const STARTS_MAX: usize = 32;
 const ACTIVE_FOR: Duration = Duration::from_secs(5);
 
 pub(crate) struct ArchiveReads {
+    archive: Arc<Archive>,
     shared: Arc<Shared>,
     questions: Arc<Questions>,
     inboxes: Mutex<Option<[Receiver<Job>; 2]>>,
@@ -63,7 +64,8 @@ fn limits(settings: &Settings) -> Limits {
 }
 
 impl ArchiveReads {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(archive: Arc<Archive>) -> Self {
+        let shared = archive.shared.clone();
         let settings = shared.settings.get();
         let (questions, inboxes) = Questions::new(limits(&settings));
         let questions = Arc::new(questions);
@@ -71,6 +73,7 @@ impl ArchiveReads {
             shared.elsewhere.attach(questions.clone());
         }
         Self {
+            archive,
             shared,
             questions,
             inboxes: Mutex::new(Some(inboxes)),
@@ -78,7 +81,7 @@ impl ArchiveReads {
     }
 
     async fn serve(&self, inboxes: [Receiver<Job>; 2]) {
-        let jobs = &Jobs::new(&self.shared, &self.questions);
+        let jobs = &Jobs::new(&self.archive, &self.questions);
         let work = |mut inbox: Receiver<Job>, most: usize| {
             poll_fn(move |context| inbox.poll_recv(context))
                 .for_each_concurrent(most, move |job| jobs.run(job))

@@ -12,7 +12,7 @@ use rmq_archive::{ArchiveError, Archived, Catalogue, Extent, IndexCache, Queue, 
 use rmq_bucket::{Bucket, BucketSettings};
 
 use super::fetcher::{Fetcher, Traffic};
-use crate::shared::Shared;
+use crate::archive::Archive;
 
 /// Well within the grace period, after which the objects that a catalogue names may be deleted.
 const USED_FOR: Duration = Duration::from_mins(5);
@@ -65,21 +65,26 @@ fn connect(settings: &BucketSettings, traffic: &Arc<Traffic>) -> Result<Store, A
 impl View {
     /// Reads the credentials again, so that rotated ones are used.
     pub(super) async fn open(
-        shared: &Shared,
+        archive: &Archive,
         indexes: Arc<IndexCache>,
         traffic: &Arc<Traffic>,
     ) -> Result<Self, ReadError> {
+        let (shared, restored_from) = (&archive.shared, archive.table.origin());
         let (settings, log_start) = (shared.settings.get(), shared.store.min_offset().get());
         let store = connect(&settings.archive_bucket().unwrap_or_default(), traffic)?;
         let catalogue = Catalogue::open(&*store, &settings.archive_place()).await?;
         let catalogue = catalogue.ok_or(ReadError::Behind)?;
+        // A restored group's catalogue names the source only from its first compaction on.
+        let line = &catalogue.head.line;
+        let unnamed = restored_from
+            .filter(|it| line.compacted.is_none() && it.end > 0 && line.start <= it.end);
         let own = Reader::new(catalogue.place, catalogue.head.line, indexes);
         let mut readers = Vec::new();
-        if let Some(origin) = own.origin() {
+        if let Some(origin) = own.origin().or(unnamed.as_ref()) {
             let source = settings.restore_bucket().ok_or(ReadError::NoSource)?;
             let store = connect(&source, traffic)?;
             let catalogue = Catalogue::open(&*store, &origin.place).await?;
-            let reader = catalogue.and_then(|it| own.of_origin(&it));
+            let reader = catalogue.and_then(|it| own.of(origin, &it));
             readers.push((store, reader.ok_or(ReadError::NoSource)?));
         }
         let is_complete = own.end() >= log_start;

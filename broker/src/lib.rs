@@ -22,6 +22,7 @@ mod metrics;
 mod migrate;
 mod pop;
 mod pull;
+mod quota;
 mod register;
 mod replication;
 pub mod restore;

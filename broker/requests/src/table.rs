@@ -90,6 +90,13 @@ macro_rules! read_rows { ($reader:ident) => { $reader! {
     header::AUTHENTICATE => Quick(shared, users::requests::authenticate), Any, SERVERS, Local, Nowhere;
     peer::GET_USER_TABLE => Slow(shared, users::requests::table), Any, SERVERS, Local, Nowhere;
 
+    // Quotas.
+    header::SET_QUOTAS => Slow(shared, quota::requests::set), Master, CLUSTER_UPDATE, Local, Nowhere;
+    header::LIST_QUOTAS => Slow(shared, quota::requests::list), Any, ANY_USER, Local, Nowhere;
+    header::GET_QUOTA_USAGE => Slow(quotas, quota::requests::usage), Any, ANY_USER, Local, Nowhere;
+    peer::GET_QUOTA_TABLE => Slow(shared, quota::requests::table), Any, SERVERS, Local, Nowhere;
+    peer::SHARE_QUOTA_READS => Slow(shared, quota::sharing::exchange), Any, SERVERS, Local, Nowhere;
+
     // The archive. The handlers check the role themselves, because a sealed master refuses `Master` and `Progress`.
     header::GET_ARCHIVE_STATUS => Slow(archive, archive::requests::status), Any, CLUSTER_GET, Local, Nowhere;
     header::FLUSH_ARCHIVE => Slow(archive, archive::requests::flush), Any, CLUSTER_UPDATE, Local, Nowhere;

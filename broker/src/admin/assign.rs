@@ -217,7 +217,7 @@ pub(crate) fn set_mode(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         ));
     }
     shared.tables.topic(&mode.topic)?;
-    shared.find_group(&mode.consumer_group)?;
+    shared.find_group_for(call, &mode.consumer_group)?;
     shared.tables.modes().set(mode)?;
     Ok(success())
 }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use rmq_protocol::{
     body::{
-        DeleteGroupList, GroupConfigList, GroupForbidden, SubscriptionGroupConfig,
+        DeleteGroupList, GroupConfigList, GroupForbidden, QuotaKind, SubscriptionGroupConfig,
         SubscriptionGroupWrapper,
     },
     header::{self, DeleteGroup, GetAllGroups, GroupHeader},
@@ -31,14 +31,12 @@ pub(crate) fn create(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let system = system::is_system_group(&config.group_name);
     shared.stats.group_creation().measure(system, || {
         prepare(shared, &mut config)?;
-        shared.tables.groups().put(vec![config], shared.now())?;
-        Ok(success())
+        put(shared, call, vec![config])
     })
 }
 
 /// Code 225: all groups, or none.
 pub(crate) fn create_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let groups = shared.tables.groups();
     let mut body = GroupConfigList::from_json(call.body_of("groupConfigList")?)?;
     if body.group_config_list.is_empty() {
         return Err(Failure::parameter("groupConfigList is empty"));
@@ -50,7 +48,14 @@ pub(crate) fn create_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         for config in &mut body.group_config_list {
             prepare(shared, config).map_err(|refused| refused.about(&config.group_name))?;
         }
-        groups.put(body.group_config_list, shared.now())?;
+        put(shared, call, body.group_config_list)
+    })
+}
+
+fn put(shared: &Shared, call: &Call<'_>, groups: Vec<SubscriptionGroupConfig>) -> Answer {
+    let names: Vec<_> = groups.iter().map(|it| it.group_name.clone()).collect();
+    shared.create_within_quota(call, (QuotaKind::ConsumerGroup, &names), || {
+        shared.tables.groups().put(groups, shared.now())?;
         Ok(success())
     })
 }

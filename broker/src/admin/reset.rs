@@ -122,7 +122,7 @@ pub(crate) fn clone_offsets(features: &Arc<Features>, call: &Call<'_>) -> Answer
     let (from, to) = (header.src_group.as_ref(), header.dest_group.as_ref());
     GroupName::check(from)?;
     GroupName::check(to)?;
-    features.shared.find_group(to)?;
+    features.shared.find_group_for(call, to)?;
     let mut topic = header.topic.unwrap_or_default();
     namespace::topic(&features.shared, call, &mut topic);
     let topics = if topic.trim().is_empty() {

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use rmq_auth::Actions;
 use rmq_protocol::{
-    body::{DeleteTopicList, TopicConfig, TopicConfigList, TopicFilterType},
+    body::{DeleteTopicList, QuotaKind, TopicConfig, TopicConfigList, TopicFilterType},
     header::{CreateTopic, TopicHeader},
     retention::Retention,
 };
@@ -110,7 +110,10 @@ fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer
             tracing::info!(peer = %call.conn.peer_addr(), topic = name, millis, "shortening a retention");
         }
     }
-    shared.put_topics(topics)?;
+    let names: Vec<_> = topics.iter().map(|it| it.topic_name.clone()).collect();
+    shared.create_within_quota(call, (QuotaKind::Topic, &names), || {
+        Ok(shared.put_topics(topics)?)
+    })?;
     if moves_starts {
         features.retentions.refresh();
     }

@@ -33,6 +33,7 @@ use crate::{
     },
     pop::Pops,
     pull::Pulls,
+    quota::Quotas,
     register::routes::Routes,
     replication,
     retention::Retentions,
@@ -44,6 +45,7 @@ use crate::{
         change_log::{ChangeLog, snapshot::replace_tables},
         commit::Parked,
         elsewhere::Elsewhere,
+        limits::Limits,
         registrar::Ask,
         role::MigrationState,
         session::Sessions,
@@ -177,6 +179,7 @@ fn assemble(
             now.millis() as u32,
         ),
         access: Access::open(&settings, &forwarding.tls, &folder, Arc::clone(&clock))?,
+        limits: Limits::open(&folder)?,
         own_fields: OwnFields::new(&settings),
         settings: LiveSettings::new(settings),
         identity,
@@ -234,13 +237,14 @@ fn open_features(
     let retentions = Arc::new(Retentions::open(shared.clone(), delays.clone()));
     let timers = Arc::new(Timers::open(shared.clone()));
     let transactions = Arc::new(Transactions::new(shared.clone()));
-    let pulls = Arc::new(Pulls::new(shared.clone(), arrivals.waiting_pulls.clone()));
+    let pulls = Pulls::new(shared.clone(), arrivals.waiting_pulls.clone());
     let pops = Pops::open(shared.clone(), folder, arrivals.waiting_pops.clone());
     let pops = pops.map_err(|source| StartError::Io {
         action: format!("open the pop recovery marks in {}", folder.display()),
         source,
     })?;
     let users = Arc::new(Users::new(shared.clone()));
+    let quotas = Quotas::new(shared.clone());
     let follower = Arc::new(Follower::new(shared.clone()));
     let cut_overs = Arc::new(CutOvers::new(shared.clone(), follower.clone()));
     let tables: Vec<Arc<dyn ReplicatedTable>> = vec![
@@ -255,6 +259,7 @@ fn open_features(
         timers.clone(),
         delays.clone(),
         users.clone(),
+        quotas.clone(),
         Arc::new(HistoryUpkeep(shared.clone())),
         archive.clone(),
     ];
@@ -285,6 +290,7 @@ fn open_features(
         timers,
         transactions,
         users,
+        quotas,
         archive,
         follower,
         cut_overs,

@@ -23,6 +23,7 @@ impl Broker {
     async fn stop(mut self, lingers: bool) -> Result<(), StartError> {
         let shared = Arc::clone(&self.features.shared);
         let old_routes = OldRoutes::follow(&self.features.forwarding, &shared);
+        self.features.quotas.release_all();
         shared.role.begin_stop();
         if shared.role.is_member() {
             // Readers come again at once, and are forwarded.

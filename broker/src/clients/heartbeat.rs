@@ -152,7 +152,7 @@ fn consumer_beat(
     beat: &ConsumerData,
     (group, subscriptions): (&str, &[SubscriptionData]),
 ) -> bool {
-    let config = match shared.find_group(group) {
+    let config = match shared.find_group_for(call, group) {
         Ok(config) => config,
         Err(failure) => {
             tracing::debug!(

@@ -3,6 +3,7 @@
 //! **Invariant:** in a group only the master steps the version. A replica tells by it which of the master's
 //! changes it has: after a step of its own it would take the next one for known, and never have it.
 
+mod quotas;
 mod users;
 
 use std::{
@@ -31,6 +32,11 @@ use super::{
     journal::{Entry, Journal},
 };
 use crate::files::{self, LoadError, PersistError};
+
+pub(crate) use quotas::StoredQuota;
+
+/// How a whole table begins, and a single change does not.
+const FILE_START: &[u8] = br#"{"dataVersion""#;
 
 /// What a table holds and how its file looks.
 pub(crate) trait Kind: 'static {
@@ -363,6 +369,23 @@ impl<K: Kind> ConfigTable<K> {
         self.state.write().copy = false;
         let version = self.version().next(state, now.millis());
         self.commit(&mut journal, Entry::empty(version))
+    }
+
+    /// Applies a record of the log, which holds one change or a snapshot.
+    pub(crate) fn follow_record(&self, text: &[u8]) -> Result<(), TakeOverError> {
+        if text.starts_with(FILE_START) {
+            return self.follow_whole(text);
+        }
+        self.follow(text).map(drop)
+    }
+
+    /// Prepares a master's first change. It is put off until then, so that a table that is not used logs nothing.
+    pub(crate) fn lead(&self, epoch: i64, now: Timestamp) -> Result<(), PersistError> {
+        let is_copy = self.state.read().copy;
+        if is_copy || self.version().state_version != epoch {
+            self.begin_state(epoch, now)?;
+        }
+        Ok(())
     }
 
     /// The settings of `name`.

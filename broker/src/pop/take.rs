@@ -22,7 +22,7 @@ use super::{Cell, Pops, archived, figures::note_taken, priority, step, wake_cell
 use crate::{
     metadata::PERM_READ,
     pull,
-    shared::{Filter, Queues, Shared},
+    shared::{Filter, Queues, Shared, limits::Reading},
 };
 
 /// Reads of one queue in one pop: more only when a filter leaves everything out.
@@ -47,6 +47,8 @@ pub(crate) struct Wish {
     pub(crate) attempt: Option<Box<str>>,
     /// The namespace that was added to the topic.
     pub(crate) namespace: Option<Box<str>>,
+    /// Its quotas.
+    pub(crate) reading: Reading,
     /// Messages, or to hear of them.
     pub(crate) kind: WishKind,
 }

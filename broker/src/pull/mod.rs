@@ -6,10 +6,11 @@ mod archived;
 mod hold;
 pub(crate) mod offset;
 mod serve;
+mod throttle;
 
 use std::{
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicUsize, Ordering, fence},
     },
     time::Instant,
@@ -23,7 +24,7 @@ use rmq_types::Timestamp;
 
 use crate::{
     metrics::Answered,
-    shared::{Filter, NewMessage, NewMessages, Shared, Subsystem, commit},
+    shared::{Filter, NewMessage, NewMessages, Shared, Subsystem, commit, limits::Reading},
 };
 use hold::{Holds, Unvisited, Waiter};
 
@@ -44,6 +45,8 @@ pub(crate) struct HeldPull {
     pub namespace: Option<Box<str>>,
     /// What it wants.
     pub filter: Filter,
+    /// Its quotas.
+    pub reading: Reading,
     /// Its code.
     pub code: i32,
     /// When it was read from its connection.
@@ -54,19 +57,21 @@ pub(crate) struct HeldPull {
 #[derive(Debug)]
 pub(crate) struct Pulls {
     shared: Arc<Shared>,
+    this: Weak<Self>,
     holds: Mutex<Holds<HeldPull>>,
     /// Their number, which the store's listener reads without the lock.
     waiting: Arc<AtomicUsize>,
 }
 
 impl Pulls {
-    pub(crate) fn new(shared: Arc<Shared>, waiting: Arc<AtomicUsize>) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, waiting: Arc<AtomicUsize>) -> Arc<Self> {
         let holds = Holds::new(shared.settings.get().held_pulls_max.get() as usize);
-        Self {
+        Arc::new_cyclic(|this| Self {
             shared,
+            this: this.clone(),
             holds: Mutex::new(holds),
             waiting,
-        }
+        })
     }
 
     pub(crate) fn waiting(&self) -> usize {
@@ -144,7 +149,9 @@ impl Pulls {
 
     fn serve_woken(&self, topic: &str, queue: u32, woken: Vec<Waiter<HeldPull>>) {
         for waiter in woken {
-            if !self.keeps_waiting(topic, queue, &waiter) {
+            if throttle::must_wait(&self.shared, &waiter.what.reading, &waiter.what.header) {
+                throttle::delay(self, waiter.what);
+            } else if !self.keeps_waiting(topic, queue, &waiter) {
                 answer_pull(&self.shared, &waiter.what);
             }
         }

@@ -11,19 +11,20 @@ use rmq_net::{Outbox, SendError};
 use rmq_protocol::{
     body::{MessageModel, SubscriptionGroupConfig, TopicConfig},
     header::{PULL_COMMIT_OFFSET, PULL_SUBSCRIPTION, PULL_SUSPEND, PullMessage},
-    remoting::{ResponseWriter, request_code, response_code},
+    remoting::{ExtFields, Header, Language, ResponseWriter, request_code, response_code},
 };
 use rmq_replica::Reader;
 use rmq_store::{Patience, ReadOutcome, ReadRequest, ReadStatus};
 use rmq_types::system;
 
-use super::{HeldPull, Pulls, archived, hold::Waiter};
+use super::{HeldPull, Pulls, archived, hold::Waiter, throttle};
 use crate::{
     config::Settings,
     metadata::PERM_READ,
     metrics::Stats,
     shared::{
-        Call, Failure, Filter, Shared, commit::answered, namespace, session::Found, write_failure,
+        Call, Failure, Filter, Shared, commit::answered, limits::Reading, namespace,
+        session::Found, write_failure,
     },
 };
 
@@ -42,6 +43,9 @@ struct Admitted<'a> {
     topic: Arc<TopicConfig>,
     /// The namespace that was added to the topic.
     namespace: Option<&'a str>,
+    reading: Reading,
+    /// It has waited for its quotas.
+    has_turn: bool,
 }
 
 /// Serves one pull.
@@ -64,6 +68,44 @@ pub(crate) fn serve(pulls: &Arc<Pulls>, call: &Call<'_>, out: &mut Outbox) {
     answer(pulls, &settings, call, &admitted, out.buffer());
 }
 
+/// Serves a pull that has waited for its quotas.
+pub(super) fn answer_in_turn(
+    pulls: &Arc<Pulls>,
+    held: &HeldPull,
+    topic: Arc<TopicConfig>,
+    out: &mut BytesMut,
+) {
+    let mut ext = ExtFields::new();
+    if let Some(zone) = &held.zone {
+        ext.push("__ZONE_NAME", &**zone);
+    }
+    let header = Header {
+        code: held.code,
+        flag: 0,
+        opaque: held.opaque,
+        language: Language::Other,
+        version: 0,
+        remark: None,
+        ext,
+        serializer: held.conn.serializer(),
+    };
+    let call = Call {
+        conn: &held.conn,
+        header: &header,
+        body: &[],
+        since: held.since,
+    };
+    let admitted = Admitted {
+        header: held.header.clone(),
+        filter: held.filter.clone(),
+        topic,
+        namespace: held.namespace.as_deref(),
+        reading: held.reading.clone(),
+        has_turn: true,
+    };
+    answer(pulls, &pulls.shared.settings.get(), &call, &admitted, out);
+}
+
 /// Commits, reads, and answers or lets the pull wait.
 fn answer(
     pulls: &Arc<Pulls>,
@@ -73,6 +115,11 @@ fn answer(
     out: &mut BytesMut,
 ) {
     let shared = &pulls.shared;
+    if !admitted.has_turn && throttle::must_wait(shared, &admitted.reading, &admitted.header) {
+        commit(shared, &admitted.header);
+        throttle::delay(pulls, held(call, admitted));
+        return;
+    }
     let header = &admitted.header;
     commit(shared, header);
     let outcome = read(
@@ -115,6 +162,9 @@ fn answer(
         return;
     }
     note(shared, header, &outcome);
+    admitted
+        .reading
+        .charge(outcome.messages.len(), outcome.bytes);
     let found = (code, &outcome);
     let next = suggest(shared, header, zone_of(call), &outcome);
     write(
@@ -181,7 +231,7 @@ fn defer(pulls: &Arc<Pulls>, call: &Call<'_>, out: &mut Outbox) {
             shared.settings.get(),
         );
         let admitted = shared
-            .find_group(&group)
+            .find_group_for(call, &group)
             .map_err(Refused::from)
             .and_then(|_| {
                 admit(shared, &settings, call)?.ok_or_else(|| Failure::no_group(&group).into())
@@ -262,11 +312,15 @@ fn admit<'a>(
         return Err(forbidden(5, remark));
     }
     let filter = filter_of(shared, &header, &config)?;
+    let reading = shared.reading(call, &header.topic, group)?;
+    header.max_msg_nums = reading.shorten(header.max_msg_nums);
     Ok(Some(Admitted {
         header,
         filter,
         topic,
         namespace,
+        reading,
+        has_turn: false,
     }))
 }
 
@@ -536,6 +590,7 @@ fn held(call: &Call<'_>, admitted: &Admitted<'_>) -> HeldPull {
         zone: zone_of(call).map(Box::from),
         namespace: admitted.namespace.map(Box::from),
         filter: admitted.filter.clone(),
+        reading: admitted.reading.clone(),
         code: call.header.code,
         since: call.since,
     }
@@ -609,6 +664,7 @@ fn deliver(
     note(shared, header, outcome);
     if !outcome.messages.is_empty() {
         if !shared.access.has_changed_since(held.since) {
+            held.reading.charge(outcome.messages.len(), outcome.bytes);
             let offered = held.conn.offer_frame(&frame(code, outcome));
             if offered != Ok(false) {
                 return (code, offered.map(drop));

@@ -1,7 +1,7 @@
 //! Whether a send is allowed, and the topic it makes when settings let it (`msgCheck`).
 
 use rmq_protocol::{
-    body::TopicConfig,
+    body::{QuotaKind, TopicConfig},
     header::{SendMessageV1, SendMessageV2},
     remoting::request_code,
 };
@@ -84,7 +84,8 @@ pub(crate) fn topic_for_send(
         topic_filter_type: template.topic_filter_type,
         ..TopicConfig::named(topic)
     };
-    tracing::info!(topic, queues, "creating a topic automatically for a send");
-    shared.add_topic(made)?;
-    Ok(())
+    shared.create_within_quota(call, (QuotaKind::Topic, &[topic.to_owned()]), || {
+        tracing::info!(topic, queues, "creating a topic automatically for a send");
+        shared.add_topic(made)
+    })
 }

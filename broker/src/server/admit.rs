@@ -2,38 +2,44 @@
 //!
 //! **Invariant:** no handler runs for a request that has not passed [`Admission::admit`].
 
+use std::sync::Arc;
+
 use rmq_protocol::remoting::{request_code, response_code};
 
 use super::{Row, Run, row};
 use crate::{
     features::Features,
+    quota::{Halt, Toll},
     shared::{Call, Failure, Needs, access::Guard},
 };
 
 /// Admits the requests of one batch.
 #[derive(Debug)]
 pub(super) struct Admission<'a> {
-    features: &'a Features,
+    features: &'a Arc<Features>,
     /// The batch came on the VIP channel.
     fast: bool,
     /// The role that was checked last. The check reads the clock, so a run of sends pays for it once.
     granted: Needs,
     guard: Guard<'a>,
+    /// `None` without quotas, and for sends that have waited for theirs.
+    toll: Option<Toll<'a>>,
 }
 
 impl<'a> Admission<'a> {
-    pub(super) fn new(features: &'a Features, fast: bool) -> Self {
+    pub(super) fn new(features: &'a Arc<Features>, fast: bool, is_paid: bool) -> Self {
         Self {
             features,
             fast,
             granted: Needs::Any,
             guard: Guard::new(&features.shared),
+            toll: (!is_paid).then(|| Toll::new(&features.quotas)).flatten(),
         }
     }
 
     /// Says how a request is served, or why it is not.
     #[inline]
-    pub(super) fn admit(&mut self, call: &Call<'_>) -> Result<Row, Failure> {
+    pub(super) fn admit(&mut self, call: &Call<'_>) -> Result<Row, Halt> {
         let code = call.header.code;
         let row = row(code).filter(|row| !(self.fast && matches!(row.run, Run::Poll(_))));
         let row = row.ok_or_else(|| not_supported(code))?;
@@ -46,18 +52,21 @@ impl<'a> Admission<'a> {
                 .map_or(Ok(()), Err)?;
             self.granted = row.needs;
         }
+        if let (Some(toll), Run::Send | Run::Reply) = (&mut self.toll, row.run) {
+            toll.pay(call, self.features)?;
+        }
         Ok(row)
     }
 
-    /// Admits requests up to the first one that is refused. Returns their number, and that refusal.
+    /// Admits requests up to the first one that is refused or held. Returns their number, and that one.
     pub(super) fn admit_run<'c>(
         &mut self,
         calls: impl Iterator<Item = Call<'c>>,
-    ) -> (usize, Option<(Call<'c>, Failure)>) {
+    ) -> (usize, Option<(Call<'c>, Halt)>) {
         let mut count = 0;
         for call in calls {
-            if let Err(failure) = self.admit(&call) {
-                return (count, Some((call, failure)));
+            if let Err(halt) = self.admit(&call) {
+                return (count, Some((call, halt)));
             }
             count += 1;
         }

@@ -13,7 +13,9 @@ use rmq_protocol::remoting::Command;
 use crate::{
     features::Features,
     forward::{self, LocalServer},
-    pop, send,
+    pop,
+    quota::{Halt, HeldServer},
+    send,
     shared::{Call, Failure, KeptCall, Needs, Shared},
 };
 use admit::Admission;
@@ -26,13 +28,19 @@ pub(crate) use table::row;
 pub(crate) struct Server {
     features: Arc<Features>,
     fast: bool,
+    /// It serves sends that have waited for their quotas.
+    is_paid: bool,
 }
 
 impl Server {
     /// A service for one port.
     #[must_use]
     pub(crate) fn new(features: Arc<Features>, fast: bool) -> Self {
-        Self { features, fast }
+        Self {
+            features,
+            fast,
+            is_paid: false,
+        }
     }
 
     /// Keeps fences out while requests are admitted and served. A broker without replicas has none.
@@ -43,6 +51,9 @@ impl Server {
 
     /// Serves the requests of a connection of which some may belong to the master.
     fn serve_or_divert(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
+        if !self.is_paid {
+            self.features.quotas.hand_over(conn);
+        }
         let since = Instant::now();
         for (served, request) in requests.iter().enumerate() {
             if out.is_full() {
@@ -78,7 +89,7 @@ impl Server {
 
     fn serve_in_groups(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
         let since = Instant::now();
-        let mut admission = Admission::new(&self.features, self.fast);
+        let mut admission = Admission::new(&self.features, self.fast, self.is_paid);
         let mut rest = requests;
         while let Some(first) = rest.first() {
             if out.is_full() {
@@ -92,13 +103,14 @@ impl Server {
                     run: run @ (Run::Send | Run::Ack),
                     ..
                 }) => self.serve_group(run, &mut admission, &call, rest, out),
-                admitted => {
-                    if let Some(answer) = admitted
-                        .and_then(|row| self.serve_one(row, &call, out))
-                        .transpose()
-                    {
+                Ok(row) => {
+                    if let Some(answer) = self.serve_one(row, &call, out).transpose() {
                         self.features.shared.reply(&call, answer, out);
                     }
+                    1
+                }
+                Err(halt) => {
+                    self.halt(&call, halt, out);
                     1
                 }
             };
@@ -131,11 +143,17 @@ impl Server {
         } else {
             pop::handler::acks(&self.features.pops, (conn, since), group, out.buffer());
         }
-        let Some((call, failure)) = refused else {
+        let Some((call, halt)) = refused else {
             return group.len();
         };
-        self.features.shared.reply(&call, Err(failure), out);
+        self.halt(&call, halt, out);
         group.len() + 1
+    }
+
+    fn halt(&self, call: &Call<'_>, halt: Halt, out: &mut Outbox) {
+        if let Halt::Refused(failure) = halt {
+            self.features.shared.reply(call, Err(failure), out);
+        }
     }
 
     /// Returns the response, unless the handler sends it itself.
@@ -217,7 +235,7 @@ impl Service for Server {
             return;
         }
         let since = Instant::now();
-        let mut admission = Admission::new(&self.features, self.fast);
+        let mut admission = Admission::new(&self.features, self.fast, self.is_paid);
         let mut from = 0;
         while from < all.len() {
             let calls = all[from..]
@@ -234,10 +252,8 @@ impl Service for Server {
                 calls.take(count).enumerate(),
                 &mut buffers,
             );
-            if let Some((call, failure)) = refused {
-                self.features
-                    .shared
-                    .reply(&call, Err(failure), &mut outs[from + count]);
+            if let Some((call, halt)) = refused {
+                self.halt(&call, halt, &mut outs[from + count]);
             }
             from += count + 1;
         }
@@ -245,6 +261,28 @@ impl Service for Server {
 
     fn closed(&self, conn: &Arc<Connection>) {
         self.features.shared.forget_connection(conn.id().0);
+    }
+}
+
+impl HeldServer for Features {
+    fn serve_held(
+        self: Arc<Self>,
+        conn: &Arc<Connection>,
+        sends: &[Request<'_>],
+        is_leaving: bool,
+    ) {
+        let server = Server {
+            is_paid: true,
+            ..Server::new(self, false)
+        };
+        // The client may have closed its connection.
+        let _ = conn.reply_with(|out| {
+            if is_leaving {
+                server.serve_or_divert(conn, sends, out);
+            } else {
+                server.serve_in_groups(conn, sends, out);
+            }
+        });
     }
 }
 

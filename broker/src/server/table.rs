@@ -16,7 +16,7 @@ use crate::{
     features::Features,
     forward, integrity, migrate, pop,
     pull::{self, offset},
-    replication,
+    quota, replication,
     send::send_back,
     shared::{Answer, Call, Failure, Needs, access::Rule},
     timer, transaction, users,

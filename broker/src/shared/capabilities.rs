@@ -21,17 +21,19 @@ pub(crate) enum Capability {
     Archive,
     /// The retention of topics, and the compacted part of an archive.
     Retention,
+    Quotas,
 }
 
 impl Capability {
     /// The key of the runtime table that lists a broker's capabilities, separated by commas.
     pub(crate) const KEY: &str = "capabilities";
-    pub(crate) const ALL: [Self; 5] = [
+    pub(crate) const ALL: [Self; 6] = [
         Self::Timers,
         Self::Transactions,
         Self::Users,
         Self::Archive,
         Self::Retention,
+        Self::Quotas,
     ];
 
     /// Those that a broker with these settings has, and expects of the other members.
@@ -47,6 +49,7 @@ impl Capability {
             Self::Users => "users",
             Self::Archive => "archive",
             Self::Retention => "retention",
+            Self::Quotas => "quotas",
         }
     }
 

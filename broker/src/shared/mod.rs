@@ -16,6 +16,7 @@ pub(crate) mod elsewhere;
 mod filter;
 mod gate;
 mod history;
+pub(crate) mod limits;
 pub(crate) mod namespace;
 mod new_messages;
 mod own_fields;
@@ -89,6 +90,8 @@ pub(crate) struct Shared {
     pub stats: Stats,
     /// Users, and what they may do.
     pub access: access::Access,
+    /// Quotas, and how much of them is used.
+    pub limits: limits::Limits,
 
     pub store: MessageStore,
     /// The messages that have left it.

@@ -48,6 +48,7 @@ mod priority;
 mod progress;
 mod pull;
 mod query;
+mod quota;
 mod rebuild;
 mod register;
 mod relay;

@@ -4,7 +4,7 @@
 
 use rmq_auth::{LOGIN_REVISION, Signed, StoredUser, USER_REVISION};
 use rmq_protocol::{
-    body::UserInfo,
+    body::{QuotaKind, UserInfo},
     header::{Authenticate, ListUsers, UserHeader},
     remoting::{Command, response_code},
 };
@@ -61,7 +61,9 @@ pub(crate) fn update(users: &Users, call: &Call<'_>) -> Answer {
 /// Code 3003.
 pub(crate) fn delete(users: &Users, call: &Call<'_>) -> Answer {
     let header: UserHeader<'_> = call.decode()?;
-    users.edit(call, &header.username, |_, _| Ok(None))
+    let response = users.edit(call, &header.username, |_, _| Ok(None))?;
+    users.shared.forget_quota(QuotaKind::User, &header.username);
+    Ok(response)
 }
 
 /// Code 3004. As in Java, a missing user is a success without a body.

@@ -10,5 +10,6 @@ mod calls;
 mod common;
 mod groups;
 mod grpc;
+mod quotas;
 mod remoting;
 mod rig;

@@ -12,14 +12,12 @@ use rmq_protocol::{
 use rmq_types::{Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
-use super::{ConfigTable, Content, Entry, Kind, TakeOverError, bytes_of};
+use super::{ConfigTable, Content, Entry, Kind, bytes_of};
 use crate::files::PersistError;
 
 /// A replica fetches the table in one frame.
 const BYTES_MAX: usize = limits::FRAME_BYTES_MAX - 1024 * 1024;
 const USERS_MAX: usize = 10_000;
-/// How a whole table begins, and a single change does not.
-const FILE_START: &[u8] = br#"{"dataVersion""#;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -91,23 +89,6 @@ impl ConfigTable<StoredUser> {
             extra: None,
         };
         self.commit(&mut journal, entry)
-    }
-
-    /// Applies a record of the log, which holds one change or a snapshot.
-    pub(crate) fn follow_record(&self, text: &[u8]) -> Result<(), TakeOverError> {
-        if text.starts_with(FILE_START) {
-            return self.follow_whole(text);
-        }
-        self.follow(text).map(drop)
-    }
-
-    /// Prepares a master's first change. It is put off until then, so that a group without users logs nothing.
-    pub(crate) fn lead(&self, epoch: i64, now: Timestamp) -> Result<(), PersistError> {
-        let is_copy = self.state.read().copy;
-        if is_copy || self.version().state_version != epoch {
-            self.begin_state(epoch, now)?;
-        }
-        Ok(())
     }
 
     /// Checks the limits. Unlike a topic, an existing user can grow a lot.

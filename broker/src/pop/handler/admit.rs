@@ -16,7 +16,7 @@ use rmq_types::pop::POP_MESSAGES_MAX;
 use crate::{
     metadata::PERM_READ,
     pop::{Pops, Wish, WishKind},
-    shared::{Call, Failure, Filter, Shared, Tables, namespace},
+    shared::{Call, Failure, Filter, Shared, Tables, limits::Reading, namespace},
 };
 
 /// Official clients send a UUID. It is kept with an ordered batch, on disk and at every replica.
@@ -56,6 +56,8 @@ pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Fa
         let text = format!("attemptId is longer than {ATTEMPT_ID_BYTES_MAX} bytes");
         return Err(Failure::parameter(text));
     }
+    let reading = shared.reading(call, &header.topic, &header.consumer_group)?;
+    let max = reading.shorten(header.max_msg_nums) as usize;
     let wish = Wish {
         topic,
         group,
@@ -67,8 +69,9 @@ pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Fa
         order: header.order,
         attempt: header.attempt_id.as_deref().map(Into::into),
         namespace: namespace.map(Into::into),
+        reading,
         kind: WishKind::Pop {
-            max: header.max_msg_nums as usize,
+            max,
             invisible,
             init: if header.init_mode == POP_INIT_MAX {
                 Init::Max
@@ -99,6 +102,7 @@ fn notification(shared: &Shared, call: &Call<'_>) -> Result<Option<Admitted>, Fa
         order: header.order,
         attempt: header.attempt_id.as_deref().map(Into::into),
         namespace: namespace.map(Into::into),
+        reading: Reading::default(),
         kind: WishKind::Notification,
     };
     Ok(Some(Admitted {
@@ -125,6 +129,7 @@ pub(super) fn peek(pops: &Pops, call: &Call<'_>) -> Result<Wish, Failure> {
         order: false,
         attempt: None,
         namespace: namespace.map(Into::into),
+        reading: Reading::default(),
         kind: WishKind::Pop {
             max: header.max_msg_nums as usize,
             invisible,

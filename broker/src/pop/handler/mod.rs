@@ -12,6 +12,7 @@ mod admit;
 mod answer;
 mod change;
 mod look;
+mod throttle;
 
 use std::{cell::RefCell, sync::Arc, time::Instant};
 
@@ -56,6 +57,8 @@ struct Asker {
     code: i32,
     since: Instant,
     held: bool,
+    /// It has waited for its quotas.
+    has_turn: bool,
     /// A worker serves it, which may wait for the disk.
     on_disk: Option<OnDisk>,
 }
@@ -76,6 +79,7 @@ fn begin(pops: &Pops, call: &Call<'_>, admitted: Admitted, out: &mut BytesMut) {
         code: call.header.code,
         since: call.since,
         held: false,
+        has_turn: false,
         on_disk: None,
     };
     let now = pops.now();
@@ -97,7 +101,7 @@ fn defer(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
     let outcome = pops.shared.write_on_worker(call, move |call, buffer| {
         let pops = &owned;
         let group = namespace::consumer_group(&pops.shared, call);
-        let admitted = pops.shared.find_group(&group).and_then(|_| {
+        let admitted = pops.shared.find_group_for(call, &group).and_then(|_| {
             let admitted = admit(pops, call)?;
             admitted.ok_or_else(|| Failure::no_group(&group))
         });
@@ -115,6 +119,9 @@ fn defer(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
 fn attempt(pops: &Pops, asker: &Asker, wish: Wish, until: Option<Moment>, out: &mut BytesMut) {
     let mut wish = wish;
     for _ in 0..ROUNDS {
+        if throttle::delays(pops, asker, &wish, until) {
+            return;
+        }
         match try_answer(pops, asker, &wish, out) {
             Ok(true) => return,
             Ok(false) => {}
@@ -213,6 +220,7 @@ fn try_answer(pops: &Pops, asker: &Asker, wish: &Wish, out: &mut BytesMut) -> Re
                 pops.note_order();
             }
             answer::messages(&pops.shared.identity, asker.opaque, wish, &taken, out);
+            wish.reading.charge(taken.count, taken.bytes);
             if taken.rest > 0 {
                 // There is something for another one too.
                 let (topic, group) = (&wish.topic.topic_name, &wish.group.group_name);
@@ -310,6 +318,7 @@ fn asker_of(held: &Held) -> Asker {
         code: held.code,
         since: held.since,
         held: true,
+        has_turn: false,
         on_disk: None,
     }
 }

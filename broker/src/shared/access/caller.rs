@@ -114,6 +114,21 @@ impl Access {
         }
     }
 
+    /// The user of a request that was admitted; `None` for a server, and without authentication. While denials are
+    /// only logged, the name is not verified.
+    pub(crate) fn user_name<'a>(&self, call: &Call<'a>) -> Option<&'a str> {
+        if !self.authenticates || self.unauthenticated_codes.contains(&call.header.code) {
+            return None;
+        }
+        let ext = &call.header.ext;
+        let signer = ext.get(ACCESS_KEY);
+        match signer {
+            Some(name) if self.is_inner(name) => ext.get(ACTING_USER),
+            _ if call.conn.is_peer() => ext.get(ACTING_USER).or(signer),
+            _ => signer,
+        }
+    }
+
     /// Describes a request for the audit log. A server's own request has no user, unless it is signed.
     pub(crate) fn event<'a>(&self, call: &Call<'a>) -> AuditEvent<'a> {
         let (header, is_peer) = (call.header, call.conn.is_peer());

@@ -6,7 +6,9 @@ use rmq_protocol::{
     header,
     remoting::{Command, request_code as code},
 };
-use rmq_requests::peer::{GET_USER_TABLE, QUEUE_ENDS, SYNC_MIGRATION};
+use rmq_requests::peer::{
+    GET_QUOTA_TABLE, GET_USER_TABLE, QUEUE_ENDS, SHARE_QUOTA_READS, SYNC_MIGRATION,
+};
 
 use super::{Secured, anonymous};
 use crate::{server::row, tests::refused};
@@ -23,6 +25,8 @@ const CASES: &[Case] = &[
     Case(&[code::SEND_REPLY_MESSAGE, code::SEND_REPLY_MESSAGE_V2], &["Topic:c_REPLY_TOPIC=Pub"], "topic=T b=T"),
     // The first two depend on a stored message; see `names`.
     Case(&[code::END_TRANSACTION, code::VIEW_MESSAGE_BY_ID, code::CHECK_CLIENT_CONFIG, header::GET_VISIBLE_NAMES], &[], ""),
+    Case(&[header::LIST_QUOTAS, header::GET_QUOTA_USAGE], &[], ""),
+    Case(&[header::SET_QUOTAS], &["Cluster:c=Update"], ""),
     Case(&[code::HEART_BEAT], CONSUME,
         r#"{"clientID":"c","consumerDataSet":[{"groupName":"G","subscriptionDataSet":[{"topic":"T"},{"topic":"%RETRY%G"}]}]}"#),
     Case(&[code::LOCK_BATCH_MQ, code::UNLOCK_BATCH_MQ], CONSUME, r#"{"consumerGroup":"G","mqSet":[{"topic":"T"}]}"#),
@@ -105,6 +109,8 @@ const FOR_SERVERS: &[i32] = &[
     SYNC_MIGRATION,
     header::AUTHENTICATE,
     GET_USER_TABLE,
+    GET_QUOTA_TABLE,
+    SHARE_QUOTA_READS,
 ];
 
 fn request(code: i32, names: &'static str) -> Command {

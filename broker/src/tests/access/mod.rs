@@ -4,6 +4,7 @@ mod clients;
 mod matrix;
 mod modes;
 mod names;
+mod quotas;
 mod users;
 
 use std::{ops::Deref, time::Duration};

@@ -13,6 +13,7 @@ mod migrating;
 mod peer_tls;
 mod pop_handover;
 mod popping;
+mod quotas;
 mod rebuilt;
 mod repair;
 mod restored;

@@ -11,6 +11,7 @@ mod compacted;
 mod files;
 #[cfg(feature = "operator")]
 mod operator;
+mod search;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,7 @@ pub const TARGETS: &[Target] = &[
     Target::new("archive-segments", compacted::segments, Texts(&[compacted::TREE])),
     Target::new("checksummed-files", files::checksummed, Made(files::checksummed_seeds)),
     Target::new("config-files", files::config, Texts(files::CONFIG)),
+    Target::new("field-filters", search::fields, Texts(search::FIELDS)),
     #[cfg(feature = "broker")]
     Target::new("broker-pop-marks", broker::pop_marks, Made(broker::pop_mark_seeds)),
     #[cfg(feature = "broker")]

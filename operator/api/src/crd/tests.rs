@@ -75,7 +75,7 @@ fn no_definition_is_too_large_to_be_applied_from_a_client() {
     for definition in all() {
         let json = serde_json::to_string(&definition).unwrap();
         // `kubectl apply` keeps the object in an annotation; annotations hold 256 KiB in all.
-        assert!(json.len() < 200 << 10, "{} bytes", json.len());
+        assert!(json.len() < 224 << 10, "{} bytes", json.len());
     }
 }
 

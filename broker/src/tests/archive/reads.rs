@@ -184,6 +184,7 @@ async fn ten_consumers_fetch_about_as_much_as_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replay_that_is_larger_than_the_cache_stays_within_it() {
     let (_archive, broker) = tiered().await;
+    ok(broker.retain("T", "+retention=400d").await);
     set(&broker, "archiveReadCacheBytes=1048576").await;
     for part in 1..8 {
         send_numbers(&broker, part * 110..(part + 1) * 110).await;
@@ -268,7 +269,7 @@ async fn a_topic_without_a_retention_ends_with_the_volume_and_costs_no_request()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_topic_of_the_same_name_gets_none_of_the_old_messages() {
-    let (_archive, broker) = tiered().await;
+    let (_archive, mut broker) = tiered().await;
     let (old, _) = place_of(&broker, 0).await;
     ok(broker
         .ask_with(code::DELETE_TOPIC_IN_BROKER, &[("topic", "T")])
@@ -276,6 +277,9 @@ async fn a_new_topic_of_the_same_name_gets_none_of_the_old_messages() {
     ok(broker.retain("T", "+retention=30d").await);
     send_numbers(&broker, 500..510).await;
     move_to_archive(&broker).await;
+    assert_eq!(pull_from(&broker, 0).await, list(500..510));
+    // The volume now has neither a message of the queue nor a trace of the deletion.
+    broker.restart().await;
     assert_eq!(pull_from(&broker, 0).await, list(500..510));
     let viewed = ask(&broker, code::VIEW_MESSAGE_BY_ID, &[("offset", &old)]).await;
     refused(&viewed, SYSTEM_ERROR, "can not find");
@@ -442,4 +446,33 @@ async fn a_missing_object_is_named_and_its_readers_wait() {
     let pulled = broker.pull("G", ("T", 0), 0).await;
     refused(&pulled.answer, SERVICE_NOT_AVAILABLE, "is missing");
     assert_eq!(metric(&broker, "skipped_messages_total"), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reader_goes_on_after_compaction_has_replaced_the_objects_of_its_catalogue() {
+    let (archive, broker) = tiered().await;
+    let first = archive.oldest_object().await;
+    set(&broker, "archiveReadAheadBytes=0").await;
+    let mut all = numbers(&broker.pull("G", ("T", 0), 0).await.bodies);
+    set(
+        &broker,
+        "archiveRecoveryWindowMillis=1000\narchiveGraceMillis=0",
+    )
+    .await;
+    while first.exists() {
+        broker.let_pass(Duration::from_secs(2));
+        flush(&broker).await;
+    }
+    all.extend(pull_from(&broker, all.len() as i64).await);
+    assert_eq!(all, list(0..110));
+    assert_eq!(metric(&broker, "skipped_messages_total"), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peek_shows_archived_messages() {
+    let (_archive, broker) = tiered().await;
+    broker.commit("G", ("T", 0), 7).await;
+    let fields = [("consumerGroup", "G"), ("maxMsgNums", "1")];
+    let peeked = ok(ask(&broker, code::PEEK_MESSAGE, &fields).await);
+    assert_eq!(Record::decode(&peeked.body).unwrap().0.queue_offset, 7);
 }

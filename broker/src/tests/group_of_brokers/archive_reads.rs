@@ -1,8 +1,10 @@
 //! A group that serves messages from its archive, on every member.
 
+use std::time::Duration;
+
 use rmq_protocol::remoting::request_code as code;
 
-use super::{Group, durability::PAIR};
+use super::{Group, durability::PAIR, popping::buffers_none};
 use crate::tests::{
     archive::{
         reads::{ask, list, move_to_archive, number, numbers, pull_from, retain, send_numbers},
@@ -15,7 +17,7 @@ use crate::tests::{
 /// Broker 1 has joined after messages 0 to 99 of `T` left the volume of broker 0, the master.
 async fn late_pair(archive: &TestArchive) -> Group {
     let lines = format!(
-        "syncBrokerMetadataPeriod=200\nslaveReadEnable=true\nslaveReadPreferred=true\n{}",
+        "popCkStayBufferTime=10\nsyncBrokerMetadataPeriod=200\nslaveReadEnable=true\nslaveReadPreferred=true\n{}",
         archive.lines()
     );
     let mut group = Group::start(1, &lines, &[]).await;
@@ -24,6 +26,7 @@ async fn late_pair(archive: &TestArchive) -> Group {
     send_numbers(&group.brokers[0], 0..100).await;
     move_to_archive(&group.brokers[0]).await;
     group.join(&format!("{PAIR}{lines}")).await;
+    group.brokers[1].let_pass(Duration::from_hours(100));
     assert_eq!(group.in_sync(1).await, 0);
     let knows_end = async || {
         let max = ask(&group.brokers[1], code::GET_MAX_OFFSET, &[]).await;
@@ -64,6 +67,8 @@ async fn a_successor_continues_pops_from_the_archive_and_brings_back_what_was_in
     let archive = TestArchive::new();
     let mut group = late_pair(&archive).await;
     let first = group.brokers[0].pop_waiting(&Ask { max: 1, ..ASK }).await;
+    let is_recorded = async || buffers_none(&group.brokers[0]).then_some(());
+    group.until(is_recorded).await;
     let (response, in_flight) = group.brokers[0].change(&first.messages[0], 700_000).await;
     ok(response);
     group

@@ -20,8 +20,9 @@ fn number(name: &str, otherwise: u64) -> u64 {
 type Run = fn(u64, Option<Bug>) -> Report;
 
 /// Checks that no seed breaks a promise, and that each of the counted things has happened.
-fn holds<const N: usize>(run: Run, counted: fn(Counts) -> [u64; N]) {
+fn holds<const N: usize>(run: Run, seeds_max: u64, counted: fn(Counts) -> [u64; N]) {
     let (first, seeds) = (number("SIM_FIRST", 0), number("SIM_SEEDS", 8));
+    let seeds = seeds.min(seeds_max);
     let (mut total, mut failed) = (Counts::default(), Vec::new());
     for seed in first..first + seeds {
         let report = run(seed, None);
@@ -40,7 +41,7 @@ fn holds<const N: usize>(run: Run, counted: fn(Counts) -> [u64; N]) {
 
 #[test]
 fn every_restore_gives_its_moment_over_all_seeds() {
-    holds(run, |it| {
+    holds(run, u64::MAX, |it| {
         [
             it.restores,
             it.forks,
@@ -54,7 +55,8 @@ fn every_restore_gives_its_moment_over_all_seeds() {
 
 #[test]
 fn every_retained_message_stays_readable_and_nothing_is_left_behind_over_all_seeds() {
-    holds(run_retaining, |it| {
+    // Such a run takes several times as long.
+    holds(run_retaining, 200, |it| {
         [
             it.compacted_reads,
             it.deposed_steps,

@@ -42,6 +42,8 @@ pub(super) struct Common {
     pub(super) now: Cell<i64>,
     pub(super) counts: RefCell<Counts>,
     pub(super) bug: Option<Bug>,
+    /// For the story of a run that is stuck.
+    pub(super) last_failure: RefCell<Option<(i64, ArchiveError)>>,
     /// `None` in a run without retention.
     pub(super) topics: RefCell<Option<Topics>>,
 }
@@ -72,11 +74,17 @@ impl Uploader {
             let to = writer.head().line.compacted.as_ref().map(|it| it.to);
             let is_cut = to.is_some_and(|to| to > 0 && to == writer.next());
             self.common.counts.borrow_mut().compacted_forks += u64::from(is_cut);
-            while !self
-                .work(&mut writer)
-                .await
-                .is_err_and(|it| it.ends_writer())
-            {}
+            loop {
+                let Err(error) = self.work(&mut writer).await else {
+                    continue;
+                };
+                let ends_writer = error.ends_writer();
+                let failure = (self.common.now.get(), error);
+                self.common.last_failure.replace(Some(failure));
+                if ends_writer {
+                    break;
+                }
+            }
         }
     }
 
@@ -93,7 +101,8 @@ impl Uploader {
             match step.next {
                 Next::Continue => {}
                 Next::Publish => self.round(writer, true).await?,
-                Next::Delete if !is_deposed => self.delete(writer, &bucket).await?,
+                // A batch of deletions is long, and uploads must not wait for several.
+                Next::Delete if !is_deposed => return self.delete(writer, &bucket).await,
                 Next::Delete | Next::Idle | Next::Copy => break,
             }
         }

@@ -472,6 +472,17 @@ impl World {
     }
 
     fn check_end(&mut self) -> Result<(), Violation> {
+        self.check_current().inspect_err(|_| {
+            let opened = at_once(Catalogue::open(&*self.bucket.memory, &place()));
+            let failure = self.common.last_failure.take();
+            let end = self.master().borrow().end();
+            self.tell(&format!(
+                "the log ends at {end}, the last failure is {failure:?}, and the catalogue is {opened:?}"
+            ));
+        })
+    }
+
+    fn check_current(&mut self) -> Result<(), Violation> {
         let catalogue = self.catalogue().ok_or(Violation::Stuck)?;
         let latest = self
             .restore(&catalogue, i64::MAX)?

@@ -56,6 +56,14 @@ spec:
                 maxLength: 40
                 minLength: 1
                 type: string
+              deadLetterRetention:
+                description: |-
+                  How long the group's dead letters can be read, such as `90d`. It follows the rules of a
+                  `Topic`'s `retention`.
+                maxLength: 24
+                nullable: true
+                pattern: ^([0-9]{1,5}d|([0-9]{1,5}d)?([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4})$
+                type: string
               deletionPolicy:
                 default: Retain
                 description: |-
@@ -89,6 +97,25 @@ spec:
                 default: false
                 description: Whether the messages of each queue are consumed in order.
                 type: boolean
+              quota:
+                description: Limits on each broker group, for all consumers of the group together.
+                nullable: true
+                properties:
+                  readBytesPerSecond:
+                    description: Bytes that the group's consumers may read per second, such as `10Mi`.
+                    maxLength: 24
+                    minimum: 1.0
+                    nullable: true
+                    pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    x-kubernetes-int-or-string: true
+                  readMessagesPerSecond:
+                    description: Messages that the group's consumers may read per second.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                type: object
               retryMaxTimes:
                 default: 16
                 description: |-
@@ -178,6 +205,27 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              deadLetters:
+                description: |-
+                  What the brokers hold of the dead letters. Present with `deadLetterRetention`, if every broker
+                  group reports.
+                nullable: true
+                properties:
+                  archivedBytes:
+                    description: Its share of the archive in bytes, rounded. Absent without an archive.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  oldestMessageAt:
+                    description: When the oldest message that can be read was stored. Absent if there is none.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  retention:
+                    default: ""
+                    description: The retention in force; the shortest, if the broker groups differ.
+                    type: string
+                type: object
               group:
                 description: Name of the consumer group.
                 nullable: true
@@ -187,6 +235,16 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              managedSettings:
+                description: Settings that the operator removes from the brokers when they leave the spec.
+                items:
+                  description: An optional setting that the operator has applied.
+                  enum:
+                  - Quota
+                  - Retention
+                  type: string
+                maxItems: 8
+                type: array
               members:
                 description: Number of connected consumers.
                 format: int32

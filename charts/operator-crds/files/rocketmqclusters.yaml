@@ -142,6 +142,15 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                  retention:
+                    description: |-
+                      How long topics without a `retention` of their own keep their messages, such as `90d`. If
+                      omitted, as long as the log (`fileReservedTime`). A change restarts no pod; shortening it
+                      waits for the annotation `rocketmq.rs/allow-retention`.
+                    maxLength: 24
+                    nullable: true
+                    pattern: ^([0-9]{1,5}d|([0-9]{1,5}d)?([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4})$
+                    type: string
                   url:
                     description: |-
                       Where to write: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX` or
@@ -1713,6 +1722,117 @@ spec:
                         type: string
                     required:
                     - name
+                    type: object
+                  oidc:
+                    description: "Single sign-on through an OpenID Connect provider. Needs `security.accessControl: Enforced`."
+                    nullable: true
+                    properties:
+                      caBundle:
+                        description: Certificates that are trusted for the provider, beside the public ones.
+                        nullable: true
+                        properties:
+                          configMap:
+                            description: Name of the ConfigMap.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          key:
+                            default: ca.crt
+                            description: Key that holds the certificates.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[A-Za-z0-9._-]+$
+                            type: string
+                          secret:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                        type: object
+                        x-kubernetes-validations:
+                        - message: set exactly one of caBundle.secret and caBundle.configMap
+                          rule: has(self.secret) != has(self.configMap)
+                      clientId:
+                        description: |-
+                          The console's client ID at the provider. Register the redirect URI
+                          `https://HOST/PATH_PREFIX/login/callback` for it.
+                        maxLength: 256
+                        minLength: 1
+                        type: string
+                      clientSecretRef:
+                        description: Secret with the key `clientSecret`. If omitted, the console is a public client.
+                        nullable: true
+                        properties:
+                          name:
+                            description: Name of the Secret, in the same namespace.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      groups:
+                        description: Who may log in. The first entry whose group a person is in applies.
+                        items:
+                          description: A group of the identity provider, whose members act as one user.
+                          properties:
+                            group:
+                              description: The group, as the claim names it.
+                              maxLength: 512
+                              minLength: 1
+                              type: string
+                            user:
+                              description: "`metadata.name` of a `User` of this cluster, whose permissions the members get."
+                              maxLength: 200
+                              pattern: ^[a-z0-9][a-z0-9.-]*$
+                              type: string
+                          required:
+                          - group
+                          - user
+                          type: object
+                        maxItems: 64
+                        minItems: 1
+                        type: array
+                      groupsClaim:
+                        description: |-
+                          Claim that lists a person's groups, or a path to it such as `realm_access.roles`. If
+                          omitted, `groups`.
+                        maxLength: 256
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      issuer:
+                        description: |-
+                          URL of the provider, exactly as its tokens name it, such as
+                          `https://login.example.com/realms/staff`.
+                        maxLength: 1024
+                        pattern: ^https?://[^?#@ ]+$
+                        type: string
+                      nameClaim:
+                        description: >-
+                          Claim that names a person on pages and in the audit log. If omitted,
+                          `preferred_username`.
+                        maxLength: 256
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      scopes:
+                        description: |-
+                          Scopes to request beside `openid`. If omitted, `profile` and `email`. Some providers send
+                          groups only for the scope `groups`.
+                        items:
+                          maxLength: 256
+                          pattern: ^[^, ]+$
+                          type: string
+                        maxItems: 16
+                        nullable: true
+                        type: array
+                    required:
+                    - clientId
+                    - groups
+                    - issuer
                     type: object
                   pathPrefix:
                     description: Path under which the console is served, such as `/rocketmq`.
@@ -5026,6 +5146,62 @@ spec:
                 required:
                 - image
                 type: object
+              defaultUserQuota:
+                description: |-
+                  Limits of each user on each broker group, where the user's own `quota` omits them. Users exist
+                  only with `security.accessControl`. A change restarts no pod.
+                nullable: true
+                properties:
+                  connections:
+                    description: Connections on which the user may send or read.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  consumerGroups:
+                    description: Consumer groups that the user may have created.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                  readBytesPerSecond:
+                    description: Bytes that the user may read per second, such as `10Mi`.
+                    maxLength: 24
+                    minimum: 1.0
+                    nullable: true
+                    pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    x-kubernetes-int-or-string: true
+                  readMessagesPerSecond:
+                    description: Messages that the user may read per second.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  sendBytesPerSecond:
+                    description: Bytes that the user may send per second, such as `10Mi`.
+                    maxLength: 24
+                    minimum: 1.0
+                    nullable: true
+                    pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    x-kubernetes-int-or-string: true
+                  sendMessagesPerSecond:
+                    description: Messages that the user may send per second.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  topics:
+                    description: Topics that the user may have created.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                type: object
               deletionPolicy:
                 default:
                   protect: true
@@ -7705,7 +7881,8 @@ spec:
               restoreFrom:
                 description: |-
                   The archive from which a new cluster gets its data. It needs empty volumes and the source's
-                  `clusterName`, broker names and `brokers.groups`. Ignored once the restore is complete.
+                  `clusterName`, broker names and `brokers.groups`. Keep it until the restore is complete and,
+                  with `archive`, until `status.archive.sourceMayBeDeleted` is true.
                 nullable: true
                 properties:
                   acceptGaps:
@@ -8185,6 +8362,12 @@ spec:
                       type: string
                     maxItems: 128
                     type: array
+                  sourceMayBeDeleted:
+                    description: |-
+                      After a restore: whether this archive holds all that the cluster retains. Until then, keep the
+                      source's archive and `spec.restoreFrom`.
+                    nullable: true
+                    type: boolean
                   storedBytes:
                     default: 0
                     description: Size of the archive in bytes, rounded.
@@ -8283,6 +8466,19 @@ spec:
                     format: int64
                     nullable: true
                     type: integer
+                type: object
+              defaultUserQuota:
+                description: How far `spec.defaultUserQuota`, or its removal, is applied.
+                nullable: true
+                properties:
+                  message:
+                    description: Why the other groups are not up to date.
+                    nullable: true
+                    type: string
+                  summary:
+                    default: ""
+                    description: Number of up-to-date broker groups out of all, such as `2/2`.
+                    type: string
                 type: object
               endpoints:
                 description: Addresses that clients connect to.

@@ -37,6 +37,14 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.stored.retention
+      name: Retention
+      priority: 1
+      type: string
+    - jsonPath: .status.stored.oldestMessageAt
+      name: Oldest
+      priority: 1
+      type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -88,6 +96,39 @@ spec:
                 - ReadOnly
                 - WriteOnly
                 type: string
+              quota:
+                description: Limits on each broker group, for all clients of the topic together.
+                nullable: true
+                properties:
+                  readBytesPerSecond:
+                    description: Bytes that all consumers may read per second, such as `10Mi`.
+                    maxLength: 24
+                    minimum: 1.0
+                    nullable: true
+                    pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    x-kubernetes-int-or-string: true
+                  readMessagesPerSecond:
+                    description: Messages that all consumers may read per second.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  sendBytesPerSecond:
+                    description: Bytes that all producers may send per second, such as `10Mi`.
+                    maxLength: 24
+                    minimum: 1.0
+                    nullable: true
+                    pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    x-kubernetes-int-or-string: true
+                  sendMessagesPerSecond:
+                    description: Messages that all producers may send per second.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                type: object
               readQueues:
                 default: 8
                 description: Number of read queues on each broker group.
@@ -95,6 +136,15 @@ spec:
                 maximum: 1024.0
                 minimum: 1.0
                 type: integer
+              retention:
+                description: |-
+                  How long messages can be read, such as `36h` or `400d`. More than the log's retention needs
+                  `archive` on the cluster; less hides messages and frees no space on the volumes. Shortening it
+                  waits for the annotation `rocketmq.rs/allow-retention`. If omitted, the cluster's default applies.
+                maxLength: 24
+                nullable: true
+                pattern: ^([0-9]{1,5}d|([0-9]{1,5}d)?([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4})$
+                type: string
               topic:
                 description: Name of the topic. Defaults to `metadata.name`. Immutable.
                 maxLength: 127
@@ -223,11 +273,42 @@ spec:
                   type: object
                 maxItems: 128
                 type: array
+              managedSettings:
+                description: Settings that the operator removes from the brokers when they leave the spec.
+                items:
+                  description: An optional setting that the operator has applied.
+                  enum:
+                  - Quota
+                  - Retention
+                  type: string
+                maxItems: 8
+                type: array
               observedGeneration:
                 description: The `metadata.generation` that this status describes.
                 format: int64
                 nullable: true
                 type: integer
+              stored:
+                description: |-
+                  What the brokers hold. Present if the topic or the cluster's `archive` has a `retention`, and
+                  every broker group reports.
+                nullable: true
+                properties:
+                  archivedBytes:
+                    description: Its share of the archive in bytes, rounded. Absent without an archive.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  oldestMessageAt:
+                    description: When the oldest message that can be read was stored. Absent if there is none.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  retention:
+                    default: ""
+                    description: The retention in force; the shortest, if the broker groups differ.
+                    type: string
+                type: object
               summary:
                 default: ""
                 description: >-

@@ -154,6 +154,62 @@ spec:
                     rule: has(self.topics) || has(self.groups) || self.cluster
                 maxItems: 64
                 type: array
+              quota:
+                description: >-
+                  Limits on each broker group. Those that are omitted come from the cluster's
+                  `defaultUserQuota`.
+                nullable: true
+                properties:
+                  connections:
+                    description: Connections on which the user may send or read.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  consumerGroups:
+                    description: Consumer groups that the user may have created.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                  readBytesPerSecond:
+                    description: Bytes that the user may read per second, such as `10Mi`.
+                    maxLength: 24
+                    minimum: 1.0
+                    nullable: true
+                    pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    x-kubernetes-int-or-string: true
+                  readMessagesPerSecond:
+                    description: Messages that the user may read per second.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  sendBytesPerSecond:
+                    description: Bytes that the user may send per second, such as `10Mi`.
+                    maxLength: 24
+                    minimum: 1.0
+                    nullable: true
+                    pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                    x-kubernetes-int-or-string: true
+                  sendMessagesPerSecond:
+                    description: Messages that the user may send per second.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  topics:
+                    description: Topics that the user may have created.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                type: object
               type:
                 default: Normal
                 description: "`Normal`: the user may do what its permissions allow. `Super`: it may do everything."
@@ -232,6 +288,16 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              managedSettings:
+                description: Settings that the operator removes from the brokers when they leave the spec.
+                items:
+                  description: An optional setting that the operator has applied.
+                  enum:
+                  - Quota
+                  - Retention
+                  type: string
+                maxItems: 8
+                type: array
               observedGeneration:
                 description: The `metadata.generation` that this status describes.
                 format: int64

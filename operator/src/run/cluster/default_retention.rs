@@ -18,6 +18,19 @@ const LOG_HOURS: i64 = 72;
 
 /// Why the manifest's default retention is not applied, with what it would remove.
 pub(super) async fn problem(parts: Parts<'_>) -> Option<Problem> {
+    let next = unconfirmed(parts)?.0;
+    Some(worded(next, removed(parts, next).await))
+}
+
+/// The same without the number, for a caller that cannot reach the brokers.
+pub(super) fn problem_offline(parts: Parts<'_>) -> Option<Problem> {
+    Some(worded(unconfirmed(parts)?.0, None))
+}
+
+/// A shorter default, or the removal of the default.
+struct Shortening(Option<Retention>);
+
+fn unconfirmed(parts: Parts<'_>) -> Option<Shortening> {
     let spec = &parts.cluster.spec;
     let text = spec.archive.as_ref().and_then(|it| it.retention.as_ref());
     // Validation reports a text that is not valid.
@@ -27,14 +40,15 @@ pub(super) async fn problem(parts: Parts<'_>) -> Option<Problem> {
         let wanted = spec.brokers.config_of(index);
         file(parts, index, &pod).is_some_and(|told| shortens(&told, next, &wanted))
     });
-    if !is_shorter || is_confirmed(&parts.cluster.metadata, next) {
-        return None;
-    }
-    let says = warning(next, removed(parts, next).await);
-    Some(Problem {
+    (is_shorter && !is_confirmed(&parts.cluster.metadata, next)).then_some(Shortening(next))
+}
+
+fn worded(next: Option<Retention>, removed: Option<u64>) -> Problem {
+    let says = warning(next, removed);
+    Problem {
         field: Field::Spec("archive.retention".to_owned()),
         reason: Reason::Program { says },
-    })
+    }
 }
 
 /// Without a default retention, topics live as long as the log. A change of that alone is not guarded.

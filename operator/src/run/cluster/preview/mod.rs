@@ -103,6 +103,10 @@ pub async fn preview(
     let (cluster, missing) = resolved(&cluster, &context).await;
     let mut found = problems(&cluster, &context);
     found.extend(missing);
+    found.extend(super::default_retention::problem_offline(Parts {
+        context: &context,
+        cluster: &cluster,
+    }));
     found.extend(old.iter().flat_map(|old| validate_change(old, &cluster)));
     if !found.is_empty() {
         return Ok(Preview {

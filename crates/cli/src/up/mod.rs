@@ -279,9 +279,22 @@ async fn apply_users(cluster: &LocalCluster, objects: &Objects, master: Option<&
         return;
     };
     say!("TLS clients should trust {}", security.ca_path().display());
+    if objects.users.is_empty() {
+        return;
+    }
+    let masters = match master {
+        Some(master) => vec![master.to_owned()],
+        None => match Box::pin(cluster.master_addresses()).await {
+            Ok(masters) => masters,
+            Err(why) => {
+                say!("warning: cannot apply the users: {why}");
+                return;
+            }
+        },
+    };
     for user in &objects.users {
         let (name, path) = (user.username(), security.password_path(user));
-        match Box::pin(cluster.apply_user(security, (user, &objects.acl_policies), master)).await {
+        match Box::pin(cluster.apply_user(security, (user, &objects.acl_policies), &masters)).await {
             Ok(()) => say!("applied User {name}; its password is in {}", path.display()),
             Err(why) => say!("warning: cannot apply User {name}: {why}"),
         }

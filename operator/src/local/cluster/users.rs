@@ -54,28 +54,25 @@ impl LocalCluster {
         Ok(notes)
     }
 
-    /// Gives the user and its permissions to the master at this address, or to those of all groups.
+    /// Gives the user and its permissions to the masters at these addresses.
     pub async fn apply_user(
         &self,
         security: &SecurityPlan,
         (user, policies): (&User, &[AclPolicy]),
-        master: Option<&str>,
+        masters: &[String],
     ) -> Result<(), Box<dyn Error>> {
         let info = user_info(user, &security.passwords(user)?, now());
         let acl = acl(user.username(), from_ref(user), policies)?;
-        let masters = match master {
-            Some(master) => vec![master.to_owned()],
-            None => self.master_addresses().await?,
-        };
         let admin = self.admin();
-        for master in &masters {
+        for master in masters {
             admin.put_user_at(master, &info).await?;
             admin.replace_acl_at(master, user.username(), &acl).await?;
         }
         Ok(())
     }
 
-    async fn master_addresses(&self) -> Result<Vec<String>, Box<dyn Error>> {
+    /// The master of every group. This reads the state of the whole cluster.
+    pub async fn master_addresses(&self) -> Result<Vec<String>, Box<dyn Error>> {
         let views = self.views().await?;
         let address = |group: String| {
             let status = views.statuses.get(&group);

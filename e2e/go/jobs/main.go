@@ -28,7 +28,7 @@ import (
 const (
 	threads   = 4
 	bodyBytes = 1000
-	crawl     = 200 * time.Millisecond
+	crawl     = 500 * time.Millisecond
 )
 
 var (

@@ -6,7 +6,7 @@
 //! send     NAME ADDRESS TOPIC USER PASSWORD COUNT PER_SECOND   from four threads, with bodies of 1,000 bytes
 //! mqadmin  NAME ADDRESS -     USER PASSWORD ARGUMENT...
 //! KIND     NAME ADDRESS TOPIC USER PASSWORD                    a push consumer
-//! gate     OFFSET                                              from this offset on, a message takes 200 ms
+//! gate     OFFSET                                              from this offset on, a message takes 500 ms
 //! ```
 //!
 //! The kinds of consumers are `push`, `orderly` and `pop`; `retry` and `retry-pop`, which decline each message once;
@@ -137,12 +137,9 @@ impl Jobs {
         writeln!(worker.orders, "{line}").with_context(|| worker.process.log_tail())
     }
 
-    /// Lets all consumers run up to this offset of each queue, and crawl from there.
-    pub(super) fn gate(&mut self, offset: u64) -> anyhow::Result<()> {
-        for worker in &mut self.workers {
-            writeln!(worker.orders, "gate {offset}")?;
-        }
-        Ok(())
+    /// Lets a library's consumers run up to this offset of each queue, and crawl from there.
+    pub(super) fn gate(&mut self, library: Library, offset: u64) -> anyhow::Result<()> {
+        self.order(library, &format!("gate {offset}"))
     }
 
     /// Runs mqadmin in the Java client's process, and returns what it printed on one line.

@@ -19,8 +19,13 @@ use teams::{COUNT, Flow, LIMIT, Teams, login};
 
 type Play = fn(&mut Teams) -> anyhow::Result<String>;
 
-/// The default for users comes last, because it applies to every team.
+/// Forwarding comes first, while no other client has requests to forward. The default for users comes last, because it
+/// applies to every team.
 const TESTS: &[(&str, Play)] = &[
+    (
+        "sends that a former master forwards keep to the quota",
+        forwarded,
+    ),
     (
         "a producer at ten times the quota of its user or topic is slowed, and no send fails",
         |teams| {
@@ -38,10 +43,6 @@ const TESTS: &[(&str, Play)] = &[
         },
     ),
     ("reads from replicas keep to the quota", replica_reads),
-    (
-        "sends that a former master forwards keep to the quota",
-        forwarded,
-    ),
     ("quotas hold after the master is killed", failover),
     (
         "a connection, a topic or a group beyond the quota is refused with the quota's name",

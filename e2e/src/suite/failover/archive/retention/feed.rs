@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 /// Messages of one send.
 pub(super) const BATCH: u64 = 16;
 pub(super) const BODY_BYTES: usize = 1024;
+/// Keeps random bytes valid as text, which `rocketmq admin` shows as it is.
+const ASCII: u64 = 0x7F7F_7F7F_7F7F_7F7F;
 const REQUEST: Duration = Duration::from_secs(30);
 /// As the Java client's push consumer asks.
 const PULL_MESSAGES: i32 = 32;
@@ -24,6 +26,7 @@ pub(super) struct Feed {
     pub(super) topic: &'static str,
     pub(super) queues: u64,
     pub(super) batches: u64,
+    pub(super) body_bytes: usize,
 }
 
 impl Feed {
@@ -32,6 +35,7 @@ impl Feed {
             topic,
             queues,
             batches: 0,
+            body_bytes: BODY_BYTES,
         }
     }
 
@@ -47,13 +51,13 @@ impl Feed {
         let mut items = Vec::new();
         for offset in first..first + BATCH {
             let mut body = format!("{queue}/{offset}.").into_bytes();
-            while body.len() < BODY_BYTES / 2 {
+            while body.len() < self.body_bytes / 2 {
                 chance ^= chance << 13;
                 chance ^= chance >> 7;
                 chance ^= chance << 17;
-                body.extend(chance.to_le_bytes());
+                body.extend_from_slice(&(chance & ASCII).to_le_bytes());
             }
-            body.resize(BODY_BYTES, b'-');
+            body.resize(self.body_bytes, b'-');
             let tag = ["even", "odd"][offset as usize % 2];
             let properties = format!("TAGS\u{1}{tag}\u{2}n\u{1}{offset}\u{2}");
             let item = BatchItem {

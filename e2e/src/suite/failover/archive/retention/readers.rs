@@ -1,4 +1,4 @@
-//! Official clients read one topic from its first message to its last, while its messages move and servers fail.
+//! Official clients read a topic from its first message to its last, while its messages move and servers fail.
 //!
 //! **Invariant:** the readers never stop. Between two events each gets further than it can have fetched ahead, so
 //! every event meets all of them in the middle of the topic. A message may come twice, but none before its turn.
@@ -17,10 +17,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const QUEUES: usize = 2;
-/// A push consumer of Java or Go holds up to 1,024 messages of a queue, and one more response.
-const STAGE: u64 = 1200;
 /// One for each event, and a second for the outage, which the broker's cache must not bridge.
-const LENGTH: u64 = 5 * STAGE;
+const STAGES: u64 = 5;
+
+/// A library's topic, and the messages of each queue that make a stage.
+fn topic_of(library: Library) -> (Feed, u64) {
+    let mut feed = Feed::new("orders", QUEUES as u64);
+    if library != Library::Grpc {
+        // These clients hold up to 1,024 messages of a queue, and one more response.
+        return (feed, 1120);
+    }
+    // This one holds a single response, and is slow: it waits for the acknowledgement of each message.
+    (feed.topic, feed.body_bytes) = ("invoices", 6 * 1024);
+    (feed, 160)
+}
 
 fn name(library: Library) -> String {
     format!("{library:?}").to_lowercase()
@@ -37,19 +47,23 @@ pub(super) fn through_faults(lab: &Lab, outage: Duration) -> anyhow::Result<Stri
         // So slowly that the master is killed in the middle of it.
         ("archiveCompactionBytesPerSecond", "262144"),
     ])?;
-    let (mut orders, mut brief) = (Feed::new("orders", QUEUES as u64), BRIEF);
-    group.create(&orders, &LONG)?;
+    let (master, mut brief) = (Link::to(&group.routed_master()?)?, BRIEF);
+    let mut feeds = [Library::Java, Library::Grpc].map(topic_of);
     group.create(&brief, &[])?;
-    let master = Link::to(&group.routed_master()?)?;
-    for _ in 0..LENGTH / BATCH {
-        master.send(&mut orders, QUEUES as u64)?;
-        master.send(&mut brief, 1)?;
+    for (feed, _) in &feeds {
+        group.create(feed, &LONG)?;
+    }
+    for _ in 0..STAGES {
+        for (feed, stage) in &mut feeds {
+            master.send(feed, QUEUES as u64 * *stage / BATCH)?;
+        }
+        master.send(&mut brief, 32)?;
     }
 
     let mut jobs = Jobs::start(&Library::ALL, lab.folder("clients")?.path())?;
-    jobs.gate(0)?;
+    open(&mut jobs, 0)?;
     for library in Library::ALL {
-        let (name, topic) = (name(library), orders.topic);
+        let (name, topic) = (name(library), topic_of(library).0.topic);
         group.admin_verb(&["group", "create", &name, "--ordered", "true"])?;
         group.admin_verb(&["offset", "reset", "-g", &name, "-t", topic, "--to", "first"])?;
         let address = match library {
@@ -59,61 +73,65 @@ pub(super) fn through_faults(lab: &Lab, outage: Duration) -> anyhow::Result<Stri
         let order = format!("orderly {name} {address} {topic} {UNSIGNED}");
         jobs.order(library, &order)?;
     }
-    await_offset(&mut jobs, 1).context("at the start")?;
+    await_stages(&mut jobs, 0).context("at the start")?;
 
     group.expire(&group.volumes(), FILE_BYTES)?;
-    advance(&mut jobs, STAGE).context("after the log files expired")?;
+    open(&mut jobs, 1)?;
+    await_stages(&mut jobs, 1).context("after the log files expired")?;
 
     let mut run = Run::on(group, Arc::new(Shared::at(Pace::LIGHT)))?;
-    jobs.gate(2 * STAGE)?;
+    open(&mut jobs, 2)?;
     run.kill_master()?;
-    await_offset(&mut jobs, 2 * STAGE).context("after the master was killed")?;
+    await_stages(&mut jobs, 2).context("after the master was killed")?;
     run.group.await_whole()?;
     run.verdict()?;
 
     let before = run.group.archive_status()?.stored_bytes;
     run.group.allow_compaction()?;
-    advance(&mut jobs, 3 * STAGE).context("during compaction")?;
+    open(&mut jobs, 3)?;
+    await_stages(&mut jobs, 3).context("during compaction")?;
     let compacted = run.group.await_compacted(before / 4)?.compacted_bytes;
 
     let proxy = lab.bucket.proxy()?;
     proxy.set(Some(Fault::Away));
-    jobs.gate(LENGTH)?;
+    open(&mut jobs, STAGES)?;
     std::thread::park_timeout(outage);
     for library in Library::ALL {
         let reached = reached(jobs.progress(&name(library))?)?;
-        anyhow::ensure!(reached < LENGTH, "{library:?} did not need the bucket");
+        let end = STAGES * topic_of(library).1;
+        anyhow::ensure!(reached < end, "{library:?} did not need the bucket");
     }
     proxy.set(None);
-    await_offset(&mut jobs, LENGTH).context("after the outage")?;
+    await_stages(&mut jobs, STAGES).context("after the outage")?;
 
     run.group.kill_proxy()?;
-    let mut repeated = 0;
+    let (mut read, mut repeated) = (0, 0);
     for library in Library::ALL {
-        repeated += jobs.progress(&name(library))?.done.len() - QUEUES * LENGTH as usize;
+        let sent = QUEUES * (STAGES * topic_of(library).1) as usize;
+        repeated += jobs.progress(&name(library))?.done.len() - sent;
+        read += sent;
     }
     Ok(format!(
-        "{} messages for each client, {repeated} repeated; {} KiB compacted to {} KiB",
-        QUEUES as u64 * LENGTH,
+        "{read} messages read, {repeated} repeated; {} KiB compacted to {} KiB",
         before >> 10,
         compacted >> 10
     ))
 }
 
-fn advance(jobs: &mut Jobs, offset: u64) -> anyhow::Result<()> {
-    jobs.gate(offset)?;
-    await_offset(jobs, offset)
+/// Lets the readers run at full speed through so many stages.
+fn open(jobs: &mut Jobs, stages: u64) -> anyhow::Result<()> {
+    let mut libraries = Library::ALL.into_iter();
+    libraries.try_for_each(|library| jobs.gate(library, stages * topic_of(library).1))
 }
 
-fn await_offset(jobs: &mut Jobs, offset: u64) -> anyhow::Result<()> {
+/// Waits until the readers are past so many stages, and have a first message of every queue.
+fn await_stages(jobs: &mut Jobs, stages: u64) -> anyhow::Result<()> {
     for library in Library::ALL {
+        let offset = (stages * topic_of(library).1).max(1);
         let what = format!("offset {offset} of every queue");
         jobs.await_job(&name(library), &what, |it| Ok(reached(it)? >= offset))?;
+        eprintln!("{}: {library:?} is at {what}", jiff::Timestamp::now());
     }
-    eprintln!(
-        "{}: all readers are at offset {offset}",
-        jiff::Timestamp::now()
-    );
     Ok(())
 }
 

@@ -15,6 +15,7 @@ use anyhow::Context as _;
 use rmq_protocol::body::RetentionReport;
 use rmq_protocol::header::GET_RETENTION;
 use rmq_protocol::remoting::Command;
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -124,11 +125,11 @@ fn decline(group: &Group, jobs: &mut Jobs) -> anyhow::Result<()> {
     }
     let sent: BTreeSet<_> = (0..BATCH).map(|offset| format!("0/{offset}")).collect();
     let expect_letters = |name: &str| {
-        let line = format!("consume %DLQ%{name} --from first --no-follow --body-only");
-        let bodies = admin(group, &line)?;
-        let is_there = |label: &&String| bodies.contains(&format!("{label}."));
-        let missing = sent.iter().find(|label| !is_there(label));
-        anyhow::ensure!(missing.is_none(), "{name} lacks dead letter {missing:?}");
+        let line = format!("consume %DLQ%{name} --from first --no-follow");
+        let letters = json_lines(&admin(group, &line)?)?;
+        let label = |it: &Value| Some(it["body"].as_str()?.split_once('.')?.0.to_owned());
+        let labels: BTreeSet<_> = letters.iter().filter_map(label).collect();
+        anyhow::ensure!(labels == sent, "{name} has the dead letters {labels:?}");
         Ok(())
     };
     for (_, kind, name, _) in CONSUMERS {

@@ -18,7 +18,7 @@ import java.util.concurrent.locks.LockSupport;
 public record Job(String kind, String name, String address, String topic, String user, String password, List<String> more) {
     private static final int THREADS = 4;
     private static final int BODY_BYTES = 1000;
-    private static final Duration CRAWL = Duration.ofMillis(200);
+    private static final Duration CRAWL = Duration.ofMillis(500);
 
     private static volatile long gate = Long.MAX_VALUE;
     private static volatile PrintStream journal;

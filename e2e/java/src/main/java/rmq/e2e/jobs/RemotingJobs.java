@@ -98,8 +98,10 @@ public final class RemotingJobs {
      */
     @SuppressWarnings("deprecation")
     private static void repeatFirstHeartbeat(DefaultMQPushConsumer consumer) {
-        CompletableFuture.delayedExecutor(1, TimeUnit.SECONDS)
-            .execute(consumer.getDefaultMQPushConsumerImpl().getmQClientFactory()::sendHeartbeatToAllBrokerWithLock);
+        for (int seconds : new int[] {1, 2, 4, 8}) {
+            CompletableFuture.delayedExecutor(seconds, TimeUnit.SECONDS)
+                .execute(consumer.getDefaultMQPushConsumerImpl().getmQClientFactory()::sendHeartbeatToAllBrokerWithLock);
+        }
     }
 
     /** Reports what mqadmin printed, which is all that shows whether it succeeded. */

@@ -294,7 +294,8 @@ async fn apply_users(cluster: &LocalCluster, objects: &Objects, master: Option<&
     };
     for user in &objects.users {
         let (name, path) = (user.username(), security.password_path(user));
-        match Box::pin(cluster.apply_user(security, (user, &objects.acl_policies), &masters)).await {
+        match Box::pin(cluster.apply_user(security, (user, &objects.acl_policies), &masters)).await
+        {
             Ok(()) => say!("applied User {name}; its password is in {}", path.display()),
             Err(why) => say!("warning: cannot apply User {name}: {why}"),
         }

@@ -104,13 +104,15 @@ pub(super) fn through_faults(lab: &Lab, outage: Duration) -> anyhow::Result<Stri
     proxy.set(None);
     await_stages(&mut jobs, STAGES).context("after the outage")?;
 
-    run.group.kill_proxy()?;
     let (mut read, mut repeated) = (0, 0);
     for library in Library::ALL {
         let sent = QUEUES * (STAGES * topic_of(library).1) as usize;
         repeated += jobs.progress(&name(library))?.done.len() - sent;
         read += sent;
     }
+    // A member that stops serves its clients until they have left.
+    drop(jobs);
+    run.group.kill_proxy()?;
     Ok(format!(
         "{read} messages read, {repeated} repeated; {} KiB compacted to {} KiB",
         before >> 10,

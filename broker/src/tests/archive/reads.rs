@@ -2,6 +2,7 @@
 
 use std::{
     ops::Range,
+    path::Path,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -475,4 +476,40 @@ async fn a_peek_shows_archived_messages() {
     let fields = [("consumerGroup", "G"), ("maxMsgNums", "1")];
     let peeked = ok(ask(&broker, code::PEEK_MESSAGE, &fields).await);
     assert_eq!(Record::decode(&peeked.body).unwrap().0.queue_offset, 7);
+}
+
+/// Changes a byte in the first block of every segment below `path`.
+fn damage_segments(path: &Path) {
+    if path.is_dir() {
+        for entry in std::fs::read_dir(path).unwrap() {
+            damage_segments(&entry.unwrap().path());
+        }
+    } else if path.extension().is_some_and(|it| it == "seg") {
+        let mut bytes = std::fs::read(path).unwrap();
+        bytes[20] ^= 1;
+        std::fs::write(path, bytes).unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_block_is_skipped_and_counted_only_when_the_settings_allow_it() {
+    let (archive, mut broker) = tiered().await;
+    status_when(&broker, |it| it.compacted_bytes > 0).await;
+    // A seal pauses compaction, which would record the damage as a gap.
+    ok(broker.ask(rmq_protocol::header::SEAL_ARCHIVE).await);
+    status_when(&broker, |it| {
+        it.seal == rmq_protocol::body::SealState::Sealed
+    })
+    .await;
+    broker.stop().await;
+    damage_segments(Path::new(&archive.url().replace("file://", "")));
+    broker.start_again().await;
+    let pulled = broker.pull("G", ("T", 0), 0).await;
+    assert_eq!(pulled.answer.code, SERVICE_NOT_AVAILABLE);
+
+    set(&broker, "skipDamagedRecords=true").await;
+    let read = pull_from(&broker, 0).await;
+    assert!(read[0] > 0 && read.last() == Some(&109), "{read:?}");
+    let skipped = metric(&broker, "skipped_messages_total");
+    assert_eq!(skipped + read.len() as u64, 110);
 }

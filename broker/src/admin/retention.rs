@@ -53,11 +53,10 @@ fn users_topics(shared: &Shared) -> Vec<Arc<TopicConfig>> {
 /// What memory knows of these topics.
 fn listed(features: &Features, topics: &[Arc<TopicConfig>]) -> Vec<TopicRetention> {
     let settings = features.shared.settings.get();
-    let default = retention::by_default(&settings);
     let (usages, now) = (features.archive.usages(), features.shared.now().millis());
     let describe = |config: &Arc<TopicConfig>| {
         let (name, attributes) = (&config.topic_name, &config.attributes);
-        let in_force = retention::in_force(name, attributes, default);
+        let in_force = retention::in_force(name, attributes, &settings);
         let usage = usages.as_ref().map(|all| all.get(name).copied());
         // Expired messages stay in the archive for a while, so the first retained one is only known to be later.
         let oldest = usage.flatten().zip(in_force.map(|it| it.cutoff(now)));
@@ -68,7 +67,9 @@ fn listed(features: &Features, topics: &[Arc<TopicConfig>]) -> Vec<TopicRetentio
             retention_millis: change::millis_of(&settings, name, attributes),
             source: match in_force {
                 None => RetentionSource::Log,
-                Some(_) if Retention::of(attributes).is_some() => RetentionSource::Topic,
+                Some(_) if retention::stated(attributes, &settings).is_some() => {
+                    RetentionSource::Topic
+                }
                 Some(_) => RetentionSource::Archive,
             },
             topic: name.clone(),
@@ -104,11 +105,11 @@ pub(crate) fn preview(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         after.remove(ATTRIBUTE);
         after.extend(asked.map(|it| (ATTRIBUTE.to_owned(), it.to_string())));
         change::check(shared, topic, Some(before), &after)?;
-        let [current, next] = [before, &after].map(|it| retention::in_force(topic, it, default));
+        let [current, next] = [before, &after].map(|it| retention::in_force(topic, it, &settings));
         (current, next, vec![Arc::clone(&config)])
     } else {
         let mut topics = users_topics(shared);
-        topics.retain(|it| Retention::of(&it.attributes).is_none());
+        topics.retain(|it| retention::stated(&it.attributes, &settings).is_none());
         (default, asked.filter(|_| settings.has_archive()), topics)
     };
     let millis =
@@ -159,9 +160,9 @@ pub(super) fn metrics(page: &mut Page, features: &Features) {
     if !shared.role.leads() {
         return;
     }
-    let default = retention::by_default(&shared.settings.get());
+    let settings = shared.settings.get();
     let mut topics = users_topics(shared);
-    topics.retain(|it| retention::in_force(&it.topic_name, &it.attributes, default).is_some());
+    topics.retain(|it| retention::in_force(&it.topic_name, &it.attributes, &settings).is_some());
     let mut topics = listed(features, &topics);
     topics.sort_by_key(|it| {
         let is_own = it.source == RetentionSource::Topic;

@@ -9,7 +9,6 @@ use rmq_auth::Actions;
 use rmq_protocol::{
     body::{DeleteTopicList, QuotaKind, TopicConfig, TopicConfigList, TopicFilterType},
     header::{CreateTopic, TopicHeader},
-    retention::Retention,
 };
 use rmq_types::{TopicName, system};
 
@@ -18,7 +17,7 @@ use crate::{
     features::Features,
     metadata::{check_attributes, check_settings},
     retention::change,
-    shared::{Answer, Call, Failure, Shared, Tables, namespace, success},
+    shared::{Answer, Call, Failure, Shared, Tables, namespace, retention::stated, success},
 };
 
 /// Code 17.
@@ -98,7 +97,7 @@ fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer
             continue;
         };
         let (before, after) = (&current.attributes, &topic.attributes);
-        moves_starts |= Retention::of(before) != Retention::of(after);
+        moves_starts |= stated(before, &settings) != stated(after, &settings);
         if change::shortens(&settings, name, (before, after)) {
             let allowed = shared.authorize(call, |on| on.topic(name, Actions::DELETE));
             allowed.map_err(|mut refusal| {

@@ -41,6 +41,7 @@ pub(crate) type Usages = BTreeMap<String, Usage>;
 struct Basis {
     topics: DataVersion,
     default_millis: i64,
+    log_millis: i64,
     volume_start: u64,
     may_compact: bool,
     has_origin: bool,
@@ -101,6 +102,7 @@ impl<'a> Compaction<'a> {
         let basis = Basis {
             topics: shared.tables.topics().version(),
             default_millis: settings.archive_retention_millis.get(),
+            log_millis: retention::log_millis(&settings),
             volume_start: shared.store.min_offset().get(),
             may_compact: may_compact(shared),
             has_origin: origin.is_some(),
@@ -266,12 +268,9 @@ impl<'a> Compaction<'a> {
 }
 
 fn retained_topics(shared: &Shared, settings: &Settings) -> BTreeMap<String, i64> {
-    let (default, (_, all)) = (
-        retention::by_default(settings),
-        shared.tables.topics().snapshot(),
-    );
+    let (_, all) = shared.tables.topics().snapshot();
     let retained = all.iter().filter_map(|topic| {
-        let retention = retention::in_force(&topic.topic_name, &topic.attributes, default)?;
+        let retention = retention::in_force(&topic.topic_name, &topic.attributes, settings)?;
         Some((topic.topic_name.clone(), retention.millis()))
     });
     retained.collect()

@@ -16,7 +16,7 @@ type Attributes = BTreeMap<String, String>;
 
 /// The time for which a topic with these attributes keeps its messages.
 pub(crate) fn millis_of(settings: &Settings, topic: &str, attributes: &Attributes) -> i64 {
-    let in_force = retention::in_force(topic, attributes, retention::by_default(settings));
+    let in_force = retention::in_force(topic, attributes, settings);
     in_force.map_or_else(|| retention::log_millis(settings), Retention::millis)
 }
 
@@ -27,9 +27,10 @@ pub(crate) fn shortens(
     (before, after): (&Attributes, &Attributes),
 ) -> bool {
     // Log files outlive their time until the next clean-up, so a first retention can hide what they hold.
-    let is_first = retention::in_force(topic, before, retention::by_default(settings)).is_none();
+    let is_first = retention::in_force(topic, before, settings).is_none();
     let limit = millis_of(settings, topic, before) + i64::from(is_first);
-    Retention::of(before) != Retention::of(after) && millis_of(settings, topic, after) < limit
+    let is_changed = retention::stated(before, settings) != retention::stated(after, settings);
+    is_changed && millis_of(settings, topic, after) < limit
 }
 
 /// Refuses a new retention that this group cannot honour. `before` is `None` for a new topic.

@@ -59,7 +59,8 @@ impl Search {
     }
 
     fn list_topics(&mut self, shared: &Shared) {
-        let default = retention::by_default(&shared.settings.get());
+        let settings = shared.settings.get();
+        let default = retention::by_default(&settings);
         let table = shared.tables.topics();
         self.rounds += 1;
         if self.listed == Some((table.version(), default)) && self.rounds < ROUNDS_LISTED {
@@ -67,7 +68,7 @@ impl Search {
         }
         let (version, all) = table.snapshot();
         let limited = all.iter().filter_map(|topic| {
-            let retention = retention::in_force(&topic.topic_name, &topic.attributes, default)?;
+            let retention = retention::in_force(&topic.topic_name, &topic.attributes, &settings)?;
             Some((topic.topic_name.clone(), retention))
         });
         self.topics = limited.collect();

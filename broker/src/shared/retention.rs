@@ -91,13 +91,22 @@ pub(crate) fn by_default(settings: &Settings) -> Option<Retention> {
         .filter(|_| settings.has_archive())
 }
 
+/// The retention that a topic states. As in Java, `reserve.time` never hides what the volumes keep.
+pub(crate) fn stated(
+    attributes: &BTreeMap<String, String>,
+    settings: &Settings,
+) -> Option<Retention> {
+    let lengthens = |it: &Retention| settings.has_archive() && it.millis() > log_millis(settings);
+    Retention::of(attributes).or_else(|| Retention::reserved(attributes).filter(lengthens))
+}
+
 /// `None`: as long as the log. The system's topics hold pending work, which must never be hidden.
 pub(crate) fn in_force(
     topic: &str,
     attributes: &BTreeMap<String, String>,
-    default: Option<Retention>,
+    settings: &Settings,
 ) -> Option<Retention> {
-    let retention = Retention::of(attributes).or(default);
+    let retention = stated(attributes, settings).or_else(|| by_default(settings));
     retention.filter(|_| !system::is_system_topic(topic))
 }
 
@@ -105,7 +114,7 @@ impl Shared {
     /// `None`: the topic keeps what the volume holds, or does not exist.
     pub(crate) fn retention(&self, topic: &str) -> Option<Retention> {
         let config = self.tables.topics().get(topic)?;
-        in_force(topic, &config.attributes, by_default(&self.settings.get()))
+        in_force(topic, &config.attributes, &self.settings.get())
     }
 
     /// Messages of the topic that were stored before this time have expired.

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 /// The topic attribute that holds a [`Retention`].
 pub const ATTRIBUTE: &str = "retention";
-/// Java's attribute, in hours. It counts if it is positive and the topic lacks [`ATTRIBUTE`].
+/// Java's attribute, in hours. It says how long the archive keeps a topic that lacks [`ATTRIBUTE`].
 pub const JAVA_ATTRIBUTE: &str = "reserve.time";
 /// What a valid text looks like, for errors.
 pub const EXPECTED: &str = "a duration from 1s to 36500d, such as 90m, 36h or 400d";
@@ -40,14 +40,17 @@ impl Retention {
         (millis > 0).then(|| Self(millis.clamp(Self::MILLIS_MIN, Self::MILLIS_MAX)))
     }
 
-    /// What a topic's attributes say. `None`: the broker's default applies.
+    /// A topic's own, from its attributes.
     #[must_use]
     pub fn of(attributes: &BTreeMap<String, String>) -> Option<Self> {
-        let own = attributes.get(ATTRIBUTE).and_then(|text| text.parse().ok());
-        own.or_else(|| {
-            let hours: i64 = attributes.get(JAVA_ATTRIBUTE)?.parse().ok()?;
-            Self::from_millis(hours.saturating_mul(HOUR_MILLIS))
-        })
+        attributes.get(ATTRIBUTE)?.parse().ok()
+    }
+
+    /// What [`JAVA_ATTRIBUTE`] says, if that is positive.
+    #[must_use]
+    pub fn reserved(attributes: &BTreeMap<String, String>) -> Option<Self> {
+        let hours: i64 = attributes.get(JAVA_ATTRIBUTE)?.parse().ok()?;
+        Self::from_millis(hours.saturating_mul(HOUR_MILLIS))
     }
 
     /// Its length.
@@ -134,20 +137,15 @@ mod tests {
     }
 
     #[test]
-    fn the_attribute_comes_before_javas_hours_which_count_only_if_positive() {
-        let of = |pairs: &[(&str, &str)]| {
-            let pairs = pairs
-                .iter()
-                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
-            Retention::of(&pairs.collect()).map(|it| it.to_string())
+    fn javas_hours_count_only_if_positive() {
+        let reserved = |hours: &str| {
+            let attributes = [(JAVA_ATTRIBUTE.to_owned(), hours.to_owned())].into();
+            assert_eq!(Retention::of(&attributes), None);
+            Retention::reserved(&attributes).map(|it| it.to_string())
         };
-        let both = [(ATTRIBUTE, "5m"), (JAVA_ATTRIBUTE, "36")];
-        assert_eq!(of(&both).as_deref(), Some("5m"));
-        assert_eq!(of(&both[1..]).as_deref(), Some("36h"));
-        assert_eq!(of(&[(JAVA_ATTRIBUTE, "-1")]), None);
-        assert_eq!(of(&[(JAVA_ATTRIBUTE, "0")]), None);
-        let endless = of(&[(JAVA_ATTRIBUTE, "9223372036854775807")]);
-        assert_eq!(endless.as_deref(), Some("36500d"));
+        assert_eq!(reserved("36").as_deref(), Some("36h"));
+        assert_eq!([reserved("-1"), reserved("0")], [None, None]);
+        assert_eq!(reserved("9223372036854775807").as_deref(), Some("36500d"));
     }
 
     #[test]

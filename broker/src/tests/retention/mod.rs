@@ -102,9 +102,25 @@ async fn a_shorter_retention_hides_what_its_preview_counted_and_a_longer_one_bri
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn javas_hours_count_and_messages_expire_as_time_passes() {
+async fn javas_hours_lengthen_a_retention_in_the_archive_and_hide_nothing() {
+    let archive = TestArchive::new();
+    for (lines, longer) in [
+        (String::new(), RetentionSource::Log),
+        (archive.lines(), RetentionSource::Topic),
+    ] {
+        let broker = with_old_and_new(&lines).await;
+        ok(broker.retain("T", "+reserve.time=1").await);
+        assert_eq!(broker.retained("T").await, ["old", "new"]);
+        assert_eq!(broker.retention_of("T").await.source, RetentionSource::Log);
+        ok(broker.retain("T", "+reserve.time=73").await);
+        assert_eq!(broker.retention_of("T").await.source, longer);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_expire_as_time_passes() {
     let broker = with_old_and_new("").await;
-    ok(broker.retain("T", "+reserve.time=3").await);
+    ok(broker.retain("T", "+retention=3h").await);
     assert_eq!(broker.retained("T").await, ["old", "new"]);
     broker.age(Duration::from_mins(62));
     assert_eq!(broker.retained("T").await, ["new"]);
@@ -127,10 +143,8 @@ async fn a_new_topic_of_the_same_name_does_not_inherit_the_start_offset() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_retention_beyond_the_log_is_refused_without_an_archive_unless_the_topic_has_it() {
     let broker = TestBroker::start_with("archiveRetentionMillis=1000").await;
-    for attribute in ["+retention=4d", "+reserve.time=73"] {
-        let response = broker.retain("T", attribute).await;
-        refused(&response, INVALID_PARAMETER, "needs an archive");
-    }
+    let response = broker.retain("T", "+retention=4d").await;
+    refused(&response, INVALID_PARAMETER, "needs an archive");
     ok(broker.retain("T", "+retention=3d").await);
     for (retention, word) in [("4d", "needs an archive"), ("4", "400d")] {
         let fields = [("topic", "T"), ("retention", retention)];

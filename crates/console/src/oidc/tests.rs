@@ -1,3 +1,5 @@
+//! Tests of the checks on what a provider returns.
+
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::jwk::Jwk;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};

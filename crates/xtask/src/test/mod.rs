@@ -93,11 +93,11 @@ const UPGRADE: Step = Step::own_suite("upgrade under load", "upgrade").in_turn(T
 const ARCHIVE: Step = Step::suite("archive and restore", "archive").in_turn(Turn::Alone);
 const ARCHIVE_OTHERS: Step =
     Step::suite("archive, other stores", "archive-others").in_turn(Turn::Alone);
-/// Runs beside [`QUOTAS`] and nothing else: both mostly wait.
-const RETENTION: Step = Step::suite("reads from the bucket", "retention");
+const RETENTION: Step = Step::suite("reads from the bucket", "retention").in_turn(Turn::Alone);
 const RETENTION_OTHERS: Step =
     Step::suite("reads through a long outage", "retention-others").in_turn(Turn::Alone);
-const QUOTAS: Step = Step::suite("clients under quotas", "quotas");
+/// On a busy host its clients are too slow to reach their quotas.
+const QUOTAS: Step = Step::suite("clients under quotas", "quotas").in_turn(Turn::Alone);
 const MIGRATE: Step = Step::suite("migration from Java 4.9", "migrate").in_turn(Turn::Alone);
 const MIGRATE_OTHERS: Step =
     Step::suite("migration, other cases", "migrate-others").in_turn(Turn::Alone);

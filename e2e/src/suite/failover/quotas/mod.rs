@@ -19,13 +19,9 @@ use teams::{COUNT, Flow, LIMIT, Teams, login};
 
 type Play = fn(&mut Teams) -> anyhow::Result<String>;
 
-/// Forwarding comes first, while no other client has requests to forward. The default for users comes last, because it
-/// applies to every team.
+/// Forwarding comes before the consumers, whose requests would be counted too. The default for users comes last, because
+/// it applies to every team.
 const TESTS: &[(&str, Play)] = &[
-    (
-        "sends that a former master forwards keep to the quota",
-        forwarded,
-    ),
     (
         "a producer at ten times the quota of its user or topic is slowed, and no send fails",
         |teams| {
@@ -33,6 +29,10 @@ const TESTS: &[(&str, Play)] = &[
             let paths = [Java, JavaThroughProxy, Go, Grpc];
             every_pair(teams, &paths, &[User, Topic], limits)
         },
+    ),
+    (
+        "sends that a former master forwards keep to the quota",
+        forwarded,
     ),
     (
         "a consumer keeps to the quota of its user, topic or group",

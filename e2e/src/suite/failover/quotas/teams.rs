@@ -1,7 +1,7 @@
 //! A secured group of three with a proxy, shared by teams that each have a user, a topic and a consumer group.
 //!
 //! **Invariant:** every flow has a team of its own, so exactly one quota can slow it. Only the least duration of a
-//! flow is asserted, which a busy host cannot break.
+//! flow is asserted, but the host must let its client reach the quota.
 
 use super::super::group::Group;
 use super::super::jobs::{Jobs, Library};

@@ -25,6 +25,8 @@ const MEMORY: &str = "memory with 1,000 throttled connections";
 
 const ALONE: &str = "alone";
 const FLOODED: &str = "flooded";
+/// The flood goes to another broker, which shows how much of its effect comes from the host.
+const ELSEWHERE: &str = "flood elsewhere";
 const JAVA_ALONE: &str = "Java alone";
 const JAVA_FLOODED: &str = "Java flooded";
 
@@ -243,22 +245,24 @@ fn unreached(options: &Options) -> anyhow::Result<Row> {
     Ok(row)
 }
 
-/// The paced client alone and beside the flood, under these two names.
+/// The paced client in series with these names, each beside a flood of the broker at that address, if there is one.
 fn flood_in_turn(
     address: &str,
-    names: [&'static str; 2],
+    floods: &[(&'static str, Option<&str>)],
     options: &Options,
 ) -> anyhow::Result<Vec<Series>> {
     let turns = options.turns();
     let paced = format!("send -c4 -w16 --rate={PACED_RATE} --topic=paced");
     let send = || bench(address, &paced, turns.window);
+    let names: Vec<_> = floods.iter().map(|(name, _)| *name).collect();
     turns.take(&names, |name| {
-        let (sent, flood) = if name == names[0] {
-            (send()?, None)
-        } else {
-            let flood = |window| bench_at(options.neighbour_priority, address, FLOOD, window);
+        let flooded = floods.iter().find(|it| it.0 == name).and_then(|it| it.1);
+        let (sent, flood) = if let Some(flooded) = flooded {
+            let flood = |window| bench_at(options.neighbour_priority, flooded, FLOOD, window);
             let (sent, flood) = beside(turns.window, send, flood)?;
             (sent, Some(flood))
+        } else {
+            (send()?, None)
         };
         let mut figures = sent.figures();
         // It would charge the flood's cost to the paced client.
@@ -274,7 +278,8 @@ fn flood_in_turn(
 fn limited_flood(options: &Options) -> anyhow::Result<Row> {
     let broker = options.start_broker()?;
     set_quotas(&broker, vec![send_quota("flood", Some(FLOOD_QUOTA))])?;
-    let series = flood_in_turn(&broker.address, [ALONE, FLOODED], options)?;
+    let floods = [(ALONE, None), (FLOODED, Some(&*broker.address))];
+    let series = flood_in_turn(&broker.address, &floods, options)?;
     let mut row = Row::new(LIMITED, series);
     row.compare(FLOODED, ALONE, &[Figure::P99Micros.goal(1.5)]);
     row.require_pace(FLOODED, PACED_RATE);
@@ -282,9 +287,14 @@ fn limited_flood(options: &Options) -> anyhow::Result<Row> {
 }
 
 fn unlimited_flood(options: &Options) -> anyhow::Result<Row> {
-    let broker = options.start_broker()?;
-    let series = flood_in_turn(&broker.address, [ALONE, FLOODED], options)?;
-    drop(broker);
+    let (broker, other) = (options.start_broker()?, options.start_broker()?);
+    let floods = [
+        (ALONE, None),
+        (FLOODED, Some(&*broker.address)),
+        (ELSEWHERE, Some(&*other.address)),
+    ];
+    let series = flood_in_turn(&broker.address, &floods, options)?;
+    drop((broker, other));
     let mut row = Row::new(UNLIMITED, series);
     row.compare(FLOODED, ALONE, &[Figure::P99Micros.goal(5.0)]);
     row.require_pace(FLOODED, PACED_RATE);
@@ -304,9 +314,9 @@ fn add_java(row: &mut Row, options: &Options) -> anyhow::Result<()> {
         Ok(java.pid())
     })?;
     row.notes.extend(note);
-    let names = [JAVA_ALONE, JAVA_FLOODED];
+    let floods = [(JAVA_ALONE, None), (JAVA_FLOODED, Some(&*java.address))];
     row.series
-        .extend(flood_in_turn(&java.address, names, options)?);
+        .extend(flood_in_turn(&java.address, &floods, options)?);
     row.compare(FLOODED, JAVA_FLOODED, &[Figure::P99Micros.goal(1.0)]);
     let p99 = |name| row.value(name, Figure::P99Micros).unwrap_or(f64::NAN);
     let (ours, theirs) = (

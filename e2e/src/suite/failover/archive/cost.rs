@@ -137,12 +137,17 @@ fn start<'a>(lab: &'a Lab, interval: Option<&str>) -> anyhow::Result<Lone<'a>> {
 
 /// The report of `rocketmq bench send`.
 pub(super) fn bench(address: &str, seconds: f64, options: &str) -> anyhow::Result<Value> {
+    run_bench(seconds, &format!("send {address} --random 50 {options}"))
+}
+
+/// The report of `rocketmq bench` with the words of `line`.
+pub(super) fn run_bench(seconds: f64, line: &str) -> anyhow::Result<Value> {
     let mut command = Command::new(program()?);
-    command.args(["bench", "-o", "json", "send", address, "--random", "50"]);
+    command.args(["bench", "-o", "json"]).args(line.split(' '));
     command.args(["--duration", &seconds.to_string()]);
-    let [report]: [Value; 1] = serde_json::from_str(&output(command.args(options.split(' ')))?)?;
+    let [report]: [Value; 1] = serde_json::from_str(&output(&mut command)?)?;
     let error = &report["first_error"];
-    anyhow::ensure!(error.is_null(), "a send failed: {error}");
+    anyhow::ensure!(error.is_null(), "a request failed: {error}");
     Ok(report)
 }
 

@@ -3,7 +3,9 @@
 //! **Invariant:** every read starts with a broker that has just started, and so with an empty cache. A read that
 //! skips a message is an error. The bucket is MinIO on this host, and bodies compress about 2:1.
 
-use super::super::cost::{MIB, ROUNDS, Row, bench, download, figure, median, memory, print};
+use super::super::cost::{
+    MIB, ROUNDS, Row, bench, download, figure, median, memory, print, run_bench,
+};
 use super::super::lab::{LIMIT, Lab};
 use super::super::lone::Lone;
 use super::LONG;
@@ -22,13 +24,14 @@ const WIDE_QUEUES: u64 = 1000;
 /// Batches that `orders` gets for each one of `wide` and of `brief`.
 const WEIGHT: u64 = 4;
 const DELAY: Duration = Duration::from_millis(50);
+const REPLAY_SECONDS: f64 = 2.0;
 const SEND_RATE: f64 = 10_000.0;
 const STARTS: usize = 5;
 
 /// `rmq-e2e compare-retention`
 #[derive(Debug, clap::Args)]
 pub struct RetentionOptions {
-    /// Size of the topic that is replayed, and of the longer history
+    /// Size of the topic that is replayed, and of the longer history. Keep it well above the broker's read cache
     #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u64).range(16..=65_536))]
     mib: u64,
     /// Seconds that one run of sends is measured
@@ -161,6 +164,8 @@ struct Filled<'a> {
     /// What a batch took in the archive before compaction.
     batch_bytes: f64,
     compacted_bytes: f64,
+    /// The records of `orders`, as a consumer gets them.
+    replay_bytes: u64,
 }
 
 impl<'a> Filled<'a> {
@@ -179,6 +184,7 @@ impl<'a> Filled<'a> {
         Ok(Self {
             batch_bytes: plain / (orders.batches + wide.batches + brief.batches) as f64,
             compacted_bytes: age(&lone)?.compacted_bytes as f64,
+            replay_bytes: link.read(&orders)?,
             lab,
             lone,
             orders,
@@ -186,16 +192,19 @@ impl<'a> Filled<'a> {
         })
     }
 
-    /// The bytes of `orders`, and the MiB of them that come in a second through this endpoint.
-    fn replay_from(&mut self, endpoint: &str, delay: Duration) -> anyhow::Result<(u64, f64)> {
+    /// The MiB of `orders` that come in a second through this endpoint. The binary reads, because it is optimised.
+    fn replay_from(&mut self, endpoint: &str, delay: Duration) -> anyhow::Result<f64> {
         self.reconnect(endpoint)?;
-        let (link, proxy) = (Link::to(&self.lone.address)?, self.lab.bucket.proxy()?);
+        let (Feed { topic, queues, .. }, address) = (&self.orders, &self.lone.address);
+        let proxy = self.lab.bucket.proxy()?;
         proxy.delay(delay);
-        let began = Instant::now();
-        let bytes = link.read(&self.orders)?;
-        let rate = bytes as f64 / MIB / began.elapsed().as_secs_f64();
+        let line = format!(
+            "pull {address} --topic {topic} -q {queues} -c {queues} --no-create --fill 0 --warmup 0s"
+        );
+        let report = run_bench(REPLAY_SECONDS, &line);
         proxy.delay(Duration::ZERO);
-        Ok((bytes, rate))
+        let each = self.replay_bytes as f64 / (self.orders.batches * BATCH) as f64;
+        Ok(figure(&report?, "/rate")? * each / MIB)
     }
 
     fn reconnect(&mut self, endpoint: &str) -> anyhow::Result<()> {
@@ -211,13 +220,12 @@ impl<'a> Filled<'a> {
         let (endpoint, home) = (format!("http://{}", lab.bucket.direct), lab.folder("list")?);
         let (mut plain, mut replayed) = ([0.0; ROUNDS], [0.0; ROUNDS]);
         for round in 0..ROUNDS {
-            let (bytes, rate) = self.replay_from(&endpoint, Duration::ZERO)?;
-            replayed[round] = rate;
+            replayed[round] = self.replay_from(&endpoint, Duration::ZERO)?;
             // Objects that were only waiting for their deletion are gone by now.
             objects.retain(|(key, _)| lab.bucket.files().join(key).exists());
             let (mut keys, mut total) = (Vec::new(), 0);
             for (key, size) in objects.iter().cycle() {
-                if total >= bytes {
+                if total >= self.replay_bytes {
                     break;
                 }
                 keys.push(key.clone());
@@ -239,7 +247,7 @@ impl<'a> Filled<'a> {
         let (endpoint, mut rates) = (self.lab.bucket.endpoint.clone(), [[0.0; ROUNDS]; 2]);
         for round in 0..ROUNDS {
             for (side, delay) in rates.iter_mut().zip([Duration::ZERO, DELAY]) {
-                side[round] = self.replay_from(&endpoint, delay)?.1;
+                side[round] = self.replay_from(&endpoint, delay)?;
             }
         }
         eprintln!("replay without and with the delay: {rates:.0?} MiB/s");

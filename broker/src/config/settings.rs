@@ -197,7 +197,7 @@ settings! {
     Live archive_retention_millis: Int<0, 3_153_600_000_000> = int(0), "archiveRetentionMillis", "Milliseconds for which topics without a retention of their own keep their messages, if there is an archive; 0 means as long as the log.";
     Live archive_compaction_bytes_per_second: Int<0, { 1 << 40 }> = int(67_108_864), "archiveCompactionBytesPerSecond", "Bytes that compaction reads from and writes to the archive per second at most; 0 means no limit.";
     Live archive_read_cache_bytes: Int<{ 1 << 20 }, { 1 << 40 }> = int(268_435_456), "archiveReadCacheBytes", "Memory for messages and indexes that were read from the archive.";
-    Live archive_read_ahead_bytes: Int<0, { 1 << 30 }> = int(8_388_608), "archiveReadAheadBytes", "Bytes of a queue that are fetched from the archive ahead of a consumer.";
+    Live archive_read_ahead_bytes: Int<0, { 1 << 30 }> = int(16_777_216), "archiveReadAheadBytes", "Bytes of a queue that are fetched from the archive ahead of a consumer.";
     Live archive_when_full: WhenFull = WhenFull::Gap, "archiveWhenFull", "Whether log that is not archived is deleted at diskSpaceCleanForciblyRatio, which leaves a gap in the archive, or is kept until sends are refused.";
     Restart restore_url: String = String::new(), "restoreUrl", "Archive from which an empty store is restored, in the forms of archiveUrl.";
     Restart restore_endpoint: String = String::new(), "restoreEndpoint", "Server of an S3-compatible or other private store for restoreUrl, such as https://minio:9000.";

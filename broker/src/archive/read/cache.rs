@@ -184,8 +184,20 @@ impl Cache {
 
     /// What a reader at the start of `wanted` should have fetched next. What lies before that is kept from eviction.
     pub(super) fn missing(&mut self, key: Key, wanted: Range<i64>) -> Option<Missing> {
+        self.missing_within(key, wanted, self.window())
+    }
+
+    /// The same once half of the read-ahead is used up, so that one request brings several blocks.
+    pub(super) fn due(&mut self, key: Key, wanted: Range<i64>) -> Option<Missing> {
+        self.missing_within(key, wanted, self.window() / 2)
+    }
+
+    fn window(&self) -> usize {
         let active = self.active.len().max(self.active_before).max(1);
-        let window = self.limits.ahead_bytes.min(self.limits.bytes / 2 / active);
+        self.limits.ahead_bytes.min(self.limits.bytes / 2 / active)
+    }
+
+    fn missing_within(&mut self, key: Key, wanted: Range<i64>, window: usize) -> Option<Missing> {
         let (mut offset, mut log_from, mut bytes) = (wanted.start, 0, 0);
         for _ in 0..=PARTS_AHEAD_MAX {
             if offset >= wanted.end {

@@ -33,8 +33,9 @@ use crate::{
     },
 };
 
-/// Blocks that are fetched at a time.
+/// Requests for blocks at a time, and what each fetches at most unless one block is larger.
 const FETCHES_MAX: usize = 64;
+const FETCH_BYTES_MAX: u64 = 4 << 20;
 const ATTEMPT_MAX: Duration = Duration::from_secs(30);
 /// A job that failed ends after this pause, which paces the attempts of its readers.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -99,6 +100,25 @@ fn chunk_of(mut records: Vec<Archived>, offsets: Range<i64>, block_bytes: usize)
     });
     let messages = messages.collect();
     (Chunk { offsets, messages }, bytes)
+}
+
+/// Groups neighbouring blocks, because a store's work and price depend on requests more than on bytes.
+fn runs_of(blocks: Vec<Reserved>) -> Vec<Vec<Reserved>> {
+    let mut runs: Vec<Vec<Reserved>> = Vec::new();
+    for block in blocks {
+        let (key, bytes) = (&block.extent.key, &block.extent.bytes);
+        let continues = |run: &[Reserved]| {
+            run.first().zip(run.last()).is_some_and(|(first, last)| {
+                (&last.extent.key, last.extent.bytes.end) == (key, bytes.start)
+                    && bytes.end.saturating_sub(first.extent.bytes.start) <= FETCH_BYTES_MAX
+            })
+        };
+        match runs.last_mut() {
+            Some(run) if continues(run) => run.push(block),
+            _ => runs.push(vec![block]),
+        }
+    }
+    runs
 }
 
 impl<'a> Jobs<'a> {
@@ -245,12 +265,8 @@ impl<'a> Jobs<'a> {
                 .ask_messages(target.key, (next, wanted), || target.clone());
         }
         if let Some(store) = store {
-            join_all(
-                reserved
-                    .into_iter()
-                    .map(|it| self.fetch(target, &store, it)),
-            )
-            .await;
+            let runs = runs_of(reserved).into_iter();
+            join_all(runs.map(|run| self.fetch(target, &store, run))).await;
         }
     }
 
@@ -298,9 +314,27 @@ impl<'a> Jobs<'a> {
         reserved
     }
 
-    async fn fetch(&self, target: &Target, store: &Store, block: Reserved) {
+    async fn fetch(&self, target: &Target, store: &Store, run: Vec<Reserved>) {
+        let Some((first, last)) = run.first().zip(run.last()) else {
+            return;
+        };
+        let range = first.extent.bytes.start..last.extent.bytes.end;
+        let stored = self.download(store, &first.extent.key, range.clone()).await;
+        let fill = |block: Reserved| {
+            let own = stored.clone().map(|all| {
+                // A truncated object leaves a block short, which then counts as damaged.
+                let place = |at: u64| all.len().min(at.saturating_sub(range.start) as usize);
+                let start = place(block.extent.bytes.start);
+                all.slice(start..place(block.extent.bytes.end).max(start))
+            });
+            self.fill(target, own, block)
+        };
+        join_all(run.into_iter().map(fill)).await;
+    }
+
+    async fn fill(&self, target: &Target, stored: Result<Bytes, ReadError>, block: Reserved) {
         let (cache, key) = (&self.questions.cache, target.key);
-        let (chunk, bytes) = match self.open(store, &block).await {
+        let (chunk, bytes) = match self.open(stored, &block).await {
             Ok(opened) => {
                 self.questions.succeed();
                 opened
@@ -329,19 +363,22 @@ impl<'a> Jobs<'a> {
         was
     }
 
-    async fn open(&self, store: &Store, block: &Reserved) -> Result<(Chunk, usize), ReadError> {
+    async fn download(&self, store: &Store, key: &str, range: Range<u64>) -> Result<Bytes, ReadError> {
         let _turn = self.fetches.acquire().await;
-        let (extent, offsets) = (block.extent.clone(), block.offsets.clone());
         let stored = in_time(async {
-            let found = store.get_range(&extent.key, extent.bytes.clone()).await;
+            let found = store.get_range(key, range).await;
             let found = found.map_err(ArchiveError::from)?;
             let missing = || ArchiveError::Damaged {
-                key: extent.key.clone(),
+                key: key.to_owned(),
                 damage: rmq_archive::Damage::Missing,
             };
             Ok(found.ok_or_else(missing)?)
         });
-        let stored = stored.await?;
+        stored.await
+    }
+
+    async fn open(&self, stored: Result<Bytes, ReadError>, block: &Reserved) -> Result<(Chunk, usize), ReadError> {
+        let (stored, extent, offsets) = (stored?, block.extent.clone(), block.offsets.clone());
         // Decompressing yields to sends, as reads from the disk do.
         let opened = self.shared.run_cold(move || {
             let records = extent.open(stored)?;

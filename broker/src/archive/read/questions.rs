@@ -201,7 +201,7 @@ impl Tier for Questions {
         } else {
             offset + 1
         };
-        let missing = cache.missing(key, offset..until);
+        let missing = cache.due(key, offset..until);
         drop(cache);
         let wanted = Wanted {
             from: offset,

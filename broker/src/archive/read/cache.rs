@@ -12,7 +12,7 @@ use std::{
 
 use rmq_protocol::{message::Record, retention::Retention};
 
-use crate::shared::elsewhere::{Chunk, Pending, Position};
+use crate::shared::elsewhere::{ArchivedQueue, Chunk, Pending, Position};
 
 /// Parts that are read ahead in one queue, however small they are.
 const PARTS_AHEAD_MAX: usize = 32;
@@ -70,6 +70,7 @@ pub(super) struct Cache {
     limits: Limits,
     topics: HashMap<Box<str>, u64>,
     last_topic: u64,
+    deletions: u64,
     /// By the end of their range.
     parts: BTreeMap<(Key, i64), Part>,
     by_use: BTreeMap<u64, (Key, i64)>,
@@ -132,6 +133,7 @@ impl Cache {
     pub(super) fn clear(&mut self) {
         *self = Self {
             last_topic: self.last_topic,
+            deletions: self.deletions,
             ..Self::new(self.limits)
         };
     }
@@ -140,7 +142,16 @@ impl Cache {
         self.bytes
     }
 
-    pub(super) fn key(&mut self, topic: &str, id: u32) -> Key {
+    /// Forgets everything first if a topic has been deleted since the last call.
+    pub(super) fn key_of(&mut self, queue: &ArchivedQueue<'_>) -> Key {
+        if queue.deletions > self.deletions {
+            self.deletions = queue.deletions;
+            self.clear();
+        }
+        self.key(queue.topic, queue.id)
+    }
+
+    fn key(&mut self, topic: &str, id: u32) -> Key {
         if let Some(&topic) = self.topics.get(topic) {
             return Key { topic, id };
         }

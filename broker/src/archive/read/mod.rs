@@ -96,15 +96,14 @@ impl ArchiveReads {
 
     /// Returns when the broker stops.
     async fn tend(&self, jobs: &Jobs<'_>) {
-        let (store, mut deletions) = (&self.shared.store, 0);
+        let store = &self.shared.store;
         let mut counted_at = Instant::now();
         let mut log_start = store.min_offset();
         while !self.shared.elsewhere.is_closed() {
             sleep(TICK).await;
-            // A new topic of the same name repeats the queue offsets, and so does another log.
-            let (was, start_was) = (deletions, log_start);
-            (deletions, log_start) = (store.deletions(), store.min_offset());
-            if deletions != was || log_start < start_was {
+            // Another log repeats the queue offsets.
+            let start_was = std::mem::replace(&mut log_start, store.min_offset());
+            if log_start < start_was {
                 jobs.forget_view();
                 self.questions.cache.lock().clear();
             }

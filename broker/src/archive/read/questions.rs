@@ -172,7 +172,7 @@ impl Questions {
 impl Tier for Questions {
     fn start(&self, queue: &ArchivedQueue<'_>, lag_millis: i64) -> Result<i64, (i64, Pending)> {
         let mut cache = self.cache.lock();
-        let key = cache.key(queue.topic, queue.id);
+        let key = cache.key_of(queue);
         let known = cache.starts.get(&key).copied();
         drop(cache);
         let known = known.filter(|it| it.retention == queue.retention);
@@ -193,7 +193,7 @@ impl Tier for Questions {
         reads_ahead: bool,
     ) -> Result<Arc<Chunk>, Pending> {
         let mut cache = self.cache.lock();
-        let key = cache.key(queue.topic, queue.id);
+        let key = cache.key_of(queue);
         let found = cache.get(key, offset);
         let until = if reads_ahead {
             cache.note_active(key);
@@ -213,7 +213,7 @@ impl Tier for Questions {
 
     fn time_of(&self, queue: &ArchivedQueue<'_>, offset: i64) -> Result<Option<i64>, Pending> {
         let mut cache = self.cache.lock();
-        let place = (cache.key(queue.topic, queue.id), offset);
+        let place = (cache.key_of(queue), offset);
         if let Some(time) = cache.times.get(&place) {
             return Ok(time);
         }
@@ -227,7 +227,7 @@ impl Tier for Questions {
 
     fn offset_at(&self, queue: &ArchivedQueue<'_>, time: i64) -> Result<i64, Pending> {
         let mut cache = self.cache.lock();
-        let key = cache.key(queue.topic, queue.id);
+        let key = cache.key_of(queue);
         let known = cache.offsets.get(&(key, time));
         drop(cache);
         let work = || Work::OffsetAt(target(key, queue), time);

@@ -64,6 +64,8 @@ pub(crate) struct ArchivedQueue<'a> {
     pub(crate) end: i64,
     pub(crate) retention: Retention,
     pub(crate) now: i64,
+    /// Grows with every deleted topic, because a new topic of the same name repeats the queue offsets.
+    pub(crate) deletions: u64,
 }
 
 impl ArchivedQueue<'_> {
@@ -216,6 +218,7 @@ impl Shared {
             end,
             retention: self.retention(topic)?,
             now: self.now().millis(),
+            deletions: self.store.deletions(),
         };
         Some((&**tier, queue))
     }

@@ -321,6 +321,10 @@ impl TestBroker {
         &self.address
     }
 
+    pub(super) const fn is_running(&self) -> bool {
+        self.broker.is_some()
+    }
+
     /// Asks over the one connection.
     pub(super) async fn call(&self, command: Command) -> Command {
         self.still_young();

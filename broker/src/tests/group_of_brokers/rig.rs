@@ -142,10 +142,16 @@ impl Group {
         .await
     }
 
+    /// Another test may have taken the port of a broker that has stopped.
+    fn running(&self) -> Vec<usize> {
+        let all = 0..self.brokers.len();
+        all.filter(|it| self.brokers[*it].is_running()).collect()
+    }
+
     /// The broker that takes messages.
     pub(super) async fn master(&self) -> usize {
         self.until(async || {
-            for broker in 0..self.brokers.len() {
+            for broker in self.running() {
                 let status = self.status(broker).await;
                 if status.is_some_and(|status| status.master)
                     && self.try_send(broker, "rmq-test", "?").await == Some(0)
@@ -161,7 +167,7 @@ impl Group {
     /// Waits until a master has so many replicas in sync.
     pub(super) async fn in_sync(&self, replicas: i32) -> usize {
         self.until(async || {
-            for broker in 0..self.brokers.len() {
+            for broker in self.running() {
                 let status = self.status(broker).await;
                 if status.is_some_and(|one| one.master && one.in_sync_slave_nums == replicas) {
                     return Some(broker);

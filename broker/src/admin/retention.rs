@@ -186,6 +186,9 @@ pub(super) fn metrics(page: &mut Page, features: &Features) {
         "topic",
         (topics.iter()).filter_map(|it| Some((&it.topic, seconds(oldest(shared, it)?)))),
     );
+    if !settings.has_archive() {
+        return;
+    }
     page.by(
         gauge(
             "rocketmq_archive_topic_bytes",

@@ -97,7 +97,8 @@ withTopic('parcels', 'a pull group shows its lag and who holds the queue, and a 
   await shows(page, '#clients', client);
   await shows(page, '#queues', client);
   await openWith(page, '/groups', `tr[data-name=${group}] td:text-is("23")`);
-  const committed = async () => JSON.parse(await cluster.admin('group', 'progress', group, '-o', 'json'));
+  // The rate decays between two readings.
+  const committed = async () => ({ ...JSON.parse(await cluster.admin('group', 'progress', group, '-o', 'json')), tps: 0 });
   const previous = await committed();
   await page.goto(`/groups/${group}/reset?topic=${topic}&to=latest`);
   await shows(page, '[data-stat=skipped] .value', /^23$/);

@@ -187,6 +187,19 @@ impl Writer {
         }
     }
 
+    /// Whether the store had no catalogue, and this writer has published none yet.
+    pub const fn is_new(&self) -> bool {
+        self.continues.is_none()
+    }
+
+    /// Records all log before a new catalogue as a gap, for a caller who knows that it had been archived.
+    pub fn note_lost_catalogue(&mut self, stored_until: i64) {
+        let start = std::mem::take(&mut self.head.line.start);
+        self.head.line.end = 0;
+        let reason = "the earlier catalogue was not found, so the retained messages are missing";
+        self.skip_to(start, stored_until, reason);
+    }
+
     /// Notes a snapshot in the log. It counts once it is uploaded. Noting it again changes nothing.
     pub fn note_base(&mut self, base: Base) {
         self.head.line.add_base(base);

@@ -267,6 +267,10 @@ impl<'a> Compaction<'a> {
     }
 }
 
+pub(super) fn retains_any(shared: &Shared) -> bool {
+    !retained_topics(shared, &shared.settings.get()).is_empty()
+}
+
 fn retained_topics(shared: &Shared, settings: &Settings) -> BTreeMap<String, i64> {
     let (_, all) = shared.tables.topics().snapshot();
     let retained = all.iter().filter_map(|topic| {

@@ -20,7 +20,7 @@ use tokio::{task::yield_now, time::sleep};
 
 use super::{
     Archive, TICK,
-    compaction::{Compaction, share_of},
+    compaction::{Compaction, retains_any, share_of},
     rotation::Rotation,
     seal::log_changes,
     tenure::{self, Tenure},
@@ -196,14 +196,25 @@ impl<'a> Uploader<'a> {
         }
         let place = self.archive.shared.settings.get().archive_place();
         let (source, now) = (self.tenure.source(), self.now());
-        let writer = Writer::open(storage, place, source, random_id(), now).await?;
+        let mut writer = Writer::open(storage, place, source, random_id(), now).await?;
         // Its first head outranks all that it has read, which may include a successor's.
         if !self.tenure.leads() {
             return Ok(None);
         }
         self.published_end = None;
         self.compaction = Compaction::new(self.archive);
-        self.archive.table.note_archived(writer.next());
+        let (shared, from) = (&self.archive.shared, writer.next());
+        let has_archived = self.archive.table.get().archived_offset > 0;
+        if writer.is_new() && has_archived && from > 0 && retains_any(shared) {
+            tracing::error!(
+                "the archive's catalogue is missing, so consumers skip the retained messages that have left the \
+                 volume; put the old folder back if it still exists"
+            );
+            writer.note_lost_catalogue(tenure::stored_at(&shared.store, from).unwrap_or(now));
+        }
+        if has_archived || !writer.is_new() {
+            self.archive.table.note_archived(from);
+        }
         self.archive.reports.note_head(writer.head());
         (self.is_changed, self.round, self.round_began) = (true, None, None);
         tracing::info!(from = writer.next(), "archiving the log");

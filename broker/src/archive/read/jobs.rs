@@ -363,7 +363,12 @@ impl<'a> Jobs<'a> {
         was
     }
 
-    async fn download(&self, store: &Store, key: &str, range: Range<u64>) -> Result<Bytes, ReadError> {
+    async fn download(
+        &self,
+        store: &Store,
+        key: &str,
+        range: Range<u64>,
+    ) -> Result<Bytes, ReadError> {
         let _turn = self.fetches.acquire().await;
         let stored = in_time(async {
             let found = store.get_range(key, range).await;
@@ -377,7 +382,11 @@ impl<'a> Jobs<'a> {
         stored.await
     }
 
-    async fn open(&self, stored: Result<Bytes, ReadError>, block: &Reserved) -> Result<(Chunk, usize), ReadError> {
+    async fn open(
+        &self,
+        stored: Result<Bytes, ReadError>,
+        block: &Reserved,
+    ) -> Result<(Chunk, usize), ReadError> {
         let (stored, extent, offsets) = (stored?, block.extent.clone(), block.offsets.clone());
         // Decompressing yields to sends, as reads from the disk do.
         let opened = self.shared.run_cold(move || {

@@ -513,3 +513,16 @@ async fn a_damaged_block_is_skipped_and_counted_only_when_the_settings_allow_it(
     let skipped = metric(&broker, "skipped_messages_total");
     assert_eq!(skipped + read.len() as u64, 110);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_archive_that_vanished_while_its_master_was_stopped_is_reported_as_a_gap() {
+    let (archive, mut broker) = tiered().await;
+    let volume_start = broker.shared().store.min_offset().get();
+    broker.stop().await;
+    std::fs::remove_dir_all(archive.url().replace("file://", "") + "/c").unwrap();
+    broker.start_again().await;
+    let status = flush(&broker).await;
+    let gaps: Vec<_> = status.gaps.iter().map(|it| (it.from, it.to)).collect();
+    assert_eq!(gaps, [(0, volume_start)]);
+    assert!(status.window.is_some());
+}

@@ -7,7 +7,7 @@
 //! **Invariant:** a group is expected if any NameServer that responds expects it. Java NameServers
 //! keep no roster, so with them only registered groups are expected.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, future::pending, time::Duration};
 
 use rmq_protocol::{
     body::{BrokerData, ClusterInfo, Roster, RosterEntry, RosterGroup},
@@ -15,7 +15,10 @@ use rmq_protocol::{
     remoting::{Command, request_code},
 };
 use rmq_types::{ClusterName, TopicName, system};
-use tokio::{task::JoinSet, time::timeout};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 
 use crate::{
     AdminClient, AskError, Gap, NameServerAnswer, NameServerError,
@@ -25,6 +28,10 @@ use crate::{
 /// How long other NameServers are awaited after one has responded. A dead one must not cost every
 /// call its whole time limit.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(500);
+/// How long a NameServer may be silent about its roster before it is asked for its version.
+const SILENCE_WAIT: Duration = Duration::from_millis(200);
+/// `V5_0_0_SNAPSHOT`. Earlier Java NameServers never respond to a request that they do not know.
+const VERSION_REFUSES_UNKNOWN: i32 = 412;
 
 /// A group as all NameServers together know it.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -192,11 +199,30 @@ impl AdminClient {
         let header = GetRoster {
             topic: topic.map(|topic| topic.as_str().into()),
         };
-        match self.ask(addr, request(GET_ROSTER, &header)).await {
+        let outcome = tokio::select! {
+            outcome = self.ask(addr, request(GET_ROSTER, &header)) => outcome,
+            () = Box::pin(self.until_known_as_4x(addr)) => return Ok(None),
+        };
+        match outcome {
             Ok(response) if response.body.is_empty() => Ok(None),
             Ok(response) => body(addr, GET_ROSTER, &response, Roster::from_json).map(Some),
             Err(AskError::Refused { .. }) => Ok(None),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Returns only for a NameServer of 4.x. A newer one that is slow must not pass for one without a roster.
+    async fn until_known_as_4x(&self, addr: &str) {
+        sleep(SILENCE_WAIT).await;
+        // Any cheap request will do: every response carries the server's version.
+        let header = KvKey {
+            namespace: ROSTER_NAMESPACE.into(),
+            key: "-".into(),
+        };
+        let asked = self.exchange(addr, request(request_code::GET_KV_CONFIG, &header));
+        let version = asked.await.map(|response| response.version).ok();
+        if version.is_none_or(|it| it >= VERSION_REFUSES_UNKNOWN) {
+            pending::<()>().await;
         }
     }
 }

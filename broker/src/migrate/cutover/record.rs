@@ -113,7 +113,8 @@ impl Record {
         if self.stray_bytes > 0 {
             notes.push(format!(
                 "the old master stored {} bytes after the promotion, which this group lacks; read them with \
-                 `rocketmq admin message --id` and send them again before you delete its store",
+                 `rocketmq admin message --id` and send them again before you delete its store, except delayed \
+                 messages from before the cut-over, which this group delivers too",
                 self.stray_bytes
             ));
         }

@@ -250,7 +250,8 @@ impl GroupMigration {
         match &self.report {
             Report::Given(status) => Ok(status),
             Report::Absent => Err(self.refusal(
-                "the group does not migrate; start it with migrateNamesrvAddr, or with spec.migrateFrom",
+                "the group does not migrate; name a new broker, started with migrateNamesrvAddr or spec.migrateFrom, \
+                 and not the old master",
             )),
             Report::Silent(why) => Err(CutOverError::Unreachable {
                 group: self.name.clone(),

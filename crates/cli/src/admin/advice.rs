@@ -168,7 +168,7 @@ impl Advice for OffsetError {
 }
 
 /// For a server that is running, because it accepted the connection.
-fn tls_advice(error: &AskError) -> Option<&'static str> {
+pub(crate) fn tls_advice(error: &AskError) -> Option<&'static str> {
     match error {
         AskError::NoAnswer(
             CallError::Closed { .. }

@@ -14,10 +14,13 @@ mod status;
 
 use anyhow::Context as _;
 use clap::Subcommand;
-use rmq_admin::{Inventory, Scope};
+use rmq_admin::{Inventory, NameServerError, Scope, TargetError};
 use rmq_types::ClusterName;
 
-use crate::admin::{advice::advise, connect::ConnectArgs};
+use crate::admin::{
+    advice::{advise, tls_advice},
+    connect::ConnectArgs,
+};
 
 /// Below `rocketmq migrate --help`.
 const EXAMPLES: &str = "\
@@ -70,12 +73,29 @@ impl OldClusterArgs {
             None => Scope::OnlyCluster,
         };
         let admin = connect.client()?;
-        let inventory = Box::pin(admin.inventory(&scope)).await.map_err(advise)?;
+        let inventory = Box::pin(admin.inventory(&scope)).await.map_err(advise_old)?;
         anyhow::ensure!(
             !inventory.groups.is_empty(),
             "these NameServers list no broker; name those of the old cluster with --namesrv"
         );
         Ok(inventory)
+    }
+}
+
+/// The usual advice is to start a server, which does not help to find an old cluster.
+fn advise_old(error: TargetError) -> anyhow::Error {
+    let is_not_found = match &error {
+        TargetError::NameServer(NameServerError::NoneAnswers { causes, .. }) => {
+            causes.iter().all(|cause| tls_advice(cause).is_none())
+        }
+        other => matches!(other, TargetError::NoBroker { .. }),
+    };
+    if is_not_found {
+        anyhow::anyhow!(
+            "{error}; name the old cluster's NameServers with --namesrv, as in its brokers' namesrvAddr"
+        )
+    } else {
+        advise(error)
     }
 }
 

@@ -84,6 +84,10 @@ fn describe(group: &GroupMigration) -> (String, String) {
             "; to take over, run rocketmq migrate cutover --broker {} with --ordered-topics or --no-ordered-topics",
             group.members.join(" --broker ")
         ),
+        None if phase == MigrationPhase::Copying => format!(
+            " (rocketmq migrate status --broker {})",
+            group.members.join(" --broker ")
+        ),
         None => String::new(),
     };
     if phase == MigrationPhase::Copying && status.problem.is_none() {
@@ -113,10 +117,9 @@ mod tests {
 
     #[test]
     fn a_group_shows_its_lag_then_the_command_and_serves_from_its_promotion() {
-        assert_eq!(
-            describe(&group(MigrationPhase::Copying)).1,
-            ", 2.0 KiB behind"
-        );
+        let (state, lag) = describe(&group(MigrationPhase::Copying));
+        assert_eq!(lag, ", 2.0 KiB behind");
+        assert!(state.contains("status --broker a:1"), "{state}");
         let (state, _) = describe(&group(MigrationPhase::Following));
         assert!(
             state.contains("cutover --broker a:1 --broker b:1"),

@@ -154,3 +154,14 @@ fn kv_entries_are_copied_to_the_new_name_servers() {
         );
     }
 }
+
+#[test]
+fn a_wrong_address_asks_for_the_old_name_servers() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_empty, empty) = name_server(dir.path());
+    let nobody = rmq_net::ReservedPort::take(FREE.parse().unwrap()).unwrap();
+    for address in [empty, nobody.addr().to_string()] {
+        let said = refusal(&["migrate", "check", "-n", &address]);
+        assert!(said.contains("the old cluster's NameServers"), "{said}");
+    }
+}

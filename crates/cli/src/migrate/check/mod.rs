@@ -155,9 +155,11 @@ fn name_servers(inventory: &Inventory, found: &mut Findings) {
             }
         }
     }
-    // One server may have several names, so only the number is compared.
+    // One server may have several names, so only the number is compared. A group that has moved
+    // names the new NameServers.
     let lists = inventory
         .masters()
+        .filter(|(_, it)| it.runtime.rmq_version.is_none())
         .map(|(_, it)| split_addresses(it.value("namesrvAddr")));
     let longest = lists.max_by_key(Vec::len).unwrap_or_default();
     if longest.len() > inventory.name_servers.len() {
@@ -259,5 +261,24 @@ pub(super) fn names_of<T: AsRef<str>>(names: impl IntoIterator<Item = T>) -> Str
     match names.count() {
         0 => text,
         more => format!("{text} and {more} more"),
+    }
+}
+
+#[cfg(test)]
+mod moved_groups {
+    use super::*;
+    use crate::migrate::fixture::{cluster, master, set};
+
+    #[test]
+    fn the_name_servers_of_a_group_that_has_moved_are_not_missed() {
+        let misses = |it: &Inventory| {
+            let findings = judge(it).findings;
+            findings.iter().any(|it| it.id == "nameserver-missing")
+        };
+        let mut inventory = cluster(&["a"]);
+        set(master(&mut inventory, 0), "namesrvAddr=x:9876;y:9876");
+        assert!(misses(&inventory));
+        master(&mut inventory, 0).runtime.rmq_version = Some("0.2.0".to_owned());
+        assert!(!misses(&inventory));
     }
 }

@@ -78,8 +78,12 @@ impl Meter {
         self.account.lock().note_refusals(limit, 1, Instant::now());
         let (kind, name) = (self.kind, &self.name);
         let value = self.allowed(limit).unwrap_or_default();
+        let scope = match limit {
+            QuotaLimit::Connections => "broker",
+            _ => "broker group",
+        };
         let remark = format!(
-            "the {kind} {name} has reached its quota {limit}={value} on this broker group; {remedy}"
+            "the {kind} {name} has reached its quota {limit}={value} on this {scope}; {remedy}"
         );
         Failure::new(response_code::FLOW_CONTROL, remark)
     }

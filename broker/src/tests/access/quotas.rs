@@ -90,7 +90,7 @@ async fn a_connection_too_many_neither_sends_nor_reads_until_another_one_closes(
         refused(
             &broker.call_as(&second, request.clone()).await,
             215,
-            "connections=1",
+            "connections=1 on this broker;",
         );
         ok(broker.call_as(&first, request).await);
     }

@@ -193,7 +193,13 @@ pub(crate) fn tls_advice(error: &AskError) -> Option<&'static str> {
 
 /// What a broker's refusal asks for.
 fn advice_for(error: &AskError) -> &'static str {
-    let AskError::Refused { code, request, .. } = error else {
+    let AskError::Refused {
+        code,
+        request,
+        remark,
+        ..
+    } = error
+    else {
         return match error {
             AskError::NoAnswer(_) => {
                 tls_advice(error).unwrap_or("check that it is running and reachable from this host")
@@ -207,6 +213,10 @@ fn advice_for(error: &AskError) -> &'static str {
         }
         response_code::TOPIC_NOT_EXIST if *request != request_code::GET_ROUTEINFO_BY_TOPIC => {
             "the topic is not on this broker"
+        }
+        // The remark has the remedy, which for a limit on a count is not a lower rate.
+        response_code::FLOW_CONTROL if remark.contains("has reached its quota") => {
+            "see `rocketmq admin quota usage`"
         }
         response_code::SYSTEM_BUSY | response_code::FLOW_CONTROL => {
             "the broker is overloaded or a quota is exceeded; retry at a lower rate"
@@ -260,6 +270,20 @@ mod tests {
                 "{said}"
             );
         }
+    }
+
+    #[test]
+    fn a_refusal_that_names_a_quota_is_not_blamed_on_overload() {
+        let code = response_code::FLOW_CONTROL;
+        assert!(refused(code).advised().contains("overloaded"));
+        let error = AskError::Refused {
+            addr: "127.0.0.1:10911".to_owned(),
+            request: request_code::UPDATE_AND_CREATE_TOPIC,
+            code,
+            remark: "the user app has reached its quota topics=1".to_owned(),
+        };
+        let said = error.advised();
+        assert!(said.ends_with("`rocketmq admin quota usage`"), "{said}");
     }
 
     #[test]

@@ -226,7 +226,11 @@ async fn list(admin: &AdminClient, args: &SelectArgs, out: Output) -> anyhow::Re
     };
     out.report(&view, &answers, list_text)?;
     if view.quotas.is_empty() {
-        out.remark("there is no quota: set one with `rocketmq admin quota set`");
+        let whose = key.map(|(kind, name)| format!(" for {}", subject(kind, name)));
+        out.remark(&format!(
+            "there is no quota{}: set one with `rocketmq admin quota set`",
+            whose.unwrap_or_default()
+        ));
     }
     Ok(())
 }

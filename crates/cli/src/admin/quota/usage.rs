@@ -136,9 +136,28 @@ pub(super) async fn run(admin: &AdminClient, args: &UsageArgs, out: Output) -> a
     require_all(&answers)?;
     require_no_gaps(&gaps)?;
     if view.usage.is_empty() {
-        out.remark("nothing matches: usage is measured only for those who have a quota");
+        let kind = args.select.subject.key().map(|(kind, _)| kind);
+        out.remark(why_empty(kind, args.throttled));
     }
     Ok(())
+}
+
+fn why_empty(selected: Option<QuotaKind>, only_throttled: bool) -> &'static str {
+    match (selected, only_throttled) {
+        (None, true) => "nobody was slowed or refused in the last ten seconds",
+        (Some(_), true) => {
+            "this quota has slowed or refused nothing in the last ten seconds; to see whether \
+             another one has, run `rocketmq admin quota usage --throttled`"
+        }
+        (Some(QuotaKind::Topic | QuotaKind::ConsumerGroup), false) => {
+            "usage is measured only where a quota applies; to measure without limiting, set a \
+             very high one with `rocketmq admin quota set`"
+        }
+        (_, false) => {
+            "usage is measured only where a quota applies; to measure users without limiting \
+             them, run `rocketmq admin quota set --default-user --connections 1M`"
+        }
+    }
 }
 
 #[cfg(test)]
@@ -146,6 +165,15 @@ mod tests {
     use rmq_protocol::body::QuotaLimit;
 
     use super::*;
+
+    #[test]
+    fn an_empty_result_says_where_to_look_next() {
+        let user = Some(QuotaKind::User);
+        assert!(why_empty(None, true).starts_with("nobody was slowed"));
+        assert!(why_empty(user, true).ends_with("usage --throttled`"));
+        assert!(why_empty(user, false).contains("--default-user"));
+        assert!(!why_empty(Some(QuotaKind::Topic), false).contains("--default-user"));
+    }
 
     #[test]
     fn a_slowed_user_is_told_which_limit_of_whose_quota_does_it() {

@@ -199,6 +199,10 @@ pub(super) fn preview(
     answers: &Answers<Option<RetentionPreview>>,
     out: Output,
 ) -> anyhow::Result<()> {
+    if answers.successes().next().is_none() {
+        // A count of 0 would read as if the change were harmless.
+        require_all(answers)?;
+    }
     out.report(&PreviewView::of(topic, answers), answers, PreviewView::text)
 }
 

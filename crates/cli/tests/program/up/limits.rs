@@ -93,6 +93,8 @@ fn a_shorter_retention_is_previewed_and_needs_a_confirmation() {
     cluster.assert_refused("topic alter audit --retention 1h", "pass --yes");
     cluster.assert_refused("topic alter audit -a retention=1h", "pass --yes");
     cluster.assert_refused("topic alter audit --retention 400d", "archive");
+    let (preview, error) = cluster.attempt("topic alter audit --retention 400d --dry-run");
+    assert_eq!((preview, error.is_some()), (Value::Null, true));
     assert_eq!(cluster.hours("audit"), [36, 36]);
     cluster.admin("topic alter audit --retention 1h --yes");
     assert_eq!(cluster.hours("audit"), [1, 1]);

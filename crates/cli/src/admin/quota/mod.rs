@@ -88,7 +88,7 @@ pub(super) struct SetArgs {
     /// Bytes that may be read per second, such as 10Mi
     #[arg(long, value_name = "SIZE|none")]
     read_bytes_per_second: Option<Amount>,
-    /// Connections on which a user may send or read
+    /// Connections on which a user may send or read, on each member
     #[arg(long, value_name = "N|none")]
     connections: Option<Amount>,
     /// Topics that a user may have created

@@ -51,6 +51,11 @@ pub(super) fn migrate(stage: &mut Stage) -> anyhow::Result<String> {
             stage.expect_our_route(group).map(|()| None)
         })?;
     }
+    let consumers = stage.migrate_group(0, "status --consumers")?;
+    anyhow::ensure!(
+        consumers.contains(PLAIN),
+        "a consumer that uses the old NameServer is not listed:\n{consumers}"
+    );
     applications.through("old brokers restarted and stopped", AFTERMATH, || {
         retire(stage).map(|()| None)
     })?;

@@ -73,7 +73,9 @@ impl OldClusterArgs {
             None => Scope::OnlyCluster,
         };
         let admin = connect.client()?;
-        let inventory = Box::pin(admin.inventory(&scope)).await.map_err(advise_old)?;
+        let inventory = Box::pin(admin.inventory(&scope))
+            .await
+            .map_err(advise_old)?;
         anyhow::ensure!(
             !inventory.groups.is_empty(),
             "these NameServers list no broker; name those of the old cluster with --namesrv"

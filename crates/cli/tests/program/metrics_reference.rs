@@ -265,6 +265,7 @@ fn add_descriptions(metrics: &mut Metrics) {
         "broker/src/admin/retention.rs",
         "broker/src/archive/read/mod.rs",
         "broker/src/archive/report.rs",
+        "broker/src/migrate/cutover/requests.rs",
         "broker/src/quota/usage.rs",
         "crates/cli/src/observe/process.rs",
         "crates/net/src/tls/server.rs",

@@ -109,8 +109,8 @@ struct Live {
     request_problem: Option<(Problem, i64)>,
     /// The term in which the ends of expired queues were copied.
     ends_of: Option<u64>,
-    /// The term, and the end of the log at which the whole group last had everything.
-    caught_up: Option<(u64, u64)>,
+    /// The term, the end of the log and the version of the users at which the whole group last had everything.
+    caught_up: Option<(u64, u64, i64)>,
 }
 
 /// The follower of this broker. It does nothing unless the broker migrates.

@@ -57,11 +57,16 @@ impl Follower {
         self.copy_tables(term, &address, log).await?;
         self.copy_queue_ends(term, &address).await?;
         self.copy_rest(term, &address).await?;
-        let end = self.copied();
+        let (end, users) = (self.copied(), self.users_version());
         self.change(term, tables::save).await?;
         self.spread(term, Some(end)).await?;
-        self.live.lock().caught_up = Some((term, end));
+        self.live.lock().caught_up = Some((term, end, users));
         Ok(end)
+    }
+
+    /// Users are the only table that changes here and not on the old master.
+    fn users_version(&self) -> i64 {
+        self.shared.access.table.version().counter
     }
 
     /// Makes this group an ordinary one, for good. The old master must have been fenced before the
@@ -76,8 +81,9 @@ impl Follower {
             if record.stage == Stage::Promoted {
                 return Ok(());
             }
-            if this.live.lock().caught_up != Some((term, end)) || this.copied() != end {
-                let message = "the log has grown, or the master has changed, since the last copy; copy the rest again";
+            let present = (term, end, this.users_version());
+            if this.live.lock().caught_up != Some(present) || this.copied() != end {
+                let message = "the log has grown, or the master or a user has changed, since the last copy; copy the rest again";
                 return Err(Problem::new("NotCaughtUp", message));
             }
             let at = this.shared.now().millis();

@@ -194,7 +194,7 @@ impl RoleState {
     /// Why a request is not taken by this broker in its present role, if it is not.
     pub(crate) fn refuses(&self, needs: Needs) -> Option<Failure> {
         let closed = self.closed();
-        if closed != 0 && needs != Needs::Any && (closed, needs) != (MIGRATING, Needs::Users) {
+        if closed != 0 && needs != Needs::Any && !self.is_for_follower(closed, needs) {
             if closed & MIGRATING != 0 {
                 return Some(migrating());
             }
@@ -203,6 +203,11 @@ impl RoleState {
             }
         }
         self.role_refuses(needs)
+    }
+
+    /// From the promotion until this master serves, its replicas would not get a change of users.
+    fn is_for_follower(&self, closed: u8, needs: Needs) -> bool {
+        (closed, needs) == (MIGRATING, Needs::Users) && self.migration.stage() == Stage::Following
     }
 
     /// Fails if the role alone refuses a request, whether or not the group is sealed.

@@ -228,6 +228,9 @@ async fn a_group_that_follows_an_old_master_takes_users_and_serves_them_from_its
     let end = group.until(async || second.catch_up().await.ok()).await;
     let delete = user_request(code::AUTH_DELETE_USER, "gone", &UserInfo::default());
     ok(group.brokers[1].call(delete).await);
+    let early = second.promote(end, Duration::ZERO).await;
+    assert_eq!(early.unwrap_err().reason, "NotCaughtUp");
+    let end = group.until(async || second.catch_up().await.ok()).await;
     second.promote(end, Duration::ZERO).await.unwrap();
     check_rights(&group.brokers[1]).await;
 

@@ -85,6 +85,8 @@ pub(super) fn under_up(stage: &mut Stage) -> anyhow::Result<String> {
 pub(super) fn with_users(stage: &mut Stage) -> anyhow::Result<String> {
     let granted = format!("Topic:{BALLAST}");
     APPLICATION.create(&stage.masters[0].address, &granted, "Pub")?;
+    // A broker of version 5 may report its start before its first registration has succeeded.
+    until_done(LIMIT, "the old master's route", || stage.routed(0))?;
     let report = stage.migrate("check -o json")?;
     anyhow::ensure!(
         report.contains("acl-2"),

@@ -382,7 +382,9 @@ fn each_failing_write_is_an_io_fault_until_it_works_again() {
     }
     hook.set(Some(DiskAction::AllocateLog));
     while store.append_one(&message("T", 0, &[1; 4000], b"")).is_ok() {}
-    assert!(store.io_fault().is_some());
+    // The thread that prepares pages may report an earlier success in between.
+    let is_refused = || store.append_one(&message("T", 0, &[1; 4000], b"")).is_err();
+    assert!((0..100).any(|_| is_refused() && store.io_fault().is_some()));
 }
 
 #[test]

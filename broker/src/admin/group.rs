@@ -19,8 +19,8 @@ use super::{
     page::{Asked, page},
 };
 use crate::{
-    pop,
-    shared::{Answer, Call, Failure, Shared, namespace, success},
+    metadata::{GroupProblem, change_group_attributes, lite::LiteGroup},
+    shared::{Answer, Call, Capability, Failure, Shared, namespace, success},
 };
 
 /// Code 200.
@@ -62,7 +62,17 @@ fn put(shared: &Shared, call: &Call<'_>, groups: Vec<SubscriptionGroupConfig>) -
 
 fn prepare(shared: &Shared, config: &mut SubscriptionGroupConfig) -> Result<(), Failure> {
     let current = shared.tables.groups().get(&config.group_name);
-    pop::priority::update_factor(config, current.as_deref(), |config| check(shared, config))
+    check(shared, config)?;
+    let before = current.as_ref().map(|group| &group.attributes);
+    config.attributes =
+        change_group_attributes(&config.attributes, before).map_err(|problem| match problem {
+            GroupProblem::Unknown(_) => Failure::system(problem.to_string()),
+            GroupProblem::Value { .. } => Failure::parameter(problem.to_string()),
+        })?;
+    if LiteGroup::of(config).is_some() && current.as_deref().and_then(LiteGroup::of).is_none() {
+        shared.role.require(Capability::LightQueues)?;
+    }
+    Ok(())
 }
 
 fn check(shared: &Shared, config: &SubscriptionGroupConfig) -> Result<(), Failure> {
@@ -75,15 +85,6 @@ fn check(shared: &Shared, config: &SubscriptionGroupConfig) -> Result<(), Failur
             limits::GROUP_BYTES_MAX
         )));
     }
-    if let Some(key) = config
-        .attributes
-        .keys()
-        .find(|key| key.trim_start_matches('+').starts_with("lite."))
-    {
-        return Err(Failure::parameter(format!(
-            "lite topics are not supported; remove {key}"
-        )));
-    }
     let queues = config.retry_queue_nums;
     if !u32::try_from(queues).is_ok_and(|count| count <= limits::QUEUES_MAX) {
         return Err(Failure::parameter(format!(
@@ -91,10 +92,7 @@ fn check(shared: &Shared, config: &SubscriptionGroupConfig) -> Result<(), Failur
             limits::QUEUES_MAX
         )));
     }
-    match config.attributes.keys().next() {
-        Some(key) => Err(Failure::system(format!("unsupported attribute: {key}"))),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 /// Code 352.
@@ -162,7 +160,12 @@ fn delete_all(shared: &Shared, groups: &[String], clean_offset: bool) -> Answer 
     for group in groups {
         GroupName::check(group).map_err(|error| Failure::from(error).about(group))?;
     }
+    let mut has_cleaned = false;
     for group in groups {
+        let config = shared.tables.groups().get(group);
+        // As in Java: nothing else would ever remove the offsets of a lite group.
+        let clean_offset = clean_offset || config.as_deref().and_then(LiteGroup::of).is_some();
+        has_cleaned |= clean_offset;
         shared.tables.groups().remove(group, shared.now())?;
         shared.tables.groups().allow_all(group, shared.now())?;
         shared.each_subsystem(|it| it.group_deleted(group));
@@ -172,7 +175,7 @@ fn delete_all(shared: &Shared, groups: &[String], clean_offset: bool) -> Answer 
         shared.stats.forget(group);
         tracing::info!(group, clean_offset, "group deleted");
     }
-    if clean_offset {
+    if has_cleaned {
         shared.tables.offsets().flush(shared.now())?;
     }
     Ok(success())

@@ -87,6 +87,11 @@ fn move_to(features: &Features, (topic, group, queue_id): (&str, &str, i32), off
         .set_reset(topic, group, queue_id, offset);
     pop::reset(&features.pops, topic, group, queue_id as u32);
     features.pulls.reset(topic, group, queue_id as u32);
+    if topic.starts_with(rmq_types::system::LMQ_PREFIX) {
+        features
+            .shared
+            .each_subsystem(|it| it.offset_reset(topic, group));
+    }
 }
 
 /// A time below 0 is the end of the queue.

@@ -15,9 +15,11 @@ use rmq_types::{TopicName, system};
 use super::{check_not_system, names_of};
 use crate::{
     features::Features,
-    metadata::{check_attributes, check_settings},
+    metadata::{check_attributes, check_settings, lite},
     retention::change,
-    shared::{Answer, Call, Failure, Shared, Tables, namespace, retention::stated, success},
+    shared::{
+        Answer, Call, Capability, Failure, Shared, Tables, namespace, retention::stated, success,
+    },
 };
 
 /// Code 17.
@@ -108,6 +110,15 @@ fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer
             let millis = change::millis_of(&settings, name, after);
             tracing::info!(peer = %call.conn.peer_addr(), topic = name, millis, "shortening a retention");
         }
+        if lite::shortens_expiration(&current, topic) {
+            let allowed = shared.authorize(call, |on| on.topic(name, Actions::DELETE));
+            allowed.map_err(|mut refusal| {
+                refusal
+                    .remark
+                    .insert_str(0, "a shorter expiration removes lite topics: ");
+                refusal
+            })?;
+        }
     }
     let names: Vec<_> = topics.iter().map(|it| it.topic_name.clone()).collect();
     shared.create_within_quota(call, (QuotaKind::Topic, &names), || {
@@ -153,10 +164,14 @@ fn merged(shared: &Shared, asked: TopicConfig, attributes: &str) -> Result<Topic
     {
         return Err(Failure::parameter("MIXED message type is not supported."));
     }
-    Ok(TopicConfig {
+    let merged = TopicConfig {
         attributes,
         ..asked
-    })
+    };
+    if lite::is_parent(&merged) && !current.is_some_and(|it| lite::is_parent(&it)) {
+        shared.role.require(Capability::LightQueues)?;
+    }
+    Ok(merged)
 }
 
 /// Code 215. A topic that is not there is deleted already; remains on the disk go all the same.

@@ -115,8 +115,6 @@ pub(super) const PINNED: &[Pinned] = &[
         "move their files into <storePathRootDir>/commitlog and remove the key"),
     pin("messageStorePlugIn", EMPTY, "store plug-ins are not supported, so the data that the plug-in manages would be missing", STAY),
     pin("enableConsumeQueueExt", OFF, "queue entries that point into consumequeue_ext cannot be read", STAY),
-    pin("enableLmq", OFF, "LMQ queues are not written, so their consumers would receive nothing", STAY),
-    pin("enableMultiDispatch", OFF, "LMQ queues are not written, so their consumers would receive nothing", STAY),
     pin("fetchNamesrvAddrByAddressServer", OFF, "fetching NameServer addresses from an address server is not supported",
         "list the NameServers in namesrvAddr and remove the key"),
 ];

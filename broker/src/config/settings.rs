@@ -260,6 +260,15 @@ settings! {
     Restart max_pop_polling_size: Int<1, 10_000_000> = int(100_000), "maxPopPollingSize", "Maximum number of waiting pop requests in total.";
     Restart pop_ck_stay_buffer_time: Int<10, 600_000> = int(10_000), "popCkStayBufferTime", "Milliseconds that a pop checkpoint is held only in memory.";
     Restart pop_ck_max_buffer_size: Int<1, 10_000_000> = int(20_000), "popCkMaxBufferSize", "Maximum number of pop checkpoints per queue held only in memory; further ones are written immediately.";
+    Live enable_lmq: bool = true, "enableLmq", "Whether messages for light queues and lite topics are accepted. Stored ones can be read either way.";
+    Live enable_multi_dispatch: bool = true, "enableMultiDispatch", "The same as enableLmq; both must be on.";
+    Live enable_lmq_quota: bool = false, "enableLmqQuota", "Whether maxLmqConsumeQueueNum applies.";
+    Live max_lmq_consume_queue_num: Int<0, 2_147_483_647> = int(20_000), "maxLmqConsumeQueueNum", "Number of light queues and lite topics at which a send that needs another one is refused, with enableLmqQuota.";
+    Live light_offsets_max: Int<0, 100_000_000> = int(10_000_000), "lightOffsetsMax", "Number of consumer offsets in light queues and lite topics at which new ones are refused.";
+    Live max_lite_subscription_count: Int<0, 2_147_483_647> = int(100_000), "maxLiteSubscriptionCount", "Maximum number of subscriptions to lite topics.";
+    Live min_lite_ttl: Int<0, { i64::MAX }> = int(900_000), "minLiteTTl", "Milliseconds that a lite topic stays at least after its last message.";
+    Live lite_ttl_check_interval: Millis = int(120_000), "liteTtlCheckInterval", "Milliseconds between searches for expired lite topics.";
+    Live lite_subscription_check_timeout_mills: Millis = int(180_000), "liteSubscriptionCheckTimeoutMills", "Milliseconds after which the lite subscriptions of a silent client are removed.";
     Live reject_transaction_message: bool = false, "rejectTransactionMessage", "Whether new transactions are refused. Open ones can still be ended.";
     Live transaction_timeout: Int<0, 86_400_000> = int(6000), "transactionTimeOut", "Milliseconds before a producer is first asked about an open transaction.";
     Live transaction_check_interval: Millis = int(30_000), "transactionCheckInterval", "Milliseconds between checks of an open transaction.";

@@ -6,8 +6,10 @@
 
 mod changes;
 mod forbidden;
+mod groups;
 mod health;
 mod journal;
+pub(crate) mod lite;
 mod offsets;
 mod request_modes;
 mod restore;
@@ -16,6 +18,7 @@ mod table;
 mod topics;
 
 pub(crate) use changes::{Change, Changes};
+pub(crate) use groups::{GroupProblem, PRIORITY_FACTOR, change_group_attributes};
 pub(crate) use health::WriteHealth;
 pub(crate) use offsets::{OffsetTable, Pending, QueueProgress};
 pub(crate) use request_modes::RequestModes;

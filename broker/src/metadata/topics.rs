@@ -8,6 +8,8 @@ use rmq_protocol::{
 };
 use rmq_types::limits;
 
+use super::lite;
+
 /// What is wrong with settings that a client asked for.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TopicProblem {
@@ -89,7 +91,7 @@ struct Rule {
     expected: &'static str,
 }
 
-const RULES: [Rule; 5] = [
+const RULES: [Rule; 6] = [
     Rule {
         key: "queue.type",
         expected: "SimpleCQ",
@@ -104,12 +106,19 @@ const RULES: [Rule; 5] = [
     },
     Rule {
         key: "message.type",
-        expected: "NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY, MIXED or UNSPECIFIED",
+        expected: "NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY, LITE, MIXED or UNSPECIFIED",
         changeable: true,
         allowed: |v| {
             matches!(
                 v,
-                "UNSPECIFIED" | "NORMAL" | "FIFO" | "DELAY" | "TRANSACTION" | "PRIORITY" | "MIXED"
+                "UNSPECIFIED"
+                    | "NORMAL"
+                    | "FIFO"
+                    | "DELAY"
+                    | "TRANSACTION"
+                    | "PRIORITY"
+                    | "LITE"
+                    | "MIXED"
             )
         },
     },
@@ -125,13 +134,21 @@ const RULES: [Rule; 5] = [
         changeable: true,
         allowed: |v| v.parse::<Retention>().is_ok(),
     },
+    Rule {
+        key: lite::EXPIRATION,
+        expected: "minutes up to 43200, or -1 for never",
+        changeable: true,
+        allowed: |v| {
+            v.parse()
+                .is_ok_and(|minutes| (-1..=lite::EXPIRATION_MINUTES_MAX).contains(&minutes))
+        },
+    },
 ];
 
 fn missing_feature(key: &str, value: Option<&str>) -> Option<&'static str> {
     match (key, value?) {
         ("queue.type", "BatchCQ") => Some("batch consume queues"),
         ("cleanup.policy", "COMPACTION") => Some("compacted topics"),
-        ("message.type", "LITE") | ("lite.topic.expiration", _) => Some("lite topics"),
         _ => None,
     }
 }
@@ -249,6 +266,7 @@ mod tests {
             ("+cleanup.policy=x", "DELETE"),
             ("+reserve.time=x", "-1"),
             ("+retention=7", "400d"),
+            ("+lite.topic.expiration=43201", "43200"),
             ("+type=FIFO", "message.type"),
         ] {
             let error = check_attributes(text, None).unwrap_err().to_string();

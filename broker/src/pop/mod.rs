@@ -35,7 +35,7 @@ pub(crate) mod handler;
 mod marks;
 mod metrics;
 mod orders;
-pub(crate) mod priority;
+mod priority;
 mod revive;
 mod role;
 mod start;

@@ -5,10 +5,7 @@
 use rmq_pop::plan::QueueOrder;
 use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
 
-use crate::{config::Settings, shared::Failure};
-
-/// The percentage of a group's pops that start at the highest priority.
-const FACTOR: &str = "priority.factor";
+use crate::{config::Settings, metadata::PRIORITY_FACTOR};
 
 fn parse_factor(text: &str) -> Option<u32> {
     text.parse().ok().filter(|factor| *factor <= 100)
@@ -31,7 +28,7 @@ pub(super) fn queue_order(
     let factor = || {
         group
             .attributes
-            .get(FACTOR)
+            .get(PRIORITY_FACTOR)
             .and_then(|text| parse_factor(text))
             .unwrap_or(100)
     };
@@ -43,23 +40,4 @@ pub(super) fn queue_order(
     } else {
         QueueOrder::Ascending
     }
-}
-
-/// Applies `+priority.factor` or `-priority.factor` of an update to the group's `current` value, and lets
-/// `check` see the other attributes. Tools that send back what they have read omit the sign.
-pub(crate) fn update_factor(
-    update: &mut SubscriptionGroupConfig,
-    current: Option<&SubscriptionGroupConfig>,
-    check: impl FnOnce(&SubscriptionGroupConfig) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    let [added, repeated, removed] =
-        ["+", "", "-"].map(|sign| update.attributes.remove(&format!("{sign}{FACTOR}")));
-    check(update)?;
-    let current = current.and_then(|group| group.attributes.get(FACTOR).cloned());
-    if let Some(factor) = added.or(repeated).or(current).filter(|_| removed.is_none()) {
-        parse_factor(&factor)
-            .ok_or_else(|| Failure::parameter(format!("{FACTOR} must be between 0 and 100")))?;
-        update.attributes.insert(FACTOR.to_owned(), factor);
-    }
-    Ok(())
 }

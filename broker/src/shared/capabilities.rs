@@ -22,18 +22,21 @@ pub(crate) enum Capability {
     /// The retention of topics, and the compacted part of an archive.
     Retention,
     Quotas,
+    /// Light queues, lite topics and their offsets.
+    LightQueues,
 }
 
 impl Capability {
     /// The key of the runtime table that lists a broker's capabilities, separated by commas.
     pub(crate) const KEY: &str = "capabilities";
-    pub(crate) const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 7] = [
         Self::Timers,
         Self::Transactions,
         Self::Users,
         Self::Archive,
         Self::Retention,
         Self::Quotas,
+        Self::LightQueues,
     ];
 
     /// Those that a broker with these settings has, and expects of the other members.
@@ -50,6 +53,7 @@ impl Capability {
             Self::Archive => "archive",
             Self::Retention => "retention",
             Self::Quotas => "quotas",
+            Self::LightQueues => "lightQueues",
         }
     }
 

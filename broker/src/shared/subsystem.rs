@@ -58,6 +58,9 @@ pub(crate) trait Subsystem: Send + Sync {
     /// A consumer group was deleted on this master.
     fn group_deleted(&self, _group: &str) {}
 
+    /// A group's offset in a light queue has a pending reset.
+    fn offset_reset(&self, _topic: &str, _group: &str) {}
+
     /// A client's connection has ended.
     fn connection_closed(&self, _connection: u64) {}
 

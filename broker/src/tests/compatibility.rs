@@ -168,7 +168,6 @@ async fn missing_features_are_refused_by_name() {
         refused(&broker.ask(request).await, 3, feature);
     }
     for (attribute, feature) in [
-        ("+message.type=LITE", "lite topics"),
         ("+cleanup.policy=COMPACTION", "compacted topics"),
         ("+queue.type=BatchCQ", "batch consume queues"),
     ] {
@@ -180,19 +179,4 @@ async fn missing_features_are_refused_by_name() {
             feature,
         );
     }
-    let group = r#"{"groupName":"L","attributes":{"+lite.bind.topic":"T"}}"#;
-    refused(
-        &broker
-            .ask_body(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, group)
-            .await,
-        29,
-        "lite topics",
-    );
-    refused(
-        &broker
-            .send_to(("T", 0), "x", &[("__LITE_TOPIC", "a")])
-            .await,
-        13,
-        "lite topics",
-    );
 }

@@ -19,6 +19,7 @@ mod poll;
 mod ports;
 mod process;
 mod report;
+mod requests;
 pub mod suite;
 mod target;
 

@@ -11,6 +11,7 @@ use crate::java::{self, JavaTools, path_text};
 use crate::poll::until_every;
 use crate::ports;
 use crate::process::{End, Process};
+use crate::requests::send_header;
 use anyhow::Context as _;
 use rmq_net::{Client, ClientOptions, ClientSecurity};
 use rmq_protocol::header::SendMessageV2;
@@ -228,20 +229,9 @@ fn launch(side: Side<'_>, folder: &Path, limit: Option<&MemoryLimit>) -> anyhow:
 /// A send of one byte, which may make its topic.
 pub(super) fn send(topic: &str, queue_id: i32) -> remoting::Command {
     let header = SendMessageV2 {
-        producer_group: "compare".into(),
-        topic: topic.into(),
-        default_topic: "TBW102".into(),
         default_topic_queue_nums: 1,
-        queue_id,
-        sys_flag: 0,
-        born_timestamp: jiff::Timestamp::now().as_millisecond(),
-        flag: 0,
         properties: None,
-        reconsume_times: Some(0),
-        unit_mode: false,
-        max_reconsume_times: None,
-        batch: false,
-        broker_name: None,
+        ..send_header(topic, queue_id)
     };
     let command = remoting::Command::request(request_code::SEND_MESSAGE_V2);
     command.with_header(&header).with_body("x")

@@ -14,6 +14,7 @@ mod popping;
 mod security;
 mod sql;
 mod swap;
+mod table;
 mod timers;
 mod transactions;
 

@@ -3,6 +3,7 @@
 //! **Invariant:** bodies are the numbers of their messages, so that each one can be told from every
 //! other; a handle is built as the official clients build it.
 
+use crate::requests::send_header;
 use anyhow::Context as _;
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::body::SubscriptionGroupConfig;
@@ -116,20 +117,8 @@ impl Popper {
     /// Sends a message; success means that it was acknowledged.
     pub(super) async fn send(&self, number: usize) -> anyhow::Result<()> {
         let header = SendMessageV2 {
-            producer_group: "popped-producer".into(),
-            topic: self.topic.into(),
-            default_topic: "TBW102".into(),
-            default_topic_queue_nums: QUEUES,
-            queue_id: i32::try_from(number).unwrap_or(0) % QUEUES,
-            sys_flag: 0,
-            born_timestamp: now(),
-            flag: 0,
             properties: Some(format!("UNIQ_KEY\u{1}{number:032X}\u{2}").into()),
-            reconsume_times: Some(0),
-            unit_mode: false,
-            max_reconsume_times: None,
-            batch: false,
-            broker_name: None,
+            ..send_header(self.topic, i32::try_from(number).unwrap_or(0) % QUEUES)
         };
         let command = Command::request(code::SEND_MESSAGE_V2)
             .with_header(&header)

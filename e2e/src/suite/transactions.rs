@@ -3,8 +3,8 @@
 //! **Invariant:** a message arrives exactly once if its local transaction committed, and never otherwise. As with
 //! stock clients, that transaction runs only after the half message is acknowledged, and ends are sent one way.
 
-use super::popping::now;
 use crate::poll::until_done;
+use crate::requests::send_header;
 use anyhow::Context as _;
 use rmq_admin::{
     AdminClient, AdminOptions, Event, FollowOptions, Scope, StartAt, TopicSettings,
@@ -140,21 +140,11 @@ impl TransactionHistory {
     async fn begin(&self, master: &str, number: usize) -> anyhow::Result<Half> {
         let header = SendMessageV2 {
             producer_group: NAME.into(),
-            topic: NAME.into(),
-            default_topic: "TBW102".into(),
-            default_topic_queue_nums: 4,
-            queue_id: (number % 3) as i32,
             sys_flag: sys_flag::TRANSACTION_PREPARED,
-            born_timestamp: now(),
-            flag: 0,
             properties: Some(
                 format!("TRAN_MSG\x01true\x02PGROUP\x01{NAME}\x02UNIQ_KEY\x01{number}\x02").into(),
             ),
-            reconsume_times: Some(0),
-            unit_mode: false,
-            max_reconsume_times: None,
-            batch: false,
-            broker_name: None,
+            ..send_header(NAME, (number % 3) as i32)
         };
         let send = Command::request(code::SEND_MESSAGE_V2)
             .with_header(&header)

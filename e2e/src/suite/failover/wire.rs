@@ -4,10 +4,11 @@
 //! that gets them or not at all, so that the history shows which member acted as master.
 
 use super::history::Seen;
+use crate::requests::send_header;
 use anyhow::Context as _;
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::body::{LockBatchRequest, LockBatchResponse, MessageQueue, TopicRouteData};
-use rmq_protocol::header::{DIRECT_FIELD, GetRoute, PullMessage, SendMessageV1, SendMessageV2};
+use rmq_protocol::header::{DIRECT_FIELD, GetRoute, PullMessage};
 use rmq_protocol::message::{OffsetId, Record};
 use rmq_protocol::remoting::{Command, request_code as code, response_code as answer};
 use std::time::Duration;
@@ -189,23 +190,7 @@ pub(super) fn lock_request(name: &str, group: &str, client: &str) -> LockBatchRe
 
 /// The send of message `number`, which a member may forward.
 pub(super) fn send_request(number: u64) -> Command {
-    let queue = queue_of(number);
-    let header = SendMessageV2::from(SendMessageV1 {
-        producer_group: "failover-producer".into(),
-        topic: TOPIC.into(),
-        default_topic: "TBW102".into(),
-        default_topic_queue_nums: 4,
-        queue_id: queue.into(),
-        sys_flag: 0,
-        born_timestamp: 0,
-        flag: 0,
-        properties: Some("".into()),
-        reconsume_times: Some(0),
-        unit_mode: false,
-        max_reconsume_times: None,
-        batch: false,
-        broker_name: None,
-    });
+    let header = send_header(TOPIC, queue_of(number).into());
     Command::request(code::SEND_MESSAGE_V2)
         .with_header(&header)
         .with_body(body(number))

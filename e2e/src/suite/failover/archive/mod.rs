@@ -15,8 +15,7 @@ mod tools;
 
 use super::unnoticed::Applications;
 use crate::bucket::Store;
-use crate::lanes::side_by_side;
-use crate::suite::Case;
+use crate::suite::{Case, table};
 use crate::target::Against;
 use lab::Lab;
 
@@ -124,11 +123,7 @@ pub(in crate::suite) fn run_others(
 
 fn run_tests(tests: &[Test], against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
     anyhow::ensure!(against == Against::Ours, "Java's brokers have no archive");
-    let wanted = |(name, ..): &&Test| only.is_none_or(|part| name.contains(part));
-    let chosen: Vec<_> = tests.iter().filter(wanted).collect();
-    Ok(side_by_side(&chosen, |(name, store, play)| {
-        let case = Case::of(name, Lab::run(*store, play));
-        eprintln!("{name}: {:?}: {}", case.outcome, case.detail);
-        case
+    Ok(table::side_by_side(tests, only, |(_, store, play)| {
+        Lab::run(*store, play)
     }))
 }

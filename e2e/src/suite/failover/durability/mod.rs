@@ -17,8 +17,7 @@ mod volume;
 mod volumes;
 
 use crate::cluster::program;
-use crate::lanes::side_by_side;
-use crate::suite::Case;
+use crate::suite::{Case, table};
 use crate::target::Against;
 use rig::{Rig, Shape};
 
@@ -129,11 +128,5 @@ fn run_cases(
         against == Against::Ours,
         "this suite starts its own clusters, which are always ours"
     );
-    let wanted = |(name, _): &&(&str, Play)| only.is_none_or(|part| name.contains(part));
-    let chosen: Vec<_> = cases.iter().filter(wanted).collect();
-    Ok(side_by_side(&chosen, |(name, play)| {
-        let case = Case::of(name, play());
-        eprintln!("{name}: {:?}: {}", case.outcome, case.detail);
-        case
-    }))
+    Ok(table::side_by_side(cases, only, |(_, play)| play()))
 }

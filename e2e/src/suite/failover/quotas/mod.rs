@@ -7,7 +7,7 @@ mod teams;
 
 use super::jobs::Library;
 use crate::poll::until_done;
-use crate::suite::{Case, Outcome};
+use crate::suite::{Case, Outcome, table};
 use crate::target::Against;
 use rmq_protocol::body::QuotaKind::{self, ConsumerGroup, DefaultUser, Topic, User};
 use rmq_protocol::body::QuotaLimit::{
@@ -58,13 +58,7 @@ const TESTS: &[(&str, Play)] = &[
 pub(in crate::suite) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
     anyhow::ensure!(against == Against::Ours, "Java's brokers have no quotas");
     let mut teams = Teams::start()?;
-    let wanted = |(name, _): &&(&str, Play)| only.is_none_or(|part| name.contains(part));
-    let play = |(name, play): &(&str, Play)| {
-        let case = Case::of(name, play(&mut teams));
-        eprintln!("{name}: {:?}: {}", case.outcome, case.detail);
-        case
-    };
-    let cases: Vec<_> = TESTS.iter().filter(wanted).map(play).collect();
+    let cases = table::in_turn(TESTS, only, |(_, play)| play(&mut teams));
     if cases.iter().any(|case| case.outcome == Outcome::Failed) {
         eprintln!("logs and data: {}", teams.group.cluster.root().display());
     } else {

@@ -11,7 +11,7 @@ mod routes;
 mod stage;
 
 use crate::java::Release;
-use crate::suite::Case;
+use crate::suite::{Case, table};
 use crate::target::Against;
 use faults::Victim;
 use stage::{Plan, Stage};
@@ -164,11 +164,7 @@ fn run_tests(tests: &[Test], against: Against, only: Option<&str>) -> anyhow::Re
         against == Against::Ours,
         "only our brokers take over from Java's"
     );
-    let wanted = |(name, ..): &&Test| only.is_none_or(|part| name.contains(part));
-    let cases = tests.iter().filter(wanted).map(|(name, plan, play)| {
-        let case = Case::of(name, Stage::run(*plan, play));
-        eprintln!("{name}: {:?}: {}", case.outcome, case.detail);
-        case
-    });
-    Ok(cases.collect())
+    Ok(table::in_turn(tests, only, |(_, plan, play)| {
+        Stage::run(*plan, play)
+    }))
 }

@@ -3,10 +3,11 @@
 //! **Invariant:** only codes that 4.5 knows go to a Java server, which does not respond to others.
 
 use crate::poll::patience;
+use crate::requests::send_header;
 use anyhow::Context as _;
 use rmq_net::{Client, ClientOptions, ClientSecurity};
 use rmq_protocol::body::{ClusterInfo, MigrationStatus, TopicRouteData};
-use rmq_protocol::header::{GET_MIGRATION_STATUS, SendMessageV2};
+use rmq_protocol::header::GET_MIGRATION_STATUS;
 use rmq_protocol::remoting::{Command, request_code as code, response_code};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -122,24 +123,8 @@ impl Remote {
 
 /// A send to [`BALLAST`].
 pub(super) fn ballast() -> Command {
-    let header = SendMessageV2 {
-        producer_group: BALLAST.into(),
-        topic: BALLAST.into(),
-        default_topic: "TBW102".into(),
-        default_topic_queue_nums: 4,
-        queue_id: 0,
-        sys_flag: 0,
-        born_timestamp: 0,
-        flag: 0,
-        properties: Some("".into()),
-        reconsume_times: Some(0),
-        unit_mode: false,
-        max_reconsume_times: None,
-        batch: false,
-        broker_name: None,
-    };
     Command::request(code::SEND_MESSAGE_V2)
-        .with_header(&header)
+        .with_header(&send_header(BALLAST, 0))
         .with_body(vec![b'.'; BALLAST_BYTES])
 }
 

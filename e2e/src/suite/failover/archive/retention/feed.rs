@@ -3,9 +3,10 @@
 //! **Invariant:** a body begins with `QUEUE/OFFSET.` and compresses about 2:1. A pull is served by the member that
 //! gets it, and fails unless it brings the next messages of its queue.
 
+use crate::requests::send_header;
 use anyhow::Context as _;
 use rmq_net::{Client, ClientOptions};
-use rmq_protocol::header::{DIRECT_FIELD, PULL_SUSPEND, PullMessage, SendMessageV1, SendMessageV2};
+use rmq_protocol::header::{DIRECT_FIELD, PULL_SUSPEND, PullMessage, SendMessageV2};
 use rmq_protocol::message::{BatchItem, Record, batch};
 use rmq_protocol::remoting::{Command, request_code, response_code};
 use std::time::{Duration, Instant};
@@ -67,22 +68,10 @@ impl Feed {
             };
             batch::push(&mut items, &item);
         }
-        let header = SendMessageV2::from(SendMessageV1 {
-            producer_group: "feed".into(),
-            topic: self.topic.into(),
-            default_topic: "TBW102".into(),
-            default_topic_queue_nums: 4,
-            queue_id: queue as i32,
-            sys_flag: 0,
-            born_timestamp: 0,
-            flag: 0,
-            properties: Some("".into()),
-            reconsume_times: Some(0),
-            unit_mode: false,
-            max_reconsume_times: None,
+        let header = SendMessageV2 {
             batch: true,
-            broker_name: None,
-        });
+            ..send_header(self.topic, queue as i32)
+        };
         Command::request(request_code::SEND_BATCH_MESSAGE)
             .with_header(&header)
             .with_body(items)

@@ -613,6 +613,7 @@ fn to_held(header: &PullMessage<'_>) -> PullMessage<'static> {
         max_msg_bytes: header.max_msg_bytes,
         request_source: header.request_source,
         proxy_forward_client_id: None,
+        lite_topic: None,
     }
 }
 

@@ -119,6 +119,7 @@ pub(super) fn ack_request(message: &Message, change: impl FnOnce(&mut AckMessage
         queue_id: receipt.queue_id,
         extra_info: message.handle.clone().into(),
         offset: message.offset,
+        lite_topic: None,
     };
     change(&mut header);
     Command::request(code::ACK_MESSAGE).with_header(&header)
@@ -257,6 +258,7 @@ impl TestBroker {
             extra_info: message.handle.clone().into(),
             offset: message.offset,
             invisible_time: millis,
+            lite_topic: None,
         };
         let mut command = Command::request(code::CHANGE_MESSAGE_INVISIBLETIME).with_header(&header);
         if suspend {
@@ -288,6 +290,8 @@ impl TestBroker {
             born_time: ask.born,
             order: ask.order,
             attempt_id: ask.attempt.map(Into::into),
+            is_lite_consumer: false,
+            client_id: None,
         });
         let answer = ok(self.call(command).await);
         NotificationResponse::decode(&answer.ext).unwrap()

@@ -83,6 +83,7 @@ impl AdminClient {
             queue_id: queue as i32,
             timestamp: time.millis(),
             boundary_type: None,
+            lite_topic: None,
         };
         self.ask_offset(
             addr,

@@ -205,6 +205,7 @@ impl Popper {
             queue_id: message.queue,
             extra_info: message.handle.clone().into(),
             offset: message.offset,
+            lite_topic: None,
         };
         self.ask(Command::request(code::ACK_MESSAGE).with_header(&header))
             .await

@@ -318,6 +318,7 @@ impl Gateway {
             queue_id: handle.queue_id,
             extra_info: text.into(),
             offset: handle.queue_offset.unwrap_or_default(),
+            lite_topic: None,
         };
         let cmd = caller.restrict(request(request_code::ACK_MESSAGE, &header));
         self.cluster.ask_of(topic, &addr, cmd).await.map(drop)
@@ -354,6 +355,7 @@ impl Gateway {
             extra_info: text.into(),
             offset: handle.queue_offset.unwrap_or_default(),
             invisible_time: i64::try_from(invisible.as_millis()).unwrap_or(i64::MAX),
+            lite_topic: None,
         };
         let visible_at = self.now().plus_millis(header.invisible_time);
         let mut cmd = caller.restrict(request(request_code::CHANGE_MESSAGE_INVISIBLETIME, &header));

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use rmq_protocol::body::{PERM_READ, PERM_WRITE, QueueData, TopicRouteData};
-use rmq_types::{java_hash, limits};
+use rmq_protocol::shard;
+use rmq_types::limits;
 
 use crate::proto::v2::{Assignment, Broker, Code, Endpoints, MessageQueue, Permission, Resource};
 use crate::rules::kind::TopicKind;
@@ -121,9 +122,7 @@ impl Route {
     /// gateways beside this one choose the same. Unlike there, queues without a master count: otherwise
     /// a failover would move message groups, also those of other brokers, and spoil their order.
     pub(crate) fn of_group(&self, group: &str) -> Option<Place<'_>> {
-        let queues = i32::try_from(self.queues).ok().filter(|count| *count > 0)?;
-        let chosen = consistent_hash(i64::from(java_hash(group)), queues);
-        self.nth(chosen.unsigned_abs())
+        self.nth(shard::index(group, self.queues)?)
     }
 
     /// The `turn`-th queue in turn, of brokers other than `avoided` if there are any: neighbours in
@@ -287,25 +286,6 @@ fn permissions(queues: &QueueData) -> Vec<(i32, Permission)> {
             (id.cast_signed(), permission)
         })
         .collect()
-}
-
-/// `Hashing.consistentHash` of Guava.
-fn consistent_hash(input: i64, buckets: i32) -> i32 {
-    let mut state = input;
-    let mut candidate = 0_i32;
-    loop {
-        state = state
-            .wrapping_mul(2_862_933_555_777_941_757)
-            .wrapping_add(1);
-        let step = (state.cast_unsigned() >> 33) as i32;
-        let random = (f64::from(step) + 1.0) / f64::from(1_u32 << 31);
-        // A quotient beyond 32 bits becomes their greatest number, as in Java.
-        let next = (f64::from(candidate + 1) / random) as i32;
-        if !(0..buckets).contains(&next) {
-            return candidate;
-        }
-        candidate = next;
-    }
 }
 
 #[cfg(test)]

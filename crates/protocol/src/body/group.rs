@@ -22,7 +22,7 @@ java_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SubscriptionGroupConfig {
-    /// Attributes; Java defines none yet.
+    /// Attributes, such as those of [`crate::lite`].
     pub attributes: BTreeMap<String, String>,
     /// The broker id readers are sent to while they keep up.
     pub broker_id: i64,

@@ -30,7 +30,7 @@ java_enum! {
         /// Each message goes to one member.
         #[default]
         Clustering = "CLUSTERING",
-        /// Light topics of 5.5.
+        /// Each member chooses its lite topics.
         LiteSelective = "LITE_SELECTIVE",
     }
 }

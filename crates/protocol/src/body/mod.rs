@@ -17,6 +17,7 @@ mod heartbeat;
 mod inspect;
 mod integrity;
 mod lists;
+mod lite;
 mod migration;
 mod object_key;
 mod offsets;
@@ -100,6 +101,11 @@ pub use inspect::{
 pub use integrity::{LogDamage, SavedTailInfo, SavedTails, Verification};
 pub use lists::{
     ConsumerIdList, DeleteGroupList, DeleteTopicList, GroupList, KvConfigFile, KvTable, TopicList,
+};
+pub use lite::{
+    BrokerLiteInfo, ClientGroup, LiteAction, LiteClientInfo, LiteGroupInfo, LiteLag,
+    LiteSubscription, LiteSubscriptionCtl, LiteTopicInfo, OffsetOption, OffsetOptionType,
+    ParentTopicInfo,
 };
 pub use migration::{CutOver, MigrationPhase, MigrationStatus};
 pub use offsets::{

@@ -13,6 +13,9 @@ use crate::json::{self, JsonError};
 pub struct ConsumerOffsets {
     /// Version of the table.
     pub data_version: DataVersion,
+    /// Committed offsets of groups whose names begin with `%LMQ%`; in `lmqConsumerOffset.json` only.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub lmq_offset_table: BTreeMap<String, i64>,
     /// Committed offsets.
     pub offset_table: BTreeMap<String, BTreeMap<i32, i64>>,
     /// Where groups last pulled; in the file only.

@@ -5,10 +5,12 @@
 
 use crate::{
     body::{
-        CheckClientRequest, ClusterInfo, ConsumeStats, ConsumerConnection, ConsumerOffsets,
-        ConsumerRunningInfo, ConsumerStatusBody, DataVersion, HeartbeatData, KvTable,
-        LockBatchRequest, QueryAssignmentRequest, QuotaList, RegisterBrokerBody, ResetOffsetBody,
-        SubscriptionGroupWrapper, TopicConfigWrapper, TopicList, TopicRouteData, TopicStatsTable,
+        BrokerLiteInfo, CheckClientRequest, ClusterInfo, ConsumeStats, ConsumerConnection,
+        ConsumerOffsets, ConsumerRunningInfo, ConsumerStatusBody, DataVersion, HeartbeatData,
+        KvTable, LiteClientInfo, LiteGroupInfo, LiteSubscriptionCtl, LiteTopicInfo,
+        LockBatchRequest, ParentTopicInfo, QueryAssignmentRequest, QuotaList, RegisterBrokerBody,
+        ResetOffsetBody, SubscriptionGroupWrapper, TopicConfigWrapper, TopicList, TopicRouteData,
+        TopicStatsTable,
     },
     java_properties,
     json::{self, JsonError},
@@ -59,7 +61,8 @@ pub fn fuzz_bodies(data: &[u8]) {
         CheckClientRequest ClusterInfo ConsumerConnection ConsumerOffsets ConsumerStatusBody
         DataVersion HeartbeatData KvTable LockBatchRequest QueryAssignmentRequest
         RegisterBrokerBody ResetOffsetBody SubscriptionGroupWrapper TopicConfigWrapper TopicList
-        TopicRouteData QuotaList
+        TopicRouteData QuotaList LiteSubscriptionCtl BrokerLiteInfo ParentTopicInfo LiteTopicInfo
+        LiteClientInfo LiteGroupInfo
     }
     if let Ok(route) = TopicRouteData::from_json(data) {
         let again = TopicRouteData::from_json(&route.to_json_legacy());

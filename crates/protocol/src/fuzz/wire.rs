@@ -164,6 +164,8 @@ fn typed(ext: &ExtFields<'_>) {
         QueryMessageResponse QueryConsumeQueue SendMessageV1 SendMessageV2 SendMessageResponse
         PushReplyMessage SendBack EndTransaction RecallMessage GetConsumeStats
         GetBrokerConsumeStats ViewBrokerStats QueryConsumeTimeSpan QuerySubscription CreateTopic
-        TopicHeader GetAllTopics
+        TopicHeader GetAllTopics AckMessage ChangeInvisibleTime Notification PopLiteMessage
+        PopLiteMessageResponse NotifyUnsubscribeLite GetLiteTopicInfo GetLiteClientInfo
+        GetLiteGroupInfo TriggerLiteDispatch
     }
 }

@@ -27,6 +27,7 @@ headers! {
         queue_id: i32 = "queueId",
         timestamp: i64 = "timestamp",
         boundary_type: Option<Cow<'a, str>> = "boundaryType",
+        lite_topic: Option<Cow<'a, str>> = "liteTopic",
     }
 
     /// `GET_MAX_OFFSET` (30).

@@ -58,6 +58,7 @@ headers! {
         queue_id: i32 = "queueId",
         extra_info: Cow<'a, str> = "extraInfo",
         offset: i64 = "offset",
+        lite_topic: Option<Cow<'a, str>> = "liteTopic",
     }
 
     /// `CHANGE_MESSAGE_INVISIBLETIME` (200053).
@@ -68,6 +69,7 @@ headers! {
         extra_info: Cow<'a, str> = "extraInfo",
         offset: i64 = "offset",
         invisible_time: i64 = "invisibleTime",
+        lite_topic: Option<Cow<'a, str>> = "liteTopic",
     }
 
     /// Answer to [`ChangeInvisibleTime`]: what the new handle is made of.
@@ -86,6 +88,8 @@ headers! {
         born_time: i64 = "bornTime" or 0,
         order: bool = "order",
         attempt_id: Option<Cow<'a, str>> = "attemptId",
+        is_lite_consumer: bool = "isLiteConsumer",
+        client_id: Option<Cow<'a, str>> = "clientId",
     }
 
     /// Answer to [`Notification`].

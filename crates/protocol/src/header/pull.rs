@@ -32,6 +32,7 @@ headers! {
         max_msg_bytes: Option<i32> = "maxMsgBytes",
         request_source: Option<i32> = "requestSource",
         proxy_forward_client_id: Option<Cow<'a, str>> = "proxyFrowardClientId",
+        lite_topic: Option<Cow<'a, str>> = "liteTopic",
     }
 
     /// Answer to a pull.
@@ -96,6 +97,7 @@ impl<'a> PullMessage<'a> {
             max_msg_bytes: None,
             request_source: None,
             proxy_forward_client_id: None,
+            lite_topic: None,
         }
     }
 }

@@ -11,11 +11,10 @@ use std::borrow::Cow;
 
 use bytes::{BufMut, BytesMut};
 
+use super::request_code::{
+    BATCH_ACK_MESSAGE, POP_LITE_MESSAGE, POP_MESSAGE, POP_ROLLBACK, TRIGGER_LITE_DISPATCH,
+};
 use super::{ExtFields, Header, HeaderError, Language, Serializer, header::Parts};
-
-const POP_CODES: [i32; 8] = [
-    200_050, 200_051, 200_052, 200_053, 200_054, 200_055, 200_056, 200_151,
-];
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Header<'_>, HeaderError> {
     let mut rest = bytes;
@@ -47,10 +46,13 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Header<'_>, HeaderError> {
 }
 
 fn widen(code: i16) -> i32 {
-    POP_CODES
-        .into_iter()
-        .find(|full| *full as i16 == code)
-        .unwrap_or(i32::from(code))
+    let full = (POP_MESSAGE & !0xFFFF) | i32::from(code.cast_unsigned());
+    match full {
+        POP_MESSAGE..=POP_ROLLBACK
+        | POP_LITE_MESSAGE..=TRIGGER_LITE_DISPATCH
+        | BATCH_ACK_MESSAGE => full,
+        _ => i32::from(code),
+    }
 }
 
 fn text(bytes: &[u8]) -> Cow<'_, str> {

@@ -294,9 +294,25 @@ pub const NOTIFICATION: i32 = 200_054;
 pub const POLLING_INFO: i32 = 200_055;
 /// Request `POP_ROLLBACK`.
 pub const POP_ROLLBACK: i32 = 200_056;
-/// The first of the requests for lite topics.
+/// Request `POP_LITE_MESSAGE`.
 pub const POP_LITE_MESSAGE: i32 = 200_070;
-/// The last of the requests for lite topics.
+/// Request `LITE_SUBSCRIPTION_CTL`.
+pub const LITE_SUBSCRIPTION_CTL: i32 = 200_071;
+/// Request `ACK_LITE_MESSAGE`, which Java declares and never uses.
+pub const ACK_LITE_MESSAGE: i32 = 200_072;
+/// Request `NOTIFY_UNSUBSCRIBE_LITE`.
+pub const NOTIFY_UNSUBSCRIBE_LITE: i32 = 200_073;
+/// Request `GET_BROKER_LITE_INFO`.
+pub const GET_BROKER_LITE_INFO: i32 = 200_074;
+/// Request `GET_PARENT_TOPIC_INFO`.
+pub const GET_PARENT_TOPIC_INFO: i32 = 200_075;
+/// Request `GET_LITE_TOPIC_INFO`.
+pub const GET_LITE_TOPIC_INFO: i32 = 200_076;
+/// Request `GET_LITE_CLIENT_INFO`.
+pub const GET_LITE_CLIENT_INFO: i32 = 200_077;
+/// Request `GET_LITE_GROUP_INFO`.
+pub const GET_LITE_GROUP_INFO: i32 = 200_078;
+/// Request `TRIGGER_LITE_DISPATCH`.
 pub const TRIGGER_LITE_DISPATCH: i32 = 200_079;
 /// Request `BATCH_ACK_MESSAGE`.
 pub const BATCH_ACK_MESSAGE: i32 = 200_151;

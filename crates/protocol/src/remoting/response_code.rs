@@ -64,4 +64,6 @@ codes! {
     CONTROLLER_ELECT_MASTER_FAILED = 2012, "Nobody can be elected.";
     CONTROLLER_ALTER_SYNC_STATE_SET_FAILED = 2013, "The set cannot be altered so.";
     CONTROLLER_BROKER_ID_INVALID = 2014, "The id is taken.";
+    LMQ_QUOTA_EXCEEDED = 2017, "The broker takes no more light queues.";
+    LITE_SUBSCRIPTION_QUOTA_EXCEEDED = 2018, "The broker takes no more lite subscriptions.";
 }

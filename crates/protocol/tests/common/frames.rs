@@ -206,6 +206,7 @@ fn consuming() -> Vec<Frame> {
                 max_msg_bytes: Some(262_144),
                 request_source: None,
                 proxy_forward_client_id: None,
+                lite_topic: None,
             }
         ),
         frame!(
@@ -272,6 +273,7 @@ fn offsets() -> Vec<Frame> {
                 queue_id: 1,
                 timestamp: 1_700_000_000_000,
                 boundary_type: None,
+                lite_topic: None,
             }
         ),
     ]

@@ -90,20 +90,6 @@ fn messages_go_round_all_brokers_and_queues_and_around_a_broken_broker() {
     assert_eq!(Route::new(TopicRouteData::default()).in_turn(0, None), None);
 }
 
-/// As printed by `Hashing.consistentHash(input, buckets)` of Guava's documentation of its algorithm:
-/// buckets only ever grow into the last one.
-#[test]
-fn a_message_group_moves_only_to_queues_that_are_new() {
-    for input in [0_i64, 1, -1, 97, i64::from(i32::MIN), i64::from(i32::MAX)] {
-        let mut last = 0;
-        for buckets in 1..200 {
-            let now = consistent_hash(input, buckets);
-            assert!(now == last || now == buckets - 1, "{input} {buckets}");
-            last = now;
-        }
-    }
-}
-
 #[test]
 fn a_message_group_always_has_the_same_queue() {
     let mut data = route().data;

@@ -15,7 +15,7 @@ use rmq_protocol::body::QuotaLimit::{
 };
 use rustix::process::Signal;
 use teams::Path::{self, Go, Grpc, Java, JavaPop, JavaThroughProxy};
-use teams::{COUNT, Flow, LIMIT, Teams, login};
+use teams::{COUNT, Flow, LIMIT, LONG_COUNT, Teams, login};
 
 type Play = fn(&mut Teams) -> anyhow::Result<String>;
 
@@ -78,16 +78,19 @@ fn every_pair(
     let mut flows = Vec::new();
     for (row, path) in paths.iter().enumerate() {
         for (column, kind) in kinds.iter().enumerate() {
-            flows.push(teams.flow(*path, *kind, limits[(row + column) % 2])?);
+            flows.push(teams.flow((*path, *kind, limits[(row + column) % 2]), COUNT)?);
         }
     }
     teams.begin(&flows)?;
     teams.expect_slowed(&flows)
 }
 
-fn flows(teams: &mut Teams, all: &[(Path, QuotaKind, QuotaLimit)]) -> anyhow::Result<Vec<Flow>> {
-    let flow = |&(path, kind, limit): &_| teams.flow(path, kind, limit);
-    all.iter().map(flow).collect()
+fn flows(
+    teams: &mut Teams,
+    all: &[(Path, QuotaKind, QuotaLimit)],
+    count: usize,
+) -> anyhow::Result<Vec<Flow>> {
+    all.iter().map(|one| teams.flow(*one, count)).collect()
 }
 
 fn replica_reads(teams: &mut Teams) -> anyhow::Result<String> {
@@ -96,8 +99,9 @@ fn replica_reads(teams: &mut Teams) -> anyhow::Result<String> {
         (Java, User, ReadBytesPerSecond),
         (Go, Topic, ReadMessagesPerSecond),
     ];
-    let flows = flows(teams, &all)?;
+    // Before the topics are filled, because the members take half a second to begin sharing what they have read.
     teams.set_key("slaveReadEnable", true)?;
+    let flows = flows(teams, &all, LONG_COUNT)?;
     teams.set_key("slaveReadPreferred", true)?;
     let master = teams.group.master()?.name;
     let served = |teams: &Teams| -> anyhow::Result<i64> {
@@ -121,10 +125,7 @@ fn forwarded(teams: &mut Teams) -> anyhow::Result<String> {
         (Java, User, SendMessagesPerSecond),
         (Go, Topic, SendBytesPerSecond),
     ];
-    let mut flows = flows(teams, &all)?;
-    for flow in &mut flows {
-        flow.count = 2 * COUNT;
-    }
+    let flows = flows(teams, &all, LONG_COUNT)?;
     teams.group.await_whole()?;
     let old = teams.group.master()?.name;
     let before = teams.group.metric(&old, FORWARDED)?;
@@ -145,7 +146,7 @@ fn failover(teams: &mut Teams) -> anyhow::Result<String> {
         (Grpc, User, SendMessagesPerSecond),
         (Go, ConsumerGroup, ReadMessagesPerSecond),
     ];
-    let flows = flows(teams, &all)?;
+    let flows = flows(teams, &all, COUNT)?;
     let (group, before) = (&teams.group, teams.admin("quota list")?);
     anyhow::ensure!(before.contains("777"), "the manifest's quota is missing");
     group.await_whole()?;
@@ -223,7 +224,7 @@ fn default_for_users(teams: &mut Teams) -> anyhow::Result<String> {
         (Java, DefaultUser, SendMessagesPerSecond),
         (Grpc, DefaultUser, SendMessagesPerSecond),
     ];
-    let flows = flows(teams, &all)?;
+    let flows = flows(teams, &all, COUNT)?;
     teams.begin(&flows)?;
     teams.expect_slowed(&flows)
 }

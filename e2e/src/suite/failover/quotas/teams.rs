@@ -23,8 +23,10 @@ const TEAMS: usize = 40;
 const RATE: usize = 10;
 /// Every message has at least so many bytes.
 const BODY_BYTES: usize = 1000;
-/// Messages of a flow.
+/// Messages of a flow that one member serves.
 pub(super) const COUNT: usize = 50;
+/// Messages of a flow that several members serve.
+pub(super) const LONG_COUNT: usize = 2 * COUNT;
 /// Messages that may pass at once: what a second saves up, and as much on credit.
 const BURST: usize = 2 * RATE;
 pub(super) const LIMIT: Duration = Duration::from_secs(30);
@@ -46,7 +48,7 @@ pub(super) struct Flow {
     path: Path,
     kind: QuotaKind,
     limit: QuotaLimit,
-    pub(super) count: usize,
+    count: usize,
 }
 
 impl Flow {
@@ -149,13 +151,12 @@ impl Teams {
     /// Gives a new team a quota of [`RATE`] messages, or of their bytes. A consumer's topic is filled first.
     pub(super) fn flow(
         &mut self,
-        path: Path,
-        kind: QuotaKind,
-        limit: QuotaLimit,
+        (path, kind, limit): (Path, QuotaKind, QuotaLimit),
+        count: usize,
     ) -> anyhow::Result<Flow> {
         let flow = Flow {
             team: self.take()?,
-            count: COUNT,
+            count,
             path,
             kind,
             limit,
@@ -163,7 +164,7 @@ impl Teams {
         let team = &flow.team;
         if !flow.sends() {
             let body = format!("0/0{}", ".".repeat(BODY_BYTES));
-            self.admin(&format!("send {team} {body} --count {COUNT}"))?;
+            self.admin(&format!("send {team} {body} --count {count}"))?;
         }
         if path == Path::JavaPop {
             let mode = format!("setConsumeMode -c shared -t {team} -g {team} -m POP -q 8");
@@ -219,7 +220,7 @@ impl Teams {
 
     fn slowed(&mut self, flow: &Flow) -> anyhow::Result<f64> {
         let span = self.jobs.await_done(&flow.team, flow.count)?.span();
-        // A flow that is longer than the others spans two masters, of which each allows a burst.
+        // A flow that is longer than the others spans several members, of which each allows a burst.
         let burst = if flow.count > COUNT { 2 * BURST } else { BURST };
         let least = Duration::from_secs(((flow.count - burst) / RATE) as u64);
         anyhow::ensure!(span >= least, "it took only {span:?}");

@@ -22,16 +22,15 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rmq_protocol::{body::QuotaKind, remoting::response_code};
+use rmq_protocol::body::QuotaKind;
 use rmq_requests::peer::GET_QUOTA_TABLE;
-use rmq_types::CommitLogOffset;
 use tokio::task::AbortHandle;
 
 use crate::{
     files::{LoadError, PersistError},
-    metadata::{Changes, ConfigTable, StoredQuota, TakeOverError},
+    metadata::{ConfigTable, StoredQuota},
     metrics::Page,
-    shared::{Promotion, ReplicatedTable, Shared, Stamp, Subsystem},
+    shared::{OptionalTable, Promotion, Shared, Subsystem},
 };
 use lines::Lines;
 
@@ -69,10 +68,6 @@ impl Quotas {
             sharing: Mutex::default(),
             unreached: Mutex::default(),
         })
-    }
-
-    fn table(&self) -> &ConfigTable<StoredQuota> {
-        &self.shared.limits.table
     }
 
     fn replace_sharing(&self, next: Option<AbortHandle>) {
@@ -124,52 +119,19 @@ impl Subsystem for Quotas {
     }
 }
 
-impl ReplicatedTable for Quotas {
-    fn name(&self) -> &'static str {
-        ConfigTable::<StoredQuota>::FILE
+impl OptionalTable for Quotas {
+    type Row = StoredQuota;
+    const REQUEST_CODE: i32 = GET_QUOTA_TABLE;
+    const STAMP: &'static str = "quotas";
+
+    fn table(&self) -> &ConfigTable<StoredQuota> {
+        &self.shared.limits.table
     }
 
-    fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
-        self.table().follow_record(change)?;
-        match ConfigTable::<StoredQuota>::keys_in(change) {
+    fn refresh_after(&self, change: Option<&[u8]>) {
+        match change.and_then(ConfigTable::<StoredQuota>::keys_in) {
             Some(keys) => self.shared.refresh_quotas(keys.iter().map(String::as_str)),
             None => self.shared.refresh_all_quotas(),
         }
-        Ok(())
-    }
-
-    fn snapshot(&self, out: &Changes) {
-        if self.table().version().counter > 0 {
-            self.table().queue_whole(self.name(), out);
-        }
-    }
-
-    fn request_code(&self) -> Option<i32> {
-        Some(GET_QUOTA_TABLE)
-    }
-
-    fn is_absent(&self, code: i32) -> bool {
-        code == response_code::REQUEST_CODE_NOT_SUPPORTED
-    }
-
-    fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
-        self.table().take_over(whole)?;
-        self.shared.refresh_all_quotas();
-        Ok(())
-    }
-
-    /// Takes the newer table whole, because a union would bring deleted quotas back.
-    fn merge(&self, whole: &[u8], _is_complete: bool) -> Result<(), TakeOverError> {
-        self.table().follow_whole(whole)?;
-        self.shared.refresh_all_quotas();
-        Ok(())
-    }
-
-    fn forget(&self) {
-        self.table().forget_version();
-    }
-
-    fn stamp(&self) -> Option<(&'static str, Stamp)> {
-        Some(("quotas", Stamp::Number(self.table().version().counter)))
     }
 }

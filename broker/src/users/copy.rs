@@ -26,7 +26,7 @@ use super::{Users, invalid};
 use crate::{
     config::{Identity, parse_addresses},
     metadata::ConfigTable,
-    shared::{Answer, Failure, Scheduler, Shared, change_log, success},
+    shared::{Answer, Failure, OptionalTable as _, Scheduler, Shared, change_log, success},
 };
 
 /// In a request, the version of the table that the sender has read; in a response, the current one.

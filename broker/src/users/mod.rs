@@ -15,17 +15,15 @@ use std::sync::{
 use parking_lot::Mutex;
 use ring::rand::SystemRandom;
 use rmq_auth::{Sealer, StoredUser};
-use rmq_protocol::remoting::response_code;
 use rmq_requests::peer::GET_USER_TABLE;
-use rmq_types::CommitLogOffset;
 
 use crate::{
     config::access::read_keys,
     files::{LoadError, PersistError},
-    metadata::{Changes, ConfigTable, TakeOverError},
+    metadata::ConfigTable,
     metrics::Page,
     shared::{
-        Answer, Call, Capability, Failure, Needs, Promotion, ReplicatedTable, Shared, Stamp,
+        Answer, Call, Capability, Failure, Needs, OptionalTable, Promotion, Shared,
         Subsystem, success,
     },
 };
@@ -61,10 +59,6 @@ impl Users {
             key_problem: Mutex::default(),
             others: copy::OtherGroups::default(),
         }
-    }
-
-    fn table(&self) -> &ConfigTable<StoredUser> {
-        &self.shared.access.table
     }
 
     /// A broker without keys can store no user.
@@ -232,49 +226,16 @@ impl Subsystem for Users {
     }
 }
 
-impl ReplicatedTable for Users {
-    fn name(&self) -> &'static str {
-        ConfigTable::<StoredUser>::FILE
+impl OptionalTable for Users {
+    type Row = StoredUser;
+    const REQUEST_CODE: i32 = GET_USER_TABLE;
+    const STAMP: &'static str = "users";
+
+    fn table(&self) -> &ConfigTable<StoredUser> {
+        &self.shared.access.table
     }
 
-    fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
-        self.table().follow_record(change)?;
+    fn refresh_after(&self, _change: Option<&[u8]>) {
         self.shared.access.refresh();
-        Ok(())
-    }
-
-    fn snapshot(&self, out: &Changes) {
-        if self.table().version().counter > 0 {
-            self.table().queue_whole(self.name(), out);
-        }
-    }
-
-    fn request_code(&self) -> Option<i32> {
-        Some(GET_USER_TABLE)
-    }
-
-    fn is_absent(&self, code: i32) -> bool {
-        code == response_code::REQUEST_CODE_NOT_SUPPORTED
-    }
-
-    fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
-        self.table().take_over(whole)?;
-        self.shared.access.refresh();
-        Ok(())
-    }
-
-    /// Takes the newer table whole, because a union would bring deleted users back.
-    fn merge(&self, whole: &[u8], _is_complete: bool) -> Result<(), TakeOverError> {
-        self.table().follow_whole(whole)?;
-        self.shared.access.refresh();
-        Ok(())
-    }
-
-    fn forget(&self) {
-        self.table().forget_version();
-    }
-
-    fn stamp(&self) -> Option<(&'static str, Stamp)> {
-        Some(("users", Stamp::Number(self.table().version().counter)))
     }
 }

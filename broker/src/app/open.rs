@@ -9,7 +9,7 @@ use std::{
 use parking_lot::Mutex;
 use rmq_net::{Client, ClientOptions, tls::Tls};
 use rmq_protocol::{body::TopicConfig, message::UniqueIds};
-use rmq_store::{FlushMode, MessageStore, StoreOptions};
+use rmq_store::{FlushMode, MessageStore, StoreOptions, container_memory};
 use rmq_types::{Clock, Timestamp, system};
 use tokio::sync::mpsc;
 
@@ -191,7 +191,7 @@ fn assemble(
         selectors: Mutex::default(),
         parked: Parked::default(),
         stats,
-        workers: Workers::new(tokio::runtime::Handle::current()),
+        workers: Workers::new(tokio::runtime::Handle::current(), container_memory()),
         cold: ColdReads::default(),
         registrar,
         role: RoleState::new(

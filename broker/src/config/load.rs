@@ -8,7 +8,7 @@ use rmq_config::{ConfigError, Outcome, Problems, Reader, Sources};
 use rmq_types::{BrokerName, ClusterName};
 
 use super::{
-    BrokerRole, Int, Settings, check_group, delete_hours, parse_addresses, parse_labels,
+    BrokerRole, Int, Settings, check_group, delete_hours, memory, parse_addresses, parse_labels,
     parse_levels, refused, settings::TABLE,
 };
 
@@ -41,7 +41,8 @@ pub(crate) fn parse_properties(loaded: &mut Loaded, text: &str) -> Result<(), Co
 
 /// The settings that a broker starts with, or everything that would keep it from starting.
 pub fn read(sources: &Sources) -> Result<Outcome<Settings>, Problems> {
-    let mut reader = Reader::new(&TABLE, Settings::default(), sources);
+    let defaults = memory::defaults_within(rmq_store::container_memory());
+    let mut reader = Reader::new(&TABLE, defaults, sources);
     reset_id_of_master(&mut reader);
     reader.check_tls(|settings| &settings.tls);
     if reader.config.authentication_enabled {

@@ -13,6 +13,7 @@ mod labels;
 mod lists;
 mod live;
 mod load;
+mod memory;
 mod migrate;
 mod refused;
 mod settings;

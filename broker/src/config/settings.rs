@@ -141,9 +141,9 @@ settings! {
     Live slave_timeout: Millis = int(3000), "slaveTimeout", "Milliseconds that a send waits for replicas.";
     Live forward_to_master: bool = true, "forwardToMaster", "Whether a member that is not master forwards clients' requests to the master instead of refusing them.";
     Live forward_hold_millis: Int<0, 60_000> = int(2000), "forwardHoldMillis", "Milliseconds for which requests wait when the group changes its master. Keep it below the clients' send timeout.";
-    Live forward_bytes_max: Bytes32 = int(67_108_864), "forwardBytesMax", "Maximum bytes of requests that are held or being forwarded.";
+    Live forward_bytes_max: Bytes32 = int(67_108_864), "forwardBytesMax", "Maximum bytes of requests that are held or being forwarded; by default at most an eighth of the container's memory.";
     Live quota_hold_millis: Int<0, 60_000> = int(1500), "quotaHoldMillis", "Milliseconds for which a quota delays a send, or a read without long polling, before it refuses it. Keep it below the clients' send timeout.";
-    Live quota_held_bytes_max: Bytes32 = int(67_108_864), "quotaHeldBytesMax", "Maximum bytes of the requests that quotas hold. One quota gets a quarter of it.";
+    Live quota_held_bytes_max: Bytes32 = int(67_108_864), "quotaHeldBytesMax", "Maximum bytes of the requests that quotas hold; by default at most an eighth of the container's memory. One quota gets a quarter of it.";
     Live client_route_lifetime_millis: Int<0, 3_600_000> = int(35_000), "clientRouteLifetimeMillis", "Milliseconds for which clients may keep an old route, and for which a stopping member keeps forwarding their requests.";
     Restart async_learner: bool = false, "asyncLearner", "Whether this broker is a learner, which replicates the log but is never elected.";
     Restart sync_from_last_file: bool = false, "syncFromLastFile", "Whether an empty replica starts copying from the master's newest file.";
@@ -196,8 +196,8 @@ settings! {
     Live archive_max_bytes_per_second: Int<0, { 1 << 40 }> = int(67_108_864), "archiveMaxBytesPerSecond", "Bytes of the log that are uploaded per second at most; 0 means no limit.";
     Live archive_retention_millis: Int<0, 3_153_600_000_000> = int(0), "archiveRetentionMillis", "Milliseconds for which topics without a retention of their own keep their messages, if there is an archive; 0 means as long as the log.";
     Live archive_compaction_bytes_per_second: Int<0, { 1 << 40 }> = int(67_108_864), "archiveCompactionBytesPerSecond", "Bytes that compaction reads from and writes to the archive per second at most; 0 means no limit.";
-    Live archive_read_cache_bytes: Int<{ 1 << 20 }, { 1 << 40 }> = int(268_435_456), "archiveReadCacheBytes", "Memory for messages and indexes that were read from the archive.";
-    Live archive_read_ahead_bytes: Int<0, { 1 << 30 }> = int(16_777_216), "archiveReadAheadBytes", "Bytes of a queue that are fetched from the archive ahead of a consumer.";
+    Live archive_read_cache_bytes: Int<{ 1 << 20 }, { 1 << 40 }> = int(268_435_456), "archiveReadCacheBytes", "Memory for messages and indexes that were read from the archive; by default at most a quarter of the container's memory.";
+    Live archive_read_ahead_bytes: Int<0, { 1 << 30 }> = int(16_777_216), "archiveReadAheadBytes", "Bytes of a queue that are fetched from the archive ahead of a consumer; by default at most 1/64 of the container's memory.";
     Live archive_when_full: WhenFull = WhenFull::Gap, "archiveWhenFull", "Whether log that is not archived is deleted at diskSpaceCleanForciblyRatio, which leaves a gap in the archive, or is kept until sends are refused.";
     Restart restore_url: String = String::new(), "restoreUrl", "Archive from which an empty store is restored, in the forms of archiveUrl.";
     Restart restore_endpoint: String = String::new(), "restoreEndpoint", "Server of an S3-compatible or other private store for restoreUrl, such as https://minio:9000.";

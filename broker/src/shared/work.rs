@@ -16,7 +16,7 @@ use tokio::{runtime::Handle, sync::Notify};
 
 use super::Failure;
 
-/// Bytes of requests that jobs may hold together.
+/// Bytes of requests that jobs may hold together, if the container has room for them.
 const HELD_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// The bounded pool.
@@ -31,6 +31,7 @@ pub(crate) struct Workers {
 struct Budget {
     queued: AtomicUsize,
     bytes: AtomicUsize,
+    bytes_max: usize,
     idle: Notify,
 }
 
@@ -52,7 +53,7 @@ impl Budget {
         let held = self.bytes.fetch_add(bytes, Ordering::AcqRel) + bytes;
         let slot = Slot(Arc::clone(self), bytes);
         // Small ones go on, so that who fills the budget ends nobody's heartbeats.
-        if before >= max || (held > HELD_BYTES_MAX && bytes > HELD_BYTES_MAX / max) {
+        if before >= max || (held > self.bytes_max && bytes > self.bytes_max / max) {
             return Err(Failure::new(
                 response_code::SYSTEM_BUSY,
                 "[OVERLOAD]system busy, start flow control for a while",
@@ -73,13 +74,17 @@ impl Budget {
 }
 
 impl Workers {
-    /// Uses the blocking threads of `handle`.
+    /// Uses the blocking threads of `handle`, in a process that may use `memory_bytes`.
     #[must_use]
-    pub(crate) fn new(handle: Handle) -> Self {
+    pub(crate) fn new(handle: Handle, memory_bytes: u64) -> Self {
+        let budget = || Budget {
+            bytes_max: (memory_bytes / 4).min(HELD_BYTES_MAX as u64) as usize,
+            ..Budget::default()
+        };
         Self {
             handle,
-            jobs: Arc::default(),
-            waits: Arc::default(),
+            jobs: Arc::new(budget()),
+            waits: Arc::new(budget()),
         }
     }
 
@@ -155,7 +160,7 @@ mod tests {
 
     #[tokio::test]
     async fn large_requests_are_refused_while_others_hold_the_budget_and_small_ones_are_not() {
-        let workers = Workers::new(Handle::current());
+        let workers = Workers::new(Handle::current(), u64::MAX);
         let (go, wait) = std::sync::mpsc::sync_channel::<()>(0);
         let hold = move || while wait.recv().is_ok() {};
         workers.run_holding((1000, HELD_BYTES_MAX), hold).unwrap();
@@ -169,8 +174,15 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn requests_hold_at_most_a_quarter_of_a_small_container() {
+        let workers = Workers::new(Handle::current(), 256 << 20);
+        assert!(workers.run_holding((1000, 65 << 20), || ()).is_err());
+        workers.run_holding((1000, 64 << 20), || ()).unwrap();
+    }
+
+    #[tokio::test]
     async fn waits_beyond_their_bound_are_refused_and_take_no_place_of_a_job() {
-        let workers = Workers::new(Handle::current());
+        let workers = Workers::new(Handle::current(), u64::MAX);
         let (go, gone) = tokio::sync::oneshot::channel::<()>();
         let wait = async move { gone.await.unwrap() };
         workers.wait_for_peer((1, HELD_BYTES_MAX), wait).unwrap();

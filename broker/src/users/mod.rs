@@ -23,8 +23,8 @@ use crate::{
     metadata::ConfigTable,
     metrics::Page,
     shared::{
-        Answer, Call, Capability, Failure, Needs, OptionalTable, Promotion, Shared,
-        Subsystem, success,
+        Answer, Call, Capability, Failure, Needs, OptionalTable, Promotion, Shared, Subsystem,
+        success,
     },
 };
 

@@ -3,7 +3,7 @@
 //! Outside it: checks, CRCs, queue look-ups. Inside: offsets are assigned, records are encoded into
 //! pages that were made ready before, queue tails grow. **Invariant:** a record is published before its
 //! queue entry, so whoever finds an entry can read its record; and no allocation, system call or wait
-//! happens per message. A full file or missing pages are met once per many messages, in [`make_room`].
+//! happens per message, unless it names light queues. A full file or missing pages are met once per many messages, in [`make_room`].
 //!
 //! [`make_room`]: Appender::make_room
 
@@ -22,8 +22,9 @@ use crate::{
     core::{Core, NOT_APPENDING, UNBOUND},
     error::AppendError,
     health::Source,
-    held,
+    held::{self, Arrived, Target},
     integrity::sums::{Pending, Sum},
+    light::{self, Change},
     log::Segment,
     mmap::Writer,
     options::{Arrival, FlushMode},
@@ -95,12 +96,14 @@ pub(crate) struct Appender {
     /// Entries made since then.
     pub(crate) dirty_units: usize,
     /// Messages that may be read once they are on the disk.
-    pub(crate) pending: Vec<(Arc<Queue>, Arrival)>,
+    pub(crate) pending: Arrived,
     /// The beginning of the next record, of which a master has sent no more yet. It is not in the file,
     /// so that a file never holds part of a record that will not come.
     pub(crate) torn: Vec<u8>,
     /// Checksums of the records appended since they were last written.
     pub(crate) sums: Vec<Pending>,
+    /// Room for properties to which the offsets of light queues are added.
+    properties: Vec<u8>,
 }
 
 /// A message that passed its checks.
@@ -108,6 +111,7 @@ struct Ready {
     queue: Option<Arc<Queue>>,
     crc: i32,
     bytes: u64,
+    may_be_light: bool,
 }
 
 impl Appender {
@@ -122,6 +126,7 @@ impl Appender {
             pending: Vec::new(),
             torn: Vec::new(),
             sums: Vec::new(),
+            properties: Vec::new(),
         }
     }
 
@@ -208,6 +213,44 @@ impl Appender {
         room.copy_from_slice(record);
         self.writer.advance(record.len());
         Ok(())
+    }
+
+    /// Appends a message that may name light queues, with their offsets in its properties.
+    fn append_light(
+        &mut self,
+        core: &Core,
+        message: &Append<'_>,
+        ready: &mut Ready,
+        now: Timestamp,
+    ) -> Result<Appended, AppendError> {
+        let Some(change) = Change::parse(message.topic, message.sys_flag, message.properties)
+        else {
+            return self.append_one(core, message, ready, now);
+        };
+        let (index, mut room) = (core.light.index(), std::mem::take(&mut self.properties));
+        let (change, properties) = if change.deletes {
+            (change, message.properties)
+        } else {
+            change.with_offsets(message.properties, |name| index.next_of(name), &mut room)
+        };
+        ready.bytes = ready.bytes - message.properties.len() as u64 + properties.len() as u64;
+        check_properties_fit(properties)?;
+        check_record_fits(core, ready.bytes as usize)?;
+        let appended = self.append_one(
+            core,
+            &Append {
+                properties,
+                ..*message
+            },
+            ready,
+            now,
+        )?;
+        let record = appended.offset.get()..appended.end.get();
+        let is_told = core.bound.load(Ordering::Relaxed) == UNBOUND;
+        let arrived = is_told.then_some(&mut self.pending);
+        light::dispatch(core, &index, change, (record, now.millis()), arrived);
+        self.properties = room;
+        Ok(appended)
     }
 
     fn append_one(
@@ -345,8 +388,29 @@ fn refused(core: &Core, error: &std::io::Error) -> AppendError {
     }
 }
 
+fn check_properties_fit(properties: &[u8]) -> Result<(), AppendError> {
+    let (bytes, max) = (properties.len(), limits::PROPERTIES_BYTES_MAX);
+    if bytes > max {
+        return Err(AppendError::PropertiesTooLong { bytes, max });
+    }
+    Ok(())
+}
+
+fn check_record_fits(core: &Core, bytes: usize) -> Result<(), AppendError> {
+    let segment = core.chain.segment_bytes();
+    if bytes as u64 + FILLER_HEAD > segment {
+        return Err(AppendError::RecordTooLong { bytes, segment });
+    }
+    Ok(())
+}
+
 /// Checks one message and does what needs no lock.
-fn check(core: &Core, message: &Append<'_>, last: Option<&Ready>) -> Result<Ready, AppendError> {
+fn check(
+    core: &Core,
+    message: &Append<'_>,
+    last: Option<&Ready>,
+    terms: Terms,
+) -> Result<Ready, AppendError> {
     let max = core.options.message_bytes_max;
     if message.body.len() > max {
         return Err(AppendError::BodyTooLong {
@@ -354,13 +418,7 @@ fn check(core: &Core, message: &Append<'_>, last: Option<&Ready>) -> Result<Read
             max,
         });
     }
-    let max = limits::PROPERTIES_BYTES_MAX;
-    if message.properties.len() > max {
-        return Err(AppendError::PropertiesTooLong {
-            bytes: message.properties.len(),
-            max,
-        });
-    }
+    check_properties_fit(message.properties)?;
     if message.properties.last() == Some(&0) {
         return Err(AppendError::PropertiesTorn);
     }
@@ -374,7 +432,7 @@ fn check(core: &Core, message: &Append<'_>, last: Option<&Ready>) -> Result<Read
         Some(queue) => Some(Arc::clone(queue)),
         None => core.table.get(message.topic, message.queue_id),
     };
-    if queue.is_none() {
+    if queue.is_none() && !terms.is_own {
         TopicName::check(message.topic).map_err(AppendError::Topic)?;
     }
     let hosts = [message.born_host, core.options.store_host];
@@ -386,14 +444,12 @@ fn check(core: &Core, message: &Append<'_>, last: Option<&Ready>) -> Result<Read
         + message.topic.len()
         + message.body.len()
         + message.properties.len();
-    let segment = core.chain.segment_bytes();
-    if bytes as u64 + FILLER_HEAD > segment {
-        return Err(AppendError::RecordTooLong { bytes, segment });
-    }
+    check_record_fits(core, bytes)?;
     Ok(Ready {
         queue,
         crc: body_crc(message.body),
         bytes: bytes as u64,
+        may_be_light: light::may_name_queues(message.properties),
     })
 }
 
@@ -436,13 +492,40 @@ fn take_turn(
     turn.ok_or(AppendError::Busy { waited })
 }
 
-/// Appends a group; `results` gets one answer per message, in order. The refusals `passed_over` do not count.
+/// How a group is appended.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Terms {
+    /// Refusals that do not count.
+    pub(crate) passed_over: u8,
+    /// The longest wait for the lock.
+    pub(crate) patience: Option<Duration>,
+    /// The records are the store's own, whose topic no caller may name.
+    pub(crate) is_own: bool,
+}
+
+/// Appends one message.
+pub(crate) fn append_alone(
+    core: &Core,
+    terms: Terms,
+    message: &Append<'_>,
+) -> Result<Appended, AppendError> {
+    let mut results = Vec::with_capacity(1);
+    append(core, terms, std::slice::from_ref(message), &mut results);
+    results.pop().unwrap_or(Err(AppendError::ShutDown))
+}
+
+/// Appends a group; `results` gets one answer per message, in order.
 pub(crate) fn append(
     core: &Core,
-    (passed_over, patience): (u8, Option<Duration>),
+    terms: Terms,
     group: &[Append<'_>],
     results: &mut Vec<Result<Appended, AppendError>>,
 ) {
+    let Terms {
+        passed_over,
+        patience,
+        ..
+    } = terms;
     results.clear();
     results.reserve(group.len());
     if let Some(refusal) = core.refusal_of_message(passed_over) {
@@ -452,9 +535,10 @@ pub(crate) fn append(
     let mut checked: SmallVec<[Result<Ready, AppendError>; GROUP]> = SmallVec::new();
     for message in group {
         let last = checked.last().and_then(|last| last.as_ref().ok());
-        checked.push(check(core, message, last));
+        checked.push(check(core, message, last, terms));
     }
     let sync = core.options.flush == FlushMode::Sync;
+    let mut light_arrivals = Arrived::new();
     let (start, end, bounded) = {
         let mut appender = match take_turn(core, patience) {
             Ok(appender) => appender,
@@ -472,6 +556,9 @@ pub(crate) fn append(
             let answer = match (&mut *ready, core.refusal_of_message(passed_over)) {
                 (Err(error), _) => Err(error.clone()),
                 (Ok(_), Some(refusal)) => Err(refusal),
+                (Ok(ready), None) if ready.may_be_light => {
+                    appender.append_light(core, message, ready, now)
+                }
                 (Ok(ready), None) => appender.append_one(core, message, ready, now),
             };
             if let (true, Ok(appended), Ok(ready)) = (sync && !bounded, &answer, &*ready)
@@ -482,9 +569,14 @@ pub(crate) fn append(
                     queue_offset: appended.queue_offset,
                     tags_code: message.tags_code,
                 };
-                appender.pending.push((Arc::clone(queue), arrival));
+                appender
+                    .pending
+                    .push((Target::Queue(Arc::clone(queue)), arrival));
             }
             results.push(answer);
+        }
+        if !sync {
+            std::mem::swap(&mut light_arrivals, &mut appender.pending);
         }
         if let Err(error) = appender.commit(core) {
             for result in results.iter_mut().filter(|result| result.is_ok()) {
@@ -503,6 +595,7 @@ pub(crate) fn append(
         held::appended(core, start);
     } else if !sync {
         tell_arrivals(core, group, results);
+        held::tell(core, &light_arrivals);
     }
 }
 

@@ -17,6 +17,7 @@
 //! | inventory: first byte of the log; bytes of a log file; entries of the index | 8, 8, 8 | 136 |
 //! | inventory: copy of the confirm offset | 8 | 160 |
 //! | inventory: CRC-32 of bytes 64..120 and 128..168 | 4 | 168 |
+//! | light queues: magic `RMQL` + version 1; first record; CRC-32 of bytes 64..120 and 176..192 | 8, 8, 4 | 176 |
 //!
 //! **Invariant:** our part counts only while its copy equals Java's fields: if Java ran on the folder
 //! since, it does not. Java leaves bytes from 40 on alone. In the same way the inventory counts only if
@@ -36,6 +37,9 @@ const MAGIC: u64 = 0x524D_5143_0000_0002;
 const INVENTORY_AT: usize = 128;
 const INVENTORY_END: usize = 168;
 const INVENTORY_MAGIC: u64 = 0x524D_5149_0000_0001;
+const LIGHT_AT: usize = 176;
+const LIGHT_END: usize = 192;
+const LIGHT_MAGIC: u64 = 0x524D_514C_0000_0001;
 /// Stands where no cut is under way.
 const NO_CUT: u64 = u64::MAX;
 
@@ -71,18 +75,22 @@ pub(crate) struct Checkpoint {
     pub(crate) cut_to: Option<u64>,
     /// Absent if another program wrote the checkpoint last.
     pub(crate) inventory: Option<Inventory>,
+    /// The store has had light queues, and no record below this offset names one. 0 if another program wrote the
+    /// checkpoint since.
+    pub(crate) light_from: Option<u64>,
 }
 
-fn inventory_crc(bytes: &[u8]) -> Option<[u8; 4]> {
+/// The checksum of a later part, which holds only as long as our first part stays as it is.
+fn part_crc(bytes: &[u8], part: std::ops::Range<usize>) -> Option<[u8; 4]> {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(bytes.get(OURS_AT..OURS_END)?);
-    hasher.update(bytes.get(INVENTORY_AT..INVENTORY_END)?);
+    hasher.update(bytes.get(part)?);
     Some(hasher.finalize().to_be_bytes())
 }
 
 impl Checkpoint {
-    fn encode(&self) -> [u8; INVENTORY_END + 4] {
-        let mut bytes = [0; INVENTORY_END + 4];
+    fn encode(&self) -> [u8; LIGHT_END + 4] {
+        let mut bytes = [0; LIGHT_END + 4];
         let mut put = |at: usize, value: [u8; 8]| bytes[at..at + 8].copy_from_slice(&value);
         let times = [self.log_time, self.queue_time, self.index_time];
         for (index, time) in times.iter().enumerate() {
@@ -102,10 +110,16 @@ impl Checkpoint {
             put(152, inventory.index_entries.to_be_bytes());
             put(160, self.confirm.to_be_bytes());
         }
+        if let Some(from) = self.light_from {
+            put(LIGHT_AT, LIGHT_MAGIC.to_be_bytes());
+            put(184, from.to_be_bytes());
+        }
         let crc = crc32fast::hash(&bytes[OURS_AT..OURS_END]);
         bytes[OURS_END..OURS_END + 4].copy_from_slice(&crc.to_be_bytes());
-        let crc = inventory_crc(&bytes).unwrap_or_default();
-        bytes[INVENTORY_END..].copy_from_slice(&crc);
+        for part in [INVENTORY_AT..INVENTORY_END, LIGHT_AT..LIGHT_END] {
+            let crc = part_crc(&bytes, part.clone()).unwrap_or_default();
+            bytes[part.end..][..4].copy_from_slice(&crc);
+        }
         bytes
     }
 
@@ -125,10 +139,16 @@ impl Checkpoint {
             .is_some_and(|ours| crc.map(u32::from_be_bytes) == Some(crc32fast::hash(ours)))
             && word(64) == MAGIC
             && bytes.get(88..112) == bytes.get(0..24);
-        let stated = bytes.get(INVENTORY_END..INVENTORY_END + 4);
-        let listed = ours
-            && word(INVENTORY_AT) == INVENTORY_MAGIC
-            && inventory_crc(bytes).is_some_and(|crc| stated == Some(&crc));
+        let is_sound = |part: std::ops::Range<usize>| {
+            let stated = bytes.get(part.end..part.end + 4);
+            ours && part_crc(bytes, part).is_some_and(|crc| stated == Some(&crc))
+        };
+        let listed = word(INVENTORY_AT) == INVENTORY_MAGIC && is_sound(INVENTORY_AT..INVENTORY_END);
+        let light_from = if is_sound(LIGHT_AT..LIGHT_END) {
+            word(184)
+        } else {
+            0
+        };
         Self {
             log_time: signed(0),
             queue_time: signed(8),
@@ -141,6 +161,7 @@ impl Checkpoint {
                 file_bytes: word(144),
                 index_entries: word(152),
             }),
+            light_from: (word(LIGHT_AT) == LIGHT_MAGIC).then_some(light_from),
             queues_below: ours.then(|| word(72)),
             index_below: ours.then(|| word(80)),
             cut_to: (ours && word(112) != NO_CUT).then(|| word(112)),
@@ -197,6 +218,7 @@ mod tests {
             file_bytes: 4096,
             index_entries: 33,
         }),
+        light_from: Some(22),
     };
 
     #[test]
@@ -233,6 +255,7 @@ mod tests {
         bytes[..OURS_END + 4].copy_from_slice(&later.encode()[..OURS_END + 4]);
         let read = Checkpoint::decode(&bytes);
         assert_eq!((read.queues_below, read.inventory), (Some(78), None));
+        assert_eq!(read.light_from, Some(0));
     }
 
     #[test]

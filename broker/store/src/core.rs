@@ -23,14 +23,15 @@ use crate::{
     cold::ColdLog,
     error::AppendError,
     health::Health,
-    held::{self, Held},
+    held::{self, Arrived, Held},
     holds::Holds,
     index::Index,
     integrity::Integrity,
+    light::Light,
     log::{Chain, Segment},
     mmap::Writer,
-    options::{Arrival, FlushMode, StoreListener, StoreOptions},
-    queue::{Queue, table::Table},
+    options::{FlushMode, StoreListener, StoreOptions},
+    queue::table::Table,
     storage::Disk,
     tuning::Tuned,
 };
@@ -69,6 +70,7 @@ pub(crate) struct Core {
     pub(crate) table: Table,
     pub(crate) appender: Mutex<Appender>,
     pub(crate) index: Index,
+    pub(crate) light: Light,
     pub(crate) integrity: Integrity,
     pub(crate) health: Health,
     pub(crate) holds: Holds,
@@ -107,7 +109,7 @@ pub(crate) struct Core {
     /// The same of the log's disk alone.
     pub(crate) log_disk_used: AtomicU8,
     /// One flush of the log at a time; holds the emptied buffer of arrivals for the next round.
-    flushing: Mutex<Vec<(Arc<Queue>, Arrival)>>,
+    flushing: Mutex<Arrived>,
     /// One round of queue writes at a time.
     pub(crate) rounds: Mutex<crate::upkeep::Rounds>,
     pub(crate) tombstones: Mutex<crate::folder::Tombstones>,
@@ -121,6 +123,7 @@ pub(crate) struct Parts {
     pub(crate) table: Table,
     pub(crate) appender: Appender,
     pub(crate) index: Index,
+    pub(crate) light: Light,
     pub(crate) integrity: Integrity,
     pub(crate) log_end: u64,
     pub(crate) queues_durable: u64,
@@ -156,6 +159,7 @@ impl Core {
             append_nanos: AtomicU64::new(0),
             appender: Mutex::new(parts.appender),
             index: parts.index,
+            light: parts.light,
             integrity: parts.integrity,
             health: Health::default(),
             holds: Holds::default(),
@@ -380,6 +384,7 @@ impl Core {
             file_bytes: self.chain.segment_bytes(),
             index_entries: self.index.synced_entries(),
         });
+        checkpoint.light_from = self.light.index().first_record();
         self.disk
             .before(crate::storage::DiskAction::WriteCheckpoint)?;
         checkpoint.save(&self.options.root)

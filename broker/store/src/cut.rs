@@ -23,7 +23,7 @@ use crate::{
     core::{CLOSED, CUTTING, Core, NO_SPACE, OVER_LIMIT, UNBOUND},
     error::{AppendPartError, CutError},
     health::Source,
-    integrity,
+    integrity, light,
     log::{self, Found, Segment, walk},
     storage::DiskAction,
     store::MessageStore,
@@ -205,6 +205,7 @@ fn take_away(
     core.index.cut(end)?;
     let segment = Arc::new(cut_files(core, end, &spare)?);
     core.chain.replace_last(Arc::clone(&segment));
+    light::cut(core, end)?;
     Tails::of(&core.table, core.chain.min()..end).save_if_room(&core.options.root)?;
     checkpoint.cut_to = None;
     save(core, checkpoint)?;
@@ -283,7 +284,7 @@ fn go_on(
     // Their queue may have taken the entries back.
     appender
         .pending
-        .retain(|(queue, arrival)| arrival.queue_offset.get() < queue.next());
+        .retain(|(queue, arrival)| arrival.queue_offset.get() < queue.next(core));
     appender.go_on(segment, writer, stored_at, torn);
     Ok(())
 }
@@ -359,6 +360,7 @@ fn forget_all(core: &Core, checkpoint: &mut Checkpoint) -> io::Result<()> {
     }
     fs::File::open(core.table.files.dir())?.sync_all()?;
     core.index.cut(0)?;
+    light::clear(core)?;
     integrity::truncate(core, 0)?;
     Tails::of(&core.table, 0..0).save(&core.options.root)?;
     // An offset of the old log must not be trusted in the new file.

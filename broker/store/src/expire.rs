@@ -14,7 +14,7 @@ use crate::{
     core::{Core, NO_SPACE},
     health::Source,
     holds::Hold,
-    integrity,
+    integrity, light,
     queue::unit::UNIT,
     storage::is_full,
     store::MessageStore,
@@ -212,6 +212,7 @@ fn prepare(core: &Core, rounds: &mut Rounds, log_min: u64) -> io::Result<()> {
     if core.health.has(Source::Folder) || rounds.checkpoint.queues_below < Some(log_min) {
         upkeep::write_queues_in(core, rounds)?;
     }
+    light::save_before_expiry(core, log_min)?;
     core.save_checkpoint(&mut rounds.checkpoint, log_min)
 }
 

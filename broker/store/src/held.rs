@@ -14,11 +14,13 @@ use std::{
     },
 };
 
+use rmq_types::QueueOffset;
 use smallvec::SmallVec;
 
 use crate::{
     core::{Core, UNBOUND},
     cut, dispatch,
+    light::Change,
     log::walk,
     options::Arrival,
     queue::Queue,
@@ -39,7 +41,37 @@ pub(crate) struct Held {
 }
 
 /// Arrivals with their queues, in the order of the log.
-pub(crate) type Arrived = Vec<(Arc<Queue>, Arrival)>;
+pub(crate) type Arrived = Vec<(Target, Arrival)>;
+
+/// The queue of an arrival.
+#[derive(Debug)]
+pub(crate) enum Target {
+    Queue(Arc<Queue>),
+    Light(Box<str>),
+}
+
+impl Target {
+    /// The arrival of a record at `index` of a light queue.
+    pub(crate) fn light(name: &str, index: u64, change: Change<'_>) -> (Self, Arrival) {
+        let arrival = Arrival {
+            queue_offset: QueueOffset::new(index),
+            tags_code: change.tags_code.into(),
+        };
+        (Self::Light(name.into()), arrival)
+    }
+
+    /// Index behind the queue's last entry.
+    pub(crate) fn next(&self, core: &Core) -> u64 {
+        match self {
+            Self::Queue(queue) => queue.next(),
+            Self::Light(name) => core.light.index().next_of(name),
+        }
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        matches!((self, other), (Self::Queue(one), Self::Queue(other)) if Arc::ptr_eq(one, other))
+    }
+}
 
 /// Lets readers see the log below `to` alone, or all of it.
 pub(crate) fn bound(core: &Core, to: Option<u64>) {
@@ -127,10 +159,14 @@ fn next(core: &Core, arrived: &mut Arrived) -> bool {
                 && let Some(queue) = core.table.get(record.topic, id)
             {
                 let arrival = Arrival {
-                    queue_offset: rmq_types::QueueOffset::new(record.queue_offset as u64),
+                    queue_offset: QueueOffset::new(record.queue_offset as u64),
                     tags_code,
                 };
-                arrived.push((queue, arrival));
+                arrived.push((Target::Queue(queue), arrival));
+            }
+            if let Some(change) = Change::of(record).filter(|change| !change.deletes) {
+                let queues = change.queues();
+                arrived.extend(queues.map(|(name, index)| Target::light(name, index, change)));
             }
             Ok(())
         },
@@ -142,11 +178,12 @@ fn next(core: &Core, arrived: &mut Arrived) -> bool {
 /// Tells the listener, a call for each run of one queue.
 pub(crate) fn tell(core: &Core, arrived: &Arrived) {
     let mut run: SmallVec<[Arrival; 32]> = SmallVec::new();
-    for same in arrived.chunk_by(|one, next| Arc::ptr_eq(&one.0, &next.0)) {
+    for same in arrived.chunk_by(|one, next| one.0.is_same(&next.0)) {
         run.clear();
         run.extend(same.iter().map(|(_, arrival)| *arrival));
-        if let Some((queue, _)) = same.first() {
-            core.listener.arrived(&queue.topic, queue.id, &run);
+        match &same[0].0 {
+            Target::Queue(queue) => core.listener.arrived(&queue.topic, queue.id, &run),
+            Target::Light(name) => core.listener.arrived(name, 0, &run),
         }
     }
 }

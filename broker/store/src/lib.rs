@@ -5,6 +5,7 @@
 //! disk are described in FORMAT.md.
 #![warn(missing_docs)]
 
+mod any_queue;
 mod append;
 mod boot;
 mod checkpoint;
@@ -23,6 +24,7 @@ mod held;
 mod holds;
 mod index;
 mod integrity;
+mod light;
 mod log;
 mod mmap;
 mod options;
@@ -57,6 +59,7 @@ pub use integrity::{
     repair::fill_lost,
     scan::ScrubStep,
 };
+pub use light::{LightQueue, LightState, fuzz as light_fuzz};
 pub use mmap::RecordSlice;
 pub use options::{
     Arrival, FlushMode, NoListener, ReadLimits, RecoveryProgress, StoreListener, StoreOptions,

@@ -213,6 +213,9 @@ pub trait StoreListener: Send + Sync {
     /// Messages of one queue that may be read now: in the append round, after its flush in
     /// [`FlushMode::Sync`], or when a bound on reads has moved past them.
     fn arrived(&self, topic: &str, queue_id: u32, arrivals: &[Arrival]);
+    /// A record has deleted a light queue, on a master or a replica. Called under the append lock, and so before
+    /// any message can create the queue again. Not called for the records that a start replays.
+    fn light_queue_deleted(&self, _name: &str) {}
     /// The log has grown to `end`, in memory; once for each group of appends or part of a master's log.
     fn appended(&self, _end: CommitLogOffset) {}
     /// Everything below `upto` is on the disk.

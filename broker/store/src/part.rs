@@ -15,8 +15,9 @@ use crate::{
     core::{CLOSED, Core, OVER_LIMIT, UNBOUND},
     cut, dispatch,
     error::{AppendError, AppendPartError, ReadAtError},
-    held::{self, Arrived},
+    held::{self, Arrived, Target},
     integrity::{scan, sums::Sum},
+    light::{self, Change},
     log::walk,
     mmap::RecordSlice,
     options::{Arrival, FlushMode},
@@ -216,6 +217,16 @@ impl Taking<'_> {
             let index = record.queue_offset as u64;
             self.enter(record.topic, id, index, unit)?;
         }
+        if let Some(change) = Change::of(&record) {
+            let (core, place) = (self.core, (at..at + bytes.len() as u64, record.stored_at));
+            light::dispatch(
+                core,
+                &core.light.index(),
+                change,
+                place,
+                self.arrived.as_mut(),
+            );
+        }
         Ok(())
     }
 
@@ -253,7 +264,7 @@ impl Taking<'_> {
                 queue_offset: QueueOffset::new(index),
                 tags_code: unit.tags_code,
             };
-            arrived.push((queue, arrival));
+            arrived.push((Target::Queue(queue), arrival));
         }
         Ok(())
     }

@@ -6,6 +6,7 @@
 //! caller's filters see tags codes and whole records.
 
 use std::{
+    io,
     ops::Range,
     sync::{Arc, atomic::Ordering},
 };
@@ -15,17 +16,18 @@ use rmq_protocol::message::{Record, properties, record};
 use rmq_types::{CommitLogOffset, Timestamp, system::SCHEDULE_TOPIC};
 
 use crate::{
+    any_queue::AnyQueue,
     core::Core,
     error::ReadAtError,
     health::Source,
     integrity::{
         check::{Checked, View},
-        entries, scan,
+        scan,
     },
     log::{self, Segment},
     mmap::RecordSlice,
     options::ReadLimits,
-    queue::{Queue, unit::Unit},
+    queue::unit::Unit,
 };
 
 /// What to read.
@@ -183,7 +185,7 @@ pub(crate) fn read(
     patience: Patience,
     selects: Option<RecordFilter<'_>>,
 ) -> ReadOutcome {
-    let Some(queue) = core.table.get(request.topic, request.queue_id) else {
+    let Some(queue) = AnyQueue::find(core, request.topic, request.queue_id, patience) else {
         return ReadOutcome::empty(ReadStatus::NoMatchedLogicQueue, 0, 0, 0);
     };
     let (mut outcome, broken) = read_queue(core, request, &queue, patience, selects);
@@ -195,7 +197,7 @@ pub(crate) fn read(
         outcome.status = ReadStatus::NotInMemory;
         return outcome;
     }
-    if let Err(error) = entries::rebuild_around(core, &queue, outcome.next as u64) {
+    if let Err(error) = queue.mend(core, outcome.next as u64) {
         core.health.fail(Source::Repair, &error);
     }
     let (mut outcome, broken) = read_queue(core, request, &queue, patience, selects);
@@ -209,21 +211,19 @@ pub(crate) fn read(
 fn read_queue(
     core: &Core,
     request: &ReadRequest<'_>,
-    queue: &Arc<Queue>,
+    queue: &AnyQueue<'_>,
     patience: Patience,
     selects: Option<RecordFilter<'_>>,
 ) -> (ReadOutcome, bool) {
     let limit = core.confirmed();
-    let files = &core.table.files;
     let bounds = queue
-        .end_below(files, limit)
-        .and_then(|max| Ok((queue.min(files, core.chain.min())?, max)));
+        .end_below(core, limit)
+        .and_then(|max| Ok((queue.min(core)?, max)));
     let (min, max) = match bounds {
         Ok((min, max)) => (min.min(max) as i64, max as i64),
         Err(error) => {
-            core.health.fail(Source::Read, &error);
             let here = request.offset;
-            let outcome = ReadOutcome::empty(ReadStatus::OffsetFoundNull, here, 0, here.max(0));
+            let outcome = ReadOutcome::empty(status_after(core, &error), here, 0, here.max(0));
             return (outcome, false);
         }
     };
@@ -240,12 +240,23 @@ fn read_queue(
     }
 }
 
+/// The status of a read that could not get at a queue's entries.
+fn status_after(core: &Core, error: &io::Error) -> ReadStatus {
+    match error.kind() {
+        io::ErrorKind::WouldBlock => return ReadStatus::NotInMemory,
+        // The index of light queues is damaged and being rebuilt, which is no fault of the volume.
+        io::ErrorKind::InvalidData => {}
+        _ => core.health.fail(Source::Read, error),
+    }
+    ReadStatus::OffsetFoundNull
+}
+
 /// One walk over a queue's entries.
 struct Scan<'a> {
     core: &'a Core,
     limits: ReadLimits,
     request: &'a ReadRequest<'a>,
-    queue: &'a Arc<Queue>,
+    queue: &'a AnyQueue<'a>,
     limit: u64,
     log_end: u64,
     cold_bytes: u64,
@@ -298,7 +309,7 @@ impl<'a> Scan<'a> {
     fn new(
         core: &'a Core,
         request: &'a ReadRequest<'a>,
-        queue: &'a Arc<Queue>,
+        queue: &'a AnyQueue<'a>,
         (limit, patience): (u64, Patience),
         selects: Option<RecordFilter<'a>>,
     ) -> Self {
@@ -336,20 +347,25 @@ impl<'a> Scan<'a> {
         let start = self.request.offset as u64;
         let mut at = start;
         let mut units = Vec::with_capacity(CHUNK as usize);
+        let chunk = match self.queue {
+            AnyQueue::Own(_) => CHUNK,
+            // Each entry is a read of its own. One more than is wanted ends the walk without another chunk.
+            AnyQueue::Light(_) => {
+                (self.request.max_messages as u64).clamp(CHUNK / 8, CHUNK - 1) + 1
+            }
+        };
         'chunks: while at < max as u64 && at - start < units_max {
             units.clear();
-            let want = CHUNK.min(units_max - (at - start)).min(max as u64 - at);
+            let want = chunk.min(units_max - (at - start)).min(max as u64 - at);
             let read = self
                 .queue
-                .units(&self.core.table.files, at, want, self.limit, &mut units);
-            if let Err(error) = &read {
-                self.core.health.fail(Source::Read, error);
-            }
+                .units(self.core, at, want, self.limit, &mut units);
+            let failed = read.err().map(|error| status_after(self.core, &error));
             if units.is_empty() {
                 // What a disk, or a want of open files, hides is not passed over.
-                self.broken = read.is_ok();
+                self.broken = failed.is_none();
                 if at == start {
-                    self.outcome.status = ReadStatus::OffsetFoundNull;
+                    self.outcome.status = failed.unwrap_or(ReadStatus::OffsetFoundNull);
                 }
                 break;
             }
@@ -444,10 +460,10 @@ impl<'a> Scan<'a> {
             }
             Err(Missing::Damaged) => self.passes_damage(unit),
             Err(Missing::Elsewhere) => {
-                let min = self
-                    .queue
-                    .min(&self.core.table.files, self.core.chain.min());
-                let gone = min.is_ok_and(|min| index < min) || self.queue.borrows_records();
+                let gone = match self.queue {
+                    AnyQueue::Own(_) => self.queue.min(self.core).is_ok_and(|min| index < min),
+                    AnyQueue::Light(_) => unit.offset < self.core.chain.min(),
+                };
                 self.removed |= gone;
                 self.broken = !gone;
                 gone
@@ -462,13 +478,13 @@ impl<'a> Scan<'a> {
             return true;
         }
         if !self.verified_entries.0.contains(&index) {
-            // Their codes are not hashes of tags.
-            let is_special = self.queue.borrows_records() || *self.queue.topic == *SCHEDULE_TOPIC;
-            self.verified_entries = if is_special {
-                (0..u64::MAX, true)
-            } else {
-                self.rejected_bytes += if self.verify_all { CHECK_COST } else { 0 };
-                self.queue.verify_entries(&self.core.table.files, index)
+            self.verified_entries = match self.queue {
+                AnyQueue::Own(queue) if *queue.topic != *SCHEDULE_TOPIC => {
+                    self.rejected_bytes += if self.verify_all { CHECK_COST } else { 0 };
+                    queue.verify_entries(&self.core.table.files, index)
+                }
+                // Delivery times are not hashes of tags, and each entry of a light queue has its own checksum.
+                _ => (0..u64::MAX, true),
             };
         }
         self.verified_entries.1 || self.log_confirms_tag(unit, index)
@@ -543,15 +559,12 @@ impl<'a> Scan<'a> {
         if slice.len() != unit.size as usize {
             return Err(Missing::Elsewhere);
         }
-        let stated = slice.get(record::QUEUE_OFFSET_AT..record::QUEUE_OFFSET_AT + 8);
         let recent = unit.offset >= self.verify_below && !self.verify_all;
-        if recent && stated == Some(&index.to_be_bytes()) {
+        if recent && states_index(&slice, self.queue, index) {
             return Ok(slice);
         }
         match self.verifier.checker.check(View::of(segment), unit.offset) {
-            Checked::Sound(framed) if entries::belongs(&framed.record, self.queue, index) => {
-                Ok(slice)
-            }
+            Checked::Sound(framed) if self.queue.holds(&framed.record, index) => Ok(slice),
             Checked::Sound(_) | Checked::Filler => Err(Missing::Elsewhere),
             _ => {
                 self.verifier.note(segment, unit.offset..unit.end());
@@ -576,11 +589,19 @@ impl<'a> Scan<'a> {
     }
 }
 
+/// The quick check that a recent record is message `index` of `queue`.
+#[inline]
+fn states_index(bytes: &[u8], queue: &AnyQueue<'_>, index: u64) -> bool {
+    if let AnyQueue::Light(queue) = queue {
+        return Record::decode(bytes).is_ok_and(|(record, _)| queue.holds(&record, index));
+    }
+    bytes.get(record::QUEUE_OFFSET_AT..record::QUEUE_OFFSET_AT + 8) == Some(&index.to_be_bytes())
+}
+
 /// Whether `bytes` are message `index` of `queue`, and have the tag that `unit` states.
-fn has_tag_of(unit: &Unit, bytes: &[u8], queue: &Queue, index: u64) -> bool {
+fn has_tag_of(unit: &Unit, bytes: &[u8], queue: &AnyQueue<'_>, index: u64) -> bool {
     Record::decode(bytes).is_ok_and(|(record, _)| {
-        entries::belongs(&record, queue, index)
-            && properties::tags_code(record.properties) == unit.tags_code
+        queue.holds(&record, index) && properties::tags_code(record.properties) == unit.tags_code
     })
 }
 
@@ -594,8 +615,8 @@ pub enum Boundary {
 }
 
 /// Store time of the message at `index` of a queue.
-pub(crate) fn time_of(core: &Core, queue: &Queue, index: u64) -> Option<Timestamp> {
-    let unit = queue.unit(&core.table.files, index).ok().flatten()?;
+pub(crate) fn time_of(core: &Core, queue: &AnyQueue<'_>, index: u64) -> Option<Timestamp> {
+    let unit = queue.unit(core, index).ok().flatten()?;
     if unit.is_blank() {
         return None;
     }
@@ -613,15 +634,12 @@ pub(crate) fn stored_at(core: &Core, offset: u64) -> Result<Timestamp, ReadAtErr
 /// Index in a queue for a time.
 pub(crate) fn offset_by_time(
     core: &Core,
-    queue: &Queue,
+    queue: &AnyQueue<'_>,
     time: Timestamp,
     boundary: Boundary,
 ) -> u64 {
-    let max = queue.visible(&core.table.files, core.confirmed());
-    let min = queue
-        .min(&core.table.files, core.chain.min())
-        .unwrap_or(0)
-        .min(max);
+    let max = queue.visible(core, core.confirmed());
+    let min = queue.min(core).unwrap_or(0).min(max);
     let before = |index: u64| {
         time_of(core, queue, index).is_none_or(|stored| match boundary {
             Boundary::Lower => stored < time,

@@ -12,8 +12,8 @@
 use std::{fs, io, ops::Range, sync::Arc};
 
 use rmq_protocol::message::{Record, record::RECORD_BYTES_MIN};
-use rmq_types::{CommitLogOffset, TopicName};
-use rustc_hash::FxHashMap;
+use rmq_types::{CommitLogOffset, TopicName, light::is_light};
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::{
     append::Appender,
@@ -31,6 +31,7 @@ use crate::{
         damage::{Damage, Ranges},
         sums::{Pending, Sums},
     },
+    light::{self, Borrowed, Change, Light},
     log::{self, Chain, Segment, walk},
     options::{RecoveryProgress, StoreListener, StoreOptions},
     queue::{
@@ -133,11 +134,12 @@ pub(crate) fn recover(
         new_sums: Vec::new(),
         stale: Vec::new(),
         cut_queues: false,
+        first_light_record: None,
         last_stored_at: checkpoint.log_time,
         report,
     };
     let own = checkpoint.inventory.is_some();
-    recovery.load_queues(tails.as_ref()).map_err(io)?;
+    recovery.load_queues(tails.as_ref(), own).map_err(io)?;
     let mut from = recovery.start(tails.as_ref());
     if own && tails.is_none() {
         tracing::warn!("the file queuetails is missing: checking all queues against the whole log");
@@ -205,6 +207,8 @@ struct Recovery<'a> {
     new_sums: Vec<Pending>,
     stale: Vec<Arc<Queue>>,
     cut_queues: bool,
+    /// The first walked record that names a light queue.
+    first_light_record: Option<u64>,
     last_stored_at: i64,
     report: RecoveryReport,
 }
@@ -227,18 +231,24 @@ impl Recovery<'_> {
         self.segments.first().map_or(0, |segment| segment.base)
     }
 
-    fn load_queues(&mut self, tails: Option<&Tails>) -> io::Result<()> {
+    /// `own` says that this store wrote the checkpoint, and so has taken over any light queues of Java.
+    fn load_queues(&mut self, tails: Option<&Tails>, own: bool) -> io::Result<()> {
         let listed = tails.iter().flat_map(|tails| &tails.queues);
         let hints: FxHashMap<_, _> = listed.map(|tail| ((&*tail.topic, tail.id), tail)).collect();
+        let listed_topics: FxHashSet<_> = hints.keys().map(|(topic, _)| *topic).collect();
         // Queues lose their first files when log files expire.
         let same_start = tails.is_some_and(|tails| tails.log_min == self.log_min());
         for topic in fs::read_dir(self.table.files.dir())? {
             let topic = topic?;
             let name = topic.file_name();
-            let Some(name) = name.to_str().filter(|name| TopicName::check(name).is_ok()) else {
+            let is_legal = |name: &&str| {
+                TopicName::check(name).is_ok() || rmq_types::light::check(name).is_ok()
+            };
+            let Some(name) = name.to_str().filter(is_legal) else {
                 continue;
             };
-            if !topic.file_type()?.is_dir() {
+            let is_taken_over = own && is_light(name) && !listed_topics.contains(name);
+            if is_taken_over || !topic.file_type()?.is_dir() {
                 continue;
             }
             for queue in fs::read_dir(topic.path())? {
@@ -499,6 +509,9 @@ impl Recovery<'_> {
             self.report.records += 1;
             self.last_stored_at = record.stored_at;
         }
+        if self.first_light_record.is_none_or(|first| at < first) && Change::of(record).is_some() {
+            self.first_light_record = Some(at);
+        }
         let Some((id, tags_code)) = dispatch::entry_of(self.options, record) else {
             return Ok(());
         };
@@ -632,6 +645,13 @@ impl Recovery<'_> {
         let segments = self.cut_log(folder, end).map_err(io)?;
         // A power cut may have taken the end at which a topic was deleted: what comes there is new.
         self.tombstones.cut(end).map_err(io)?;
+        let chain = Chain::new(
+            folder.log.clone(),
+            self.options.segment_bytes,
+            segments.clone(),
+        );
+        let borrowed = Borrowed::detach_all(&self.table, &chain);
+        self.stale.retain(|queue| !queue.is_gone());
         let written = self.write_queues_if_room(&checkpoint, end).map_err(io)?;
         self.cut_queues |= !self.stale.is_empty();
         for queue in std::mem::take(&mut self.stale) {
@@ -641,6 +661,10 @@ impl Recovery<'_> {
                 .map_err(io)?;
         }
         self.force_to_disk(&segments, folder, end).map_err(io)?;
+        let log = light::Log::new(&chain, sums, end);
+        let light = self
+            .open_light(log, &mut checkpoint, borrowed)
+            .map_err(io)?;
         if written {
             checkpoint.log_time = self.last_stored_at;
             checkpoint.queue_time = self.last_stored_at;
@@ -673,7 +697,8 @@ impl Recovery<'_> {
         let parts = Parts {
             integrity: Integrity::new(Sums::new(&folder.root), damage, end),
             appender,
-            chain: Chain::new(folder.log.clone(), self.options.segment_bytes, segments),
+            chain,
+            light,
             table: self.table,
             index,
             log_end: end,
@@ -682,6 +707,31 @@ impl Recovery<'_> {
             tombstones: self.tombstones,
         };
         Ok((parts, self.report))
+    }
+
+    /// Opens the index of light queues, and notes in the checkpoint where their records begin.
+    fn open_light(
+        &mut self,
+        mut log: light::Log<'_>,
+        checkpoint: &mut Checkpoint,
+        borrowed: Vec<Borrowed>,
+    ) -> io::Result<Light> {
+        let walked = self.first_light_record;
+        let java_ran = checkpoint.queues_below.is_none();
+        let java_had_some = !borrowed.is_empty()
+            || (java_ran && (walked.is_some() || light::had_rocksdb(&self.options.root)));
+        let known = [checkpoint.light_from, walked, java_had_some.then_some(0)];
+        let start = light::Start {
+            first_record: known.into_iter().flatten().min(),
+            borrowed,
+            stored_at: self.last_stored_at,
+        };
+        let light = Light::open(self.options, &mut log, &start)?;
+        for range in log.damaged {
+            self.note_damage(range);
+        }
+        checkpoint.light_from = light.index().first_record();
+        Ok(light)
     }
 
     /// Opens the index and records what is on the disk now; `written` says whether all queue entries are.

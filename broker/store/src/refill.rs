@@ -21,6 +21,7 @@ use rustc_hash::FxHashMap;
 use crate::{
     core::{Core, POISONED, SHUT_DOWN, UNUSABLE},
     dispatch,
+    light::Verifier,
     log::{Segment, file_name, walk},
     queue::{Queue, unit::Unit},
     storage::DiskAction,
@@ -241,7 +242,7 @@ fn adopt(core: &Core, path: &Path, base: u64, end_of: impl Fn(&str, u32) -> u64)
             core.table.with_io(|| queue.replace(files, &[run.first]))?;
         }
     }
-    restore_keys(core, &copy)?;
+    restore_indexes(core, &copy)?;
     upkeep::write_queues_in(core, &mut rounds)
 }
 
@@ -339,10 +340,12 @@ fn write_waiting(core: &Core, runs: &mut Runs<'_>) -> io::Result<()> {
     Ok(())
 }
 
-/// Has the index begin again at the first record whose keys it lacks.
-fn restore_keys(core: &Core, copy: &Segment) -> io::Result<()> {
-    let mut records = Vec::new();
+/// Has the key index begin again at the first record whose keys it lacks, and that of light queues rebuilt if it
+/// lacks one.
+fn restore_indexes(core: &Core, copy: &Segment) -> io::Result<()> {
+    let (mut records, mut light) = (Vec::new(), Verifier::new(core));
     each_record(core, copy, false, |record, _| {
+        light.check(&record);
         records.push(record);
         if records.len() == BATCH {
             core.index.restore(records.iter())?;

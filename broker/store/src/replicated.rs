@@ -2,9 +2,10 @@
 //!
 //! **Invariant:** a thin handle: `part`, `cut` and `held` do the work. Knows no epochs and no peers.
 
-use rmq_types::CommitLogOffset;
+use rmq_types::{CommitLogOffset, light::is_light};
 
 use crate::{
+    any_queue::AnyQueue,
     boot,
     core::{CLOSED, SEALED},
     cut,
@@ -114,20 +115,20 @@ impl MessageStore {
     /// Where a queue ended when the log ended at `at`; `None` if there is no such queue. May wait for the
     /// disk.
     pub fn queue_end_at(&self, topic: &str, queue_id: u32, at: CommitLogOffset) -> Option<i64> {
-        let table = &self.core().table;
-        Some(table.get(topic, queue_id)?.visible(&table.files, at.get()) as i64)
+        let core = self.core();
+        Some(AnyQueue::get(core, topic, queue_id)?.visible(core, at.get()) as i64)
     }
 
     /// Before this broker becomes master: lets a queue that has no message go on at `index`. Its messages
     /// were deleted before this log began, so the log does not say how many there were. A queue that has
-    /// or had messages here stays as it is.
+    /// or had messages here stays as it is. Light queues need [`Self::extend_light_queues`].
     ///
     /// # Errors
     /// If files that the queue left cannot be removed.
     pub fn begin_queue(&self, topic: &str, queue_id: u32, index: i64) -> std::io::Result<()> {
         let table = &self.core().table;
         let index = u64::try_from(index).unwrap_or(0).min(QUEUE_BEGINS_MAX);
-        if queue_id >= QUEUES_MAX || index == 0 {
+        if queue_id >= QUEUES_MAX || index == 0 || is_light(topic) {
             return Ok(());
         }
         let Some(queue) = table.of_record(topic, queue_id) else {
@@ -144,7 +145,7 @@ impl MessageStore {
     pub fn extend_queue(&self, topic: &str, queue_id: u32, end: i64) -> std::io::Result<()> {
         let core = self.core();
         let end = u64::try_from(end).unwrap_or(0).min(QUEUE_BEGINS_MAX);
-        if queue_id >= QUEUES_MAX || end == 0 {
+        if queue_id >= QUEUES_MAX || end == 0 || is_light(topic) {
             return Ok(());
         }
         let queue = core.table.of_record(topic, queue_id);

@@ -21,6 +21,10 @@ pub enum DiskAction {
     SyncQueue,
     /// Allocate or write an index file.
     WriteIndex,
+    /// Write entries or a snapshot of the light queues.
+    WriteLight,
+    /// Force those to the disk.
+    SyncLight,
     /// Write the checkpoint.
     WriteCheckpoint,
     /// Delete or zero log behind a new end.

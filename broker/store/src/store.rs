@@ -13,7 +13,8 @@ use rmq_protocol::message::Record;
 use rmq_types::{Clock, CommitLogOffset, Timestamp};
 
 use crate::{
-    append::{self, Append, Appended},
+    any_queue::AnyQueue,
+    append::{self, Append, Appended, Terms},
     core::{Core, NO_SPACE, OVER_LIMIT, POISONED, SEALED, SHUT_DOWN},
     error::{AppendError, OpenError, ReadAtError},
     expire::{self, Cleaned},
@@ -22,6 +23,7 @@ use crate::{
     holds::Hold,
     index::Found,
     integrity::{self, scan},
+    light,
     mmap::RecordSlice,
     options::{StoreListener, StoreOptions},
     read::{self, Boundary, Patience, ReadOutcome, ReadRequest, RecordFilter},
@@ -134,7 +136,7 @@ impl MessageStore {
 
     /// Appends a group under one lock; `results` is cleared and gets one answer per message.
     pub fn append(&self, group: &[Append<'_>], results: &mut Vec<Result<Appended, AppendError>>) {
-        append::append(self.core(), (0, None), group, results);
+        append::append(self.core(), Terms::default(), group, results);
     }
 
     /// The same, but if its turn has not come within `patience` nothing is appended: [`AppendError::Busy`].
@@ -145,7 +147,11 @@ impl MessageStore {
         group: &[Append<'_>],
         results: &mut Vec<Result<Appended, AppendError>>,
     ) {
-        append::append(self.core(), (0, Some(patience)), group, results);
+        let terms = Terms {
+            patience: Some(patience),
+            ..Terms::default()
+        };
+        append::append(self.core(), terms, group, results);
     }
 
     /// Appends one message.
@@ -160,10 +166,11 @@ impl MessageStore {
     }
 
     fn append_despite(&self, refusals: u8, message: &Append<'_>) -> Result<Appended, AppendError> {
-        let mut results = Vec::with_capacity(1);
-        let group = std::slice::from_ref(message);
-        append::append(self.core(), (refusals, None), group, &mut results);
-        results.pop().unwrap_or(Err(AppendError::ShutDown))
+        let terms = Terms {
+            passed_over: refusals,
+            ..Terms::default()
+        };
+        append::append_alone(self.core(), terms, message)
     }
 
     /// Reads a queue.
@@ -229,10 +236,10 @@ impl MessageStore {
     /// Where a queue begins and ends; `None` if there is no such queue.
     pub fn queue_bounds(&self, topic: &str, queue_id: u32) -> Option<QueueBounds> {
         let core = self.core();
-        let queue = core.table.get(topic, queue_id)?;
+        let queue = AnyQueue::get(core, topic, queue_id)?;
         let next = queue.next();
-        let max = queue.visible(&core.table.files, core.confirmed());
-        let min = queue.min(&core.table.files, core.chain.min()).unwrap_or(0);
+        let max = queue.visible(core, core.confirmed());
+        let min = queue.min_or_less(core);
         Some(QueueBounds {
             min: min.min(max) as i64,
             max: max as i64,
@@ -248,13 +255,13 @@ impl MessageStore {
     /// Behind the last readable index of a queue; `None` if there is no such queue.
     pub fn max_queue_offset(&self, topic: &str, queue_id: u32) -> Option<i64> {
         let core = self.core();
-        let queue = core.table.get(topic, queue_id)?;
-        Some(queue.visible(&core.table.files, core.confirmed()) as i64)
+        let queue = AnyQueue::get(core, topic, queue_id)?;
+        Some(queue.visible(core, core.confirmed()) as i64)
     }
 
     /// Behind the last index of a queue, readable or not yet.
     pub fn next_queue_offset(&self, topic: &str, queue_id: u32) -> Option<i64> {
-        Some(self.core().table.get(topic, queue_id)?.next() as i64)
+        Some(AnyQueue::get(self.core(), topic, queue_id)?.next() as i64)
     }
 
     /// Index for a time; `None` if there is no such queue.
@@ -265,13 +272,13 @@ impl MessageStore {
         time: Timestamp,
         boundary: Boundary,
     ) -> Option<i64> {
-        let queue = self.core().table.get(topic, queue_id)?;
+        let queue = AnyQueue::get(self.core(), topic, queue_id)?;
         Some(read::offset_by_time(self.core(), &queue, time, boundary) as i64)
     }
 
     /// Store time of a message of a queue.
     pub fn store_time_of(&self, topic: &str, queue_id: u32, index: i64) -> Option<Timestamp> {
-        let queue = self.core().table.get(topic, queue_id)?;
+        let queue = AnyQueue::get(self.core(), topic, queue_id)?;
         read::time_of(self.core(), &queue, u64::try_from(index).ok()?)
     }
 
@@ -297,11 +304,11 @@ impl MessageStore {
         index: i64,
     ) -> std::io::Result<Option<CommitLogOffset>> {
         let core = self.core();
-        let (Some(queue), Ok(index)) = (core.table.get(topic, queue_id), u64::try_from(index))
+        let (Some(queue), Ok(index)) = (AnyQueue::get(core, topic, queue_id), u64::try_from(index))
         else {
             return Ok(None);
         };
-        let unit = queue.unit(&core.table.files, index)?;
+        let unit = queue.unit(core, index)?;
         Ok(unit
             .filter(|unit| !unit.is_blank())
             .map(|unit| CommitLogOffset::new(unit.offset)))
@@ -315,10 +322,8 @@ impl MessageStore {
         index: i64,
     ) -> Option<(CommitLogOffset, u32, i64)> {
         let core = self.core();
-        let queue = core.table.get(topic, queue_id)?;
-        let unit = queue
-            .unit(&core.table.files, u64::try_from(index).ok()?)
-            .ok()??;
+        let queue = AnyQueue::get(core, topic, queue_id)?;
+        let unit = queue.unit(core, u64::try_from(index).ok()?).ok()??;
         (!unit.is_blank()).then_some((CommitLogOffset::new(unit.offset), unit.size, unit.tags_code))
     }
 
@@ -545,6 +550,7 @@ impl MessageStore {
         upkeep::write_queues(core, true)?;
         // A probe that is under way would write the marker again.
         let _rounds = core.rounds.lock();
+        light::save_on_shutdown(core);
         if let Some(next) = core.next.lock().take() {
             std::fs::remove_file(&next.path)?;
         }

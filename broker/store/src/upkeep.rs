@@ -18,7 +18,7 @@ use crate::{
     checkpoint::Checkpoint,
     core::{Core, OVER_LIMIT, UNBOUND},
     health::{self, Source},
-    integrity,
+    integrity, light,
     options::FlushMode,
     prepare,
     storage::DiskAction,
@@ -137,6 +137,7 @@ impl Threads {
         let _ = core.preparer.set(preparer);
         threads.spawn("store-upkeep", core, upkeep_loop)?;
         threads.spawn("store-checksums", core, checksum_loop)?;
+        threads.spawn("store-light", core, light::rebuild_loop)?;
         if core.options.index_enabled {
             threads.spawn("store-index", core, index_loop)?;
         }
@@ -257,6 +258,7 @@ fn checksum_loop(core: &Core, stop: &Stop) {
     while !stop.wait(step) {
         if !core.health.has(Source::Folder) {
             integrity::persist(core, false);
+            light::write_entries(core);
         }
         if aging.0.elapsed() >= FRESH_FOR {
             core.integrity.verify_below(aging.1.min(core.end()));
@@ -321,7 +323,7 @@ fn write_round(core: &Core, rounds: &mut Rounds, always: bool, pace: &Stop) -> i
         return Err(io::Error::other(core.health.first().unwrap_or_default()));
     }
     let always = always || core.health.has(Source::Queues);
-    let written = try_round(core, rounds, always, pace);
+    let written = try_round(core, rounds, always, pace).and_then(|()| light::save_if_due(core));
     core.health.note(Source::Queues, &written);
     written
 }

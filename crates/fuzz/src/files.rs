@@ -55,3 +55,8 @@ pub(crate) fn checksummed_seeds() -> Vec<Vec<u8>> {
         b"2\n0\n1-0\n3-4096\n".to_vec(),
     ]
 }
+
+/// The snapshot and the entries of the store's light queues, and the properties that name them.
+pub(crate) fn light_index(bytes: &[u8]) {
+    rmq_store::light_fuzz::read_index(bytes);
+}

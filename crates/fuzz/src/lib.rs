@@ -29,6 +29,7 @@ pub const TARGETS: &[Target] = &[
     Target::new("pop-records", wire::pop_records, Golden(&["pop."])),
     Target::new("transaction-checkpoints", wire::transaction_checkpoints, Texts(wire::TRANSACTIONS)),
     Target::new("timer-runs", timer::runs, Made(timer::seeds)),
+    Target::new("light-index", files::light_index, Made(|| vec![rmq_store::light_fuzz::seed()])),
     Target::new("archive-objects", archive::objects, Texts(&[archive::OBJECT])),
     Target::new("archive-catalogues", archive::catalogues, Texts(&[archive::HEAD])),
     Target::new("archive-segments", compacted::segments, Texts(&[compacted::TREE])),

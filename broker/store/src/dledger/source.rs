@@ -151,12 +151,6 @@ impl Source {
         let mapping = table(&self.root, name, TopicQueueMappingFile::from_json)?;
         let topics = mapping.unwrap_or_default().topic_queue_mapping_info_map;
         found.extend(topics.keys().map(|it| format!("{it} is a static topic")));
-        let queues = self.queues.len();
-        self.queues
-            .retain(|it, _| !it.starts_with(system::LMQ_PREFIX));
-        if self.queues.len() < queues {
-            found.push("consumequeue holds LMQ queues".to_owned());
-        }
         if table(&self.root, "topics.json", |_| Ok(()))?.is_none() {
             found.push("config/topics.json is missing, with the settings of the topics".to_owned());
         }

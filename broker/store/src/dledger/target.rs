@@ -130,6 +130,11 @@ impl Target {
                 extended.map_err(failed())?;
             }
         }
+        let (log_end, stored_at) = (store.max_offset(), store.state().last_stored_at);
+        let ends = source.queues.iter().filter_map(|(name, queues)| {
+            Some((name.as_str(), queues.get(&0)?.next as i64, stored_at))
+        });
+        store.extend_light_queues(ends, log_end);
         store.shutdown().map_err(failed())
     }
 

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     core::Core,
     dispatch,
+    light::Verifier,
     log::walk,
     queue::{Queue, unit::Unit},
 };
@@ -24,10 +25,9 @@ const RUN_MAX: u64 = 1_000_000;
 
 /// Whether `record` is message `index` of `queue`.
 pub(crate) fn belongs(record: &Record<'_>, queue: &Queue, index: u64) -> bool {
-    queue.borrows_records()
-        || (record.queue_offset as u64 == index
-            && record.queue_id as u32 == queue.id
-            && record.topic == &*queue.topic)
+    record.queue_offset as u64 == index
+        && record.queue_id as u32 == queue.id
+        && record.topic == &*queue.topic
 }
 
 /// Whether `unit` names message `index` of `queue`.
@@ -88,7 +88,9 @@ pub(crate) fn check(core: &Core, scan: &Scan<'_>, framed: &Framed<'_>) -> io::Re
 pub(crate) fn restore(core: &Core, scan: &Scan<'_>, records: &[Framed<'_>]) -> io::Result<()> {
     let mut changes: BTreeMap<u64, (Arc<Queue>, Vec<_>)> = BTreeMap::new();
     let files = &core.table.files;
+    let mut light = Verifier::new(core);
     for framed in records {
+        light.check(&framed.record);
         let Some((id, unit)) = entry_of(core, framed) else {
             continue;
         };
@@ -155,9 +157,6 @@ pub(crate) fn rebuild_around(core: &Core, queue: &Queue, index: u64) -> io::Resu
 /// Rebuilds the entries from index `first` on by walking the log from the record boundary `from`, until
 /// an entry above `wanted` is right.
 fn rebuild(core: &Core, queue: &Queue, (first, from): (u64, u64), wanted: u64) -> io::Result<()> {
-    if queue.borrows_records() {
-        return Ok(());
-    }
     let files = &core.table.files;
     let mut scan = Scan::new(core);
     let mut stop = queue.end_below(files, scan.end)?.min(wanted + RUN_MAX);

@@ -49,6 +49,8 @@ pub struct VerifyReport {
     pub damaged: Vec<DamagedRange>,
     /// Ranges that the log once had and whose files or bytes are gone.
     pub lost: Vec<DamagedRange>,
+    /// The index of light queues is damaged. That costs no message, because the broker rebuilds it from the log.
+    pub light_index_damaged: bool,
 }
 
 impl VerifyReport {
@@ -127,6 +129,7 @@ pub fn verify_folder(
         bytes: at - min,
         damaged: damaged.report().ranges,
         lost: lost.into_iter().map(DamagedRange::from).collect(),
+        light_index_damaged: crate::light::is_damaged(root),
         ..report
     })
 }

@@ -18,6 +18,7 @@ use crate::{
     cut,
     error::ReadAtError,
     health::Source,
+    light::Verifier,
     log::{self, Segment},
     mmap::RecordSlice,
     read::NEAR,
@@ -210,7 +211,7 @@ pub(crate) fn scrub(core: &Core, from: u64, max_bytes: u64) -> io::Result<ScrubS
     let mut scan = Scan::new(core);
     let start = from.max(core.chain.min()).min(scan.end);
     let upto = start.saturating_add(max_bytes.max(1)).min(scan.end);
-    let (mut at, mut records) = (start, 0);
+    let (mut at, mut records, mut light) = (start, 0, Verifier::new(core));
     if start == core.chain.min() {
         core.index.begin_pass();
     }
@@ -237,6 +238,9 @@ pub(crate) fn scrub(core: &Core, from: u64, max_bytes: u64) -> io::Result<ScrubS
             if let Step::Record(framed) = step {
                 records += 1;
                 let owned = entries::check(core, &scan, &framed)?;
+                if scan.is_current() {
+                    light.check(&framed.record);
+                }
                 if owned && scan.is_current() {
                     core.index.verify(&framed.record)?;
                 }

@@ -99,6 +99,22 @@ pub(crate) fn is_cached(file: &File, at: u64) -> bool {
     true
 }
 
+/// Fills `bytes` from a file, or fails with [`io::ErrorKind::WouldBlock`] if that would wait for the disk. Waits
+/// where the system cannot say.
+pub(crate) fn read_cached(file: &File, bytes: &mut [u8], at: u64) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    if is_native() {
+        let len = bytes.len();
+        let mut buffers = [io::IoSliceMut::new(bytes)];
+        match rustix::io::preadv2(file, &mut buffers, at, rustix::io::ReadWriteFlags::NOWAIT) {
+            Ok(read) if read == len => return Ok(()),
+            Ok(_) | Err(Errno::AGAIN) => return Err(io::ErrorKind::WouldBlock.into()),
+            Err(_) => {}
+        }
+    }
+    std::os::unix::fs::FileExt::read_exact_at(file, bytes, at)
+}
+
 /// Makes mapped pages present and writable. On old kernels and other systems the writer faults them in.
 pub(crate) fn populate(map: &MmapRaw, start: usize, len: usize) {
     #[cfg(target_os = "linux")]

@@ -113,11 +113,6 @@ impl Queue {
         (state.written_end > 0).then(|| state.min..state.tail_base)
     }
 
-    /// Whether it is one of Java's lite queues, whose entries name records of another topic.
-    pub(crate) fn borrows_records(&self) -> bool {
-        self.topic.starts_with("%LMQ%")
-    }
-
     /// Whether it goes on from entries that the start found in its files.
     pub(crate) fn had_files(&self) -> bool {
         self.state.lock().had_files

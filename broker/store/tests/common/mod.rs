@@ -2,6 +2,7 @@
 #![allow(dead_code, reason = "each test file uses its own part")]
 
 pub(crate) mod harm;
+pub(crate) mod light;
 
 use std::{
     net::SocketAddr,
@@ -51,6 +52,7 @@ pub(crate) struct Heard {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Told {
     pub(crate) arrivals: Vec<(String, u32, u64)>,
+    pub(crate) deleted: Vec<String>,
     pub(crate) durable: u64,
     pub(crate) poisoned: Vec<String>,
 }
@@ -81,6 +83,10 @@ impl StoreListener for Heard {
                     .push((topic.into(), queue_id, arrival.queue_offset.get()));
             }
         });
+    }
+
+    fn light_queue_deleted(&self, name: &str) {
+        self.change(|told| told.deleted.push(name.into()));
     }
 
     fn durable(&self, upto: CommitLogOffset) {

@@ -4,6 +4,8 @@
 //! is measured. One that fails is reported as failed, and the other rows still run.
 
 mod alone;
+mod backed;
+mod baseline;
 mod catch_up;
 mod cgroup;
 mod expire;
@@ -12,8 +14,10 @@ mod jit;
 mod loads;
 mod peers;
 mod plot;
+mod production;
 pub(crate) mod quotas;
 mod restart;
+mod retained;
 mod row;
 mod security;
 mod timers;
@@ -32,7 +36,7 @@ use turns::{Turns, Window};
 /// Which rows are measured, and how large.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Only rows whose names contain one of these, such as: send pull quorum floor peers disk idle
+    /// Only rows whose names contain one of these, such as: send pull quorum floor peers disk idle production containers retained baseline
     #[arg(long, num_args = 1.., value_delimiter = '|', value_name = "PART")]
     only: Vec<String>,
     /// Runs of each load on each server; also the number of kills
@@ -44,7 +48,7 @@ pub struct Options {
     /// How long each run warms up
     #[arg(long, default_value = "1s", value_parser = duration)]
     warmup: Duration,
-    /// The longest that a new JVM warms up, until its compiler settles; each further load gets a quarter
+    /// The longest that a new JVM warms up, until its compiler settles; each further load gets a quarter, and a system of three members twice as much
     #[arg(long, default_value = "60s", value_parser = duration)]
     jvm_warmup: Duration,
     /// Size of the backlog for catching up from disk; it must last the consumer for a whole run
@@ -71,6 +75,8 @@ pub struct Options {
     /// Plot the server CPU per message of single sends, batches and reads
     #[arg(long, value_name = "FILE.svg")]
     plot: Option<PathBuf>,
+    #[command(flatten)]
+    production: production::Plan,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -124,6 +130,8 @@ fn select(parts: &[String]) -> anyhow::Result<Vec<&'static str>> {
     names.extend([expire::NAME, security::CONNECTIONS, security::PIPELINED]);
     names.extend([idle::NAME, topics::NAME, restart::NAME]);
     names.extend([timers::DELIVERY, timers::PENDING]);
+    names.extend([retained::NAME, baseline::SENDS, baseline::PULLS]);
+    names.extend([production::UNLIMITED, production::LIMITED]);
     select_from(names, parts)
 }
 
@@ -150,6 +158,10 @@ pub fn compare_java(options: &Options) -> anyhow::Result<bool> {
         options.plot.is_none() || names.iter().any(|name| plot::shows(name)),
         "--plot shows none of the selected rows; add `peers` to --only"
     );
+    anyhow::ensure!(
+        options.production.latency_plot.is_none() || names.contains(&production::UNLIMITED),
+        "--latency-plot shows none of the selected rows; add `production` to --only"
+    );
     eprintln!("Ours is {}.", program()?.display());
     let (mut rows, mut java, begun) = (Vec::new(), SharedJava::default(), Instant::now());
     let mut report = |row: Row| {
@@ -166,6 +178,10 @@ pub fn compare_java(options: &Options) -> anyhow::Result<bool> {
         eprintln!("[{number}/{}, {seconds} s] {name}", names.len());
         let measured = if let Some(load) = LOADS.iter().find(|load| load.name == *name) {
             load.measure(&mut java, options, &mut report)
+        } else if [production::UNLIMITED, production::LIMITED].contains(name) {
+            java.stop();
+            production::measure(name, options)
+                .and_then(|rows| rows.into_iter().try_for_each(&mut report))
         } else {
             java.stop();
             measure(name, options).and_then(&mut report)
@@ -200,6 +216,8 @@ fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
         peers::FLOOR => peers::floor(options),
         peers::SINGLE | peers::BATCHES | peers::READS => peers::measure(name, options),
         catch_up::UNLIMITED | catch_up::LIMITED => catch_up::measure(name, options),
+        retained::NAME => retained::measure(options),
+        baseline::SENDS | baseline::PULLS => baseline::measure(name, options),
         expire::NAME => alone::in_turn(name, |broker| expire::measure(&broker.address)),
         idle::NAME => alone::in_turn(name, |broker| idle::measure(broker, rest)),
         timers::DELIVERY => alone::in_turn(name, |broker| timers::delivery(broker, options.timers)),

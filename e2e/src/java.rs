@@ -11,7 +11,6 @@ use crate::cluster::{program, project_root};
 use crate::process::{End, Process};
 use crate::{maven, ports};
 use anyhow::Context as _;
-use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -85,12 +84,21 @@ impl JavaTools {
         let mut command = Command::new("java");
         command
             .args(self.machine)
-            .arg(format!("-Duser.home={}", home.display()))
-            .arg(format!("-Drocketmq.home.dir={}", home.display()))
-            .arg(format!("-Drmq.log.name={log_name}"))
-            .args(["-cp", &self.classpath, main])
+            .args(self.arguments(home, log_name, main))
             .args(arguments);
         command
+    }
+
+    /// What follows the options of the JVM in [`Self::program`].
+    pub(crate) fn arguments(&self, home: &Path, log_name: &str, main: &str) -> [String; 6] {
+        [
+            format!("-Duser.home={}", home.display()),
+            format!("-Drocketmq.home.dir={}", home.display()),
+            format!("-Drmq.log.name={log_name}"),
+            "-cp".to_owned(),
+            self.classpath.clone(),
+            main.to_owned(),
+        ]
     }
 }
 
@@ -306,11 +314,13 @@ pub(crate) fn broker_conf(port: u16, store: &Path, settings: &[(&str, String)]) 
     // On a busy computer a client would rather wait than be told that the broker is busy.
     text.push_str("waitTimeMillsInSendQueue=5000\n");
     text.push_str("enablePropertyFilter=true\n");
-    for (key, value) in settings {
-        // Writing to a String does not fail.
-        let _ = writeln!(text, "{key}={value}");
-    }
-    text
+    text + &lines(settings)
+}
+
+/// Keys as the lines of a properties file.
+pub(crate) fn lines(keys: &[(&str, String)]) -> String {
+    let lines = keys.iter().map(|(key, value)| format!("{key}={value}\n"));
+    lines.collect::<Vec<_>>().concat()
 }
 
 pub(crate) fn path_text(path: &Path) -> anyhow::Result<&str> {

@@ -3,7 +3,7 @@
 //! **Invariant:** both sides are started from the same `broker.conf`, each by its own main program, and
 //! count as started when they have accepted a send.
 
-use super::cgroup::MemoryLimit;
+use super::cgroup::Container;
 use super::row::{JAVA, OURS, Row};
 use super::turns::bench_reports;
 use crate::cluster::program;
@@ -33,6 +33,8 @@ const ANSWER: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Side<'a> {
     Ours,
+    /// Another build of ours.
+    Binary(&'a Path),
     Java(&'a JavaTools),
 }
 
@@ -95,7 +97,7 @@ impl<'a> Alone<'a> {
     ) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir().context("no temporary folder")?;
         let (name_server, its_address) = match side {
-            Side::Ours => our_name_server(folder.path())?,
+            Side::Ours | Side::Binary(_) => our_name_server(folder.path())?,
             Side::Java(tools) => java::start_name_server(tools, folder.path())?,
         };
         let (port, store) = (ports::free()?, folder.path().join("store"));
@@ -183,7 +185,7 @@ impl<'a> Alone<'a> {
     /// Stops the broker in order, passes its store to `meanwhile`, and starts it again.
     pub(super) fn restart(
         &mut self,
-        limit: Option<&MemoryLimit>,
+        limit: Option<&Container>,
         meanwhile: impl FnOnce(&Path) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         self.broker.end(End::Orderly)?;
@@ -206,13 +208,15 @@ fn our_name_server(folder: &Path) -> anyhow::Result<(Process, String)> {
 }
 
 /// Starts a broker and waits for nothing.
-fn launch(side: Side<'_>, folder: &Path, limit: Option<&MemoryLimit>) -> anyhow::Result<Process> {
+fn launch(side: Side<'_>, folder: &Path, limit: Option<&Container>) -> anyhow::Result<Process> {
+    let ours = |binary: &Path| {
+        let mut command = Command::new(binary);
+        command.args(["broker", "--http", "127.0.0.1:0"]);
+        command
+    };
     let mut command = match side {
-        Side::Ours => {
-            let mut command = Command::new(program()?);
-            command.args(["broker", "--http", "127.0.0.1:0"]);
-            command
-        }
+        Side::Ours => ours(&program()?),
+        Side::Binary(binary) => ours(binary),
         // Not the tests' driver, whose client would be counted with the broker.
         Side::Java(tools) => {
             let main = "org.apache.rocketmq.broker.BrokerStartup";

@@ -5,7 +5,7 @@
 
 use super::Options;
 use super::alone::{Alone, Side};
-use super::cgroup::MemoryLimit;
+use super::cgroup::Container;
 use super::row::{Figure, Figures, Row};
 use super::turns::{Priority, Turns, Window, bench, bench_at, beside, fill};
 use crate::process::output;
@@ -39,7 +39,7 @@ pub(super) fn measure_with(
     keys: &[(&str, String)],
 ) -> anyhow::Result<Row> {
     let limit = (name == LIMITED)
-        .then(|| MemoryLimit::create(LIMIT_MIB))
+        .then(|| Container::create(LIMIT_MIB, None))
         .transpose();
     let limit = limit.context("memory cgroups are not available; this row needs root on Linux")?;
     // The scrub would read the start of the backlog into the cache, and add to the reads from disk.

@@ -40,7 +40,7 @@ pub(super) fn measure(broker: &Alone<'_>, time: Duration) -> anyhow::Result<Idle
     })
 }
 
-fn let_pass(time: Duration) {
+pub(super) fn let_pass(time: Duration) {
     let end = Instant::now() + time;
     while let Some(left) = end.checked_duration_since(Instant::now()) {
         std::thread::park_timeout(left);

@@ -10,6 +10,13 @@ const STEP: Duration = Duration::from_secs(2);
 /// The share of a core below which the compiler counts as finished.
 const QUIET: f64 = 0.05;
 
+/// Options of a JVM that is measured. Page faults of a new heap are no cost of a message, and a compiler thread that
+/// ended could not be accounted.
+pub(super) const STEADY: &[&str] = &[
+    "-XX:+AlwaysPreTouch",
+    "-XX:-UseDynamicNumberOfCompilerThreads",
+];
+
 /// The CPU time of a process's JIT compiler threads.
 pub(super) fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task"))?.flatten();

@@ -3,6 +3,7 @@
 //! **Invariant:** a JVM has run a load before it is measured under it. Our servers are new for each load, which
 //! bounds their log.
 
+use super::backed::NO_PAGE_REUSE;
 use super::row::{Figure, JAVA, OURS, Row};
 use super::turns::{CACHED_MESSAGES, Window, bench, fill, take_turns};
 use super::{Options, jit};
@@ -192,6 +193,10 @@ impl Load {
             Pace::Fixed(rate) => row.require_pace(OURS, rate),
             Pace::Idle => {}
         }
+        if self.name == READS && matches!(pace, Pace::FullThenEqual) {
+            goals.retain(|goal| goal.figure != Figure::CpuMicrosPerMessage);
+            goals.push(Figure::CpuMicrosPerMessage.goal(0.2));
+        }
         // The load with a rate of its own exists to find stalls.
         if matches!(self.pace, Pace::Fixed(_)) {
             goals.push(Figure::MaxMicros.goal(1.0));
@@ -272,15 +277,29 @@ impl SharedJava {
 
 fn start_ours(role: Role) -> anyhow::Result<Target> {
     let cluster = match role {
-        Role::Quorum => return Target::master_of(Trio::start(None, &[("inSyncReplicas", "2")])?),
-        Role::FlushingBroker => {
+        Role::Quorum => {
+            return Target::master_of(Trio::start(
+                None,
+                &[("inSyncReplicas", "2"), NO_PAGE_REUSE],
+            )?);
+        }
+        Role::Broker | Role::FlushingBroker => {
             let manifest = tempfile::NamedTempFile::new().context("no temporary file")?;
-            let text = "{apiVersion: rocketmq.rs/v1alpha1, kind: RocketMQCluster, metadata: {name: flushing}, spec: \
-                        {version: 0.1.0, nameServer: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: 0, flush: Sync}}}";
+            let flush = if role == Role::Broker {
+                "Async"
+            } else {
+                "Sync"
+            };
+            let (key, value) = NO_PAGE_REUSE;
+            let text = format!(
+                "{{apiVersion: rocketmq.rs/v1alpha1, kind: RocketMQCluster, metadata: {{name: compared}}, spec: \
+                 {{version: 0.1.0, nameServer: {{replicas: 1}}, brokers: {{groups: 1, replicasPerGroup: 0, \
+                 flush: {flush}, config: {{{key}: '{value}'}}}}}}}}"
+            );
             std::fs::write(&manifest, text)?;
             Cluster::up_manifest(manifest.path())?
         }
-        _ => Cluster::up()?,
+        Role::NameServer | Role::Proxy => Cluster::up()?,
     };
     let address = match role {
         Role::NameServer => cluster.name_servers(),

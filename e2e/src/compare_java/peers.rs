@@ -4,6 +4,7 @@
 //! load comes from their official clients, in `e2e/kafka` and `e2e/nats`. Each row has new servers.
 
 use super::alone::{Alone, Side, Usage};
+use super::backed::NO_PAGE_REUSE;
 use super::row::{Figure, OURS, Row};
 use super::turns::{CACHED_MESSAGES, Report, ServerUse, Window, bench, fill, take_turns};
 use super::{Options, jit};
@@ -12,9 +13,10 @@ use crate::java::{AS_A_SERVER, SHORT_LIVED};
 use crate::process::{Process, output};
 use crate::{maven, ports};
 use anyhow::Context as _;
+use rmq_net::ClientSecurity;
 use std::io::{PipeWriter, Write as _};
 use std::net::TcpStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -60,7 +62,8 @@ pub(super) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
         BATCHES => ("send -b16", "batch", Some("bulk-send")),
         _ => ("pull -c8 --fill=0", "read", Some("bulk-read")),
     };
-    let ours = Alone::start(Side::Ours)?;
+    let keys = [(NO_PAGE_REUSE.0, NO_PAGE_REUSE.1.to_owned())];
+    let ours = Alone::start_with(Side::Ours, &keys, ClientSecurity::default())?;
     let folder = ours.folder();
     if name == READS {
         fill(&ours.address, "", CACHED_MESSAGES)?;
@@ -93,7 +96,7 @@ pub(super) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
     row.notes = notes;
     for peer in &generators {
         let limit = match peer.name {
-            KAFKA_BULK => None,
+            KAFKA_BULK if name == BATCHES => None,
             KAFKA if name == BATCHES => Some(0.5),
             _ => Some(1.0),
         };
@@ -130,7 +133,7 @@ fn at_low_priority(command: &Command) -> Command {
     nice
 }
 
-fn kafka_class(jvm_options: &[&str], main: &str) -> anyhow::Result<Command> {
+pub(super) fn kafka_class(jvm_options: &[&str], main: &str) -> anyhow::Result<Command> {
     let classpath = maven::classpath(&project_root().join("e2e/kafka"), &["-Pserver"])?;
     let mut command = Command::new("java");
     command
@@ -138,6 +141,12 @@ fn kafka_class(jvm_options: &[&str], main: &str) -> anyhow::Result<Command> {
         .arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=warn");
     command.args(["-cp", &classpath, main]);
     Ok(command)
+}
+
+pub(super) fn format_kafka(conf: &Path) -> anyhow::Result<()> {
+    let mut storage = kafka_class(SHORT_LIVED, "kafka.tools.StorageTool")?;
+    storage.args(["format", "-t", "ComparedWithRocketMQ0A", "-c"]);
+    output(storage.arg(conf)).map(drop)
 }
 
 /// A single KRaft node that is both broker and controller.
@@ -152,27 +161,17 @@ fn start_kafka(folder: &Path) -> anyhow::Result<Server> {
         folder.join("kafka").display()
     );
     std::fs::write(&conf, settings)?;
-    let mut storage = kafka_class(SHORT_LIVED, "kafka.tools.StorageTool")?;
-    output(
-        storage
-            .args(["format", "-t", "ComparedWithRocketMQ0A", "-c"])
-            .arg(&conf),
-    )?;
-    // Page faults of a new heap are no cost of a message. A compiler thread that ended could not be accounted.
-    let steady = [
-        "-XX:+AlwaysPreTouch",
-        "-XX:-UseDynamicNumberOfCompilerThreads",
-    ];
-    let mut command = kafka_class(&[AS_A_SERVER, &steady].concat(), "kafka.Kafka")?;
+    format_kafka(&conf)?;
+    let mut command = kafka_class(&[AS_A_SERVER, jit::STEADY].concat(), "kafka.Kafka")?;
     command.arg(&conf);
     Server::start(KAFKA, command, address, folder)
 }
 
-/// Returns the server and the command of its load generator.
-fn start_nats(folder: &Path) -> anyhow::Result<(Server, Command)> {
+/// Builds the server and one of the load generators, and returns their folder.
+pub(super) fn nats_binaries(generator: &str) -> anyhow::Result<PathBuf> {
     let module = project_root().join("e2e/nats");
     let binaries = module.join("target");
-    for package in [NATS_SERVER, "."] {
+    for package in [NATS_SERVER, generator] {
         let mut go = Command::new("go");
         output(
             go.args(["install", package])
@@ -180,6 +179,12 @@ fn start_nats(folder: &Path) -> anyhow::Result<(Server, Command)> {
                 .current_dir(&module),
         )?;
     }
+    Ok(binaries)
+}
+
+/// Returns the server and the command of its load generator.
+fn start_nats(folder: &Path) -> anyhow::Result<(Server, Command)> {
+    let binaries = nats_binaries(".")?;
     let port = ports::free()?.to_string();
     let mut command = Command::new(binaries.join("nats-server"));
     command.args(["--jetstream", "--addr", "127.0.0.1", "--port", &port]);

@@ -3,16 +3,16 @@
 //! **Invariant:** a figure that was not measured is absent, and a goal for it counts as missed.
 
 use super::alone::median;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub(super) const OURS: &str = "ours";
 pub(super) const JAVA: &str = "Java";
 /// A server that responds to less than this share of a fixed rate has fallen behind.
-const PACE_MIN: f64 = 0.95;
+pub(super) const PACE_MIN: f64 = 0.95;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Figure {
     MessagesPerSecond,
@@ -29,6 +29,10 @@ pub(super) enum Figure {
     ConsumedPerSecond,
     DiskMibPerSecond,
     FloodPerSecond,
+    ClientMicrosPerMessage,
+    /// What JIT compilers still use, in percent of a core.
+    CompilerPercent,
+    AnonymousMib,
 }
 
 impl Figure {
@@ -47,6 +51,9 @@ impl Figure {
             Self::ConsumedPerSecond => "consumed/s",
             Self::DiskMibPerSecond => "disk MiB/s",
             Self::FloodPerSecond => "flood/s",
+            Self::ClientMicrosPerMessage => "client µs",
+            Self::CompilerPercent => "JIT %",
+            Self::AnonymousMib => "anon MiB",
         }
     }
 
@@ -73,7 +80,7 @@ pub(super) type Figures = BTreeMap<Figure, f64>;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Goal {
-    figure: Figure,
+    pub(super) figure: Figure,
     limit: f64,
 }
 
@@ -82,7 +89,7 @@ pub(super) struct Goal {
 pub(super) struct Series {
     pub(super) name: &'static str,
     pub(super) summary: Figures,
-    runs: Vec<Figures>,
+    pub(super) runs: Vec<Figures>,
 }
 
 impl Series {

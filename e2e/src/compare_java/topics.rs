@@ -119,7 +119,7 @@ fn topics_that_fit(side: Side<'_>) -> (usize, String) {
     let mappings = mappings.trim().parse().unwrap_or(u64::MAX);
     let files = getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX);
     let queues = match side {
-        Side::Ours => u64::MAX,
+        Side::Ours | Side::Binary(_) => u64::MAX,
         Side::Java(_) => files.min(mappings).saturating_sub(FILES_SPARE),
     };
     let why = format!(

@@ -2,8 +2,8 @@
 //!
 //! **Invariant:** a turn starts with no dirty pages of another contender, and only if the disk has room for it.
 
-use super::Options;
 use super::row::{Figure, Figures, Series};
+use super::{Options, backed};
 use crate::cluster::program;
 use anyhow::Context as _;
 use serde::{Deserialize, de::DeserializeOwned};
@@ -14,6 +14,8 @@ use std::time::Duration;
 const RESERVE_MIB: u64 = 4096;
 /// What a run is assumed to write at most.
 const MIB_PER_SECOND: u64 = 1024;
+/// What the fastest loads add to the page cache.
+const BACKED_MIB_PER_SECOND: f64 = 512.0;
 /// A neighbour runs this much longer than the measured load, which takes a moment to connect.
 const OVERLAP: Duration = Duration::from_millis(200);
 /// The messages that loads of cached reads go through, again and again.
@@ -74,13 +76,17 @@ impl Turns {
     }
 }
 
-/// [`Turns::take`] as the options say.
+/// [`Turns::take`] as the options say, with memory that is already backed.
 pub(super) fn take_turns(
     names: &[&'static str],
     options: &Options,
-    run: impl FnMut(&str) -> anyhow::Result<Figures>,
+    mut run: impl FnMut(&str) -> anyhow::Result<Figures>,
 ) -> anyhow::Result<Vec<Series>> {
-    options.turns().take(names, run)
+    let seconds = (options.warmup + options.duration).as_secs_f64();
+    options.turns().take(names, |name| {
+        let _backed = backed::memory((seconds * BACKED_MIB_PER_SECOND) as u64)?;
+        run(name)
+    })
 }
 
 /// Runs a load that takes `window`, and beside it a neighbour, which is given a window that outlasts it.
@@ -134,6 +140,9 @@ pub(super) struct Report {
     lost_connections: f64,
     #[serde(default)]
     unanswered: f64,
+    /// Acknowledged messages that a consumer beside the producer did not get.
+    #[serde(default)]
+    pub(super) unconsumed: u64,
 }
 
 #[derive(Debug, Deserialize)]

@@ -22,7 +22,7 @@ pub(crate) use failover::Trio;
 pub use failover::unnoticed::{GapsOptions, compare_gaps};
 pub use failover::{ArchiveOptions, compare_archive};
 pub use failover::{CampaignOptions, CostOptions, compare_cost, compare_failover, run_campaign};
-pub(crate) use failover::{Endurance, Said, takeover, unnoticed};
+pub(crate) use failover::{Endurance, Said, baseline_binary, takeover, unnoticed};
 pub use failover::{RetentionOptions, compare_retention};
 
 use crate::target::Against;

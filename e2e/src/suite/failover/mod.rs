@@ -43,6 +43,7 @@ pub use archive::{ArchiveOptions, compare_archive};
 pub(super) use archive::{run as run_archive, run_others as run_archive_others};
 pub use compare::compare_failover;
 pub(crate) use compare::trio::Trio;
+pub(crate) use durability::baseline_binary;
 pub use durability::{CampaignOptions, CostOptions, compare_cost, run_campaign};
 pub(super) use durability::{run as run_durability, run_upgrade};
 pub(super) use java::run as run_java;

@@ -5,7 +5,7 @@
 
 use super::group::{Processes, Role};
 use crate::cluster::{program, signal};
-use crate::java::{self, JavaTools, broker_conf, path_text};
+use crate::java::{self, JavaTools, broker_conf, lines, path_text};
 use crate::ports;
 use crate::process::{End, Process};
 use crate::target::one_below;
@@ -270,9 +270,4 @@ fn next_log(home: &Path) -> PathBuf {
         number += 1;
     }
     log(number)
-}
-
-fn lines(keys: &[(&str, String)]) -> String {
-    let lines = keys.iter().map(|(key, value)| format!("{key}={value}\n"));
-    lines.collect::<Vec<_>>().concat()
 }

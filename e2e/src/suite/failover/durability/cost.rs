@@ -6,7 +6,7 @@
 use super::super::cases::Run;
 use super::super::group::Group;
 use super::super::load::Shared;
-use super::earlier::{self, FORMAT_2, Profile};
+use super::earlier::{FORMAT_2, baseline_binary};
 use super::rig::{LIMIT, manifest};
 use crate::cluster::{Cluster, program};
 use crate::poll::until_done;
@@ -125,7 +125,7 @@ impl Row {
 
 /// Measures and prints the table. Returns whether every ratio is within its limit.
 pub fn compare_cost(options: &CostOptions) -> anyhow::Result<bool> {
-    let binaries = [earlier::binary(FORMAT_2, Profile::Release)?, program()?];
+    let binaries = [baseline_binary()?, program()?];
     let mut rows = Vec::new();
     let measured = rates(options, &binaries, &mut rows)
         .and_then(|()| failovers(options, &binaries, &mut rows));

@@ -18,6 +18,11 @@ pub(super) enum Profile {
     Release,
 }
 
+/// The release build that costs are compared with.
+pub(crate) fn baseline_binary() -> anyhow::Result<PathBuf> {
+    binary(FORMAT_2, Profile::Release)
+}
+
 /// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1) or `E2E_FORMAT_2_BIN` names a ready one.
 pub(super) fn binary(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
     let variable = match commit {

@@ -4,7 +4,7 @@ use std::{fs, io, path::Path};
 
 use rmq_protocol::body::TopicConfig;
 
-use crate::metadata::ConfigTable;
+use crate::metadata::{ConfigTable, LightOffsets};
 pub use crate::pop::fuzz::pop_marks;
 
 /// Any journal of topics gives the same table at the next start, before and after compaction. Returns its size.
@@ -16,4 +16,15 @@ pub fn journal(folder: &Path, data: &[u8]) -> io::Result<usize> {
     second.compact().map_err(io::Error::other)?;
     assert_eq!(open()?.snapshot(), first);
     Ok(first.1.len())
+}
+
+/// Any file of light offsets gives the same table at the next start, also after a write. Returns its size.
+pub fn light_offsets(folder: &Path, data: &[u8]) -> io::Result<usize> {
+    fs::write(folder.join("lightOffsets.jsonl"), data)?;
+    let open = || LightOffsets::open(folder, Box::new(())).map_err(io::Error::other);
+    let first = open()?;
+    first.clip();
+    first.flush().map_err(io::Error::other)?;
+    assert_eq!(open()?.len(), first.len());
+    Ok(first.len())
 }

@@ -1,5 +1,7 @@
 //! How topics, groups, offsets and request modes are saved and replicated. Their content is in `metadata`.
 
+mod light;
+
 use std::sync::{Arc, atomic::Ordering};
 
 use parking_lot::Mutex;
@@ -23,6 +25,8 @@ use crate::{
     },
     static_topics,
 };
+
+pub(crate) use light::LightQueues;
 
 pub(crate) struct Topics {
     shared: Arc<Shared>,

@@ -10,6 +10,8 @@ use rmq_protocol::{header, remoting::request_code as code};
 pub mod peer {
     /// Where each queue ended at a given offset of the log.
     pub const QUEUE_ENDS: i32 = 10_905;
+    /// A page of the offsets in light queues, or of the ends of those that are older than a log.
+    pub const LIGHT_PAGE: i32 = 10_908;
     /// The whole table of users, with its passwords encrypted.
     pub const GET_USER_TABLE: i32 = 10_971;
     /// Has a replica copy the state of a migration from its master now.

@@ -11,6 +11,7 @@ use rmq_protocol::{
         SubscriptionGroupWrapper,
     },
     header::{self, DeleteGroup, GetAllGroups, GroupHeader},
+    lite::Binding,
 };
 use rmq_types::{GroupName, TopicName, limits, system};
 
@@ -19,8 +20,10 @@ use super::{
     page::{Asked, page},
 };
 use crate::{
-    metadata::{GroupProblem, change_group_attributes, lite::LiteGroup},
-    shared::{Answer, Call, Capability, Failure, Shared, namespace, success},
+    metadata::{GroupProblem, change_group_attributes},
+    shared::{
+        Answer, Call, Capability, Failure, Shared, light::is_light_group, namespace, success,
+    },
 };
 
 /// Code 200.
@@ -69,10 +72,14 @@ fn prepare(shared: &Shared, config: &mut SubscriptionGroupConfig) -> Result<(), 
             GroupProblem::Unknown(_) => Failure::system(problem.to_string()),
             GroupProblem::Value { .. } => Failure::parameter(problem.to_string()),
         })?;
-    if LiteGroup::of(config).is_some() && current.as_deref().and_then(LiteGroup::of).is_none() {
+    if is_lite(config) && !current.as_deref().is_some_and(is_lite) {
         shared.role.require(Capability::LightQueues)?;
     }
     Ok(())
+}
+
+fn is_lite(config: &SubscriptionGroupConfig) -> bool {
+    Binding::of(&config.attributes).is_some()
 }
 
 fn check(shared: &Shared, config: &SubscriptionGroupConfig) -> Result<(), Failure> {
@@ -157,14 +164,17 @@ pub(crate) fn delete_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 /// Deletes nothing if a name is illegal.
 fn delete_all(shared: &Shared, groups: &[String], clean_offset: bool) -> Answer {
-    for group in groups {
+    for group in groups.iter().filter(|it| !is_light_group(it)) {
         GroupName::check(group).map_err(|error| Failure::from(error).about(group))?;
     }
     let mut has_cleaned = false;
     for group in groups {
         let config = shared.tables.groups().get(group);
-        // As in Java: nothing else would ever remove the offsets of a lite group.
-        let clean_offset = clean_offset || config.as_deref().and_then(LiteGroup::of).is_some();
+        // Nothing else would ever remove the offsets of these.
+        let clean_offset = clean_offset
+            || config
+                .as_deref()
+                .map_or_else(|| is_light_group(group), is_lite);
         has_cleaned |= clean_offset;
         shared.tables.groups().remove(group, shared.now())?;
         shared.tables.groups().allow_all(group, shared.now())?;
@@ -192,7 +202,9 @@ pub(crate) fn forbid(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     if let Some(readable) = header.readable {
         // Only of groups that exist, so that the table cannot grow by made-up names.
         shared.tables.group(group)?;
-        shared.tables.topic(topic)?;
+        if !shared.tables.topics().contains(topic) {
+            return Err(Failure::no_topic(topic));
+        }
         groups.set_readable((group, topic), readable, shared.now())?;
     }
     let body = GroupForbidden {

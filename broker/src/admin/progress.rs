@@ -57,7 +57,7 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     }
     let mut stats = ConsumeStats::default();
     for topic in &topics {
-        let Some(config) = features.shared.tables.topics().get(topic) else {
+        let Ok(config) = features.shared.tables.topic(topic) else {
             continue;
         };
         add_queues(features, &mut stats, (topic, group), config.read_queue_nums);

@@ -11,7 +11,7 @@ use rmq_protocol::{
     header::{CloneGroupOffset, ResetOffset},
 };
 use rmq_store::Boundary;
-use rmq_types::{GroupName, Timestamp};
+use rmq_types::{GroupName, Timestamp, light};
 
 use super::{delivery, is_left_behind, reset_notice};
 use crate::{
@@ -32,7 +32,8 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     }
     let (topic, group) = (header.topic.as_ref(), header.group.as_ref());
     let config = shared.tables.topic(topic)?;
-    shared.tables.group(group)?;
+    shared.tables.check_reader(topic, group)?;
+    shared.admit_light_offset(topic, group)?;
     let count = config.read_queue_nums;
     if header.queue_id >= count {
         return Err(Failure::parameter(format!(
@@ -79,7 +80,10 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
 
 /// Sets the pending reset of a queue, voids what is in flight, and tells who waits.
 fn move_to(features: &Features, (topic, group, queue_id): (&str, &str, i32), offset: i64) {
-    delivery::note_move(features, (topic, group, queue_id), offset);
+    // The history would keep an entry for each light queue.
+    if !light::is_light(topic) {
+        delivery::note_move(features, (topic, group, queue_id), offset);
+    }
     features
         .shared
         .tables
@@ -87,7 +91,7 @@ fn move_to(features: &Features, (topic, group, queue_id): (&str, &str, i32), off
         .set_reset(topic, group, queue_id, offset);
     pop::reset(&features.pops, topic, group, queue_id as u32);
     features.pulls.reset(topic, group, queue_id as u32);
-    if topic.starts_with(rmq_types::system::LMQ_PREFIX) {
+    if light::is_light(topic) {
         features
             .shared
             .each_subsystem(|it| it.offset_reset(topic, group));

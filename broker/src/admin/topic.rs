@@ -9,13 +9,14 @@ use rmq_auth::Actions;
 use rmq_protocol::{
     body::{DeleteTopicList, QuotaKind, TopicConfig, TopicConfigList, TopicFilterType},
     header::{CreateTopic, TopicHeader},
+    lite,
 };
-use rmq_types::{TopicName, system};
+use rmq_types::{TopicName, light, system};
 
 use super::{check_not_system, names_of};
 use crate::{
     features::Features,
-    metadata::{check_attributes, check_settings, lite},
+    metadata::{check_attributes, check_settings},
     retention::change,
     shared::{
         Answer, Call, Capability, Failure, Shared, Tables, namespace, retention::stated, success,
@@ -110,7 +111,7 @@ fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer
             let millis = change::millis_of(&settings, name, after);
             tracing::info!(peer = %call.conn.peer_addr(), topic = name, millis, "shortening a retention");
         }
-        if lite::shortens_expiration(&current, topic) {
+        if lite_minutes(after) < lite_minutes(before) {
             let allowed = shared.authorize(call, |on| on.topic(name, Actions::DELETE));
             allowed.map_err(|mut refusal| {
                 refusal
@@ -128,6 +129,12 @@ fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer
         features.retentions.refresh();
     }
     Ok(success())
+}
+
+/// How long an idle lite topic stays.
+fn lite_minutes(attributes: &BTreeMap<String, String>) -> u32 {
+    let minutes = lite::expiration_minutes(attributes).filter(|_| lite::is_parent(attributes));
+    minutes.unwrap_or(u32::MAX)
 }
 
 /// Attributes of a list's entry as a list of changes; a key without a sign is set.
@@ -152,6 +159,11 @@ fn merged(shared: &Shared, asked: TopicConfig, attributes: &str) -> Result<Topic
     check_not_system(shared, name)?;
     check_settings(&asked)?;
     let current = shared.tables.topics().get(name);
+    if current.is_none() && light::is_light(name) {
+        return Err(Failure::parameter(
+            "a name that begins with %LMQ% is that of a light queue, which its first message creates",
+        ));
+    }
     let before = current.as_ref().map(|topic| &topic.attributes);
     let attributes = check_attributes(attributes, before)?;
     change::check(shared, name, before, &attributes)?;
@@ -168,7 +180,9 @@ fn merged(shared: &Shared, asked: TopicConfig, attributes: &str) -> Result<Topic
         attributes,
         ..asked
     };
-    if lite::is_parent(&merged) && !current.is_some_and(|it| lite::is_parent(&it)) {
+    if lite::is_parent(&merged.attributes)
+        && !current.is_some_and(|it| lite::is_parent(&it.attributes))
+    {
         shared.role.require(Capability::LightQueues)?;
     }
     Ok(merged)
@@ -179,9 +193,37 @@ pub(crate) fn delete(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
     let topic = header.topic.as_ref();
+    if light::is_light(topic) && !shared.tables.topics().contains(topic) {
+        return delete_light_queue(shared, topic);
+    }
     TopicName::check(topic)?;
     check_not_system(shared, topic)?;
     delete_with_retries(shared, topic)?;
+    Ok(success())
+}
+
+fn delete_light_queue(shared: &Shared, name: &str) -> Answer {
+    if let Some(queue) = shared.store.light_queue(name) {
+        shared.role.require(Capability::LightQueues)?;
+        let (term, mut is_deleted) = (shared.role.term(), false);
+        let deleted = shared
+            .store
+            .delete_light_queues(&[(name, queue.bounds.next)], |_| is_deleted = true);
+        deleted.map_err(|error| Failure::from(&error))?;
+        if !is_deleted {
+            return Err(Failure::system(
+                "the light queue has just received a message; stop its producers and delete it again",
+            ));
+        }
+        shared.wait_until_kept(term)?;
+        tracing::info!(queue = ?name, "light queue deleted");
+    }
+    shared.each_subsystem(|it| it.topic_deleted(name));
+    shared
+        .tables
+        .offsets()
+        .light()
+        .remove_all(|queue, _| queue == name);
     Ok(success())
 }
 
@@ -241,6 +283,12 @@ fn delete_one(shared: &Arc<Shared>, topic: &str) -> Result<(), Failure> {
     let was_known = shared.tables.topics().remove(topic, shared.now())?;
     shared.wait_until_kept(term)?;
     shared.each_subsystem(|it| it.topic_deleted(topic));
+    if shared.store.lite_topic_count(topic) > 0 {
+        let deleted = shared.store.delete_lite_topics(topic, |_| {});
+        deleted.map_err(|error| {
+            Failure::system(format!("cannot delete the lite topics of {topic}: {error}"))
+        })?;
+    }
     shared.tables.offsets().remove_topic(topic);
     shared.stats.forget(topic);
 

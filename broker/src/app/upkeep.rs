@@ -116,5 +116,8 @@ pub(crate) fn close(features: &Features) -> std::io::Result<()> {
     // shutdown, which says so.
     let _ = features.shared.store.flush();
     features.checkpoint();
+    if let Err(error) = features.shared.tables.offsets().export_for_java() {
+        tracing::warn!(%error, "a Java broker with enableLmq would start from older offsets in this folder");
+    }
     features.shared.store.shutdown()
 }

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use rmq_protocol::lite;
 use rmq_types::TopicName;
-
-use super::lite;
 
 /// The percentage of a group's pops that start at the highest priority.
 pub(crate) const PRIORITY_FACTOR: &str = "priority.factor";
@@ -28,11 +27,11 @@ type Rule = (&'static str, &'static str, fn(&str) -> bool);
 const RULES: [Rule; 8] = [
     (PRIORITY_FACTOR, "between 0 and 100", |it| it.parse::<u32>().is_ok_and(|it| it <= 100)),
     (lite::BIND_TOPIC, "the name of a topic", |it| TopicName::check_for_client(it).is_ok()),
-    (lite::MODEL, "Shared or Exclusive", |it| matches!(it, "Shared" | "Exclusive")),
-    (lite::RESET_ON_EXCLUSIVE, "true or false", is_flag),
-    (lite::RESET_ON_UNSUBSCRIBE, "true or false", is_flag),
+    (lite::SUB_MODEL, "Shared or Exclusive", |it| matches!(it, lite::SHARED | lite::EXCLUSIVE)),
+    (lite::RESET_OFFSET_EXCLUSIVE, "true or false", is_flag),
+    (lite::RESET_OFFSET_UNSUBSCRIBE, "true or false", is_flag),
     (lite::CLIENT_QUOTA, "a whole number of at least -1", |it| it.parse::<i64>().is_ok_and(|it| it >= -1)),
-    (lite::MAX_EVENTS, "a whole number of at least 10", |it| it.parse::<i64>().is_ok_and(|it| it >= 10)),
+    (lite::CLIENT_MAX_EVENTS, "a whole number of at least 10", |it| it.parse::<i64>().is_ok_and(|it| it >= 10)),
     // Java takes any value, even `false`, to turn it on.
     (lite::WILDCARD, "true; use -lite.sub.wildcard to turn it off", |it| {
         (1..=64).contains(&it.len()) && !it.eq_ignore_ascii_case("false")

@@ -2,6 +2,10 @@
 //!
 //! Java's `consumerOffset.json`, written every few seconds when anything moved. **Invariant:** a
 //! pending reset wins over every commit until a pull has taken it.
+//!
+//! The offsets in light queues are in [`LightOffsets`]. Methods that name a topic lead there; lists leave them out.
+
+mod java;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,11 +14,14 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard};
 use rmq_protocol::body::{ConsumerOffsets, DataVersion};
-use rmq_types::Timestamp;
+use rmq_types::{Timestamp, light};
 use rustc_hash::FxHashMap;
 
-use super::Changes;
+use super::{Changes, Extents, LightOffsets, light::Position};
 use crate::files::{self, LoadError, PersistError};
+use java::split_key;
+
+pub(crate) use java::committed_in;
 
 /// How many commits make one step of the table's version (`consumerOffsetUpdateVersionStep`).
 const VERSION_STEP: u64 = 500;
@@ -77,6 +84,12 @@ pub(crate) struct OffsetTable {
     /// Locked while the file is written; before `state`.
     path: Mutex<PathBuf>,
     state: Mutex<State>,
+    light: LightOffsets,
+}
+
+#[inline]
+fn is_light(topic: &str, queue: i32) -> bool {
+    light::is_light(topic) && queue == 0
 }
 
 impl OffsetTable {
@@ -84,21 +97,38 @@ impl OffsetTable {
     pub(crate) const FILE: &str = "consumerOffset.json";
 
     /// Reads the table from `folder`.
-    pub(crate) fn open(folder: &Path) -> Result<Self, LoadError> {
+    pub(crate) fn open(folder: &Path, store: Box<dyn Extents>) -> Result<Self, LoadError> {
         let path = folder.join(Self::FILE);
-        let file = files::read_json(&path, ConsumerOffsets::from_json)?.unwrap_or_default();
-        let mut state = State {
-            version: file.data_version,
+        let mut file = files::read_json(&path, ConsumerOffsets::from_json)?.unwrap_or_default();
+        let state = State {
             written_at: file.data_version.timestamp,
             ..State::default()
         };
-        fill(&mut state, file.offset_table, |it| &mut it.committed);
-        fill(&mut state, file.pull_offset_table, |it| &mut it.pulled);
-        fill(&mut state, file.reset_offset_table, |it| &mut it.reset);
-        Ok(Self {
+        let table = Self {
             path: Mutex::new(path),
             state: Mutex::new(state),
-        })
+            light: LightOffsets::open(folder, store)?,
+        };
+        let newer = java::newer_offsets(folder, &file)?;
+        let is_imported =
+            newer.is_some() || file.offset_table.keys().any(|key| light::is_light(key));
+        let pulled = std::mem::take(&mut file.pull_offset_table);
+        table.take_over(newer.unwrap_or(file));
+        fill(&mut table.lock(), pulled, |it| &mut it.pulled);
+        table.lock().changed = is_imported;
+        if is_imported {
+            // A second import would undo the commits that were made since.
+            let saved = table
+                .flush(Timestamp::default())
+                .and_then(|()| table.export_for_java());
+            saved.map_err(|PersistError { path, source }| LoadError::Io { path, source })?;
+        }
+        Ok(table)
+    }
+
+    /// The offsets in light queues.
+    pub(crate) fn light(&self) -> &LightOffsets {
+        &self.light
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -119,6 +149,16 @@ impl OffsetTable {
 
     /// Commits `offset`, unless a reset is pending.
     pub(crate) fn commit(&self, topic: &str, group: &str, queue: i32, offset: i64) -> Pending {
+        if is_light(topic, queue) {
+            let is_reset = |position: Option<Position>| position.is_some_and(|it| it.is_reset);
+            let commit = |before| (!is_reset(before)).then_some(Position::committed(offset));
+            let was_reset = is_reset(self.light.update((topic, group), commit));
+            return if was_reset {
+                Pending::Reset
+            } else {
+                Pending::None
+            };
+        }
         let mut state = self.lock();
         let progress = state.progress(topic, group, queue);
         if progress.reset.is_some() {
@@ -134,11 +174,19 @@ impl OffsetTable {
 
     /// Remembers where a group goes on pulling.
     pub(crate) fn note_pull(&self, topic: &str, group: &str, queue: i32, next: i64) {
-        self.lock().progress(topic, group, queue).pulled = Some(next);
+        if !is_light(topic, queue) {
+            self.lock().progress(topic, group, queue).pulled = Some(next);
+        }
     }
 
     /// Sets a reset that the next pull takes.
     pub(crate) fn set_reset(&self, topic: &str, group: &str, queue: i32, offset: i64) {
+        if is_light(topic, queue) {
+            let is_reset = true;
+            self.light
+                .update((topic, group), |_| Some(Position { offset, is_reset }));
+            return;
+        }
         let mut state = self.lock();
         state.progress(topic, group, queue).reset = Some(offset);
         state.note(topic, group);
@@ -159,6 +207,15 @@ impl OffsetTable {
         group: &str,
         queue: i32,
     ) -> (Option<i64>, Option<i64>) {
+        if is_light(topic, queue) {
+            let mut position = self.light.get(topic, group);
+            if position.is_some_and(|it| it.is_reset) {
+                let take = |before: Option<Position>| Some(Position::committed(before?.offset));
+                position = self.light.update((topic, group), take);
+            }
+            let reset = position.filter(|it| it.is_reset);
+            return (reset.map(|it| it.offset), position.map(|it| it.offset));
+        }
         let mut state = self.lock();
         let found = state.topics.get_mut(topic);
         let found = found.and_then(|groups| groups.get_mut(group));
@@ -183,6 +240,10 @@ impl OffsetTable {
         group: &str,
         queue: i32,
     ) -> (bool, Option<i64>) {
+        if is_light(topic, queue) {
+            let position = self.light.get(topic, group);
+            return position.map_or((false, None), |it| (it.is_reset, Some(it.offset)));
+        }
         let progress = self.lock().find(topic, group, queue).unwrap_or_default();
         (progress.reset.is_some(), progress.offset())
     }
@@ -190,12 +251,14 @@ impl OffsetTable {
     /// All committed offsets of a group in a topic.
     #[must_use]
     pub(crate) fn of_group(&self, topic: &str, group: &str) -> BTreeMap<i32, i64> {
+        let light = self.light.get(topic, group).map(|it| (0, it.offset));
         let state = self.lock();
         let queues = state.topics.get(topic).and_then(|groups| groups.get(group));
         queues
             .into_iter()
             .flatten()
             .filter_map(|(id, p)| Some((*id, p.offset()?)))
+            .chain(light)
             .collect()
     }
 
@@ -254,6 +317,8 @@ impl OffsetTable {
 
     /// Forgets a topic: its offsets mean nothing for a later topic of the same name.
     pub(crate) fn remove_topic(&self, topic: &str) {
+        self.light
+            .remove_all(|queue, _| light::split(queue).is_some_and(|(parent, _)| parent == topic));
         let mut state = self.lock();
         if let Some(groups) = state.topics.remove(topic) {
             for group in groups.keys() {
@@ -265,6 +330,7 @@ impl OffsetTable {
 
     /// Forgets a group everywhere.
     pub(crate) fn remove_group(&self, group: &str) {
+        self.light.remove_all(|_, owner| owner == group);
         let mut state = self.lock();
         let mut removed = Vec::new();
         for (topic, groups) in &mut state.topics {
@@ -310,6 +376,7 @@ impl OffsetTable {
     /// Remembers from now on what replicas have not heard of.
     pub(crate) fn note_changes(&self) {
         self.lock().news.get_or_insert_default();
+        self.light.note_changes();
     }
 
     /// Queues the progress that replicas have not heard of. The caller holds the change log's `noting`.
@@ -317,6 +384,7 @@ impl OffsetTable {
         while let Some(news) = self.take_news(GROUPS_MAX) {
             out.push(Self::FILE, news.to_json());
         }
+        self.light.queue_changes(out);
     }
 
     /// Queues the progress of every group.
@@ -333,8 +401,8 @@ impl OffsetTable {
 
     /// Takes the offsets of another member that are missing here or further on.
     pub(crate) fn merge(&self, theirs: ConsumerOffsets) {
-        for (key, queues) in theirs.offset_table {
-            let Some((topic, group)) = key.split_once('@') else {
+        for (key, queues) in committed_in(theirs) {
+            let Some((topic, group)) = split_key(&key) else {
                 continue;
             };
             for (queue, offset) in queues {
@@ -389,14 +457,30 @@ impl OffsetTable {
         state.changed = true;
     }
 
-    /// Takes a master's whole table in place of this one.
-    pub(crate) fn take_over(&self, whole: ConsumerOffsets) {
+    /// Takes a master's whole table in place of this one. Only Java's has offsets in light queues, which are added.
+    pub(crate) fn take_over(&self, mut whole: ConsumerOffsets) {
+        let (version, mut resets) = (
+            whole.data_version,
+            std::mem::take(&mut whole.reset_offset_table),
+        );
+        let mut committed = committed_in(whole);
+        self.move_light(&mut committed, false);
+        self.move_light(&mut resets, true);
         let mut state = self.lock();
         state.topics.clear();
-        fill(&mut state, whole.offset_table, |it| &mut it.committed);
-        fill(&mut state, whole.reset_offset_table, |it| &mut it.reset);
-        state.version = whole.data_version;
+        fill(&mut state, committed, |it| &mut it.committed);
+        fill(&mut state, resets, |it| &mut it.reset);
+        state.version = version;
         state.changed = true;
+    }
+
+    fn move_light(&self, table: &mut BTreeMap<String, BTreeMap<i32, i64>>, is_reset: bool) {
+        for (key, queues) in table.iter_mut().filter(|(key, _)| light::is_light(key)) {
+            if let (Some(names), Some(offset)) = (split_key(key), queues.remove(&0)) {
+                self.light
+                    .update(names, |_| Some(Position { offset, is_reset }));
+            }
+        }
     }
 
     /// The furthest offset of any group in each queue that is `wanted`.
@@ -449,6 +533,7 @@ impl OffsetTable {
     /// Writes the file if anything moved since the last time; waits for a write that is under way.
     pub(crate) fn flush(&self, now: Timestamp) -> Result<(), PersistError> {
         let path = self.path.lock();
+        self.light.flush()?;
         {
             let mut state = self.lock();
             if !std::mem::take(&mut state.changed) {
@@ -554,7 +639,7 @@ mod tests {
 
     fn table() -> (tempfile::TempDir, OffsetTable) {
         let folder = tempfile::tempdir().unwrap();
-        let table = OffsetTable::open(folder.path()).unwrap();
+        let table = OffsetTable::open(folder.path(), Box::new(())).unwrap();
         (folder, table)
     }
 
@@ -576,7 +661,7 @@ mod tests {
         let (folder, table) = table();
         table.commit("t", "%RETRY%g", 3, 7);
         table.flush(Timestamp::from_millis(1)).unwrap();
-        let again = OffsetTable::open(folder.path()).unwrap();
+        let again = OffsetTable::open(folder.path(), Box::new(())).unwrap();
         assert_eq!(again.committed("t", "%RETRY%g", 3), Some(7));
     }
 
@@ -594,7 +679,7 @@ mod tests {
                 scope.spawn(move || commit_and_flush(queue));
             }
         });
-        let again = OffsetTable::open(folder.path()).unwrap();
+        let again = OffsetTable::open(folder.path(), Box::new(())).unwrap();
         assert!((0..4).all(|queue| again.committed("t", "g", queue) == Some(5)));
     }
 

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use rmq_protocol::{
     body::TopicConfig,
+    lite,
     retention::{self, Retention},
 };
 use rmq_types::limits;
-
-use super::lite;
 
 /// What is wrong with settings that a client asked for.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -139,8 +138,9 @@ const RULES: [Rule; 6] = [
         expected: "minutes up to 43200, or -1 for never",
         changeable: true,
         allowed: |v| {
-            v.parse()
-                .is_ok_and(|minutes| (-1..=lite::EXPIRATION_MINUTES_MAX).contains(&minutes))
+            v == "-1"
+                || v.parse()
+                    .is_ok_and(|it: u32| it <= lite::EXPIRATION_MINUTES_MAX)
         },
     },
 ];

@@ -10,7 +10,7 @@ use rmq_types::system;
 pub(crate) use created::CreateTimes;
 pub(crate) use rmq_metrics::{Histogram, Page, Snapshot, counter, gauge, histogram};
 pub(crate) use rpc::{Answered, Outcome, RpcLatency, Tally};
-pub(crate) use stats::{Counter, SAMPLE_SECONDS, Stat, Stats};
+pub(crate) use stats::{Counter, SAMPLE_SECONDS, Stat, Stats, reader_key};
 pub(crate) use traffic::{Intake, MessageType, TopicTraffic};
 
 pub(crate) fn group_labels<'a>(topic: &'a str, group: &'a str) -> [(&'static str, &'a str); 4] {

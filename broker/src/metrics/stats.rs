@@ -14,7 +14,7 @@ use std::{
 
 use parking_lot::{Mutex, RwLock};
 use rmq_protocol::body::{BrokerStatsData, BrokerStatsItem};
-use rmq_types::{Timestamp, system};
+use rmq_types::{Timestamp, light, system};
 use rustc_hash::FxHashMap;
 
 use super::{Answered, CreateTimes, Intake, MessageType, RpcLatency, TopicTraffic};
@@ -330,7 +330,7 @@ impl Stats {
             self.user_gets.add(count, 1);
         }
         self.get_bytes.add(bytes, count);
-        let key = format!("{topic}@{group}");
+        let key = reader_key(topic, group);
         self.add(Stat::GroupGetNums, &key, count);
         self.add(Stat::GroupGetSize, &key, bytes);
         key
@@ -453,6 +453,24 @@ impl Stats {
         }
         self.topics.write().remove(name);
     }
+}
+
+/// The key of a group's counters in a topic. Lite topics count under their parent, and other light queues and
+/// `%LMQ%` groups all together, because there may be millions.
+pub(crate) fn reader_key(topic: &str, group: &str) -> String {
+    fn counted(name: &str) -> &str {
+        if !light::is_light(name) {
+            return name;
+        }
+        light::split(name).map_or(system::LMQ_PREFIX, |(parent, _)| parent)
+    }
+    let is_anonymous = light::is_light(topic) && light::is_light(group);
+    let group = if is_anonymous {
+        system::LMQ_PREFIX
+    } else {
+        group
+    };
+    format!("{}@{group}", counted(topic))
 }
 
 #[cfg(test)]

@@ -26,15 +26,18 @@ pub(crate) enum MessageType {
     Transaction,
     /// With a priority.
     Priority,
+    /// For a lite topic.
+    Lite,
 }
 
 impl MessageType {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::Normal,
         Self::Fifo,
         Self::Delay,
         Self::Transaction,
         Self::Priority,
+        Self::Lite,
     ];
 
     /// The label's value.
@@ -45,6 +48,7 @@ impl MessageType {
             Self::Delay => "delay",
             Self::Transaction => "transaction",
             Self::Priority => "priority",
+            Self::Lite => "lite",
         }
     }
 }
@@ -106,7 +110,7 @@ pub(crate) struct TopicTraffic {
     topic: Box<str>,
     nums: Arc<Counter>,
     size: Arc<Counter>,
-    types: [OnceLock<Box<OfType>>; 5],
+    types: [OnceLock<Box<OfType>>; 6],
 }
 
 /// What came of one type.

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a (stored topic, group, queue) has one cell at a time. One whose topic or group
 //! was deleted is marked and writes nothing any more. Cells are made by pops of topics and groups
-//! that exist, so their number is bounded by those.
+//! that exist, so their number is bounded by those. Those of light queues go when they are idle.
 
 use std::{
     collections::BTreeMap,
@@ -14,14 +14,14 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use rmq_pop::{Options, Queue};
-use rmq_types::{GroupName, QueueOffset, TopicName, pop::PopTopic};
+use rmq_types::{GroupName, QueueOffset, TopicName, light, pop::PopTopic};
 use rustc_hash::FxHashMap;
 
 use super::{
     group_marks::Told,
     marks::{Kept, Marks, Slot},
 };
-use crate::metrics::{Counter, Stat, Stats};
+use crate::metrics::{Counter, Stat, Stats, reader_key};
 
 /// No alarm is set.
 const NEVER: u64 = u64::MAX;
@@ -57,6 +57,11 @@ impl Place {
     /// The key of the group's offset in this queue.
     pub(crate) fn key(&self) -> (&str, &str, i32) {
         (self.stored.as_str(), self.group.as_str(), self.queue as i32)
+    }
+
+    /// The key of its statistics.
+    pub(super) fn counter_key(&self) -> String {
+        reader_key(self.topic.as_str(), self.group.as_str())
     }
 
     /// Of a stored topic.
@@ -141,7 +146,7 @@ impl Cell {
     /// The counter of its acks.
     pub(super) fn ack_counter(&self, stats: &Stats) -> &Counter {
         self.acks.get_or_init(|| {
-            let key = format!("{}@{}", self.place.topic, self.place.group);
+            let key = self.place.counter_key();
             stats.counter(Stat::GroupAckNums, &key)
         })
     }
@@ -197,6 +202,41 @@ impl Cells {
     pub(super) fn take_topic(&self, stored: &str) -> Vec<Arc<Cell>> {
         let groups = self.topics.write().remove(stored).unwrap_or_default();
         groups.into_values().flat_map(Queues::into_values).collect()
+    }
+
+    /// Drops the cells of light queues that hold nothing but the group's offset, which the table has too.
+    pub(super) fn drop_idle_light(&self, marks: &Marks) {
+        let is_light = |name: &&Box<str>| light::is_light(name);
+        let names: Vec<_> = self
+            .topics
+            .read()
+            .keys()
+            .filter(is_light)
+            .cloned()
+            .collect();
+        for name in names {
+            let mut topics = self.topics.write();
+            let Some(groups) = topics.get_mut(&name) else {
+                continue;
+            };
+            // Nobody can get a cell while the table is locked, so one that nobody holds stays idle.
+            let is_idle = |cell: &mut Arc<Cell>| {
+                Arc::get_mut(cell).is_some_and(|cell| {
+                    let queue = &cell.state.get_mut().queue;
+                    queue.is_idle() && queue.mark().is_none()
+                })
+            };
+            let idle = groups.extract_if(|_, queues| queues.values_mut().all(is_idle));
+            let cells = idle.flat_map(|(_, queues)| queues.into_values());
+            let slots: Vec<_> = cells.filter_map(|cell| cell.slot).collect();
+            if groups.is_empty() {
+                topics.remove(&name);
+            }
+            drop(topics);
+            for slot in slots {
+                marks.free(slot);
+            }
+        }
     }
 
     /// Takes everything out.

@@ -291,7 +291,7 @@ fn count(pops: &Pops, cell: &Cell, one: &Ready, bytes: u64) {
             pops.counters.redelivered(&cell.place, late);
         }
         Copy::Again(_) | Copy::Dead(_) => {
-            let key = format!("{}@{}", cell.place.topic, cell.place.group);
+            let key = cell.place.counter_key();
             stats.add(Stat::DlqPutNums, &key, 1);
         }
     }

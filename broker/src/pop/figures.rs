@@ -43,7 +43,7 @@ impl Counters {
     /// A message was put into a retry topic, so many milliseconds after its invisible time.
     pub(super) fn redelivered(&self, place: &Place, late_millis: i64) {
         self.revive_latency.record(late_millis);
-        let key = format!("{}@{}", place.topic, place.group);
+        let key = place.counter_key();
         if let Some(total) = self.retries.read().get(&*key) {
             total.add(1);
             return;

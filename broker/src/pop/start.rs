@@ -131,8 +131,7 @@ fn cell_at(
     if let Some(known) = cells.cells.get(&key) {
         return Some(Arc::clone(known));
     }
-    if !pops.shared.tables.topics().contains(stored) || !pops.shared.tables.groups().contains(group)
-    {
+    if pops.shared.tables.topic(stored).is_err() || !pops.shared.tables.groups().contains(group) {
         return None;
     }
     let place = Place::of_stored(stored, group, queue)?;

@@ -48,6 +48,7 @@ impl Subsystem for Pops {
     }
 
     fn checkpoint(&self) -> Result<(), PersistError> {
+        self.cells.drop_idle_light(&self.marks);
         self.flush_orders()
     }
 

@@ -14,7 +14,7 @@ use rmq_types::Timestamp;
 
 use crate::{
     metadata::Pending,
-    shared::{Answer, Call, Failure, Needs, Shared, namespace, success},
+    shared::{Answer, Call, Failure, Needs, Shared, light, namespace, success},
 };
 
 fn offset_answer(offset: i64) -> Command {
@@ -75,7 +75,9 @@ fn begins_at_0(shared: &Shared, header: &QueryConsumerOffset<'_>) -> Result<bool
 pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: UpdateConsumerOffset<'_> = call.decode()?;
     namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
-    shared.tables.group(&header.consumer_group)?;
+    shared
+        .tables
+        .check_reader(&header.topic, &header.consumer_group)?;
     let topic = shared.tables.topic(&header.topic)?;
     if header.queue_id < 0 || header.commit_offset < 0 {
         return Err(Failure::parameter(format!(
@@ -90,6 +92,7 @@ pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
             header.topic, header.queue_id
         )));
     }
+    shared.admit_light_offset(&header.topic, &header.consumer_group)?;
     let outcome = shared.tables.offsets().commit(
         &header.topic,
         &header.consumer_group,
@@ -141,6 +144,7 @@ pub(crate) fn min(shared: &Arc<Shared>, call: &Call<'_>) -> Result<Option<Comman
 pub(crate) fn search(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: SearchOffset<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
+    light::descend(&mut header.topic, header.lite_topic.as_deref());
     let upper = header
         .boundary_type
         .is_some_and(|kind| kind.eq_ignore_ascii_case("upper"));

@@ -23,7 +23,7 @@ use crate::{
     metadata::PERM_READ,
     metrics::Stats,
     shared::{
-        Call, Failure, Filter, Shared, commit::answered, limits::Reading, namespace,
+        Call, Failure, Filter, Shared, commit::answered, light, limits::Reading, namespace,
         session::Found, write_failure,
     },
 };
@@ -278,6 +278,7 @@ fn admit<'a>(
     }
     let mut header: PullMessage<'a> = call.decode()?;
     let namespace = namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
+    light::descend(&mut header.topic, header.lite_topic.take().as_deref());
     if settings.broker_permission.get() as i32 & PERM_READ == 0 {
         return Err(forbidden(1, "the broker pulling message is forbidden"));
     }
@@ -285,7 +286,11 @@ fn admit<'a>(
         return Err(forbidden(1, "the broker lite pulling message is forbidden"));
     }
     let group = header.consumer_group.as_ref();
-    let Some(config) = shared.group_of_reader(group)? else {
+    let config = match shared.tables.light_group(&header.topic, group) {
+        None => shared.group_of_reader(group)?,
+        found => found,
+    };
+    let Some(config) = config else {
         return Ok(None);
     };
     if !config.consume_enable {
@@ -304,12 +309,19 @@ fn admit<'a>(
     if header.queue_id < 0 || header.queue_id >= topic.read_queue_nums {
         return Err(Failure::illegal_queue(call, &topic, header.queue_id).into());
     }
-    if shared.tables.groups().is_unreadable(group, &header.topic) {
+    if shared
+        .tables
+        .groups()
+        .is_unreadable(group, light::owner(&header.topic))
+    {
         let remark = format!(
             "the consumer group[{group}] is forbidden for topic[{}]",
             header.topic
         );
         return Err(forbidden(5, remark));
+    }
+    if header.sys_flag & PULL_COMMIT_OFFSET != 0 {
+        shared.admit_light_offset(&header.topic, group)?;
     }
     let filter = filter_of(shared, &header, &config)?;
     let reading = shared.reading(call, &header.topic, group)?;

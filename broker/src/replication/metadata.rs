@@ -27,6 +27,7 @@ use rmq_protocol::{
     message::Record,
     remoting::{Command, response_code},
 };
+use rmq_requests::peer::LIGHT_PAGE;
 use rmq_store::{MessageStore, ReadRequest, ReadStatus};
 use rmq_types::{CommitLogOffset, MasterEpoch};
 use tokio::time::{MissedTickBehavior, interval};
@@ -39,9 +40,9 @@ use crate::{
     files::{PersistError, write_json},
     metadata::TakeOverError,
     shared::{
-        ReplicatedTable, Replication, Shared,
+        NEXT_PAGE_FIELD, PAGE_FIELD, ReplicatedTable, Replication, Shared,
         change_log::{
-            ChangeLog, MARK_FILE, Parts, Stamps, Taking,
+            ChangeLog, MARK_FILE, Parts, Stamps, Taking, light_ends,
             old_queues::{Ends, OldQueues},
             replicate, replicate_progress,
             snapshot::{Beginning, Queues, SNAPSHOT_BEGIN, SNAPSHOT_END},
@@ -253,12 +254,21 @@ async fn take_ends(shared: &Arc<Shared>, replication: &Arc<Replication>) -> Resu
     }
     let question = Command::request(QUEUE_ENDS).with_ext(LOG_MIN_FIELD, min.get().to_string());
     let ends: Ends = serde_json::from_slice(&call(&shared.peers, &master, question).await?.body)?;
+    let question = Command::request(LIGHT_PAGE).with_ext(LOG_MIN_FIELD, min.get().to_string());
+    let light = match call_pages(&shared.peers, &master, question).await {
+        Err(AskError::Refused {
+            answer: response_code::REQUEST_CODE_NOT_SUPPORTED,
+            ..
+        }) => None,
+        response => Some(response?.body),
+    };
     let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
     let taken = tokio::task::spawn_blocking(move || -> Result<(), AskError> {
         let log = &replication.metadata;
         let mut taking = log.taking.lock();
         if replication.epoch() == epoch && shared.store.log_bounds().min == min {
             log.old_queues.take_over(&shared.store, ends)?;
+            light_ends::take_over(&shared.store, &light.unwrap_or_default())?;
             taking.ends_of = Some(epoch);
         }
         Ok(())
@@ -277,13 +287,28 @@ async fn ask_tables(
         let Some(code) = table.request_code() else {
             continue;
         };
-        match call(&shared.peers, member, request(code)).await {
+        match call_pages(&shared.peers, member, request(code)).await {
             Ok(response) => found.push((table, response)),
             Err(AskError::Refused { answer, .. }) if table.is_absent(answer) => {}
             Err(error) => return Err(error),
         }
     }
     Ok(found)
+}
+
+/// Like [`call`], with the bodies of all pages joined.
+async fn call_pages(peers: &Client, member: &str, question: Command) -> Result<Command, AskError> {
+    let (mut response, mut earlier) = (call(peers, member, question.clone()).await?, Vec::new());
+    while let Some(next) = response.ext.get(NEXT_PAGE_FIELD) {
+        let question = question.clone().with_ext(PAGE_FIELD, next.to_owned());
+        earlier.extend_from_slice(&response.body);
+        response = call(peers, member, question).await?;
+    }
+    if earlier.is_empty() {
+        return Ok(response);
+    }
+    earlier.extend_from_slice(&response.body);
+    Ok(response.with_body(earlier))
 }
 
 async fn call(peers: &Client, master: &str, question: Command) -> Result<Command, AskError> {

@@ -55,8 +55,8 @@ pub(crate) use membership::remembered_members;
 pub(crate) use metadata::{FOR_REPLICA_FIELD, check_tables, mark, replay, store_mark};
 pub(crate) use migration::copy_migration;
 pub(crate) use requests::{
-    LOG_MIN_FIELD, QUEUE_ENDS, epoch_cache, exchange_ha, fence, ha_status, queue_ends, report_now,
-    role_changed,
+    LOG_MIN_FIELD, QUEUE_ENDS, epoch_cache, exchange_ha, fence, ha_status, light_page, queue_ends,
+    report_now, role_changed,
 };
 pub(crate) use safety::{recovery, restart_safety};
 pub(crate) use start::{Running, listen, open, start};

@@ -16,7 +16,10 @@ pub(crate) use rmq_requests::peer::QUEUE_ENDS;
 
 use super::status;
 use crate::shared::{
-    Answer, Call, Failure, Replication, Shared, change_log::old_queues, role::Stage, success,
+    Answer, Call, Failure, NEXT_PAGE_FIELD, PAGE_FIELD, Replication, Shared,
+    change_log::{light_ends, old_queues},
+    role::Stage,
+    success,
 };
 
 /// In the answer to 906: replicas introduce themselves before Java's handshake.
@@ -112,6 +115,23 @@ pub(crate) fn queue_ends(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     })?;
     let ends = old_queues::ends_at(&shared.store, CommitLogOffset::new(min));
     Ok(success().with_body(serde_json::json!(ends).to_string()))
+}
+
+/// Ours: a page of the offsets in light queues or, for a replica that says where its log begins, of the ends of the
+/// light queues before that.
+#[expect(clippy::unnecessary_wraps, reason = "the signature of a handler")]
+pub(crate) fn light_page(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    let number = |field| call.header.ext.get(field)?.parse::<u64>().ok();
+    let page = number(PAGE_FIELD).unwrap_or(0) as usize;
+    let (body, next) = match number(LOG_MIN_FIELD) {
+        Some(min) => light_ends::page(&shared.store, CommitLogOffset::new(min), page),
+        None => shared.tables.offsets().light().page(page),
+    };
+    let response = success().with_body(body);
+    Ok(match next {
+        Some(next) => response.with_ext(NEXT_PAGE_FIELD, next.to_string()),
+        None => response,
+    })
 }
 
 /// 907: master and replicas with their lag.

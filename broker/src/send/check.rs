@@ -5,7 +5,7 @@ use rmq_protocol::{
     header::{SendMessageV1, SendMessageV2},
     remoting::request_code,
 };
-use rmq_types::{TopicName, system};
+use rmq_types::{TopicName, light, system};
 
 use crate::{
     config::Settings,
@@ -54,6 +54,12 @@ pub(crate) fn topic_for_send(
         shared.tables.group(group)?;
         shared.own_topic(topic, 1, PERM_READ | PERM_WRITE)?;
         return Ok(());
+    }
+    if light::is_light(topic) {
+        return Err(Failure::no_permission(
+            "a light queue takes no sends of its own; name it in the property INNER_MULTI_DISPATCH of a \
+             message to an ordinary topic",
+        ));
     }
     if topic.starts_with(system::DLQ_PREFIX) {
         return Err(Failure::no_topic(topic));

@@ -6,6 +6,7 @@
 
 mod check;
 mod count;
+mod light;
 mod prepare;
 mod reply;
 pub(crate) mod request_reply;

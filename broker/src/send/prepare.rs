@@ -16,10 +16,12 @@ use rmq_protocol::{
     remoting::request_code,
 };
 use rmq_store::{Append, AppendError, Appended};
-use rmq_types::{Timestamp, limits, system};
+use rmq_types::{Timestamp, light::dispatches, limits, system};
 
 use super::{
-    Sends, check, scan, send_back,
+    Sends, check,
+    light::{self, Dispatch},
+    scan, send_back,
     target::{Target, queue_of_priority},
 };
 use crate::{
@@ -130,6 +132,7 @@ pub(crate) struct Group<'a> {
     may_wait: bool,
     /// Topic of the last send, which mostly is that of the next.
     topic: Option<Arc<TopicConfig>>,
+    dispatch: Dispatch,
     prepared: Vec<Prepared<'a>>,
     messages: Vec<Message<'a>>,
     texts: Vec<u8>,
@@ -181,6 +184,7 @@ impl<'a> Group<'a> {
             now,
             may_wait: false,
             topic: None,
+            dispatch: Dispatch::default(),
             prepared: Vec::with_capacity(count),
             messages: Vec::with_capacity(count),
             texts: Vec::with_capacity(count * TEXT_BYTES_USUAL),
@@ -401,7 +405,7 @@ impl<'a> Group<'a> {
             text,
             flag,
             origin,
-            found,
+            mut found,
         } = source;
         let max = self.settings.max_message_size.get() as usize;
         if body.len() > max {
@@ -412,8 +416,14 @@ impl<'a> Group<'a> {
         }
         let slot = || timer::request::slot_of(text, self.now, self.settings);
         let target = Target::of(&found, header.sys_flag, slot)?;
-        let start = self.texts.len();
+        let (start, mut reserved) = (self.texts.len(), target.reserved_bytes());
+        // A retry or a dead letter keeps the names and offsets of its original, by which clients recognise it.
+        let may_dispatch = (found.has_dispatch || found.lite.is_some()) && dispatches(&topic);
+        found.has_dispatch &= may_dispatch;
         self.write_text(text, &found);
+        if may_dispatch {
+            reserved += self.write_dispatch(call, &found)?;
+        }
         if origin == Origin::Single {
             let own = self.shared.own_fields.properties(self.settings);
             self.texts.extend_from_slice(own);
@@ -434,7 +444,7 @@ impl<'a> Group<'a> {
             self.redirect(target, &header.producer_group, &mut message)?;
         }
         message.text.end = self.texts.len();
-        check_text(message.text.len(), target)?;
+        check_text(message.text.len(), reserved)?;
         self.messages.push(message);
         Ok(target)
     }
@@ -486,10 +496,17 @@ impl<'a> Group<'a> {
     /// Copies the client's properties into the group's buffer, adds a unique key.
     fn write_text(&mut self, text: &[u8], found: &scan::Scan<'_>) {
         let ignores_priority = found.priority.is_some() && found.kind() != MessageType::Priority;
-        if found.internal || ignores_priority || (found.timer && found.delay.is_some()) {
+        if found.internal
+            || found.has_dispatch
+            || ignores_priority
+            || (found.timer && found.delay.is_some())
+        {
             let mut dropped = scan::INTERNAL.to_vec();
             if found.delay.is_some() {
                 dropped.extend(timer::request::TIMES);
+            }
+            if found.has_dispatch {
+                dropped.extend(scan::DISPATCH);
             }
             dropped.extend(ignores_priority.then_some(names::PRIORITY));
             properties::copy_without(text, &dropped, &mut self.texts);
@@ -510,6 +527,26 @@ impl<'a> Group<'a> {
             properties::push(&mut self.texts, names::UNIQ_KEY, key.as_bytes());
             self.keys.extend_from_slice(key.as_bytes());
         }
+    }
+
+    /// Names the light queues of a message, and returns the bytes that their offsets may take.
+    fn write_dispatch(
+        &mut self,
+        call: &Call<'_>,
+        found: &scan::Scan<'_>,
+    ) -> Result<usize, Refusal> {
+        let topic = self.topic.as_ref().ok_or(Refusal::NeedsWork)?;
+        let list = self
+            .dispatch
+            .names((self.shared, self.settings), call, topic, found)?;
+        Ok(list.map_or(0, |list| {
+            properties::push(
+                &mut self.texts,
+                names::INNER_MULTI_DISPATCH,
+                list.as_bytes(),
+            );
+            light::reserved_bytes(&list)
+        }))
     }
 
     /// Appends all messages of the group under one lock of the store.
@@ -589,8 +626,8 @@ fn forget_transaction(header: &mut SendMessageV2<'_>) {
 
 /// Properties must fit with all that the broker adds. The store would say so too late: when the rest of
 /// a batch is stored, or when a delayed message is due.
-fn check_text(bytes: usize, target: Target) -> Result<(), Refusal> {
-    let max = limits::PROPERTIES_BYTES_MAX - target.reserved_bytes();
+fn check_text(bytes: usize, reserved: usize) -> Result<(), Refusal> {
+    let max = limits::PROPERTIES_BYTES_MAX - reserved;
     if bytes > max {
         return Err(Failure::from(&AppendError::PropertiesTooLong { bytes, max }).into());
     }

@@ -64,7 +64,8 @@ pub(crate) fn begin(shared: &Shared, kept: &KeptCall) -> Result<Reply, Failure> 
     let (region, trace) = (settings.region_id.as_str(), settings.trace_on.to_string());
     let sent = header.properties.as_deref().unwrap_or_default().as_bytes();
     let mut text = Vec::with_capacity(sent.len() + 64);
-    properties::copy_without(sent, &[names::MSG_REGION, names::TRACE_ON], &mut text);
+    let dropped = [[names::MSG_REGION, names::TRACE_ON], super::scan::DISPATCH];
+    properties::copy_without(sent, dropped.as_flattened(), &mut text);
     properties::push(&mut text, names::MSG_REGION, region.as_bytes());
     properties::push(&mut text, names::TRACE_ON, trace.as_bytes());
     let push = push_of(shared, kept, &header, &text);

@@ -21,6 +21,10 @@ pub(super) const INTERNAL: [&str; 11] = [
     names::INNER_NUM,
 ];
 
+/// Properties by which the store fills light queues, and which the broker therefore writes itself.
+pub(super) const DISPATCH: [&str; 2] =
+    [names::INNER_MULTI_DISPATCH, names::INNER_MULTI_QUEUE_OFFSET];
+
 /// What stood there.
 #[derive(Debug, Default)]
 pub(super) struct Scan<'a> {
@@ -40,8 +44,12 @@ pub(super) struct Scan<'a> {
     pub(super) priority: Option<&'a [u8]>,
     /// It has a sharding key.
     pub(super) sharded: bool,
-    /// It is addressed to a lite topic.
-    pub(super) lite: bool,
+    /// The lite topic that it is addressed to.
+    pub(super) lite: Option<&'a [u8]>,
+    /// The names of light queues.
+    pub(super) dispatch: Option<&'a [u8]>,
+    /// Something of [`DISPATCH`] is there.
+    pub(super) has_dispatch: bool,
     /// Something of [`INTERNAL`] is there.
     pub(super) internal: bool,
 }
@@ -57,6 +65,8 @@ impl Scan<'_> {
             MessageType::Delay
         } else if self.priority.is_some() {
             MessageType::Priority
+        } else if self.lite.is_some() {
+            MessageType::Lite
         } else {
             MessageType::Normal
         }
@@ -74,7 +84,7 @@ mod raw {
         TAGS UNIQ_KEY WAIT DELAY TRAN_MSG SHARDING_KEY PRIORITY
         TIMER_DELAY_SEC TIMER_DELAY_MS TIMER_DELIVER_MS TIMER_DEL_UNIQKEY
         POP_CK REAL_TOPIC REAL_QID TIMER_OUT_MS TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS TIMER_ROLL_TIMES
-        CLUSTER MSG_REGION TRACE_ON INNER_NUM LITE_TOPIC
+        CLUSTER MSG_REGION TRACE_ON INNER_NUM LITE_TOPIC INNER_MULTI_DISPATCH INNER_MULTI_QUEUE_OFFSET
     }
 }
 
@@ -88,7 +98,9 @@ pub(super) fn scan(text: &[u8]) -> Scan<'_> {
                 found.tags_code = i64::from(java_hash_behind(0, tags));
             }
             raw::UNIQ_KEY => found.unique_key = as_text(value),
-            raw::LITE_TOPIC => found.lite = true,
+            raw::LITE_TOPIC => found.lite = Some(value).filter(|it| !it.is_empty()),
+            raw::INNER_MULTI_DISPATCH => (found.dispatch, found.has_dispatch) = (Some(value), true),
+            raw::INNER_MULTI_QUEUE_OFFSET => found.has_dispatch = true,
             raw::WAIT => found.no_wait = value.eq_ignore_ascii_case(b"false"),
             raw::DELAY => found.delay = Some(value),
             raw::TRAN_MSG => found.transaction = value.eq_ignore_ascii_case(b"true"),

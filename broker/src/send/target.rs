@@ -28,12 +28,6 @@ impl Target {
         flags: i32,
         slot: impl FnOnce() -> Result<Option<Slot>, Failure>,
     ) -> Result<Self, Failure> {
-        if found.lite {
-            return Err(Failure::new(
-                response_code::MESSAGE_ILLEGAL,
-                "lite topics are not supported; use message groups or SQL92 filters",
-            ));
-        }
         let level = found.delay.map(parse_level).transpose()?;
         if found.transaction || sys_flag::transaction(flags) != 0 {
             let remark = match (found.transaction, found.timer || level > Some(0)) {

@@ -10,6 +10,10 @@ use crate::{
     metadata::{Changes, TakeOverError},
 };
 
+/// In a response: the value of [`PAGE_FIELD`] with which the request is to be repeated.
+pub(crate) const NEXT_PAGE_FIELD: &str = "rmqNextPage";
+pub(crate) const PAGE_FIELD: &str = "rmqPage";
+
 /// A table that every member of a group holds. [`Subsystem::checkpoint`] writes its file.
 pub(crate) trait ReplicatedTable: Subsystem {
     /// Its name in the log, without spaces.
@@ -35,7 +39,8 @@ pub(crate) trait ReplicatedTable: Subsystem {
         self.restore(whole)
     }
 
-    /// The request to which a member responds with the whole table.
+    /// The request to which a member responds with the whole table. A response that has [`NEXT_PAGE_FIELD`] is only
+    /// a part, and the bodies of all parts are joined.
     fn request_code(&self) -> Option<i32> {
         None
     }

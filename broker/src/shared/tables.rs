@@ -4,6 +4,8 @@ use std::{path::Path, sync::Arc};
 
 use parking_lot::{Mutex, MutexGuard};
 use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
+use rmq_store::MessageStore;
+use rmq_types::light;
 
 use super::{Failure, History};
 use crate::{
@@ -27,12 +29,13 @@ impl Tables {
     pub(crate) fn open(
         folder: &Path,
         topics: ConfigTable<TopicConfig>,
+        store: MessageStore,
         logs_changes: bool,
     ) -> Result<Self, LoadError> {
         let tables = Self {
             topics,
             groups: ConfigTable::open(folder)?,
-            offsets: OffsetTable::open(folder)?,
+            offsets: OffsetTable::open(folder, Box::new(store))?,
             history: History::open(folder, logs_changes),
             modes: Arc::new(RequestModes::open(folder)?),
             health: Arc::new(WriteHealth::new(folder)),
@@ -65,9 +68,13 @@ impl Tables {
         self.writing.lock()
     }
 
-    /// The settings of a topic, or code 17.
+    /// The settings of a topic or a light queue, or code 17.
     pub(crate) fn topic(&self, name: &str) -> Result<Arc<TopicConfig>, Failure> {
-        self.topics.get(name).ok_or_else(|| Failure::no_topic(name))
+        match self.topics.get(name) {
+            Some(found) => Ok(found),
+            None if light::is_light(name) => self.light_queue(name),
+            None => Err(Failure::no_topic(name)),
+        }
     }
 
     /// The settings of a subscription group, or code 26.

@@ -29,6 +29,7 @@ mod gathered;
 mod group;
 mod group_of_brokers;
 mod json;
+mod light;
 mod metrics;
 mod migrate;
 mod name_server;

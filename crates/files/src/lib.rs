@@ -58,6 +58,15 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     sync_folder(path)
 }
 
+/// The same for content that is too large to be held in memory.
+pub fn replace_with(
+    path: &Path,
+    write: impl FnOnce(&mut File) -> io::Result<()>,
+) -> io::Result<()> {
+    fill_and_rename(&with_suffix(path, ".tmp"), path, write, Way::Durable)?;
+    sync_folder(path)
+}
+
 /// The same for a file that only its owner may read.
 pub fn replace_secret(path: &Path, bytes: &[u8]) -> io::Result<()> {
     write_and_rename(&with_suffix(path, ".tmp"), path, bytes, Way::Secret)?;
@@ -88,11 +97,20 @@ enum Way {
 }
 
 fn write_and_rename(temporary: &Path, path: &Path, bytes: &[u8], way: Way) -> io::Result<()> {
+    fill_and_rename(temporary, path, |file| file.write_all(bytes), way)
+}
+
+fn fill_and_rename(
+    temporary: &Path,
+    path: &Path,
+    write: impl FnOnce(&mut File) -> io::Result<()>,
+    way: Way,
+) -> io::Result<()> {
     let mode = if way == Way::Secret { 0o600 } else { 0o666 };
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(mode);
     let mut file = options.open(temporary)?;
-    let mut written = file.write_all(bytes);
+    let mut written = write(&mut file);
     if way != Way::Unsynced {
         written = written.and_then(|()| file.sync_all());
     }

@@ -15,6 +15,11 @@ pub(crate) const JOURNAL: &[u8] = br#"{"version":{"counter":1,"stateVersion":0,"
 {"version":{"counter":2,"stateVersion":0,"timestamp":6},"remove":["U"]}
 {"version":{"counter":3,"#;
 
+pub(crate) const LIGHT_OFFSETS: &[u8] =
+    br#"{"write":1,"rows":[["%LMQ%$T$a","G",[5,900]],["%LMQ%a%+","%LMQ%c@d",[-3,7]]]}
+{"write":2,"rows":[["%LMQ%$T$a","G",null]]}
+{"write":3,"#;
+
 pub(crate) fn folder() -> TempDir {
     let made = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
     made.expect("a temporary folder")
@@ -22,6 +27,10 @@ pub(crate) fn folder() -> TempDir {
 
 pub(crate) fn journal(data: &[u8]) {
     rmq_broker::fuzz::journal(folder().path(), data).expect("the folder is writable");
+}
+
+pub(crate) fn light_offsets(data: &[u8]) {
+    rmq_broker::fuzz::light_offsets(folder().path(), data).expect("the folder is writable");
 }
 
 pub(crate) fn dledger_log(data: &[u8]) {

@@ -41,6 +41,8 @@ pub const TARGETS: &[Target] = &[
     #[cfg(feature = "broker")]
     Target::new("broker-journal", broker::journal, Texts(&[broker::JOURNAL])),
     #[cfg(feature = "broker")]
+    Target::new("broker-light-offsets", broker::light_offsets, Texts(&[broker::LIGHT_OFFSETS])),
+    #[cfg(feature = "broker")]
     Target::new("broker-dledger-log", broker::dledger_log, Made(broker::dledger_seeds)),
     #[cfg(feature = "operator")]
     Target::new("operator-manifests", operator::manifests, Texts(operator::MANIFESTS)),

@@ -39,4 +39,6 @@ fn the_broker_reads_the_seeds_of_its_files() {
     assert_eq!(lists.unwrap(), 1);
     let topics = rmq_broker::fuzz::journal(broker::folder().path(), broker::JOURNAL);
     assert_eq!(topics.unwrap(), 1);
+    let offsets = rmq_broker::fuzz::light_offsets(broker::folder().path(), broker::LIGHT_OFFSETS);
+    assert_eq!(offsets.unwrap(), 1);
 }

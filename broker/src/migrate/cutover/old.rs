@@ -14,6 +14,7 @@ use rmq_protocol::{
     header::{CreateTopic, GetRoute, TopicHeader, ViewMessage},
     java_properties,
     json::JsonError,
+    lite,
     message::{OffsetId, Record as LogRecord},
     remoting::{Command, request_code as code, response_code},
 };
@@ -223,7 +224,9 @@ impl CutOvers {
             let order = route.and_then(|it| it.order_topic_conf.as_deref());
             Topic {
                 perm: topic.perm,
-                is_ordered: topic.order || order.is_some_and(|it| !it.is_empty()),
+                is_ordered: topic.order
+                    || lite::is_parent(&topic.attributes)
+                    || order.is_some_and(|it| !it.is_empty()),
                 has_other_writer: route.is_some_and(|it| self.writers(it).1),
                 name,
             }

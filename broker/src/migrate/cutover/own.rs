@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     files::PersistError,
+    metadata::committed_in,
     migrate::follow::Problem,
     shared::{Shared, change_log},
 };
@@ -148,7 +149,7 @@ impl CutOvers {
     pub(super) async fn merge(&self, record: &Record, merged: &mut Offsets) -> Result<(), Problem> {
         let request = Command::request(code::GET_ALL_CONSUMER_OFFSET);
         let theirs = self.fetch(&record.source, request, ConsumerOffsets::from_json);
-        let theirs = theirs.await?.offset_table;
+        let theirs = committed_in(theirs.await?);
         // Asked afterwards, so that no offset counts a message that this group lacks.
         if self.look(&record.source).await?.log_end > record.end {
             return Ok(());

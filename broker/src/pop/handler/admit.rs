@@ -11,7 +11,10 @@ use rmq_protocol::{
     header::{Notification, POP_INIT_MAX, PeekMessage, PopMessage},
     remoting::{request_code, response_code},
 };
-use rmq_types::pop::POP_MESSAGES_MAX;
+use rmq_types::{
+    GroupName, light,
+    pop::{POP_MESSAGES_MAX, PopTopic},
+};
 
 use crate::{
     metadata::PERM_READ,
@@ -172,6 +175,10 @@ fn check(
         return Ok(None);
     };
     check_group(&shared.tables, &group_config, topic)?;
+    if light::is_light(topic) {
+        check_light(topic, group)?;
+        shared.admit_light_offset(topic, group)?;
+    }
     // A group whose offsets were lost would start at the end of its queues.
     if let Err(failure) = shared.role.check_tables_complete()
         && shared.tables.offsets().of_group(topic, group).is_empty()
@@ -179,6 +186,22 @@ fn check(
         return Err(failure);
     }
     Ok(Some((config, group_config)))
+}
+
+/// What is not acknowledged comes again through a topic that is named after the queue, and that name is a folder.
+fn check_light(queue: &str, group: &str) -> Result<(), Failure> {
+    if light::split(queue).is_some() {
+        return Err(Failure::parameter(
+            "a lite topic cannot be popped by its queue's name; subscribe to it with a lite consumer",
+        ));
+    }
+    // The check of groups has the alphabet and the length of a retry topic, without the `+` of its second form.
+    GroupName::check(&PopTopic::RetryV1.stored_topic(queue, group)).map_err(|_| {
+        Failure::parameter(
+            "a light queue can be popped only if its name consists of letters, digits and %|_-, and has at \
+             most 247 bytes together with the group's; pull it instead",
+        )
+    })
 }
 
 /// For one that has waited: what it was allowed then may be forbidden now.

@@ -332,7 +332,7 @@ fn look_again(pops: &Pops, asker: &Asker, mut wish: Wish, until: Option<Moment>)
     let mut out = BytesMut::new();
     let name = &wish.topic.topic_name;
     match (
-        shared.tables.topics().get(name),
+        shared.tables.topic(name).ok(),
         shared.tables.groups().get(&wish.group.group_name),
     ) {
         // What is taken cannot be put back, and an answer beyond the bound closes the connection. The

@@ -13,7 +13,7 @@ use rmq_protocol::message::{
 use rmq_store::RecordSlice;
 use rmq_types::{pop::PopTopic, system};
 
-use crate::shared::{Call, Shared, namespace};
+use crate::shared::{Call, Shared, light, namespace};
 
 /// Whether the sender has the permissions that were asked for.
 pub(crate) type Verdict = Result<(), Denial>;
@@ -106,6 +106,7 @@ impl<'a> Scope<'a> {
 
     /// For a request that reveals no message, which is harmless for internal topics too.
     pub(crate) fn topic_metadata(&self, topic: &str, actions: Actions) -> Verdict {
+        let topic = light::owner(topic);
         let resource = Resource::topic(topic);
         if matches!(resource, Resource::Group(_)) {
             let mut owners = self.retry_owners(topic).peekable();
@@ -142,7 +143,7 @@ impl<'a> Scope<'a> {
         let name = name.unwrap_or_default();
         let splits = name
             .match_indices('_')
-            .filter(move |(at, _)| self.shared.tables.topics().contains(&name[at + 1..]));
+            .filter(move |(at, _)| self.shared.tables.topic(&name[at + 1..]).is_ok());
         let groups = splits.map(move |(at, _)| &name[..at]).chain([name]);
         groups.filter(|group| self.shared.tables.groups().contains(group))
     }

@@ -3,6 +3,7 @@
 //!
 //! **Invariant:** changes reach the log in the order in which they were made.
 
+pub(crate) mod light_ends;
 pub(crate) mod old_queues;
 pub(crate) mod snapshot;
 mod stamps;

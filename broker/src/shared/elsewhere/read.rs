@@ -6,6 +6,7 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use rmq_store::{Patience, QueueBounds, ReadOutcome, ReadRequest, ReadStatus};
+use rmq_types::light;
 
 use super::{ArchivedQueue, Chunk, Pending, Tier};
 use crate::shared::{Filter, Shared};
@@ -55,7 +56,11 @@ impl Shared {
     ) -> ReadOutcome {
         let (topic, id) = (request.topic, request.queue_id);
         if self.retained_start(topic, id) == 0 && !self.reads_archive(topic) {
-            return self.read_volume(request, filter, patience);
+            let mut outcome = self.read_volume(request, filter, patience);
+            if light::is_light(topic) {
+                self.hide_unretained(&mut outcome);
+            }
+            return outcome;
         }
         self.without_deletion(|| self.read_retained(request, filter, patience))
     }

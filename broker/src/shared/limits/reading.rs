@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{Amount, Flow, Limits, Meters};
-use crate::shared::{Call, Failure, Shared};
+use crate::shared::{Call, Failure, Shared, light};
 
 /// A read waits no longer, whatever its client allows.
 const WAIT_MAX: Duration = Duration::from_secs(20);
@@ -41,7 +41,7 @@ impl Shared {
         if !self.limits.has_any() {
             return Ok(Reading::default());
         }
-        let meters = self.meters(self.limited_user(call), topic, Some(group));
+        let meters = self.meters(self.limited_user(call), light::owner(topic), Some(group));
         meters.admit_connection(call)?;
         Ok(Reading(meters))
     }

@@ -12,6 +12,7 @@ mod state;
 use rmq_config::NamespaceMode;
 use rmq_protocol::body::{ConsumerData, SubscriptionData};
 use rmq_types::{
+    light,
     pop::PopTopic,
     system::{self, RETRY_PREFIX, in_namespace},
 };
@@ -188,7 +189,12 @@ impl<'s, 'a> Resolver<'s, 'a> {
             .then_some(prefixed)
     }
 
+    /// A lite topic follows its parent. Other light queues have no namespace.
     fn topic(self, name: &str) -> Option<String> {
+        if light::is_light(name) {
+            let (parent, lite) = light::split(name)?;
+            return Some(light::lite_queue(&self.topic(parent)?, lite));
+        }
         match name.strip_prefix(RETRY_PREFIX) {
             Some(group) => self.group(group).map(|group| system::retry_topic(&group)),
             None => self.prefixed(Question::Topic, name, |it| {
@@ -207,6 +213,7 @@ impl<'s, 'a> Resolver<'s, 'a> {
 
     /// Whether a topic is the namespace's own, whether the client or this broker adds the prefix.
     fn owns(self, topic: &str, resolved: Option<&str>) -> bool {
+        let topic = super::light::owner(topic);
         self.is_forced || resolved.is_some() || bare(self.namespace, topic) != topic
     }
 

@@ -7,7 +7,7 @@ use rmq_protocol::{
     remoting::{Command, request_code as code},
 };
 use rmq_requests::peer::{
-    GET_QUOTA_TABLE, GET_USER_TABLE, QUEUE_ENDS, SHARE_QUOTA_READS, SYNC_MIGRATION,
+    GET_QUOTA_TABLE, GET_USER_TABLE, LIGHT_PAGE, QUEUE_ENDS, SHARE_QUOTA_READS, SYNC_MIGRATION,
 };
 
 use super::{Secured, anonymous};
@@ -106,6 +106,7 @@ const FOR_SERVERS: &[i32] = &[
     header::VOUCH,
     header::FETCH_LOG_RANGE,
     QUEUE_ENDS,
+    LIGHT_PAGE,
     SYNC_MIGRATION,
     header::AUTHENTICATE,
     GET_USER_TABLE,

@@ -1,6 +1,7 @@
 //! Authentication and authorization, and what their tests share.
 
 mod clients;
+mod light;
 mod matrix;
 mod modes;
 mod names;

@@ -7,6 +7,7 @@ mod evidence;
 mod failover;
 mod forwarding;
 mod late_replica;
+mod light;
 mod load;
 mod lost_tables;
 mod migrating;

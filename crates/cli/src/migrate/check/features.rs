@@ -11,10 +11,9 @@ use rmq_types::{TopicName, system};
 use super::{Findings, groups::Topology, names_of};
 
 /// Attributes of topics that are not supported.
-const TOPIC_KINDS: [(&str, &str, &str); 3] = [
+const TOPIC_KINDS: [(&str, &str, &str); 2] = [
     ("cleanup.policy", "COMPACTION", "compacted topics"),
     ("queue.type", "BatchCQ", "topics with batch consume queues"),
-    ("message.type", "LITE", "lite topics"),
 ];
 
 /// Keys under which the log and the tables are not all of a group's data, or cannot be copied.
@@ -152,13 +151,6 @@ fn unsupported(master: &OldMaster, found: &mut Findings) {
             );
         }
     }
-    if master.is_on("enableLmq") || master.is_on("enableMultiDispatch") {
-        found.blocks(
-            "lmq",
-            "LMQ queues, which MQTT and lite topics use, are not supported",
-            "turn off enableLmq and enableMultiDispatch if nothing uses them, or keep this group on Java",
-        );
-    }
     if !["", "0"].contains(&master.value("filterServerNums")) {
         found.blocks(
             "filter-servers",
@@ -187,7 +179,8 @@ pub(super) fn ordered_topics(inventory: &Inventory) -> BTreeSet<String> {
         .masters()
         .flat_map(|(group, it)| user_topics(inventory, group, it));
     let ordered = topics.filter(|(name, topic)| {
-        topic.order || has_attribute(topic, "message.type", "FIFO") || signs.contains(name)
+        let is_of_type = |kind| has_attribute(topic, "message.type", kind);
+        topic.order || is_of_type("FIFO") || is_of_type("LITE") || signs.contains(name)
     });
     ordered.map(|(name, _)| name.clone()).collect()
 }

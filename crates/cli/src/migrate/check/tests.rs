@@ -59,7 +59,7 @@ fn each_topology_gets_its_route_and_whatever_blocks_has_a_way_forward() {
             Route::Drain,
             Some("drain-only"),
         ),
-        ("enableLmq=true", Route::Follow, Some("lmq")),
+        ("enableLmq=true", Route::Follow, None),
         ("configBlackList=x;brokerRole", Route::Follow, Some("fence")),
         (
             "enableSlaveActingMaster=true",

@@ -11,6 +11,7 @@ mod cgroup;
 mod expire;
 mod idle;
 mod jit;
+pub(crate) mod lite;
 mod loads;
 mod peers;
 mod plot;
@@ -191,6 +192,23 @@ pub fn compare_java(options: &Options) -> anyhow::Result<bool> {
             java.stop();
             report(Row::failed(name, &error))?;
         }
+    }
+    Ok(summarize(&rows, begun))
+}
+
+/// Measures and prints one row for each name. Returns whether all of them were measured and met their goals.
+fn measure_each(
+    names: &[&str],
+    output: Output,
+    measure: impl Fn(&str) -> anyhow::Result<Row>,
+) -> anyhow::Result<bool> {
+    let (mut rows, begun) = (Vec::new(), Instant::now());
+    for (number, name) in (1..).zip(names) {
+        let seconds = begun.elapsed().as_secs();
+        eprintln!("[{number}/{}, {seconds} s] {name}", names.len());
+        let row = measure(name).unwrap_or_else(|error| Row::failed(name, &error));
+        output.print(&row)?;
+        rows.push(row);
     }
     Ok(summarize(&rows, begun))
 }

@@ -24,6 +24,7 @@ pub mod suite;
 mod target;
 
 pub use cluster::Cluster;
+pub use compare_java::lite::{Options as LiteOptions, compare_lite};
 pub use compare_java::quotas::{Options as QuotaOptions, compare_quotas};
 pub use compare_java::{Options as CompareOptions, compare_java};
 pub use control::{Control, send_command};

@@ -21,3 +21,11 @@ pub(crate) fn send_header(topic: &str, queue_id: i32) -> SendMessageV2<'_> {
         broker_name: None,
     }
 }
+
+/// The header of a send to a lite topic.
+pub(crate) fn lite_header<'a>(parent: &'a str, queue_id: i32, lite: &str) -> SendMessageV2<'a> {
+    SendMessageV2 {
+        properties: Some(format!("__LITE_TOPIC\u{1}{lite}\u{2}").into()),
+        ..send_header(parent, queue_id)
+    }
+}

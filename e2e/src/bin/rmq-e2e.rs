@@ -54,6 +54,11 @@ enum Command {
     ///
     /// Build with --release first, and leave the host alone. Succeeds if every row meets its goals.
     CompareQuotas(rmq_e2e::QuotaOptions),
+    /// Measure lite topics beside Apache RocketMQ, and what a million of them cost
+    ///
+    /// Build with --release first, and leave the host alone. E2E_BEFORE_LITE_BIN names a build without
+    /// lite topics, for the row of plain sends. Succeeds if every row meets its goals.
+    CompareLite(rmq_e2e::LiteOptions),
     /// Move, freeze and kill the master of a group of three, ours and Java's, and print what it cost
     ///
     /// Measures the same build as compare-java. Succeeds if ours lose nothing and pause less in every
@@ -102,6 +107,7 @@ fn main() -> ExitCode {
         Command::Restart { socket, how } => send_command(&socket, &how).map(|()| true),
         Command::CompareJava(options) => compare_java(&options),
         Command::CompareQuotas(options) => rmq_e2e::compare_quotas(&options),
+        Command::CompareLite(options) => rmq_e2e::compare_lite(&options),
         Command::CompareFailover { only } => suite::compare_failover(only.as_deref()),
         Command::CompareGaps(options) => suite::compare_gaps(&options),
         Command::Campaign(options) => suite::run_campaign(&options),

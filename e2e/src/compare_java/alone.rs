@@ -129,20 +129,28 @@ impl<'a> Alone<'a> {
     pub(super) fn log_end(&self) -> anyhow::Result<u64> {
         let mut last = Err(anyhow::anyhow!("not tried"));
         let waited = until_every(AGAIN, START, "an accepted send", || {
-            last = self.runtime.block_on(self.send_one());
+            last = self.send_one();
             Ok(last.is_ok())
         });
         last.with_context(|| format!("{waited:?}; its log: {}", self.broker.log_tail()))
     }
 
-    async fn send_one(&self) -> anyhow::Result<u64> {
-        let client = Client::new(ClientOptions {
-            security: self.security.clone(),
-            ..ClientOptions::default()
-        });
-        let answer = client.call(&self.address, send("probe", 0), ANSWER).await?;
+    /// Fails unless the response is a success.
+    pub(super) fn call(&self, request: remoting::Command) -> anyhow::Result<remoting::Command> {
+        let answer = self.runtime.block_on(async {
+            let client = Client::new(ClientOptions {
+                security: self.security.clone(),
+                ..ClientOptions::default()
+            });
+            client.call(&self.address, request, ANSWER).await
+        })?;
         let (code, remark) = (answer.code, &answer.remark);
         anyhow::ensure!(code == response_code::SUCCESS, "code {code}: {remark:?}");
+        Ok(answer)
+    }
+
+    fn send_one(&self) -> anyhow::Result<u64> {
+        let answer = self.call(send("probe", 0))?;
         let id = answer.ext.get("msgId").context("an answer without msgId")?;
         Ok(OffsetId::parse(id)?.offset.try_into()?)
     }

@@ -5,16 +5,15 @@
 use super::alone::{Alone, Side};
 use super::row::{Figure, Figures, Row, Series};
 use super::turns::{Priority, Turns, Window, bench, bench_at, beside, fill};
-use super::{Output, catch_up, duration, jit, select_from, summarize};
+use super::{Output, catch_up, duration, jit, measure_each, select_from};
 use crate::java::JavaTools;
 use anyhow::Context as _;
-use rmq_net::{Client, ClientOptions};
 use rmq_protocol::body::{Quota, QuotaEntry, QuotaKind, QuotaLimit, QuotaList};
 use rmq_protocol::header::SET_QUOTAS;
 use rmq_protocol::java_properties;
 use rmq_protocol::remoting::{Command, request_code, response_code};
 use rustix::process::{Resource, getrlimit, setrlimit};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const RATE: &str = "rate against the quota";
 const UNREACHED: &str = "10,000 quotas that are not reached";
@@ -106,37 +105,18 @@ impl Options {
 /// Measures the selected rows. Returns whether all of them were measured and met their goals.
 pub fn compare_quotas(options: &Options) -> anyhow::Result<bool> {
     let all = vec![RATE, UNREACHED, LIMITED, UNLIMITED, DISK, MEMORY];
-    let (names, begun) = (select_from(all, &options.only)?, Instant::now());
-    let mut rows = Vec::new();
-    for (number, name) in (1..).zip(&names) {
-        let seconds = begun.elapsed().as_secs();
-        eprintln!("[{number}/{}, {seconds} s] {name}", names.len());
-        let measured = match *name {
-            RATE => rates(options),
-            UNREACHED => unreached(options),
-            LIMITED => limited_flood(options),
-            UNLIMITED => unlimited_flood(options),
-            DISK => {
-                let consumer = (options.backlog_mib, options.neighbour_priority);
-                catch_up::measure_with(name, options.turns(), consumer, &options.keys())
-            }
-            _ => memory(options),
-        };
-        let row = measured.unwrap_or_else(|error| Row::failed(name, &error));
-        options.output.print(&row)?;
-        rows.push(row);
-    }
-    Ok(summarize(&rows, begun))
-}
-
-fn call(broker: &Alone<'_>, request: Command) -> anyhow::Result<Command> {
-    let response = broker.runtime.block_on(async {
-        let client = Client::new(ClientOptions::default());
-        (client.call(&broker.address, request, Duration::from_secs(30))).await
-    })?;
-    let (code, remark) = (response.code, &response.remark);
-    anyhow::ensure!(code == response_code::SUCCESS, "code {code}: {remark:?}");
-    Ok(response)
+    let names = select_from(all, &options.only)?;
+    measure_each(&names, options.output, |name| match name {
+        RATE => rates(options),
+        UNREACHED => unreached(options),
+        LIMITED => limited_flood(options),
+        UNLIMITED => unlimited_flood(options),
+        DISK => {
+            let consumer = (options.backlog_mib, options.neighbour_priority);
+            catch_up::measure_with(name, options.turns(), consumer, &options.keys())
+        }
+        _ => memory(options),
+    })
 }
 
 /// Without a value, the entry deletes the quota.
@@ -155,7 +135,7 @@ fn send_quota(topic: &str, value: Option<u64>) -> QuotaEntry {
 
 fn set_quotas(broker: &Alone<'_>, quotas: Vec<QuotaEntry>) -> anyhow::Result<()> {
     let request = Command::request(SET_QUOTAS).with_body(QuotaList { quotas }.to_json());
-    call(broker, request).context("cannot set quotas").map(drop)
+    broker.call(request).context("cannot set quotas").map(drop)
 }
 
 /// Four clients, each held by another of the four rates, ask for as much as they can get.
@@ -345,8 +325,8 @@ fn memory(options: &Options) -> anyhow::Result<Row> {
     let broker = options.start_broker()?;
     // The quotas pass the bound in four seconds, so it is reached before the limit on the time of a hold.
     let longer = Command::request(request_code::UPDATE_BROKER_CONFIG);
-    call(&broker, longer.with_body("quotaHoldMillis=8000"))?;
-    let config = call(&broker, Command::request(request_code::GET_BROKER_CONFIG))?;
+    broker.call(longer.with_body("quotaHoldMillis=8000"))?;
+    let config = broker.call(Command::request(request_code::GET_BROKER_CONFIG))?;
     let bound: u64 = java_properties::parse_map(&config.body)?
         .get(HELD_BYTES_KEY)
         .with_context(|| format!("the broker has no key {HELD_BYTES_KEY}"))?

@@ -74,19 +74,28 @@ impl Turns {
             .map(|(name, runs)| Series::new(name, runs))
             .collect())
     }
+
+    /// The same with memory that is already backed.
+    pub(super) fn take_backed(
+        self,
+        names: &[&'static str],
+        mut run: impl FnMut(&str) -> anyhow::Result<Figures>,
+    ) -> anyhow::Result<Vec<Series>> {
+        let seconds = (self.window.warmup + self.window.duration).as_secs_f64();
+        self.take(names, |name| {
+            let _backed = backed::memory((seconds * BACKED_MIB_PER_SECOND) as u64)?;
+            run(name)
+        })
+    }
 }
 
-/// [`Turns::take`] as the options say, with memory that is already backed.
+/// [`Turns::take_backed`] as the options say.
 pub(super) fn take_turns(
     names: &[&'static str],
     options: &Options,
-    mut run: impl FnMut(&str) -> anyhow::Result<Figures>,
+    run: impl FnMut(&str) -> anyhow::Result<Figures>,
 ) -> anyhow::Result<Vec<Series>> {
-    let seconds = (options.warmup + options.duration).as_secs_f64();
-    options.turns().take(names, |name| {
-        let _backed = backed::memory((seconds * BACKED_MIB_PER_SECOND) as u64)?;
-        run(name)
-    })
+    options.turns().take_backed(names, run)
 }
 
 /// Runs a load that takes `window`, and beside it a neighbour, which is given a window that outlasts it.

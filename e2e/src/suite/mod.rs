@@ -93,6 +93,10 @@ pub enum Suite {
     RetentionOthers,
     /// Official clients under every kind of quota, on every path.
     Quotas,
+    /// Lite topics through a kill, a switchover, a proxy restart, damage, quotas and a restore.
+    Lite,
+    /// The same through more faults, their expiry, and an upgrade.
+    LiteOthers,
     /// A Java 4.9 master and slave that our group takes over from, under the official client.
     Migrate,
     /// The same from other releases, through faults, and by the other routes.
@@ -226,6 +230,8 @@ pub fn run(
         Suite::Retention => failover::run_retention(against, only)?,
         Suite::RetentionOthers => failover::run_retention_others(against, only)?,
         Suite::Quotas => failover::run_quotas(against, only)?,
+        Suite::Lite => failover::run_lite(against, only)?,
+        Suite::LiteOthers => failover::run_lite_others(against, only)?,
         Suite::Migrate => failover::run_migrate(against, only)?,
         Suite::MigrateOthers => failover::run_migrate_others(against, only)?,
         Suite::Charts => crate::kubernetes::run_charts(only)?,

@@ -68,6 +68,12 @@ pub(super) enum Fault {
     NotConsumed { queue: u8, offset: i64 },
     /// The consumer got something else than what is there.
     Changed { seen: Seen, now: Option<u64> },
+    /// The consumer got a message before an earlier one of its queue.
+    Reordered {
+        queue: u8,
+        offset: i64,
+        expected: i64,
+    },
     /// Two brokers acknowledged in one epoch.
     TwoMasters {
         epoch: i32,
@@ -113,6 +119,14 @@ impl fmt::Display for Fault {
                 "the consumer got message {:?} at queue {} offset {}, where {now:?} is now",
                 seen.number, seen.queue, seen.offset
             ),
+            Self::Reordered {
+                queue,
+                offset,
+                expected,
+            } => write!(
+                f,
+                "the consumer got offset {offset} of queue {queue} before offset {expected}"
+            ),
             Self::TwoMasters { epoch, brokers } => {
                 write!(f, "in epoch {epoch} {brokers:?} all acknowledged sends")
             }
@@ -136,6 +150,24 @@ pub(super) fn judge(history: &History, last: &Final) -> (Vec<Fault>, usize) {
 /// As [`judge`], for a log whose epochs are not those of the history: a single broker's, or a restored one.
 pub(super) fn judge_queues(history: &History, stored: &[Seen]) -> (Vec<Fault>, usize) {
     bounded(queues(history, stored))
+}
+
+/// As [`judge_queues`], for a consumer whose order the broker chooses. It may get a message again.
+pub(super) fn judge_in_order(history: &History, stored: &[Seen]) -> (Vec<Fault>, usize) {
+    let mut faults = queues(history, stored);
+    let mut next = HashMap::new();
+    for &Seen { queue, offset, .. } in &history.consumed {
+        let next = next.entry(queue).or_insert(0);
+        if offset > *next {
+            faults.push(Fault::Reordered {
+                queue,
+                offset,
+                expected: *next,
+            });
+        }
+        *next = (offset + 1).max(*next);
+    }
+    bounded(faults)
 }
 
 fn queues(history: &History, all: &[Seen]) -> Vec<Fault> {

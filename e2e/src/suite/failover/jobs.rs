@@ -4,6 +4,8 @@
 //!
 //! ```text
 //! send     NAME ADDRESS TOPIC USER PASSWORD COUNT PER_SECOND   from four threads, with bodies of 1,000 bytes
+//! send     NAME ADDRESS TOPIC USER PASSWORD COUNT PER_SECOND LITE_TOPIC   gRPC only
+//! lite     NAME ADDRESS TOPIC USER PASSWORD LITE_TOPIC...      gRPC only; its labels are LITE_TOPIC/NUMBER
 //! mqadmin  NAME ADDRESS -     USER PASSWORD ARGUMENT...
 //! KIND     NAME ADDRESS TOPIC USER PASSWORD                    a push consumer
 //! gate     OFFSET                                              from this offset on, a message takes 500 ms
@@ -73,17 +75,19 @@ impl Library {
 pub(super) struct Progress {
     /// A text for each acknowledged send, the label of each consumed message, or the output of mqadmin.
     pub(super) done: Vec<String>,
+    /// The time of each, in milliseconds since 1970.
+    pub(super) done_at: Vec<u64>,
     /// The labels of the messages that the consumer has declined.
     pub(super) declined: Vec<String>,
     pub(super) errors: Vec<String>,
     began: u64,
-    last_done: u64,
 }
 
 impl Progress {
     /// From before the first request until after the last response.
     pub(super) fn span(&self) -> Duration {
-        Duration::from_millis(self.last_done.saturating_sub(self.began))
+        let last = self.done_at.iter().max();
+        Duration::from_millis(last.map_or(0, |last| last.saturating_sub(self.began)))
     }
 }
 
@@ -165,6 +169,15 @@ impl Jobs {
         })
     }
 
+    /// Waits until a job has begun, which a `lite` job does when it has subscribed.
+    pub(super) fn await_begun(&mut self, name: &str) -> anyhow::Result<()> {
+        self.await_job(name, "its beginning", |it| {
+            anyhow::ensure!(it.errors.is_empty(), "{name} failed: {}", it.errors[0]);
+            Ok(it.began > 0)
+        })
+        .map(drop)
+    }
+
     pub(super) fn await_job(
         &mut self,
         name: &str,
@@ -200,7 +213,7 @@ fn add(all: &mut HashMap<String, Progress>, line: &str) -> anyhow::Result<()> {
     match event {
         "began" => progress.began = time.parse()?,
         "done" => {
-            progress.last_done = progress.last_done.max(time.parse()?);
+            progress.done_at.push(time.parse()?);
             progress.done.push(text.to_owned());
         }
         "declined" => progress.declined.push(text.to_owned()),

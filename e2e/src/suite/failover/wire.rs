@@ -4,7 +4,7 @@
 //! that gets them or not at all, so that the history shows which member acted as master.
 
 use super::history::Seen;
-use crate::requests::send_header;
+use crate::requests::{lite_header, send_header};
 use anyhow::Context as _;
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::body::{LockBatchRequest, LockBatchResponse, MessageQueue, TopicRouteData};
@@ -17,12 +17,15 @@ use std::time::Duration;
 pub(super) const TOPIC: &str = "failover";
 /// Its queues.
 pub(super) const QUEUES: u8 = 4;
+/// Its lite topics, if it is a parent.
+pub(super) const LITE_TOPICS: u8 = 128;
 
 /// The consumer that locks queues.
 pub(super) const LOCK_HOLDER: &str = "failover-client";
 
 const ROUTE: Duration = Duration::from_secs(1);
 const PULL: Duration = Duration::from_secs(5);
+const CALL: Duration = Duration::from_secs(30);
 const PULL_MESSAGES: i32 = 256;
 const MARK: &[u8] = b"failover";
 const BODY_BYTES: usize = 256;
@@ -50,6 +53,7 @@ pub(super) struct Pulled {
 pub(super) struct Wire {
     client: Client,
     name_server: String,
+    is_lite: bool,
 }
 
 impl Wire {
@@ -61,7 +65,18 @@ impl Wire {
         Self {
             client: Client::new(options),
             name_server: name_server.to_owned(),
+            is_lite: false,
         }
+    }
+
+    /// From now on, each message also goes to its lite topic.
+    pub(super) fn use_lite_topics(&mut self) {
+        self.is_lite = true;
+    }
+
+    /// Any other request.
+    pub(super) async fn call(&self, broker: &str, request: Command) -> anyhow::Result<Command> {
+        Ok(self.client.call(broker, request, CALL).await?)
     }
 
     /// The topic's brokers by id, as clients are told now.
@@ -89,7 +104,12 @@ impl Wire {
         number: u64,
         patience: Duration,
     ) -> anyhow::Result<Sent> {
-        let command = send_request(number).with_ext(DIRECT_FIELD, "true");
+        let command = if self.is_lite {
+            lite_send_request(number)
+        } else {
+            send_request(number)
+        };
+        let command = command.with_ext(DIRECT_FIELD, "true");
         let answer = self.client.call(broker, command, patience).await?;
         if answer.code != answer::SUCCESS {
             return Ok(Sent::Refused(answer.code));
@@ -196,19 +216,42 @@ pub(super) fn send_request(number: u64) -> Command {
         .with_body(body(number))
 }
 
+fn lite_send_request(number: u64) -> Command {
+    let header = lite_header(TOPIC, queue_of(number).into(), &lite_name(lite_of(number)));
+    Command::request(code::SEND_MESSAGE_V2)
+        .with_header(&header)
+        .with_body(body(number))
+}
+
+/// The lite topic of a message; each belongs to one queue. Half of the messages go to the first four. The others
+/// move on after four messages each, so that lite topics begin all the time.
+pub(super) fn lite_of(number: u64) -> u8 {
+    let queues = u64::from(QUEUES);
+    let row = if (number / queues).is_multiple_of(2) {
+        0
+    } else {
+        1 + number / (8 * queues) % u64::from(LITE_TOPICS / QUEUES - 1)
+    };
+    row as u8 * QUEUES + queue_of(number)
+}
+
+pub(super) fn lite_name(index: u8) -> String {
+    format!("lite-{index}")
+}
+
 /// The queue of a message.
 pub(super) fn queue_of(number: u64) -> u8 {
     (number % u64::from(QUEUES)) as u8
 }
 
-fn body(number: u64) -> Vec<u8> {
+pub(super) fn body(number: u64) -> Vec<u8> {
     let mut body = MARK.to_vec();
     body.extend(number.to_be_bytes());
     body.resize(BODY_BYTES, b'.');
     body
 }
 
-fn number_of(body: &[u8]) -> Option<u64> {
+pub(super) fn number_of(body: &[u8]) -> Option<u64> {
     let digits = body.strip_prefix(MARK)?.first_chunk::<8>()?;
     (body.len() == BODY_BYTES).then(|| u64::from_be_bytes(*digits))
 }

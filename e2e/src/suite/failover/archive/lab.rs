@@ -26,8 +26,8 @@ pub(super) const LIMIT: Duration = Duration::from_mins(1);
 pub(super) const FILE_BYTES: &str = "1048576";
 
 #[derive(Debug)]
-pub(super) struct Lab {
-    pub(super) bucket: Bucket,
+pub(in crate::suite::failover) struct Lab {
+    pub(in crate::suite::failover) bucket: Bucket,
     root: PathBuf,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Said {
 }
 
 impl Lab {
-    pub(super) fn run<T>(
+    pub(in crate::suite::failover) fn run<T>(
         store: Store,
         play: impl FnOnce(&Self) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
@@ -61,7 +61,7 @@ impl Lab {
     }
 
     /// A cluster with one group of so many members, which archives every second. `more` are fields of the spec.
-    pub(super) fn manifest(&self, members: usize, more: &str) -> String {
+    pub(in crate::suite::failover) fn manifest(&self, members: usize, more: &str) -> String {
         let (replicas, bucket) = (members - 1, self.bucket.fields());
         format!(
             "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata: {{name: {CLUSTER}}}\n\
@@ -73,7 +73,12 @@ impl Lab {
     }
 
     /// Runs `rocketmq up` in a new folder.
-    pub(super) fn up(&self, name: &str, manifest: &str, more: &[&str]) -> anyhow::Result<Group> {
+    pub(in crate::suite::failover) fn up(
+        &self,
+        name: &str,
+        manifest: &str,
+        more: &[&str],
+    ) -> anyhow::Result<Group> {
         let folder = self.folder(name)?;
         let file = folder.path().join("manifest.yaml");
         fs::write(&file, manifest)?;

@@ -4,7 +4,7 @@
 
 mod cost;
 mod disaster;
-mod lab;
+pub(super) mod lab;
 mod lone;
 mod problems;
 mod restores;

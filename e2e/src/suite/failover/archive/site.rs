@@ -20,7 +20,7 @@ use std::time::Duration;
 const POLL: Duration = Duration::from_millis(200);
 
 impl<P: Processes> Group<P> {
-    pub(super) fn routed_master(&self) -> anyhow::Result<String> {
+    pub(in crate::suite::failover) fn routed_master(&self) -> anyhow::Result<String> {
         until_done(LIMIT, "a master in the routes", || {
             let master = self.runtime.block_on(self.wire.broker(0));
             master.context("the topic has no route")
@@ -40,7 +40,11 @@ impl<P: Processes> Group<P> {
     }
 
     /// Has at least so many more messages acknowledged and consumed.
-    pub(super) fn fill(&self, shared: &Arc<Shared>, sends: usize) -> anyhow::Result<()> {
+    pub(in crate::suite::failover) fn fill(
+        &self,
+        shared: &Arc<Shared>,
+        sends: usize,
+    ) -> anyhow::Result<()> {
         let load = self.load(shared, sends)?;
         self.runtime.block_on(load.stop(LIMIT * patience()))
     }
@@ -54,7 +58,10 @@ impl<P: Processes> Group<P> {
     }
 
     /// Checks a restored cluster against the history, and again after it has taken more sends.
-    pub(super) fn judge_and_go_on(&self, shared: &Arc<Shared>) -> anyhow::Result<String> {
+    pub(in crate::suite::failover) fn judge_and_go_on(
+        &self,
+        shared: &Arc<Shared>,
+    ) -> anyhow::Result<String> {
         let restored = self.judge(shared).context("after the restore")?;
         self.fill(shared, 100)?;
         self.judge(shared).context("after further sends")?;
@@ -89,7 +96,7 @@ impl<P: Processes> Group<P> {
     }
 
     /// The same, without waiting for the interval.
-    pub(super) fn flush_archive(&self) -> anyhow::Result<ArchiveStatus> {
+    pub(in crate::suite::failover) fn flush_archive(&self) -> anyhow::Result<ArchiveStatus> {
         let moment = now() - 1;
         let master = self.routed_master()?;
         self.runtime.block_on(self.admin.flush_archive(&master))?;
@@ -115,7 +122,7 @@ impl<P: Processes> Group<P> {
 
 impl Group {
     /// Kills the brokers, so that none uploads its end, stops the rest, and deletes every volume.
-    pub(super) fn destroy(self) -> anyhow::Result<()> {
+    pub(in crate::suite::failover) fn destroy(self) -> anyhow::Result<()> {
         self.cluster.while_up_sleeps(|| {
             let mut members = self.members();
             members.try_for_each(|member| self.signal(&member.name, Signal::KILL).map(drop))

@@ -79,7 +79,7 @@ pub(super) fn wipe_all(rig: &Rig) -> anyhow::Result<()> {
 }
 
 /// Kills the master, and starts it again once another member takes sends.
-pub(super) fn fail_over(rig: &Rig) -> anyhow::Result<String> {
+pub(in crate::suite::failover) fn fail_over(rig: &Rig) -> anyhow::Result<String> {
     let master = rig.group().master()?;
     let moment = rig.run.shared.now();
     rig.stop(&[&master.name], Signal::KILL)?;

@@ -10,10 +10,10 @@ use std::process::Command;
 /// The commit of format version 1.
 pub(super) const FORMAT_1: &str = "47a81da";
 /// The commit of format version 2, to which a cluster can also roll back.
-pub(super) const FORMAT_2: &str = "e84371d0";
+pub(in crate::suite::failover) const FORMAT_2: &str = "e84371d0";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Profile {
+pub(in crate::suite::failover) enum Profile {
     Debug,
     Release,
 }
@@ -24,7 +24,10 @@ pub(crate) fn baseline_binary() -> anyhow::Result<PathBuf> {
 }
 
 /// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1) or `E2E_FORMAT_2_BIN` names a ready one.
-pub(super) fn binary(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
+pub(in crate::suite::failover) fn binary(
+    commit: &str,
+    profile: Profile,
+) -> anyhow::Result<PathBuf> {
     let variable = match commit {
         FORMAT_1 => "E2E_EARLIER_BIN",
         _ => "E2E_FORMAT_2_BIN",

@@ -38,7 +38,7 @@ exec "$here/binary" "$@"
 
 /// The folder with the script, the binary and a mark for each process that is treated specially.
 #[derive(Debug)]
-pub(super) struct Launcher {
+pub(in crate::suite::failover) struct Launcher {
     folder: PathBuf,
 }
 
@@ -74,7 +74,7 @@ impl Launcher {
     }
 
     /// Every process that starts from now on runs this binary.
-    pub(super) fn install(&self, binary: &Path) -> anyhow::Result<()> {
+    pub(in crate::suite::failover) fn install(&self, binary: &Path) -> anyhow::Result<()> {
         let (binary, next) = (binary.canonicalize()?, self.folder.join("next"));
         if fs::hard_link(&binary, &next).is_err() {
             // Copied by another process: a child that one of our threads forks meanwhile would inherit

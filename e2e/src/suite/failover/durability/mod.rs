@@ -4,16 +4,16 @@
 //! every acknowledged message, never acknowledges data loss, and ends with the history checker.
 
 mod campaign;
-mod controllers;
+pub(super) mod controllers;
 mod cost;
-mod earlier;
+pub(super) mod earlier;
 mod launcher;
 mod relay;
-mod rig;
+pub(super) mod rig;
 mod timers;
 mod transactions;
-mod upgrade;
-mod volume;
+pub(super) mod upgrade;
+pub(super) mod volume;
 mod volumes;
 
 use crate::cluster::program;

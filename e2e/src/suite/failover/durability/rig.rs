@@ -31,7 +31,7 @@ const BURST: usize = 20;
 
 /// What kind of group runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Shape {
+pub(in crate::suite::failover) struct Shape {
     pub(super) members: usize,
     pub(super) sync_flush: bool,
     /// Shorter leases and timeouts than the defaults.
@@ -44,14 +44,15 @@ impl Shape {
         sync_flush: true,
         short_timers: false,
     };
-    pub(super) const THREE: Self = Self {
+    pub(in crate::suite::failover) const THREE: Self = Self {
         members: 3,
         sync_flush: false,
         short_timers: false,
     };
 
-    /// Files are small, so that a log has several of them and a folder is copied quickly.
-    fn manifest(self) -> String {
+    /// `fields` of the spec and broker `keys` are added, each after a comma. Files are small, so that a log has
+    /// several of them and a folder is copied quickly.
+    pub(in crate::suite::failover) fn manifest_with(self, fields: &str, keys: &str) -> String {
         let replicas = self.members - 1;
         let flush = if self.sync_flush { "Sync" } else { "Async" };
         let (failover, timers) = if self.short_timers {
@@ -66,7 +67,7 @@ impl Shape {
             "controller: {{replicas: 3, failover: {{{failover}}}}}, \
              brokers: {{groups: 1, replicasPerGroup: {replicas}, flush: {flush}, config: {{\
              mappedFileSizeCommitLog: '131072', mappedFileSizeConsumeQueue: '20000', \
-             maxMessageSize: '16384', maxHashSlotNum: '1000', maxIndexNum: '20000'{timers}}}}}"
+             maxMessageSize: '16384', maxHashSlotNum: '1000', maxIndexNum: '20000'{timers}{keys}}}}}{fields}"
         ))
     }
 }
@@ -82,22 +83,36 @@ pub(super) fn manifest(fields: &str) -> String {
 
 /// A running cluster.
 #[derive(Debug)]
-pub(super) struct Rig {
+pub(in crate::suite::failover) struct Rig {
     relays: Vec<Relay>,
-    pub(super) run: Run,
-    pub(super) launcher: Launcher,
+    pub(in crate::suite::failover) run: Run,
+    pub(in crate::suite::failover) launcher: Launcher,
     /// The names of the processes.
-    pub(super) brokers: Vec<String>,
+    pub(in crate::suite::failover) brokers: Vec<String>,
     pub(super) controllers: Vec<String>,
 }
 
 impl Rig {
     pub(super) fn start(shape: Shape, binary: &Path) -> anyhow::Result<Self> {
+        let manifest = shape.manifest_with("", "");
+        let (rig, ()) = Self::start_with(&manifest, binary, |group| group.create_topic())?;
+        Ok(rig)
+    }
+
+    /// `prepare` creates the topic, before the load begins.
+    pub(in crate::suite::failover) fn start_with<T>(
+        manifest: &str,
+        binary: &Path,
+        prepare: impl FnOnce(&mut Group) -> anyhow::Result<T>,
+    ) -> anyhow::Result<(Self, T)> {
         let root = tempfile::tempdir().context("no temporary folder")?;
-        fs::write(root.path().join("manifest.yaml"), shape.manifest())?;
-        let (group, launcher) = up(root, binary)?;
-        group.create_topic()?;
-        Self::on(group, launcher, Arc::new(Shared::at(Pace::LIGHT)))
+        fs::write(root.path().join("manifest.yaml"), manifest)?;
+        let (mut group, launcher) = up(root, binary)?;
+        group.cluster.keep_data();
+        let kept = format!("logs and data: {}", group.cluster.root().display());
+        let prepared = prepare(&mut group).context(kept)?;
+        let rig = Self::on(group, launcher, Arc::new(Shared::at(Pace::LIGHT)))?;
+        Ok((rig, prepared))
     }
 
     fn on(mut group: Group, launcher: Launcher, shared: Arc<Shared>) -> anyhow::Result<Self> {
@@ -124,7 +139,7 @@ impl Rig {
     }
 
     /// Runs a test, and then checks the history and the logs of all members.
-    pub(super) fn judge(
+    pub(in crate::suite::failover) fn judge(
         mut self,
         play: impl FnOnce(&mut Self) -> anyhow::Result<String>,
     ) -> anyhow::Result<String> {
@@ -150,11 +165,11 @@ impl Rig {
         judged.with_context(|| format!("logs and data: {root}"))
     }
 
-    pub(super) fn group(&self) -> &Group {
+    pub(in crate::suite::failover) fn group(&self) -> &Group {
         &self.run.group
     }
 
-    pub(super) fn data(&self, name: &str) -> PathBuf {
+    pub(in crate::suite::failover) fn data(&self, name: &str) -> PathBuf {
         self.group().data_of(name)
     }
 
@@ -164,7 +179,7 @@ impl Rig {
     }
 
     /// The names of the brokers: the master first.
-    pub(super) fn master_first(&self) -> anyhow::Result<Vec<String>> {
+    pub(in crate::suite::failover) fn master_first(&self) -> anyhow::Result<Vec<String>> {
         let master = until_done(LIMIT, "a master", || self.group().master())?;
         let mut names = self.brokers.clone();
         names.sort_by_key(|name| *name != master.name);
@@ -180,7 +195,11 @@ impl Rig {
     }
 
     /// Signals all of these processes, waits until they have ended, and keeps them down.
-    pub(super) fn stop(&self, names: &[impl AsRef<str>], signal: Signal) -> anyhow::Result<()> {
+    pub(in crate::suite::failover) fn stop(
+        &self,
+        names: &[impl AsRef<str>],
+        signal: Signal,
+    ) -> anyhow::Result<()> {
         let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
         self.note(&format!("signal {} to {names:?}", signal.as_raw()));
         names.iter().try_for_each(|name| self.launcher.hold(name))?;
@@ -197,7 +216,10 @@ impl Rig {
     }
 
     /// Lets `up` start these processes again, and waits until each has taken its folder.
-    pub(super) fn resume(&self, names: &[impl AsRef<str>]) -> anyhow::Result<()> {
+    pub(in crate::suite::failover) fn resume(
+        &self,
+        names: &[impl AsRef<str>],
+    ) -> anyhow::Result<()> {
         for name in names.iter().map(AsRef::as_ref) {
             self.note(&format!("start {name}"));
             // The pid in it is that of the last process, or of another member if this is a copy.
@@ -273,7 +295,7 @@ impl Rig {
     }
 
     /// Tries so many sends at once, beside the load, and returns how many were acknowledged.
-    pub(super) fn burst(&self) -> usize {
+    pub(in crate::suite::failover) fn burst(&self) -> usize {
         let group = self.group();
         group.runtime.block_on(async {
             let Some(master) = group.wire.broker(0).await else {
@@ -297,7 +319,7 @@ impl Rig {
     }
 
     /// Has so many more messages acknowledged, and waits until every member holds them.
-    pub(super) fn fill(&self, messages: usize) -> anyhow::Result<()> {
+    pub(in crate::suite::failover) fn fill(&self, messages: usize) -> anyhow::Result<()> {
         let mut acknowledged = 0;
         until_every(SOON, LIMIT, "acknowledged sends", || {
             acknowledged += self.burst();
@@ -314,7 +336,7 @@ impl Rig {
 
     /// Waits until the group takes sends, and every member is in sync and holds all that was
     /// acknowledged until then. The controllers' view alone may be older than the last fault.
-    pub(super) fn settle(&self) -> anyhow::Result<()> {
+    pub(in crate::suite::failover) fn settle(&self) -> anyhow::Result<()> {
         self.run.await_ack(self.run.shared.now(), None)?;
         let (group, newest) = (self.group(), self.newest_acknowledged());
         until_done(LIMIT, "every member in sync", || {

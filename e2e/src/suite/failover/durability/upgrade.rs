@@ -108,7 +108,7 @@ fn roll_brokers(rig: &Rig) -> anyhow::Result<()> {
     restart(rig, &names[0])
 }
 
-fn restart(rig: &Rig, name: &str) -> anyhow::Result<()> {
+pub(in crate::suite::failover) fn restart(rig: &Rig, name: &str) -> anyhow::Result<()> {
     rig.stop(&[name], Signal::TERM)?;
     rig.resume(&[name])?;
     let group = rig.group();

@@ -16,7 +16,7 @@ const SECTOR: usize = 512;
 
 /// A record in a commit log file.
 #[derive(Clone, Debug)]
-pub(super) struct Stored {
+pub(in crate::suite::failover) struct Stored {
     file: PathBuf,
     /// Its position in that file.
     at: u64,
@@ -24,12 +24,12 @@ pub(super) struct Stored {
     pub(super) offset: u64,
     pub(super) bytes: Vec<u8>,
     /// The position of its body in `bytes`, if the load sent it.
-    pub(super) body: Option<usize>,
+    pub(in crate::suite::failover) body: Option<usize>,
 }
 
 impl Stored {
     /// Flips one bit on the disk.
-    pub(super) fn flip(&self, byte: usize, bit: usize) -> anyhow::Result<()> {
+    pub(in crate::suite::failover) fn flip(&self, byte: usize, bit: usize) -> anyhow::Result<()> {
         let mut bytes = self.bytes.clone();
         *bytes.get_mut(byte).context("the record is shorter")? ^= 1 << bit;
         self.overwrite(&bytes)
@@ -45,7 +45,7 @@ impl Stored {
     }
 
     /// Whether the file holds the bytes that it held when this was read.
-    pub(super) fn is_intact(&self) -> bool {
+    pub(in crate::suite::failover) fn is_intact(&self) -> bool {
         let mut now = vec![0; self.bytes.len()];
         let read = File::open(&self.file).and_then(|file| file.read_exact_at(&mut now, self.at));
         read.is_ok() && now == self.bytes
@@ -71,7 +71,7 @@ pub(super) fn log_files(data: &Path) -> Vec<(u64, PathBuf)> {
 }
 
 /// The records of every file, each file up to the first bytes that are not a record.
-pub(super) fn records(data: &Path) -> Vec<Stored> {
+pub(in crate::suite::failover) fn records(data: &Path) -> Vec<Stored> {
     let mut records = Vec::new();
     for (start, file) in log_files(data) {
         // A running broker may have deleted it.
@@ -112,7 +112,7 @@ pub(super) fn remove_oldest_log_files(data: &Path, count: usize) -> anyhow::Resu
 }
 
 /// Removes everything in a folder.
-pub(super) fn wipe(folder: &Path) -> anyhow::Result<()> {
+pub(in crate::suite::failover) fn wipe(folder: &Path) -> anyhow::Result<()> {
     remove(folder)?;
     Ok(fs::create_dir(folder)?)
 }
@@ -154,7 +154,7 @@ pub(super) fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
 
 /// Leaves the folder of a killed broker as a power cut would: the host has booted again, and the last
 /// `lost` records never reached the disk.
-pub(super) fn cut_power(data: &Path, lost: usize) -> anyhow::Result<()> {
+pub(in crate::suite::failover) fn cut_power(data: &Path, lost: usize) -> anyhow::Result<()> {
     let boot = data.join("boot");
     let line = fs::read_to_string(&boot).context("the store has no boot file")?;
     let (_, rest) = line.split_once(' ').context("a boot file without words")?;

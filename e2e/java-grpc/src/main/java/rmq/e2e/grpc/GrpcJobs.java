@@ -8,7 +8,9 @@ import org.apache.rocketmq.client.apis.ClientServiceProvider;
 import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
+import org.apache.rocketmq.client.apis.consumer.LitePushConsumer;
 import org.apache.rocketmq.client.apis.consumer.PushConsumerBuilder;
+import org.apache.rocketmq.client.apis.message.MessageBuilder;
 import org.apache.rocketmq.client.apis.producer.Producer;
 import rmq.e2e.jobs.Job;
 
@@ -19,6 +21,8 @@ import rmq.e2e.jobs.Job;
  */
 public final class GrpcJobs {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
+    /** Where a body of {@code failover/wire.rs} has its number. */
+    private static final int NUMBER_AT = 8;
 
     private GrpcJobs() {
     }
@@ -31,6 +35,8 @@ public final class GrpcJobs {
             }
             if (job.kind().equals("send")) {
                 send(job, builder.build());
+            } else if (job.kind().equals("lite")) {
+                consumeLite(job, builder.build());
             } else {
                 consume(job, builder.build());
             }
@@ -40,7 +46,27 @@ public final class GrpcJobs {
     private static void send(Job job, ClientConfiguration configuration) throws Exception {
         Producer producer =
             GrpcLoad.retry(PROVIDER.newProducerBuilder().setClientConfiguration(configuration).setTopics(job.topic())::build);
-        job.produce(body -> producer.send(PROVIDER.newMessageBuilder().setTopic(job.topic()).setBody(body).build()));
+        job.produce(body -> {
+            MessageBuilder message = PROVIDER.newMessageBuilder().setTopic(job.topic()).setBody(body);
+            job.more().stream().skip(2).forEach(message::setLiteTopic);
+            producer.send(message.build());
+        });
+    }
+
+    /** Subscribes to each lite topic once, and never again. */
+    private static void consumeLite(Job job, ClientConfiguration configuration) throws Exception {
+        LitePushConsumer consumer = GrpcLoad.retry(PROVIDER.newLitePushConsumerBuilder()
+            .setClientConfiguration(configuration)
+            .setConsumerGroup(job.name())
+            .bindTopic(job.topic())
+            .setMessageListener(message -> {
+                job.write("done", message.getLiteTopic().orElse("") + "/" + message.getBody().getLong(NUMBER_AT));
+                return ConsumeResult.SUCCESS;
+            })::build);
+        for (String liteTopic : job.more()) {
+            consumer.subscribeLite(liteTopic);
+        }
+        job.write("began", "");
     }
 
     /** The consumer group's settings decide the order and the number of retries. */

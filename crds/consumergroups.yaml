@@ -84,6 +84,51 @@ spec:
                 nullable: true
                 pattern: ^[%|a-zA-Z0-9_-]+$
                 type: string
+              lite:
+                description: >-
+                  Makes this a group of lite consumers, which subscribe to the lite topics of one
+                  parent topic.
+                nullable: true
+                properties:
+                  maxSubscriptionsPerClient:
+                    default: 2000
+                    description: Maximum number of lite topics that one client subscribes to.
+                    format: int32
+                    minimum: 1.0
+                    type: integer
+                  mode:
+                    default: Shared
+                    description: |-
+                      `Shared`: the subscribers of a lite topic take turns. `Exclusive`: a new subscriber takes the
+                      lite topic over from the previous one.
+                    enum:
+                    - Shared
+                    - Exclusive
+                    type: string
+                  resetOffsetOnTakeover:
+                    default: false
+                    description: |-
+                      With `mode: Exclusive`: whether a subscriber that takes a lite topic over starts at its first
+                      message.
+                    type: boolean
+                  resetOffsetOnUnsubscribe:
+                    default: false
+                    description: >-
+                      Whether unsubscribing from a lite topic moves the group back to its first
+                      message.
+                    type: boolean
+                  topic:
+                    description: Name of the parent topic on the brokers. Its type must be `Lite`.
+                    maxLength: 127
+                    minLength: 1
+                    pattern: ^[%|a-zA-Z0-9_-]+$
+                    type: string
+                required:
+                - topic
+                type: object
+                x-kubernetes-validations:
+                - message: "lite.resetOffsetOnTakeover applies only with lite.mode: Exclusive"
+                  rule: "!self.resetOffsetOnTakeover || self.mode == 'Exclusive'"
               managed:
                 default: Full
                 description: |-
@@ -242,6 +287,7 @@ spec:
                   enum:
                   - Quota
                   - Retention
+                  - Lite
                   type: string
                 maxItems: 8
                 type: array

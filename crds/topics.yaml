@@ -79,6 +79,15 @@ spec:
                   type: integer
                 maxItems: 128
                 type: array
+              liteTopicExpiry:
+                description: |-
+                  With `type: Lite`: how long after its last message a lite topic is deleted, consumed or not.
+                  Whole minutes from `1m` to `30d`. Shortening it waits for the annotation
+                  `rocketmq.rs/allow-lite-topic-expiry`. If omitted, lite topics do not expire.
+                maxLength: 24
+                nullable: true
+                pattern: ^([0-9]{1,5}d|([0-9]{1,5}d)?([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4})$
+                type: string
               managed:
                 default: Full
                 description: |-
@@ -161,6 +170,7 @@ spec:
                 - Delay
                 - Transaction
                 - Priority
+                - Lite
                 type: string
               writeQueues:
                 default: 8
@@ -185,6 +195,8 @@ spec:
                 readQueues must be at least writeQueues, so that every queue that is written is
                 also read
               rule: self.readQueues >= self.writeQueues
+            - message: "liteTopicExpiry applies only to a topic with type: Lite"
+              rule: "!has(self.liteTopicExpiry) || self.type == 'Lite'"
             - message: "this topic name is reserved: brokers create the topics that start with %RETRY%, %DLQ% or rmq_sys_"
               rule: "!has(self.topic) || !(self.topic.startsWith('%RETRY%') || self.topic.startsWith('%DLQ%') || self.topic.startsWith('rmq_sys_') || self.topic == 'SCHEDULE_TOPIC_XXXX')"
           status:
@@ -273,6 +285,13 @@ spec:
                   type: object
                 maxItems: 128
                 type: array
+              liteTopics:
+                description: |-
+                  Number of lite topics, rounded up to two significant digits. Present with `type: Lite`, if
+                  every broker group reports.
+                format: int64
+                nullable: true
+                type: integer
               managedSettings:
                 description: Settings that the operator removes from the brokers when they leave the spec.
                 items:
@@ -280,6 +299,7 @@ spec:
                   enum:
                   - Quota
                   - Retention
+                  - Lite
                   type: string
                 maxItems: 8
                 type: array

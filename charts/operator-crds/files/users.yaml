@@ -295,6 +295,7 @@ spec:
                   enum:
                   - Quota
                   - Retention
+                  - Lite
                   type: string
                 maxItems: 8
                 type: array

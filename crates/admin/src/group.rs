@@ -13,8 +13,8 @@ use rmq_protocol::{
 use rmq_types::{GroupName, TopicName, system};
 
 use crate::{
-    AdminClient, Answers, AskError, Scope, Target, TargetError, TopicDeletion, answers::ask_all,
-    client::request,
+    AdminClient, Answers, AskError, LiteChange, Scope, Target, TargetError, TopicDeletion,
+    answers::ask_all, client::request,
 };
 
 /// Settings to give a group; what is `None` keeps its value, or gets the default in a new group.
@@ -30,6 +30,8 @@ pub struct GroupChange {
     pub retry_max: Option<u32>,
     /// Queues of its retry topic.
     pub retry_queues: Option<u32>,
+    /// Its binding to lite topics.
+    pub lite: LiteChange,
 }
 
 impl GroupChange {
@@ -49,6 +51,7 @@ impl GroupChange {
         if let Some(queues) = self.retry_queues {
             config.retry_queue_nums = i32::try_from(queues).unwrap_or(i32::MAX);
         }
+        self.lite.apply(&mut config);
         config
     }
 }
@@ -157,7 +160,8 @@ impl AdminClient {
         if after == before && !is_new {
             return Ok(GroupOutcome::Unchanged);
         }
-        self.put_group_config(addr, &after).await?;
+        self.change_group_config(addr, Some(&before), &after)
+            .await?;
         if is_new {
             return Ok(GroupOutcome::Created);
         }

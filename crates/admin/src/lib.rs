@@ -30,6 +30,7 @@ mod group;
 mod history;
 mod inventory;
 mod lag;
+mod lite;
 mod message;
 mod metadata;
 mod migration;
@@ -91,6 +92,11 @@ pub use group::{GroupChange, GroupDeletion, GroupOutcome, Groups};
 pub use history::ResentLetters;
 pub use inventory::{Inventory, JavaVersion, OldConsumerGroup, OldGroup, OldMaster, OldNameServer};
 pub use lag::{GroupLag, GroupLags, TopicLags};
+pub use lite::{
+    ExpiryPreview, LaggingLiteTopic, LiteChange, LiteClient, LiteExpiry, LiteExpiryError, LiteLags,
+    LiteMessage, LiteMove, LiteName, LiteOffsetError, LiteParent, LiteProgress, LiteTopic,
+    OnBroker,
+};
 pub use message::{BodyForm, Message, Unreadable};
 pub use metadata::{Metadata, is_own_topic};
 pub use migration::{

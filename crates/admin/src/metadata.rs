@@ -128,19 +128,40 @@ impl AdminClient {
         }
         for (name, group) in &from.groups {
             if has.groups.get(name) != Some(group) {
-                self.put_group_config(addr, group).await?;
+                self.change_group_config(addr, has.groups.get(name), group)
+                    .await?;
                 copied += 1;
             }
         }
         Ok(copied)
     }
 
-    /// Makes a consumer group of the broker at `addr` exactly so (code 200).
+    /// Gives a consumer group of the broker at `addr` these settings. Other attributes stay (code 200).
     pub async fn put_group_config(
         &self,
         addr: &str,
         group: &SubscriptionGroupConfig,
     ) -> Result<(), AskError> {
+        self.change_group_config(addr, None, group).await
+    }
+
+    /// The same, and removes the attributes that only `before` has.
+    pub async fn change_group_config(
+        &self,
+        addr: &str,
+        before: Option<&SubscriptionGroupConfig>,
+        after: &SubscriptionGroupConfig,
+    ) -> Result<(), AskError> {
+        // Brokers take attributes as changes: `+name` or `-name`.
+        let set = after.attributes.iter();
+        let set = set.map(|(name, value)| (format!("+{name}"), value.clone()));
+        let removed = (before.into_iter().flat_map(|it| it.attributes.keys()))
+            .filter(|name| !after.attributes.contains_key(*name))
+            .map(|name| (format!("-{name}"), String::new()));
+        let group = SubscriptionGroupConfig {
+            attributes: set.chain(removed).collect(),
+            ..after.clone()
+        };
         let code = request_code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP;
         let put = Command::request(code).with_body(group.to_json());
         self.tell(addr, put).await

@@ -92,7 +92,11 @@ impl AdminClient {
         .await
     }
 
-    async fn ask_offset(&self, addr: &str, cmd: Command) -> Result<QueueOffset, AskError> {
+    pub(crate) async fn ask_offset(
+        &self,
+        addr: &str,
+        cmd: Command,
+    ) -> Result<QueueOffset, AskError> {
         let code = cmd.code;
         let answer = self.ask(addr, cmd).await?;
         let found: OffsetResponse = fields(addr, code, &answer.ext)?;

@@ -17,7 +17,7 @@ use rmq_types::{GroupName, TopicName, java_hash, pop::PopTopic, system};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
-    AdminClient, ConsumeError, Found, Queue, SendStatus,
+    AdminClient, AskError, ConsumeError, Found, Queue, SendStatus,
     client::{fields, refused, request},
     send::{as_produced, send_header},
 };
@@ -54,7 +54,8 @@ const OTHER_DESTINATIONS: &str = "resend to the topic or to a consumer instead";
 /// Where dead letters are resent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RedriveTo {
-    /// To the group's retry topic, so that no other group receives them.
+    /// To the group's retry topic, so that no other group receives them. A lite group has none, so its letters go
+    /// to their lite topics, if no other group reads those.
     #[default]
     Group,
     /// To the original topic, so that every subscribed group receives them again.
@@ -234,7 +235,9 @@ impl Redriver {
         }
         self.check_not_bounced()?;
         let source = self.admin.master_of(&letter.queue.broker).await?;
-        let destination = if self.options.to == RedriveTo::Group {
+        let is_retry =
+            self.options.to == RedriveTo::Group && !self.reads_lite_topic(letter, &source).await?;
+        let destination = if is_retry {
             self.retry_queue(letter, &source).await?
         } else {
             self.origin_queue(letter).await?
@@ -243,7 +246,9 @@ impl Redriver {
         if self.options.dry_run {
             return Ok(RedriveOutcome::Planned { destination: topic });
         }
-        let send = self.send_request(letter, &source, &destination).await?;
+        let send = self
+            .send_request(letter, &source, &destination, is_retry)
+            .await?;
         let code = send.code;
         let unknown = |cause: &dyn fmt::Display| {
             RedriveOutcome::Unknown(format!("{cause}; the message may have been stored"))
@@ -263,7 +268,7 @@ impl Redriver {
             Err(error) => return Ok(unknown(&error)),
         };
         // The response does not show that the broker diverted a retry.
-        if self.options.to == RedriveTo::Group
+        if is_retry
             && let Ok(id) = OffsetId::parse(&offset_id)
             && let Ok(Some(copy)) = self.admin.message_in_log(addr, id.offset).await
         {
@@ -281,6 +286,28 @@ impl Redriver {
             )));
         }
         Ok(())
+    }
+
+    /// Whether the group received the letter from a lite topic. Fails if a copy there would reach other groups.
+    async fn reads_lite_topic(&self, letter: &Found, addr: &str) -> Result<bool, NotSent> {
+        let Some(lite) = letter.message.property(names::LITE_TOPIC) else {
+            return Ok(false);
+        };
+        let Some(parent) = self.admin.lite_parent_of(addr, &self.group).await? else {
+            return Ok(false);
+        };
+        let parent = TopicName::parse(&parent)?;
+        let mut readers = self.admin.lite_parent_at(addr, &parent).await?.groups;
+        readers.extend(self.admin.readers_at(addr, &parent).await?);
+        let is_other =
+            |name: &&String| *name != self.group.as_str() && !system::is_system_group(name);
+        match readers.iter().find(is_other) {
+            Some(other) => Err(NotSent(format!(
+                "a lite group has no retry topic, and group {other} would also receive a copy in lite topic \
+                 {lite}; to accept that, resend to the topic"
+            ))),
+            None => Ok(true),
+        }
     }
 
     /// A retry topic that the group is known to read, because it has an offset there or a connected
@@ -315,7 +342,7 @@ impl Redriver {
         })
     }
 
-    /// Letters of one message group go to one queue, which keeps their order among themselves.
+    /// Letters of one message group or lite topic go to one queue, which keeps their order among themselves.
     async fn origin_queue(&self, letter: &Found) -> Result<Destination, NotSent> {
         let message = &letter.message;
         let topic = TopicName::parse(message.origin_topic())?;
@@ -328,8 +355,13 @@ impl Redriver {
             Some(key) => java_hash(key).unsigned_abs() as usize,
             None => message.queue_offset.get() as usize,
         };
-        let queue = queues.swap_remove(spread % queues.len());
-        let addr = route.master(&queue.broker).unwrap_or_default().to_owned();
+        let home = message
+            .property(names::LITE_TOPIC)
+            .and_then(|lite| route.home(lite));
+        let queue = home.unwrap_or_else(|| queues.swap_remove(spread % queues.len()));
+        let Some(addr) = route.master(&queue.broker).map(str::to_owned) else {
+            return Err(AskError::no_master(&queue.broker).into());
+        };
         Ok(Destination { topic, queue, addr })
     }
 
@@ -339,6 +371,7 @@ impl Redriver {
         letter: &Found,
         source: &str,
         destination: &Destination,
+        is_retry: bool,
     ) -> Result<Command, NotSent> {
         let message = &letter.message;
         let view = ViewMessage {
@@ -355,9 +388,14 @@ impl Redriver {
             return Err(NotSent("the dead letter is no longer stored".to_owned()));
         }
         let mut kept = Vec::new();
-        properties::copy_without(record.properties, &DROPPED, &mut kept);
+        let mut dropped = DROPPED.to_vec();
+        if message.property(names::LITE_TOPIC).is_some() {
+            // The broker derives both from the name of the lite topic.
+            dropped.extend([names::INNER_MULTI_DISPATCH, names::INNER_MULTI_QUEUE_OFFSET]);
+        }
+        properties::copy_without(record.properties, &dropped, &mut kept);
         properties::push(&mut kept, names::WAIT, b"true");
-        if self.options.to == RedriveTo::Group {
+        if is_retry {
             properties::push(
                 &mut kept,
                 names::RETRY_TOPIC,

@@ -1,13 +1,14 @@
 //! Sends stored records into a live topic, as their consumers received them.
 //!
 //! **Invariant:** a message leaves only after the one before it in its source queue is confirmed, so neither a
-//! refusal nor a failover reorders a queue. Queues are sent side by side. Knows no archive.
+//! refusal nor a failover reorders a queue or a lite topic. Queues are sent side by side. Knows no archive.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use rmq_protocol::{
+    lite,
     message::{
         Record,
         properties::{self, names},
@@ -19,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    AdminClient, AskError, SendError, SendStatus, TopicRoute,
+    AdminClient, AskError, Queue, SendError, SendStatus, TopicRoute,
     client::request,
     redrive,
     send::{as_produced, send_header},
@@ -31,7 +32,7 @@ const QUEUES_AT_ONCE: usize = 64;
 const PATIENCE: Duration = Duration::from_mins(1);
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// Beyond what a resent dead letter loses: the rest of a transaction, and what would route a message elsewhere.
-const DROPPED: [&str; 12] = [
+const DROPPED: [&str; 11] = [
     names::PGROUP,
     names::TRANSACTION_ID,
     names::TRANSACTION_CHECK_TIMES,
@@ -43,7 +44,6 @@ const DROPPED: [&str; 12] = [
     names::INNER_MULTI_QUEUE_OFFSET,
     names::INNER_NUM,
     names::INNER_BASE,
-    names::LITE_TOPIC,
 ];
 
 /// The queues of the target topic on one broker group. A replay that resumes must use the same again.
@@ -56,6 +56,9 @@ pub struct ReplayTarget {
     pub queues: u32,
     /// The topic's type is `PRIORITY`, so a queue stands for a priority.
     pub has_priorities: bool,
+    /// The topic's type is `LITE`, so a message goes to the lite topic that it names.
+    #[serde(default)]
+    pub has_lite_topics: bool,
 }
 
 impl ReplayTarget {
@@ -68,16 +71,42 @@ impl ReplayTarget {
         }
     }
 
-    fn request(&self, topic: &str, record: &Record<'_>) -> Result<Command, ReplayError> {
+    /// The lite topic that a record will be in.
+    fn lite_topic<'a>(&self, record: &Record<'a>) -> Option<&'a str> {
+        properties::get_str(record.properties, names::LITE_TOPIC).filter(|_| self.has_lite_topics)
+    }
+
+    /// Whether a lite topic has records in several source queues, which then cannot be sent side by side.
+    fn shares_lite_topic(&self, records: &[Record<'_>]) -> bool {
+        let mut queues = BTreeMap::new();
+        records.iter().any(|record| {
+            let lite = self.lite_topic(record);
+            lite.is_some_and(|lite| {
+                *queues.entry(lite).or_insert(record.queue_id) != record.queue_id
+            })
+        })
+    }
+
+    /// `home` is the queue of the record's lite topic.
+    fn request(
+        &self,
+        topic: &str,
+        record: &Record<'_>,
+        home: Option<&Queue>,
+    ) -> Result<Command, ReplayError> {
         let mut dropped = [&redrive::DROPPED[..], &DROPPED[..]].concat();
         // The broker would choose the queue by it.
         dropped.extend((!self.has_priorities).then_some(names::PRIORITY));
+        dropped.extend(home.is_none().then_some(names::LITE_TOPIC));
         let mut kept = Vec::with_capacity(record.properties.len());
         properties::copy_without(record.properties, &dropped, &mut kept);
         properties::push(&mut kept, names::WAIT, b"true");
         let offset = record.physical_offset;
         let kept = String::from_utf8(kept).map_err(|_| ReplayError::NotText { offset })?;
-        let queue = (self.broker.as_str(), self.queue_for(record.queue_id));
+        let queue = match home {
+            Some(home) => (home.broker.as_str(), home.id as i32),
+            None => (self.broker.as_str(), self.queue_for(record.queue_id)),
+        };
         let header = as_produced(record, send_header(topic, queue, &kept));
         Ok(request(request_code::SEND_MESSAGE_V2, &header).with_body(record.body.to_vec()))
     }
@@ -119,15 +148,19 @@ pub struct Replayer {
     admin: AdminClient,
     topic: TopicName,
     route: Mutex<TopicRoute>,
+    /// Decides the queues of lite topics. A route that is read during a failover may lack a group.
+    first_route: TopicRoute,
 }
 
 impl AdminClient {
     /// Prepares to replay into a topic that exists.
     pub async fn replayer(&self, topic: &TopicName) -> Result<Replayer, SendError> {
+        let route = self.route(topic).await?;
         Ok(Replayer {
             admin: self.clone(),
             topic: topic.clone(),
-            route: Mutex::new(self.route(topic).await?),
+            route: Mutex::new(route.clone()),
+            first_route: route,
         })
     }
 }
@@ -155,6 +188,7 @@ impl Replayer {
                 broker,
                 queues: count as u32,
                 has_priorities: kind.as_deref() == Some("PRIORITY"),
+                has_lite_topics: kind.as_deref() == Some(lite::MESSAGE_TYPE),
             });
         }
         if targets.is_empty() {
@@ -170,8 +204,10 @@ impl Replayer {
     /// Sends records of one source group, given in the order of its log. A failure ends only its own queue.
     pub async fn send(&self, target: &ReplayTarget, records: &[Record<'_>]) -> Replayed {
         let mut queues: BTreeMap<i32, Vec<_>> = BTreeMap::new();
+        let is_serial = target.shares_lite_topic(records);
         for (position, record) in records.iter().enumerate() {
-            let queue = queues.entry(record.queue_id).or_default();
+            let queue = if is_serial { 0 } else { record.queue_id };
+            let queue = queues.entry(queue).or_default();
             queue.push((position, record));
         }
         let mut outcomes = stream::iter(queues.into_values())
@@ -208,13 +244,15 @@ impl Replayer {
         record: &Record<'_>,
         retries: &mut u64,
     ) -> Result<(), ReplayError> {
-        let send = target.request(self.topic.as_str(), record)?;
+        let home = (target.lite_topic(record)).and_then(|lite| self.first_route.home(lite));
+        let send = target.request(self.topic.as_str(), record, home.as_ref())?;
+        let broker = home.as_ref().map_or(&target.broker, |home| &home.broker);
         let deadline = Instant::now() + PATIENCE;
         loop {
-            let master = self.route.lock().master(&target.broker).map(str::to_owned);
+            let master = self.route.lock().master(broker).map(str::to_owned);
             let outcome = match master {
                 Some(addr) => self.admin.tell(&addr, send.clone()).await,
-                None => Err(AskError::no_master(&target.broker)),
+                None => Err(AskError::no_master(broker)),
             };
             let Err(cause) = outcome else {
                 return Ok(());
@@ -244,10 +282,10 @@ mod tests {
     use super::*;
     use crate::client::fields;
 
-    fn sent(has_priorities: bool, properties: &[u8]) -> (String, [i64; 4]) {
-        let record = Record {
+    fn record(queue_id: i32, properties: &[u8]) -> Record<'_> {
+        Record {
             body_crc: body_crc(b"body"),
-            queue_id: 5,
+            queue_id,
             flag: 9,
             queue_offset: 0,
             physical_offset: 0,
@@ -261,13 +299,24 @@ mod tests {
             body: b"body",
             topic: "old",
             properties,
-        };
-        let target = ReplayTarget {
+        }
+    }
+
+    fn target(has_priorities: bool, has_lite_topics: bool) -> ReplayTarget {
+        ReplayTarget {
             broker: "a".to_owned(),
             queues: 4,
             has_priorities,
-        };
-        let send = target.request("new", &record).unwrap();
+            has_lite_topics,
+        }
+    }
+
+    fn sent(has_priorities: bool, properties: &[u8]) -> (String, [i64; 4]) {
+        let send = target(has_priorities, false).request("new", &record(5, properties), None);
+        parts(&send.unwrap())
+    }
+
+    fn parts(send: &Command) -> (String, [i64; 4]) {
         let header: SendMessageV2<'_> = fields("", 0, &send.ext).unwrap();
         let numbers = [
             header.queue_id.into(),
@@ -295,5 +344,28 @@ mod tests {
         let (properties, [queue, ..]) = sent(true, b"_SYS_MSG_PRIORITY_\x015\x02");
         assert!(properties.starts_with("_SYS_MSG_PRIORITY_\x015\x02"));
         assert_eq!(queue, 3);
+    }
+
+    #[test]
+    fn a_message_keeps_its_lite_topic_only_where_the_target_has_lite_topics() {
+        let text = b"__LITE_TOPIC\x01s1\x02INNER_MULTI_DISPATCH\x01%LMQ%$old$s1\x02";
+        assert_eq!(target(false, false).lite_topic(&record(5, text)), None);
+        assert_eq!(sent(false, text).0, "WAIT\x01true\x02");
+        let home = Queue {
+            broker: "b".to_owned(),
+            id: 3,
+        };
+        let send = target(false, true).request("new", &record(5, text), Some(&home));
+        let (properties, [queue, ..]) = parts(&send.unwrap());
+        assert_eq!(properties, "__LITE_TOPIC\x01s1\x02WAIT\x01true\x02");
+        assert_eq!(queue, 3);
+    }
+
+    #[test]
+    fn source_queues_that_share_a_lite_topic_are_not_sent_side_by_side() {
+        let (one, other) = (b"__LITE_TOPIC\x01s1\x02", b"__LITE_TOPIC\x01s2\x02");
+        let target = target(false, true);
+        assert!(!target.shares_lite_topic(&[record(0, one), record(1, other), record(0, one)]));
+        assert!(target.shares_lite_topic(&[record(0, one), record(1, other), record(1, one)]));
     }
 }

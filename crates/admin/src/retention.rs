@@ -84,7 +84,7 @@ impl TopicChange {
         self.names(ATTRIBUTE) || self.names(JAVA_ATTRIBUTE)
     }
 
-    fn names(&self, attribute: &str) -> bool {
+    pub(crate) fn names(&self, attribute: &str) -> bool {
         self.set.contains_key(attribute) || self.remove.contains(attribute)
     }
 }

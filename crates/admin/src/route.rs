@@ -9,6 +9,7 @@ use rmq_protocol::{
     body::{BrokerData, MessageQueue, PERM_READ, PERM_WRITE, QueueData, TopicRouteData},
     header::GetRoute,
     remoting::{Command, request_code, response_code},
+    shard,
 };
 use rmq_types::{TopicName, limits};
 use tokio::time::{Instant, sleep};
@@ -101,6 +102,16 @@ impl TopicRoute {
             |data| data.write_queue_nums,
             |broker| self.master(broker),
         )
+    }
+
+    /// The queue to which proxies send the messages of a lite topic, also while its group has no master.
+    #[must_use]
+    pub fn home(&self, lite_topic: &str) -> Option<Queue> {
+        let (broker, id) = shard::home(&self.data, lite_topic)?;
+        Some(Queue {
+            broker: broker.to_owned(),
+            id: id.unsigned_abs(),
+        })
     }
 
     /// The queues that can be read, by broker and number.

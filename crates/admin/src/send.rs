@@ -46,6 +46,16 @@ pub struct Outgoing {
     pub properties: Vec<(String, String)>,
 }
 
+impl Outgoing {
+    fn lite_topic(&self) -> Option<&str> {
+        let found = self
+            .properties
+            .iter()
+            .rfind(|(name, _)| name == names::LITE_TOPIC);
+        found.map(|(_, value)| value.as_str())
+    }
+}
+
 /// Where messages are to go; what is `None` is chosen in turn.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SendTo {
@@ -165,6 +175,7 @@ fn choose(route: &TopicRoute, to: &SendTo) -> Result<Vec<Queue>, SendError> {
 impl Sender {
     /// Sends one message and waits until it is stored. A broker that cannot be reached or is too
     /// busy is passed over if another one has a queue that fits; a master that moved is followed.
+    /// A message for a lite topic goes only to that topic's queue, which keeps its order.
     pub async fn send(&mut self, message: &Outgoing) -> Result<Sent, SendError> {
         let unique_id = self.ids.make(self.admin.options.clock.now());
         let text = properties_text(message, &unique_id)?;
@@ -173,7 +184,11 @@ impl Sender {
             if last.is_some() || self.queues.is_empty() {
                 self.look_again().await;
             }
-            let Some(queue) = self.next_queue(last.as_ref().map(|(queue, _)| queue)) else {
+            let queue = match message.lite_topic() {
+                Some(lite) if self.to == SendTo::default() => self.route.home(lite),
+                _ => self.next_queue(last.as_ref().map(|(queue, _)| queue)),
+            };
+            let Some(queue) = queue else {
                 break;
             };
             match self.send_to(&queue, message, &text).await {

@@ -294,7 +294,7 @@ words! {
         PartlyApplied,
         /// An object was refused by a broker.
         RefusedByBroker,
-        /// A shorter retention waits for its annotation.
+        /// A shorter retention, or a shorter expiry of lite topics, waits for its annotation.
         RetentionNotConfirmed,
         /// The cluster an object names is not there.
         ClusterNotFound,

@@ -77,6 +77,9 @@ pub struct ConsumerGroupSpec {
     /// `Topic`'s `retention`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letter_retention: Option<LongDurationText>,
+    /// Makes this a group of lite consumers, which subscribe to the lite topics of one parent topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lite: Option<LiteSpec>,
     /// Limits on each broker group, for all consumers of the group together.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<ConsumerGroupQuota>,
@@ -88,6 +91,44 @@ pub struct ConsumerGroupSpec {
     /// `AdoptOnly`: the difference is reported and the group is left unchanged.
     #[serde(default)]
     pub managed: ManagedMode,
+}
+
+/// How a consumer group reads lite topics.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[x_kube(
+    validation = Rule::new("!self.resetOffsetOnTakeover || self.mode == 'Exclusive'")
+        .message(crate::rules::TAKEOVER_NEEDS_EXCLUSIVE)
+)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct LiteSpec {
+    /// Name of the parent topic on the brokers. Its type must be `Lite`.
+    #[schemars(length(min = 1, max = 127), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))]
+    pub topic: String,
+    /// `Shared`: the subscribers of a lite topic take turns. `Exclusive`: a new subscriber takes the
+    /// lite topic over from the previous one.
+    #[serde(default)]
+    pub mode: LiteMode,
+    /// With `mode: Exclusive`: whether a subscriber that takes a lite topic over starts at its first
+    /// message.
+    #[serde(default)]
+    pub reset_offset_on_takeover: bool,
+    /// Whether unsubscribing from a lite topic moves the group back to its first message.
+    #[serde(default)]
+    pub reset_offset_on_unsubscribe: bool,
+    /// Maximum number of lite topics that one client subscribes to.
+    #[serde(default = "subscriptions_per_client")]
+    #[schemars(range(min = 1))]
+    pub max_subscriptions_per_client: i32,
+}
+
+/// How many clients of a group may subscribe to one lite topic.
+#[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub enum LiteMode {
+    /// Any number.
+    #[default]
+    Shared,
+    /// Only the one that subscribed last.
+    Exclusive,
 }
 
 /// Observed state of a consumer group.
@@ -159,4 +200,8 @@ fn yes() -> bool {
 
 fn one() -> i32 {
     1
+}
+
+fn subscriptions_per_client() -> i32 {
+    2000
 }

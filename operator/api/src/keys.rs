@@ -48,6 +48,8 @@ pub const ANNOTATION_RESTART_POD: &str = "rocketmq.rs/restart-pod";
 pub const ANNOTATION_ALLOW_DELETION: &str = "rocketmq.rs/allow-deletion";
 /// Annotation of a Topic, a ConsumerGroup or the cluster: confirms a shorter retention by repeating it.
 pub const ANNOTATION_ALLOW_RETENTION: &str = "rocketmq.rs/allow-retention";
+/// Annotation of a Topic: confirms a shorter expiry of its lite topics by repeating it.
+pub const ANNOTATION_ALLOW_LITE_TOPIC_EXPIRY: &str = "rocketmq.rs/allow-lite-topic-expiry";
 /// Annotation of a Topic or ConsumerGroup: `true` lets it go although brokers still have what it means.
 pub const ANNOTATION_SKIP_CLEANUP: &str = "rocketmq.rs/skip-cleanup";
 /// Annotation of the cluster: a new value replaces the operator's CA.

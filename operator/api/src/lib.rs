@@ -102,7 +102,9 @@ pub use cluster::{
     NameServerSpec, RocketMQCluster, RocketMQClusterSpec,
 };
 pub use condition::{ConditionReason, ConditionType, Phase};
-pub use consumer_group::{ConsumerGroup, ConsumerGroupSpec, ConsumerGroupStatus, TopicLag};
+pub use consumer_group::{
+    ConsumerGroup, ConsumerGroupSpec, ConsumerGroupStatus, LiteMode, LiteSpec, TopicLag,
+};
 pub use cpu::{CpuError, CpuQuantity};
 pub use duration::{DurationError, DurationText, LongDurationText};
 pub use event::{EventKind, EventReason};

@@ -112,6 +112,11 @@ pub const GRACE_BOUNDS: &str = "terminationGracePeriod must be from 5s to 1h";
 /// Topic: `readQueues`.
 pub const READ_QUEUES: &str =
     "readQueues must be at least writeQueues, so that every queue that is written is also read";
+/// Topic: `liteTopicExpiry`.
+pub const EXPIRY_NEEDS_LITE: &str = "liteTopicExpiry applies only to a topic with type: Lite";
+/// ConsumerGroup: `lite`.
+pub const TAKEOVER_NEEDS_EXCLUSIVE: &str =
+    "lite.resetOffsetOnTakeover applies only with lite.mode: Exclusive";
 /// Topic: `type` with retries.
 pub const NOT_A_SYSTEM_NAME: &str = "\
     this topic name is reserved: brokers create the topics that start with %RETRY%, %DLQ% or \

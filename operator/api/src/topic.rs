@@ -58,6 +58,8 @@ use serde::{Deserialize, Serialize};
         .message("type is immutable, because consumers rely on it: create a new topic instead"),
     validation = Rule::new("self.readQueues >= self.writeQueues")
         .message(crate::rules::READ_QUEUES),
+    validation = Rule::new("!has(self.liteTopicExpiry) || self.type == 'Lite'")
+        .message(crate::rules::EXPIRY_NEEDS_LITE),
     validation = Rule::new(
         "!has(self.topic) || !(self.topic.startsWith('%RETRY%') || self.topic.startsWith('%DLQ%') \
          || self.topic.startsWith('rmq_sys_') || self.topic == 'SCHEDULE_TOPIC_XXXX')"
@@ -97,6 +99,11 @@ pub struct TopicSpec {
     /// waits for the annotation `rocketmq.rs/allow-retention`. If omitted, the cluster's default applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<LongDurationText>,
+    /// With `type: Lite`: how long after its last message a lite topic is deleted, consumed or not.
+    /// Whole minutes from `1m` to `30d`. Shortening it waits for the annotation
+    /// `rocketmq.rs/allow-lite-topic-expiry`. If omitted, lite topics do not expire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lite_topic_expiry: Option<LongDurationText>,
     /// Limits on each broker group, for all clients of the topic together.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<TopicQuota>,
@@ -124,6 +131,8 @@ pub enum TopicType {
     Transaction,
     /// Messages that are consumed by priority; each queue is one priority.
     Priority,
+    /// Messages in lite topics: ordered queues that their first message creates.
+    Lite,
 }
 
 impl TopicType {
@@ -136,6 +145,7 @@ impl TopicType {
             Self::Delay => "DELAY",
             Self::Transaction => "TRANSACTION",
             Self::Priority => "PRIORITY",
+            Self::Lite => "LITE",
         }
     }
 }
@@ -206,6 +216,10 @@ pub struct TopicStatus {
     /// every broker group reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<StoredStatus>,
+    /// Number of lite topics, rounded up to two significant digits. Present with `type: Lite`, if
+    /// every broker group reports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lite_topics: Option<i64>,
     /// Settings that the operator removes from the brokers when they leave the spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
@@ -240,6 +254,8 @@ pub enum ManagedSetting {
     Quota,
     /// The retention of the topic, or of the dead letters.
     Retention,
+    /// The expiry of a topic's lite topics, or a consumer group's binding to them.
+    Lite,
 }
 
 /// A broker group that a topic is leaving.

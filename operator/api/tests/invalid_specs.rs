@@ -127,6 +127,7 @@ fn the_examples_and_a_full_spec_are_accepted() {
         include_str!("../../../examples/archive.yaml"),
         include_str!("../../../examples/retention.yaml"),
         include_str!("../../../examples/quotas.yaml"),
+        include_str!("../../../examples/lite-topics.yaml"),
         include_str!("../../../examples/migrate.yaml"),
         include_str!("../../../examples/restore.yaml"),
         include_str!("../../../examples/standby.yaml"),

@@ -65,7 +65,7 @@ pub(super) struct ResendArgs {
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum Destination {
-    /// The group's retry topic; no other group receives them
+    /// The group's retry topic, or the lite topic of a lite group; no other group receives them
     Group,
     /// The original topic; every subscribed group receives them again
     Topic,

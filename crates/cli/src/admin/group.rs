@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use anyhow::bail;
 use clap::Subcommand;
 use rmq_admin::{AdminClient, Answers, GroupChange, GroupOutcome, Groups, Scope};
-use rmq_protocol::body::SubscriptionGroupConfig;
+use rmq_protocol::{body::SubscriptionGroupConfig, lite::Binding};
 use rmq_types::{GroupName, TopicName, system};
 use serde::Serialize;
 
 use super::{
     advice::advise,
+    lite::BindingArgs,
     outcome::{ChangeView, require_all},
     output::{Output, table},
     progress::{self, ProgressArgs, is_known},
@@ -61,6 +62,8 @@ pub(super) struct CreateArgs {
     /// Whether pop delivers messages to the group in order [default: false]
     #[arg(long, value_name = "true|false")]
     ordered: Option<bool>,
+    #[command(flatten)]
+    lite: BindingArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -107,6 +110,19 @@ struct GroupView {
     ordered: bool,
     retries: i32,
     retry_queues: i32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lite: Option<LiteView>,
+}
+
+/// The binding of a group of lite consumers.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct LiteView {
+    parent: String,
+    exclusive: bool,
+    reset_on_takeover: bool,
+    reset_on_unsubscribe: bool,
+    max_subscriptions: i32,
 }
 
 async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Result<()> {
@@ -151,6 +167,13 @@ fn list_view(answers: &Answers<Groups>, all: bool) -> ListView {
             ordered: config.consume_message_orderly,
             retries: config.retry_max_times,
             retry_queues: config.retry_queue_nums,
+            lite: Binding::of(&config.attributes).map(|it| LiteView {
+                parent: it.parent.to_owned(),
+                exclusive: it.exclusive,
+                reset_on_takeover: it.reset_on_takeover,
+                reset_on_unsubscribe: it.reset_on_unsubscribe,
+                max_subscriptions: it.client_quota,
+            }),
         })
     };
     ListView {
@@ -182,18 +205,42 @@ fn list_text(view: &ListView) -> String {
         "RETRIES",
         "RETRY QUEUES",
     ];
-    table(head, rows)
+    let groups = table(head, rows);
+    if view.groups.iter().all(|group| group.lite.is_none()) {
+        return groups;
+    }
+    let rows = view.groups.iter().filter_map(|group| {
+        let lite = group.lite.as_ref()?;
+        Some([
+            group.group.clone(),
+            lite.parent.clone(),
+            yes(lite.exclusive),
+            yes(lite.reset_on_takeover),
+            yes(lite.reset_on_unsubscribe),
+            lite.max_subscriptions.to_string(),
+        ])
+    });
+    let head = [
+        "LITE GROUP",
+        "PARENT",
+        "EXCLUSIVE",
+        "RESET ON TAKEOVER",
+        "RESET ON UNSUBSCRIBE",
+        "MAX SUBSCRIPTIONS",
+    ];
+    format!("{groups}\n\n{}", table(head, rows))
 }
 
 async fn create(admin: &AdminClient, args: &CreateArgs, out: Output) -> anyhow::Result<()> {
+    let scope = args.scope.scope_or(Scope::OnlyCluster);
     let change = GroupChange {
         consume_enable: args.enabled,
         broadcast_enable: args.broadcast,
         ordered: args.ordered,
         retry_max: args.retries,
         retry_queues: args.retry_queues,
+        lite: args.lite.change(admin, &args.group, &scope).await?,
     };
-    let scope = args.scope.scope_or(Scope::OnlyCluster);
     let answers = admin
         .put_group(&args.group, &change, &scope)
         .await
@@ -253,6 +300,7 @@ mod tests {
             ordered,
             retries: 16,
             retry_queues: 1,
+            lite: None,
         };
         let view = ListView {
             groups: vec![group("billing", false, true), group("mail", true, false)],

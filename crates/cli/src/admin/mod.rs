@@ -15,6 +15,7 @@ mod controller;
 mod delivery;
 mod dlq;
 mod group;
+mod lite;
 mod message;
 mod offset;
 mod outcome;
@@ -76,6 +77,9 @@ enum Verb {
     /// Manage consumer groups
     #[command(subcommand)]
     Group(group::GroupVerb),
+    /// Find one lite topic or those that lag most, and reset the offset of one
+    #[command(subcommand)]
+    Lite(lite::LiteVerb),
     /// Manage users
     #[command(subcommand)]
     User(access::user::UserVerb),
@@ -135,6 +139,7 @@ async fn perform(args: AdminArgs) -> anyhow::Result<()> {
         Verb::Cluster(args) => cluster::run(&admin, &args, out).await,
         Verb::Topic(verb) => topic::run(&admin, &verb, out).await,
         Verb::Group(verb) => group::run(&admin, &verb, out).await,
+        Verb::Lite(verb) => lite::run(&admin, &verb, out).await,
         Verb::User(verb) => access::user::run(&admin, &verb, out).await,
         Verb::Acl(verb) => access::acl::run(&admin, &verb, out).await,
         Verb::Quota(verb) => quota::run(&admin, &verb, out).await,

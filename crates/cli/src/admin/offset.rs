@@ -82,7 +82,7 @@ pub(super) struct ResetArgs {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum To {
+pub(super) enum To {
     /// The oldest message
     First,
     /// After the newest message
@@ -162,13 +162,22 @@ pub(super) async fn run(admin: &AdminClient, verb: &OffsetVerb, out: Output) -> 
     }
 }
 
-async fn reset(admin: &AdminClient, args: &ResetArgs, out: Output) -> anyhow::Result<()> {
-    let to = match (args.to, &args.since, args.offset) {
+/// What `--to`, `--since` and `--offset` stand for.
+pub(super) fn destination(
+    to: Option<To>,
+    since: Option<&str>,
+    offset: Option<u64>,
+) -> anyhow::Result<ResetTo> {
+    Ok(match (to, since, offset) {
         (_, Some(text), _) => ResetTo::Timestamp(time::parse(text, SystemClock.now())?),
         (_, _, Some(offset)) => ResetTo::Offset(QueueOffset::new(offset)),
         (Some(To::First), ..) => ResetTo::First,
         (Some(To::Last) | None, ..) => ResetTo::Last,
-    };
+    })
+}
+
+async fn reset(admin: &AdminClient, args: &ResetArgs, out: Output) -> anyhow::Result<()> {
+    let to = destination(args.to, args.since.as_deref(), args.offset)?;
     let queue = match (&args.broker, args.queue) {
         (Some(broker), Some(id)) => Some(Queue {
             broker: broker.clone(),

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use bytes::Bytes;
-use rmq_admin::{AdminClient, Outgoing, SendStatus, SendTo, Sender, Sent};
+use rmq_admin::{AdminClient, LiteName, Outgoing, SendStatus, SendTo, Sender, Sent};
 use rmq_protocol::message::properties::names;
 use rmq_types::{Timestamp, TopicName, limits};
 use serde::Serialize;
@@ -57,6 +57,9 @@ pub(super) struct SendArgs {
     /// Priority of the message, from 0 (lowest); it selects the queue
     #[arg(long, value_name = "N", conflicts_with_all = ["delay", "deliver_at", "queue"])]
     priority: Option<u16>,
+    /// Send to this lite topic of TOPIC, which must be of type LITE; it selects the queue
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["delay", "deliver_at", "priority", "broker", "queue"])]
+    lite_topic: Option<LiteName>,
     /// Send only to the broker with this name
     #[arg(short = 'b', long, value_name = "NAME")]
     broker: Option<String>,
@@ -88,7 +91,14 @@ impl SendArgs {
         let set = options
             .into_iter()
             .filter_map(|(name, value)| Some((name.to_owned(), value?.to_string())));
-        self.properties.iter().cloned().chain(set).collect()
+        let lite =
+            (self.lite_topic.iter()).map(|it| (names::LITE_TOPIC.to_owned(), it.to_string()));
+        self.properties
+            .iter()
+            .cloned()
+            .chain(set)
+            .chain(lite)
+            .collect()
     }
 }
 

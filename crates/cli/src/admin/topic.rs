@@ -5,11 +5,12 @@ use std::{collections::BTreeSet, str::FromStr};
 use anyhow::{anyhow, bail, ensure};
 use clap::{Subcommand, builder::RangedU64ValueParser};
 use rmq_admin::{
-    AdminClient, Answers, NameServerError, Scope, TargetError, TopicChange, TopicDeletion,
-    TopicOutcome, TopicSettings,
+    AdminClient, Answers, LiteExpiry, NameServerError, Scope, TargetError, TopicChange,
+    TopicDeletion, TopicOutcome, TopicSettings,
 };
 use rmq_protocol::{
     body::{ClusterInfo, TopicConfig},
+    lite::MESSAGE_TYPE,
     retention::{ATTRIBUTE, Retention},
 };
 use rmq_types::{ClusterName, NameError, TopicName, limits, system};
@@ -17,6 +18,7 @@ use serde::Serialize;
 
 use super::{
     advice::advise,
+    lite::expiry,
     outcome::{ChangeView, Row, require_all},
     output::{Output, table},
     retention::{self, OwnRetention, RetentionArgs},
@@ -75,6 +77,12 @@ pub(super) struct CreateArgs {
     /// archive [default: the cluster's]
     #[arg(long, value_name = "DURATION")]
     retention: Option<Retention>,
+    /// Make it a parent of lite topics (message.type=LITE)
+    #[arg(long)]
+    lite: bool,
+    /// How long after its last message a lite topic is deleted, from 1m to 30d [default: never]
+    #[arg(long, value_name = "DURATION|never", requires = "lite")]
+    lite_expiry: Option<LiteExpiry>,
     /// Topic attribute, such as message.type=FIFO; can be repeated
     #[arg(short = 'a', long = "attribute", value_name = "NAME=VALUE", value_parser = pair)]
     attributes: Vec<(String, String)>,
@@ -112,10 +120,13 @@ pub(super) struct AlterArgs {
     /// the log's retention needs an archive
     #[arg(long, value_name = "DURATION|default")]
     retention: Option<OwnRetention>,
+    /// How long after its last message a lite topic is deleted, from 1m to 30d, or never
+    #[arg(long, value_name = "DURATION|never")]
+    lite_expiry: Option<LiteExpiry>,
     /// Show how many messages the change would remove, and change nothing
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Confirm a shorter retention, which removes messages
+    /// Confirm a shorter retention or expiry, which removes messages
     #[arg(long)]
     yes: bool,
 }
@@ -247,12 +258,19 @@ async fn create(admin: &AdminClient, args: &CreateArgs, out: Output) -> anyhow::
     let retention = args
         .retention
         .map(|it| (ATTRIBUTE.to_owned(), it.to_string()));
+    let kind = (args.lite).then(|| ("message.type".to_owned(), MESSAGE_TYPE.to_owned()));
+    let options = [retention, kind, args.lite_expiry.map(LiteExpiry::attribute)];
     let settings = TopicSettings {
         read_queues: args.queues,
         write_queues: args.write_queues.unwrap_or(args.queues),
         perm: args.perm.0,
         ordered: args.ordered,
-        attributes: args.attributes.iter().cloned().chain(retention).collect(),
+        attributes: args
+            .attributes
+            .iter()
+            .cloned()
+            .chain(options.into_iter().flatten())
+            .collect(),
     };
     let (topic, scope) = (&args.topic, args.scope.scope_or(Scope::OnlyCluster));
     let answers = admin
@@ -296,6 +314,9 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
     if let Some(OwnRetention(retention)) = args.retention {
         change_of = change_of.with_retention(retention);
     }
+    if let Some(expiry) = args.lite_expiry {
+        change_of = change_of.with_lite_expiry(expiry);
+    }
     ensure!(
         change_of != TopicChange::default(),
         "nothing to change: pass at least one setting (see --help)"
@@ -304,6 +325,18 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         &args.topic,
         args.scope.scope_or(Scope::Having(args.topic.clone())),
     );
+    if change_of.touches_lite_expiry() && !args.yes {
+        let previews = admin.preview_lite_expiry(topic, &change_of, &scope).await;
+        let previews = previews.map_err(|error| nothing_to("alter", error))?;
+        if args.dry_run {
+            expiry::preview(topic, &previews, out)?;
+            if !change_of.touches_retention() {
+                return Ok(());
+            }
+        } else {
+            expiry::guard(topic, &previews, out)?;
+        }
+    }
     if args.dry_run || (change_of.touches_retention() && !args.yes) {
         let previews = admin.preview_topic_change(topic, &change_of, &scope).await;
         let previews = previews.map_err(|error| nothing_to("alter", error))?;

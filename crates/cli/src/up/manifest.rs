@@ -7,6 +7,7 @@ use crate::say::say;
 use anyhow::Context as _;
 use rmq_operator::config_files;
 use rmq_operator::local::{Contents, check_user};
+use rmq_operator::run::{check_binding, lite_topic_expiry};
 use rmq_operator_api::{
     AccessControl, AclPolicy, ArchiveSpec, ConsumerGroup, MANIFEST_BYTES_MAX, Manifest,
     RestoreFromSpec, RocketMQCluster, RocketMQClusterSpec, Topic, User, UserQuota, UserType,
@@ -119,6 +120,9 @@ fn objects(manifest: Manifest, problems: &mut Vec<String>) -> (Objects, Vec<Stri
                     groups.end
                 ));
             }
+            Ok(_) if let Err(problem) = lite_topic_expiry(&topic) => {
+                problems.push(format!("{title}: {problem}"));
+            }
             Ok(name) => objects.topics.push((name, topic)),
         }
     }
@@ -127,6 +131,9 @@ fn objects(manifest: Manifest, problems: &mut Vec<String>) -> (Objects, Vec<Stri
         match GroupName::parse(group.group_name()) {
             _ if group.spec.cluster != own => left_out.push(title),
             Err(error) => problems.push(format!("{title}: {error}")),
+            Ok(_) if let Err(problem) = check_binding(&group) => {
+                problems.push(format!("{title}: {problem}"));
+            }
             Ok(_) => objects.consumer_groups.push(group),
         }
     }

@@ -2,6 +2,7 @@
 
 mod archive;
 mod limits;
+mod lite;
 mod manifests;
 mod recovery;
 mod security;

@@ -18,7 +18,9 @@ impl Context {
         };
         let (kind, subject, needs) = match action {
             "topic.create" => ("Topic", "", "Create"),
-            "topic.edit" | "topic.retention" => ("Topic", subject, "Update or Create"),
+            "topic.edit" | "topic.retention" | "topic.expiry" => {
+                ("Topic", subject, "Update or Create")
+            }
             "topic.delete" => ("Topic", subject, "Delete"),
             "message.send" | "timer.recall" => ("Topic", subject, "Pub"),
             "group.create" => ("Group", "", "Create"),

@@ -21,6 +21,8 @@ mod transactions;
 use rmq_admin::AskError;
 use rmq_protocol::remoting::response_code::{ILLEGAL_OPERATION, MESSAGE_ILLEGAL};
 
+pub(crate) use results::MessageRow;
+
 use crate::frame::{Error, Routes};
 
 pub(crate) fn routes(routes: &mut Routes) {

@@ -9,7 +9,7 @@ use crate::frame::{Error, Result};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct MessageRow {
+pub(crate) struct MessageRow {
     topic: String,
     broker: String,
     queue: u32,

@@ -1,6 +1,6 @@
 //! Sends a test message.
 
-use rmq_admin::{Outgoing, SendError, SendStatus, SendTo, Sent};
+use rmq_admin::{LiteName, Outgoing, SendError, SendStatus, SendTo, Sent};
 use rmq_protocol::message::properties::names;
 use rmq_types::TopicName;
 use serde::Serialize;
@@ -75,6 +75,17 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
         message
             .properties
             .push((names::TIMER_DELAY_SEC.to_owned(), seconds.to_string()));
+    }
+    if let Some(lite) = cx.parse::<LiteName>("liteTopic")? {
+        if to != SendTo::default() || delay_seconds.is_some() {
+            return Err(Error::invalid(
+                "a message for a lite topic takes no delay, broker or queue; leave them out",
+            ));
+        }
+        command = command.option("--lite-topic", &lite);
+        message
+            .properties
+            .push((names::LITE_TOPIC.to_owned(), lite.to_string()));
     }
     let mut sender = cx.admin().sender(&topic, &to).await?;
     // Without `--` the user can append options, such as the NameServer.

@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{quotas::Usage, topic::ROWS_MAX};
+use super::{lite, quotas::Usage, topic::ROWS_MAX};
 use crate::{
     frame::{Context, Error, Result, View},
     monitor::{Backlog, Metric},
@@ -202,6 +202,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
     let pops = row.is_some_and(|row| row.pops)
         || how.is_some_and(|how| how.consume_type == ConsumeType::ConsumePop);
     let clients = group.clients(&cx, pops).await;
+    let lite_parent = lite::parent_of(&cx, &group).await;
     let subscriptions = how
         .into_iter()
         .flat_map(|how| how.subscription_table.values())
@@ -213,6 +214,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         "owner": cx.owner(|owners| owners.groups.get(name)),
         "enabled": row.map(|row| row.enabled),
         "pops": pops,
+        "liteParent": lite_parent,
         "usage": usage,
         "backlog": group.backlog(),
         "dead": group.dead().ok(),

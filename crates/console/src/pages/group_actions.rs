@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::{
     change::{Applied, Differences, command, refuse_owned},
     group::Group,
+    lite_actions::{binding, binding_options, wanted_binding},
 };
 use crate::frame::{Context, Error, Plan, Result};
 
@@ -70,6 +71,7 @@ fn settings(config: &SubscriptionGroupConfig) -> Value {
         "broadcast": config.consume_broadcast_enable,
         "orderly": config.consume_message_orderly,
         "retryMaxTimes": config.retry_max_times,
+        "lite": binding(config),
     })
 }
 
@@ -100,6 +102,7 @@ fn wanted_change(
             .transpose()
             .map_err(|_| Error::invalid("retryMaxTimes must not be negative"))?,
         retry_queues: None,
+        lite: wanted_binding(cx, current, &mut changes)?,
     };
     Ok((change, changes))
 }
@@ -110,6 +113,7 @@ fn put(cx: Context, plan: Plan, name: GroupName, change: GroupChange) -> Plan {
         .optional("--broadcast", change.broadcast_enable)
         .optional("--ordered", change.ordered)
         .optional("--retries", change.retry_max);
+    let command = binding_options(command, &change.lite);
     plan.command(command).apply(async move {
         Ok(Applied::of(&cx.admin().put_group(&name, &change, &cx.scope()).await?)?.outcome())
     })

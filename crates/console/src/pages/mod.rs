@@ -5,6 +5,8 @@ mod change;
 mod group;
 mod group_actions;
 mod lists;
+mod lite;
+mod lite_actions;
 mod migration;
 mod overview;
 mod quota_actions;
@@ -29,6 +31,8 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.action("/new-topic", topic_actions::create);
     routes.action("/topics/{topic}/edit", topic_actions::edit);
     routes.action("/topics/{topic}/retention", retention::plan);
+    routes.page("/topics/{topic}/lite", lite::show);
+    routes.action("/topics/{topic}/lite-expiry", lite_actions::expiry);
     routes.action("/topics/{topic}/delete", topic_actions::delete);
 
     routes.page("/groups", lists::groups);
@@ -36,6 +40,9 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.action("/new-group", group_actions::create);
     routes.action("/groups/{group}/edit", group_actions::edit);
     routes.action("/groups/{group}/reset", reset::plan);
+    routes.page("/groups/{group}/lite", lite::lag);
+    routes.page("/groups/{group}/lite-client", lite::client);
+    routes.action("/groups/{group}/lite-reset", lite_actions::reset);
     routes.action("/groups/{group}/delete", group_actions::delete);
 
     routes.page("/producers", lists::producers);

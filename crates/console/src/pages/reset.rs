@@ -82,7 +82,7 @@ fn one_queue(cx: &Context) -> Result<Option<Queue>> {
     }
 }
 
-fn destination(
+pub(super) fn destination(
     cx: &Context,
     target: &str,
     is_one_queue: bool,

@@ -16,7 +16,7 @@ use crate::frame::{Context, Error, Plan, Result};
 /// Stands for no retention of the topic's own.
 const DEFAULT: &str = "default";
 
-fn scope(cx: &Context, topic: &TopicName) -> Scope {
+pub(super) fn scope(cx: &Context, topic: &TopicName) -> Scope {
     let cluster = cx.cluster().cloned();
     cluster.map_or_else(|| Scope::Having(topic.clone()), Scope::Cluster)
 }

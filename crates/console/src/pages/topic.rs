@@ -5,7 +5,7 @@ use rmq_protocol::body::{PERM_READ, PERM_WRITE, QuotaKind, TopicConfig};
 use rmq_types::{Timestamp, TopicName};
 use serde_json::{Value, json};
 
-use super::{quotas::Usage, retention};
+use super::{lite, quotas::Usage, retention};
 use crate::{
     frame::{Context, Error, Result, View},
     monitor::{Metric, Row as _, is_system_topic},
@@ -100,6 +100,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         Usage::read(&cx, QuotaKind::Topic, name.as_str()),
     );
     let (topic, name) = (topic?, name.as_str());
+    let lite = lite::summary(&cx, &topic).await?;
     let groups = consumers(&cx, name).await;
     let inventory = cx.monitor().inventory().await.ok();
     let queues = topic.queues().take(ROWS_MAX).map(|status| {
@@ -118,6 +119,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         "owner": cx.owner(|owners| owners.topics.get(name)),
         "settings": topic.settings(),
         "retention": retention,
+        "lite": lite,
         "usage": usage,
         "messages": topic.messages_from(0),
         "rate": inventory.and_then(|inventory| inventory.topics.get(name)?.activity.rate),

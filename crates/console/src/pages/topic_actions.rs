@@ -1,6 +1,6 @@
 //! Creating, editing and deleting a topic.
 
-use rmq_admin::{Scope, Target, TopicChange, TopicOutcome, TopicSettings};
+use rmq_admin::{LiteExpiry, Scope, Target, TopicChange, TopicOutcome, TopicSettings};
 use rmq_types::{TopicName, limits::QUEUES_MAX};
 use serde_json::json;
 
@@ -15,9 +15,19 @@ pub(super) async fn create(cx: Context) -> Result<Plan> {
     let kind = cx
         .choice(
             "type",
-            &["NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY"],
+            &["NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "LITE"],
         )?
         .unwrap_or("NORMAL");
+    let expiry = cx.parse::<LiteExpiry>("liteExpiry")?;
+    if expiry.is_some() && kind != "LITE" {
+        return Err(Error::invalid(
+            "only a topic of type LITE has an expiry of lite topics",
+        ));
+    }
+    let attributes = [
+        Some(("message.type".to_owned(), kind.to_owned())),
+        expiry.map(LiteExpiry::attribute),
+    ];
     let targets = cx.admin().targets(&cx.scope()).await?;
     let brokers: Vec<_> = targets.iter().map(Target::label).collect();
     let plan = Plan::new(
@@ -38,12 +48,14 @@ pub(super) async fn create(cx: Context) -> Result<Plan> {
     let settings = TopicSettings {
         read_queues: queues,
         write_queues: queues,
-        attributes: [("message.type".to_owned(), kind.to_owned())].into(),
+        attributes: attributes.into_iter().flatten().collect(),
         ..TopicSettings::default()
     };
     let command = command(&cx, "topic create", topic.as_str())
         .option("--queues", queues)
-        .option("--attribute", format!("message.type={kind}"));
+        .option("--attribute", format!("message.type={kind}"))
+        .flag("--lite", expiry.is_some())
+        .optional("--lite-expiry", expiry);
     Ok(plan.subject(&topic).command(command).apply(async move {
         let answers = cx
             .admin()

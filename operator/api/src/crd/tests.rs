@@ -3,7 +3,7 @@
 use super::*;
 use crate::{defaults, parse_manifest};
 use kube::core::cel::Validator;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The committed files, in the order of their names.
 const COMMITTED: [(&str, &str); 7] = [
@@ -262,4 +262,30 @@ fn a_listener_that_running_replicas_cannot_roll_to_is_refused() {
         let found = crate::validate_change(&typed(old), &typed(&new));
         assert_eq!(found.len(), usize::from(refused), "{new}");
     }
+}
+
+#[test]
+fn a_lite_setting_without_the_type_or_mode_that_it_needs_is_refused() {
+    let check = |kind: &str, spec: Value| {
+        let mut definition = all().into_iter().find(|it| it.spec.names.kind == kind);
+        let version = definition.as_mut().unwrap().spec.versions.remove(0);
+        let schema = serde_json::to_value(version.schema.unwrap().open_api_v3_schema).unwrap();
+        let object = json!({"metadata": {"name": "a"}, "spec": spec});
+        outcome(Validator::new().validate(&schema, &object, None))
+    };
+    let topic = |kind: &str| {
+        let spec = json!({"cluster": "c", "type": kind, "liteTopicExpiry": "1h"});
+        let spec: crate::TopicSpec = serde_json::from_value(spec).unwrap();
+        check("Topic", json!(spec))
+    };
+    assert_eq!(topic("Lite"), "ok");
+    assert!(topic("Fifo").contains(crate::rules::EXPIRY_NEEDS_LITE));
+    let group = |mode: &str| {
+        let lite = json!({"topic": "t", "mode": mode, "resetOffsetOnTakeover": true});
+        let spec = json!({"cluster": "c", "lite": lite});
+        let spec: crate::ConsumerGroupSpec = serde_json::from_value(spec).unwrap();
+        check("ConsumerGroup", json!(spec))
+    };
+    assert_eq!(group("Exclusive"), "ok");
+    assert!(group("Shared").contains(crate::rules::TAKEOVER_NEEDS_EXCLUSIVE));
 }

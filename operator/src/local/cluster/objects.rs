@@ -5,7 +5,8 @@
 
 use super::LocalCluster;
 use crate::run::{
-    Applied, QuotaTables, QuotaWish, RetentionWish, dead_letters, wanted_group, wanted_topic,
+    Applied, ExpiryWish, QuotaTables, QuotaWish, RetentionWish, dead_letters, wanted_group,
+    wanted_topic,
 };
 use rmq_admin::{AdminClient, TargetError};
 use rmq_operator_api::{ConsumerGroup, ManagedMode, Topic, User, UserQuota};
@@ -103,25 +104,30 @@ async fn put_topic(
     name: &TopicName,
     topic: &Topic,
 ) -> Result<(), Failure> {
-    let retention = RetentionWish::of_topic(topic)?;
+    let (retention, expiry) = (RetentionWish::of_topic(topic)?, ExpiryWish::of(topic)?);
     let has = admin.topic_config(at, name).await?;
     let wanted = wanted_topic(topic, has.as_ref());
     if has.is_none_or(|has| has != wanted && topic.spec.managed == ManagedMode::Full) {
         admin.put_topic_config(at, &wanted).await?;
     }
     put_quota(admin, at, QuotaWish::of_topic(topic)).await?;
-    match retention {
-        Some(wish) => confirmed(wish.apply(admin, at, name).await?),
-        None => Ok(()),
+    let mut applied = Applied::Yes;
+    if let Some(wish) = retention {
+        applied = wish.apply(admin, at, name).await?;
     }
+    if let Some(wish) = expiry {
+        applied = applied.and(wish.apply(admin, at, name).await?);
+    }
+    confirmed(applied)
 }
 
 async fn put_group(admin: &AdminClient, at: &str, group: &ConsumerGroup) -> Result<(), Failure> {
     let retention = dead_letters(group)?;
     let has = admin.groups_at(at).await?.remove(group.group_name());
     let wanted = wanted_group(group, has.as_ref());
-    if has.is_none_or(|has| has != wanted && group.spec.managed == ManagedMode::Full) {
-        admin.put_group_config(at, &wanted).await?;
+    let has = has.as_ref();
+    if has.is_none_or(|has| *has != wanted && group.spec.managed == ManagedMode::Full) {
+        admin.change_group_config(at, has, &wanted).await?;
     }
     put_quota(admin, at, QuotaWish::of_group(group)).await?;
     match retention {

@@ -5,6 +5,7 @@
 
 use super::broker_object::{self, Master, Outcome};
 use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, invalid};
+use super::lite;
 use super::quota::QuotaWish;
 use super::retention::{self, Applied, RetentionWish};
 use crate::build::Kind;
@@ -103,6 +104,7 @@ impl BrokerResource for ConsumerGroup {
     ) -> Result<(Outcome, Use), NotApplied> {
         let quota = QuotaWish::of_group(self).map_err(invalid)?;
         let dead_letters = dead_letters(self).map_err(invalid)?;
+        lite::check_binding(self).map_err(invalid)?;
         let (mut outcome, mut seen) = (Outcome::default(), Use::default());
         let (admin, mut addresses) = (&target.admin, Vec::new());
         for Master { broker, address } in broker_object::masters(target.context, target.cluster) {
@@ -173,6 +175,7 @@ impl BrokerResource for ConsumerGroup {
                 ManagedSetting::Retention,
                 manages && self.spec.dead_letter_retention.is_some(),
             ),
+            (ManagedSetting::Lite, manages && self.spec.lite.is_some()),
         ];
         let status = ConsumerGroupStatus {
             managed_settings: report.outcome.managed(&old.managed_settings, &set),
@@ -240,7 +243,9 @@ async fn at_broker(
         return Ok(same);
     }
     let wanted = wanted(group, has.get(name));
-    admin.put_group_config(address, &wanted).await?;
+    admin
+        .change_group_config(address, has.get(name), &wanted)
+        .await?;
     let now = tables.anew(address, admin.groups_at(address)).await?;
     Ok(now.get(name) == Some(&wanted))
 }
@@ -275,6 +280,7 @@ pub(crate) fn wanted(
         wanted.retry_max_times = spec.retry_max_times;
     }
     wanted.retry_queue_nums = spec.retry_queues;
+    lite::bind(group, &mut wanted);
     wanted
 }
 

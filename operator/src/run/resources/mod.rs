@@ -8,6 +8,7 @@ pub(super) mod broker_object;
 pub(super) mod consumer_group;
 pub(super) mod group_tables;
 pub(super) mod lifecycle;
+pub(super) mod lite;
 pub(super) mod owners;
 pub(super) mod quota;
 pub(super) mod retention;

@@ -37,6 +37,16 @@ pub(crate) enum Applied {
     Held(String),
 }
 
+impl Applied {
+    /// The result of two settings together.
+    pub(crate) fn and(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Held(first), Self::Held(second)) => Self::Held(format!("{first}; {second}")),
+            (Self::Yes, one) | (one, _) => one,
+        }
+    }
+}
+
 impl From<bool> for Applied {
     fn from(is_same: bool) -> Self {
         if is_same { Self::Yes } else { Self::Differs }

@@ -38,7 +38,7 @@ impl Limits {
         }
     }
 
-    /// Every topic has 1,234 messages that any shorter retention removes.
+    /// Every topic has 1,234 messages that any shorter retention removes, and as many lite topics.
     fn about_topic(&mut self, request: &Command, success: Command) -> Option<Command> {
         let name = request.ext.get("topic").unwrap_or_default();
         let millis = |it: Option<Retention>| it.map_or(72 * 3_600_000, Retention::millis);
@@ -75,6 +75,7 @@ impl Limits {
                 let removed = if next < now { 1234 } else { 0 };
                 json!({"currentMillis": now, "nextMillis": next, "removedMessages": removed})
             }
+            code::GET_PARENT_TOPIC_INFO => json!({"topic": name, "liteTopicCount": 1234}),
             GET_RETENTION => json!({"topics": [
                 {"topic": name, "retentionMillis": now, "archivedBytes": 600, "oldestMessageAt": 1000},
             ]}),
@@ -175,6 +176,38 @@ async fn a_retention_grows_at_once_and_shrinks_or_goes_only_with_its_annotation(
         let status = edit(&mut scene, kind, json!({"spec": {field: "0s"}})).await;
         assert_eq!(status["conditions"][0]["reason"], "InvalidSpec");
     }
+}
+
+#[tokio::test]
+async fn an_expiry_of_lite_topics_grows_or_goes_at_once_and_shrinks_only_with_its_annotation() {
+    let mut scene = scene(&json!({})).await;
+    let minutes = |scene: &Scene| {
+        let both = scene.brokers.each_ref();
+        both.map(|it| it.limits.topics["second"].attributes["lite.topic.expiration"].clone())
+    };
+    let expiry = |text: Value| json!({"spec": {"type": "Lite", "liteTopicExpiry": text}});
+    let status = edit(&mut scene, Kind::Topic, expiry(json!("1h"))).await;
+    assert_eq!(minutes(&scene), ["60"; 2]);
+    assert_eq!(status["liteTopics"], 2500, "{status}");
+    edit(&mut scene, Kind::Topic, expiry(json!("1d"))).await;
+    assert_eq!(minutes(&scene), ["1440"; 2]);
+
+    let ready = &edit(&mut scene, Kind::Topic, expiry(json!("2h"))).await["conditions"][0];
+    assert_eq!(ready["reason"], "RetentionNotConfirmed", "{ready}");
+    let message = ready["message"].as_str().unwrap();
+    assert!(message.contains("about 1300 lite topics") && message.contains("expiry=2h"));
+    for (value, wanted) in [("3h", "1440"), ("120m", "120")] {
+        let annotations = json!({"rocketmq.rs/allow-lite-topic-expiry": value});
+        let change = json!({"metadata": {"annotations": annotations}});
+        edit(&mut scene, Kind::Topic, change).await;
+        assert_eq!(minutes(&scene), [wanted; 2]);
+    }
+
+    let status = edit(&mut scene, Kind::Topic, expiry(Value::Null)).await;
+    assert_eq!(minutes(&scene), ["-1"; 2]);
+    assert_eq!(status["managedSettings"], Value::Null);
+    let status = edit(&mut scene, Kind::Topic, expiry(json!("31d"))).await;
+    assert_eq!(status["conditions"][0]["reason"], "InvalidSpec");
 }
 
 #[tokio::test]

@@ -5,8 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use rmq_operator_api::{TopicPermission, TopicType};
+use rmq_admin::LiteExpiry;
+use rmq_operator_api::{LiteMode, LiteSpec, TopicPermission, TopicType};
 use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
+use rmq_protocol::lite::Binding;
 use rmq_types::system;
 use serde_json::{Value, json};
 
@@ -14,12 +16,13 @@ use super::{Draft, object_name};
 use crate::migrate::check::{names_of, user_topics};
 
 const QUEUES_MAX: i32 = 1024;
-const TYPES: [TopicType; 5] = [
+const TYPES: [TopicType; 6] = [
     TopicType::Normal,
     TopicType::Fifo,
     TopicType::Delay,
     TopicType::Transaction,
     TopicType::Priority,
+    TopicType::Lite,
 ];
 const PERMISSIONS: [TopicPermission; 3] = [
     TopicPermission::ReadWrite,
@@ -67,6 +70,10 @@ fn topic_spec(name: &str, topic: &TopicConfig) -> Spec {
     if let Some(permission) = permission.filter(|it| *it != TopicPermission::default()) {
         spec["permission"] = json!(permission);
     }
+    let expiry = LiteExpiry::of(&topic.attributes);
+    if kind == Some(TopicType::Lite) && expiry != LiteExpiry::Never {
+        spec["liteTopicExpiry"] = json!(expiry);
+    }
     let has_queues = (write, read) == (topic.write_queue_nums, topic.read_queue_nums);
     (spec, has_queues && kind.is_some() && permission.is_some())
 }
@@ -87,7 +94,7 @@ fn group_spec(name: &str, group: &SubscriptionGroupConfig) -> Spec {
     let queues = group.retry_queue_nums.clamp(1, QUEUES_MAX);
     // Java allows broadcasts by default, also in an ordered group; the object does not.
     let is_both = group.consume_broadcast_enable && group.consume_message_orderly;
-    let spec = json!({
+    let mut spec = json!({
         "group": name,
         "enabled": group.consume_enable,
         "broadcast": group.consume_broadcast_enable && !is_both,
@@ -95,10 +102,32 @@ fn group_spec(name: &str, group: &SubscriptionGroupConfig) -> Spec {
         "retryMaxTimes": retries,
         "retryQueues": queues,
     });
-    (
-        spec,
-        !is_both && (retries, queues) == (group.retry_max_times, group.retry_queue_nums),
-    )
+    let mut is_exact =
+        !is_both && (retries, queues) == (group.retry_max_times, group.retry_queue_nums);
+    if let Some(binding) = Binding::of(&group.attributes) {
+        let lite = lite_spec(&binding);
+        is_exact &= lite.reset_offset_on_takeover == binding.reset_on_takeover
+            && lite.max_subscriptions_per_client == binding.client_quota;
+        spec["lite"] = json!(lite);
+    }
+    (spec, is_exact)
+}
+
+fn lite_spec(binding: &Binding<'_>) -> LiteSpec {
+    LiteSpec {
+        topic: binding.parent.to_owned(),
+        mode: if binding.exclusive {
+            LiteMode::Exclusive
+        } else {
+            LiteMode::Shared
+        },
+        reset_offset_on_takeover: binding.reset_on_takeover && binding.exclusive,
+        reset_offset_on_unsubscribe: binding.reset_on_unsubscribe,
+        max_subscriptions_per_client: match binding.client_quota {
+            ..0 => i32::MAX,
+            limit => limit.max(1),
+        },
+    }
 }
 
 fn add_all<'a>(
@@ -138,5 +167,27 @@ fn add_all<'a>(
         draft.notes.push(format!(
             "a {kind} object cannot have these names, so they have none: {names}"
         ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_objects_of_a_lite_topic_and_its_group_repeat_their_attributes() {
+        let mut topic = TopicConfig::named("t");
+        let attributes = [("message.type", "LITE"), ("lite.topic.expiration", "720")];
+        topic.attributes = attributes.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
+        let (spec, is_exact) = topic_spec("t", &topic);
+        assert!(is_exact && spec["type"] == "Lite" && spec["liteTopicExpiry"] == "12h");
+
+        let mut group = SubscriptionGroupConfig::named("g");
+        let attributes = [("lite.bind.topic", "t"), ("lite.sub.model", "Exclusive")];
+        group.attributes = attributes.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
+        let (spec, is_exact) = group_spec("g", &group);
+        assert!(is_exact && spec["lite"]["topic"] == "t" && spec["lite"]["mode"] == "Exclusive");
+        (group.attributes).insert("lite.sub.client.quota".to_owned(), "-1".to_owned());
+        assert!(!group_spec("g", &group).1);
     }
 }

@@ -107,6 +107,36 @@ async fn a_replay_sends_the_range_of_all_groups_once_in_order_and_as_it_was_deli
 }
 
 #[tokio::test]
+async fn a_replay_keeps_the_order_of_a_lite_topic_that_spans_queues() {
+    let archive = Archive::new();
+    let properties = "__LITE_TOPIC\x01s1\x02INNER_MULTI_DISPATCH\x01%LMQ%$orders$s1\x02";
+    let stored =
+        [("one", 3, 10), ("two", 0, 11), ("three", 3, 12)].map(|(body, queue, at)| Stored {
+            queue,
+            properties,
+            ..order(body, at)
+        });
+    archive
+        .group("shop", "broker-0")
+        .await
+        .upload(&stored)
+        .await;
+    let cluster = Cluster::start();
+    cluster.admin(&["topic", "create", "sessions", "--lite"]);
+    json(
+        &cluster.replay(&archive, &["--from=first", "--to-topic=sessions"]),
+        true,
+    );
+    eventually("the lite topic has its messages", || {
+        let messages = cluster.admin(&["lite", "messages", "sessions", "s1"]);
+        messages
+            .iter()
+            .map(|it| &it["body"])
+            .eq(["one", "two", "three"].iter())
+    });
+}
+
+#[tokio::test]
 async fn a_replay_that_is_interrupted_or_meets_damage_resumes_without_a_repeat() {
     let archive = Archive::new();
     let mut group = archive.group("shop", "broker-0").await;

@@ -2,6 +2,7 @@
 
 mod groups;
 mod limits;
+mod lite;
 mod presentation;
 
 use rmq_net::{Client, ClientOptions};

@@ -26,16 +26,16 @@ metadata: {name: billing}
 spec: {cluster: shop, deadLetterRetention: 2d, quota: {readMessagesPerSecond: 7}}
 ";
 
-struct Cluster {
+pub(super) struct Cluster {
     report: Value,
     _up: Running,
     _dir: TempDir,
 }
 
 impl Cluster {
-    fn start() -> Self {
+    pub(super) fn of(manifest: &str) -> Self {
         let dir = TempDir::new().unwrap();
-        let file = write(dir.path(), "shop.yaml", MANIFEST);
+        let file = write(dir.path(), "cluster.yaml", manifest);
         let data = format!("--data={}", dir.path().join("data").display());
         let mut up =
             Running::start(&["up", &file, "--ports=free", "--no-console", "-ojson", &data]);
@@ -47,7 +47,7 @@ impl Cluster {
     }
 
     /// What a command printed, and its error.
-    fn attempt(&self, words: &str) -> (Value, Option<String>) {
+    pub(super) fn attempt(&self, words: &str) -> (Value, Option<String>) {
         let mut args = vec!["admin", "-ojson", "--timeout=30", "-n"];
         args.push(text(&self.report, "/nameServers/0/address"));
         args.extend(words.split(' '));
@@ -58,14 +58,14 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn admin(&self, words: &str) -> Value {
+    pub(super) fn admin(&self, words: &str) -> Value {
         let (printed, error) = self.attempt(words);
         assert_eq!(error, None, "{words}");
         printed
     }
 
     #[track_caller]
-    fn assert_refused(&self, words: &str, why: &str) {
+    pub(super) fn assert_refused(&self, words: &str, why: &str) {
         let error = self.attempt(words).1.unwrap_or_default();
         assert!(error.contains(why), "{words}: {error}");
     }
@@ -81,7 +81,7 @@ impl Cluster {
 
 #[test]
 fn a_shorter_retention_is_previewed_and_needs_a_confirmation() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::of(MANIFEST);
     assert_eq!(cluster.hours("audit"), [36, 36]);
     assert_eq!(cluster.hours("%DLQ%billing"), [48, 48]);
     eventually("the topic takes a message", || {
@@ -107,7 +107,7 @@ fn a_shorter_retention_is_previewed_and_needs_a_confirmation() {
 
 #[test]
 fn quotas_of_a_manifest_reach_every_group_and_are_changed_one_by_one() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::of(MANIFEST);
     let quota = |whose: &str| cluster.admin(&format!("quota list {whose}"))["quotas"][0].clone();
     assert_eq!(quota("--default-user")["quota"], json!({"connections": 50}));
     assert_eq!(

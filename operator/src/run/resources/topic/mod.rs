@@ -8,6 +8,7 @@ mod placement;
 
 use super::broker_object::{self, Outcome};
 use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, invalid};
+use super::lite::{self, ExpiryWish};
 use super::quota::QuotaWish;
 use super::retention::{self, RetentionWish};
 use crate::build::Kind;
@@ -57,6 +58,7 @@ impl BrokerResource for Topic {
         let placement = placement::Placement {
             quota: quota.as_ref(),
             retention: RetentionWish::of_topic(self).map_err(invalid)?,
+            expiry: ExpiryWish::of(self).map_err(invalid)?,
             topic: self,
             name,
             admin: &target.admin,
@@ -92,10 +94,15 @@ impl BrokerResource for Topic {
                 ManagedSetting::Retention,
                 manages && self.spec.retention.is_some(),
             ),
+            (
+                ManagedSetting::Lite,
+                manages && self.spec.lite_topic_expiry.is_some(),
+            ),
         ];
-        let Details { leaving, stored } = report.details.unwrap_or_else(|| Details {
+        let details = report.details.unwrap_or_else(|| Details {
             leaving: old.leaving.clone(),
             stored: None,
+            lite_topics: None,
         });
         let status = TopicStatus {
             managed_settings: report.outcome.managed(&old.managed_settings, &set),
@@ -103,12 +110,14 @@ impl BrokerResource for Topic {
             topic: Some(self.topic_name().to_owned()),
             summary: report.outcome.summary(),
             applied: report.outcome.applied,
-            leaving,
-            stored,
+            leaving: details.leaving,
+            stored: details.stored,
+            lite_topics: details.lite_topics,
             conditions: vec![report.ready],
         };
         let besides_figures = TopicStatus {
             stored: retention::besides_figures(status.stored.as_ref(), old.stored.as_ref()),
+            lite_topics: old.lite_topics,
             ..status.clone()
         };
         if besides_figures != old || (status != old && context.figures.are_due(self)) {
@@ -160,12 +169,13 @@ fn of_placed(
 pub(crate) struct Details {
     leaving: Vec<LeavingGroup>,
     stored: Option<StoredStatus>,
+    lite_topics: Option<i64>,
 }
 
 type Looked = (Outcome, Details);
 
-/// Pure: the topic as it is written, over what a broker has. Only a new topic gets its retention here: a change
-/// of it is guarded.
+/// Pure: the topic as it is written, over what a broker has. Only a new topic gets its retention and the expiry
+/// of its lite topics here: a change of either is guarded.
 pub(crate) fn wanted(topic: &Topic, has: Option<&TopicConfig>) -> TopicConfig {
     let mut wanted = has
         .cloned()
@@ -184,6 +194,9 @@ pub(crate) fn wanted(topic: &Topic, has: Option<&TopicConfig>) -> TopicConfig {
     if let Some(Ok(retention)) = retention.map(retention::parse) {
         let text = retention.to_string();
         wanted.attributes.insert(ATTRIBUTE.to_owned(), text);
+    }
+    if let (None, Ok(Some(expiry))) = (has, lite::lite_topic_expiry(topic)) {
+        wanted.attributes.extend([expiry.attribute()]);
     }
     wanted
 }

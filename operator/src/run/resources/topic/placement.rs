@@ -9,6 +9,7 @@ use super::{Details, Looked, wanted};
 use crate::run::cluster::objects::Parts;
 use crate::run::observe::backlog::sum;
 use crate::run::resources::broker_object::{self, Master, Outcome};
+use crate::run::resources::lite::{self, ExpiryWish};
 use crate::run::resources::quota::{QuotaTables, QuotaWish};
 use crate::run::resources::retention::{self, Applied, RetentionWish};
 use crate::run::runtime::context::Context;
@@ -16,8 +17,10 @@ use crate::status::{rounded, time, timestamp};
 use rmq_admin::{AdminClient, AskError, Groups};
 use rmq_operator_api::{
     LeavingGroup, ManagedMode, ObjectDeletionPolicy, RocketMQCluster, StoredStatus, Topic,
+    TopicType,
 };
 use rmq_protocol::body::{PERM_WRITE, TopicConfig};
+use rmq_protocol::lite::Binding;
 use rmq_types::pop::PopTopic;
 use rmq_types::{Clock as _, GroupName, QueueOffset, SystemClock, Timestamp, TopicName, system};
 use std::time::Duration;
@@ -30,6 +33,7 @@ pub(super) struct Placement<'a> {
     pub(super) admin: &'a AdminClient,
     pub(super) quota: Option<&'a QuotaWish>,
     pub(super) retention: Option<RetentionWish>,
+    pub(super) expiry: Option<ExpiryWish>,
     /// The cluster's `scaleIn.quietPeriod`.
     pub(super) quiet_period: Duration,
 }
@@ -87,7 +91,12 @@ impl Placement<'_> {
         for home in &homes {
             Box::pin(self.arrive(home, &readers, &context.quota_tables, &mut outcome)).await;
         }
-        let stored = Box::pin(self.stored(cluster, &homes, &others)).await;
+        let holders = holders(&homes, &others);
+        let stored = Box::pin(self.stored(cluster, holders.as_deref())).await;
+        let lite_topics = match holders.filter(|_| self.topic.spec.kind == TopicType::Lite) {
+            Some(holders) => Box::pin(lite::count(self.admin, &holders, self.name)).await,
+            None => None,
+        };
         let may_close = takes_sends && outcome.verdict().0;
         let mut leaving = Vec::new();
         for Place { broker, found } in others {
@@ -105,24 +114,23 @@ impl Placement<'_> {
             leaving.extend(told);
         }
         self.steady(context, &mut leaving);
-        (outcome, Details { leaving, stored })
+        let details = Details {
+            leaving,
+            stored,
+            lite_topics,
+        };
+        (outcome, details)
     }
 
     /// Only for those who use retention: an older CRD refuses a status with this field.
     async fn stored(
         self,
         cluster: &RocketMQCluster,
-        homes: &[Place],
-        others: &[Place],
+        holders: Option<&[String]>,
     ) -> Option<StoredStatus> {
         let default = (cluster.spec.archive.as_ref()).and_then(|it| it.retention.as_ref());
         self.topic.spec.retention.as_ref().or(default)?;
-        if homes.iter().chain(others).any(|it| it.found.is_err()) {
-            return None;
-        }
-        let holders = found(homes).chain(found(others).filter(|it| it.config.is_some()));
-        let addresses: Vec<String> = holders.map(|it| it.address.clone()).collect();
-        retention::stored(self.admin, &addresses, self.name).await
+        retention::stored(self.admin, holders?, self.name).await
     }
 
     async fn place(self, Master { broker, address }: Master) -> Place {
@@ -192,7 +200,7 @@ impl Placement<'_> {
         outcome.record(broker.clone(), same);
     }
 
-    /// The retention comes last, so that its wait for a confirmation holds up nothing else.
+    /// The retention and the expiry come last, so that a wait for a confirmation holds up nothing else.
     async fn apply(
         self,
         home: &Found,
@@ -203,10 +211,17 @@ impl Placement<'_> {
         if let Some(quota) = self.quota {
             is_same &= quota.apply(self.admin, &home.address, quotas).await?;
         }
-        match self.retention {
-            Some(wish) if is_same => wish.apply(self.admin, &home.address, self.name).await,
-            _ => Ok(is_same.into()),
+        if !is_same {
+            return Ok(Applied::Differs);
         }
+        let mut applied = Applied::Yes;
+        if let Some(wish) = self.retention {
+            applied = wish.apply(self.admin, &home.address, self.name).await?;
+        }
+        if let Some(wish) = self.expiry {
+            applied = applied.and(wish.apply(self.admin, &home.address, self.name).await?);
+        }
+        Ok(applied)
     }
 
     /// Whether the broker has the topic as it is written, afterwards.
@@ -237,7 +252,9 @@ impl Placement<'_> {
             if !known.contains_key(name) {
                 admin.put_group_config(at, config).await?;
             }
-            let Ok(group) = GroupName::parse(name) else {
+            // Lite consumers never read the parent's own queues, so an offset there would lag for ever.
+            let (Ok(group), None) = (GroupName::parse(name), Binding::of(&config.attributes))
+            else {
                 continue;
             };
             for queue in 0..queues.unsigned_abs() {
@@ -360,4 +377,13 @@ impl Placement<'_> {
 
 fn found(places: &[Place]) -> impl Iterator<Item = &Found> {
     places.iter().filter_map(|place| place.found.as_ref().ok())
+}
+
+/// The addresses of the masters that have the topic; none if one of them is unknown.
+fn holders(homes: &[Place], others: &[Place]) -> Option<Vec<String>> {
+    if homes.iter().chain(others).any(|it| it.found.is_err()) {
+        return None;
+    }
+    let holders = found(homes).chain(found(others).filter(|it| it.config.is_some()));
+    Some(holders.map(|it| it.address.clone()).collect())
 }

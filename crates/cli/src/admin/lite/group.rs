@@ -1,0 +1,251 @@
+//! `admin lite lag`, `client` and `reset`, and the options that bind a group to a parent topic.
+
+use anyhow::{bail, ensure};
+use clap::{ValueEnum, value_parser};
+use rmq_admin::{
+    AdminClient, LiteChange, LiteClient, LiteLags, LiteMove, LiteName, OnBroker, Scope,
+};
+use rmq_protocol::lite::Binding;
+use rmq_types::{GroupName, TopicName};
+
+use super::ByBroker;
+use crate::admin::{
+    advice::advise,
+    archive::text::moment,
+    offset::{To, destination},
+    outcome::require_all,
+    output::{Output, cell, table},
+    scope::ScopeArgs,
+};
+
+#[derive(Debug, clap::Args)]
+pub(in crate::admin) struct BindingArgs {
+    /// Make it a group of lite consumers of this parent topic; none removes the binding
+    #[arg(long, value_name = "TOPIC|none")]
+    lite_parent: Option<TopicName>,
+    /// Whether a new subscriber takes a lite topic over from the previous one [default: false]
+    #[arg(long, value_name = "true|false")]
+    lite_exclusive: Option<bool>,
+    /// Whether a subscriber that takes a lite topic over starts at its first message [default: false]
+    #[arg(long, value_name = "true|false")]
+    lite_reset_on_takeover: Option<bool>,
+    /// Whether unsubscribing moves the group back to the lite topic's first message [default: false]
+    #[arg(long, value_name = "true|false")]
+    lite_reset_on_unsubscribe: Option<bool>,
+    /// Maximum number of lite topics that one client subscribes to [default: 2000]
+    #[arg(long, value_name = "N", value_parser = value_parser!(i32).range(1..))]
+    lite_max_subscriptions: Option<i32>,
+}
+
+impl BindingArgs {
+    /// Fails if a setting would have no effect, because the group has no parent afterwards.
+    pub(in crate::admin) async fn change(
+        &self,
+        admin: &AdminClient,
+        group: &GroupName,
+        scope: &Scope,
+    ) -> anyhow::Result<LiteChange> {
+        let settings = LiteChange {
+            exclusive: self.lite_exclusive,
+            reset_on_takeover: self.lite_reset_on_takeover,
+            reset_on_unsubscribe: self.lite_reset_on_unsubscribe,
+            max_subscriptions: self.lite_max_subscriptions,
+            ..LiteChange::default()
+        };
+        let has_settings = settings != LiteChange::default();
+        let change = settings.with_parent(self.lite_parent.as_ref());
+        if has_settings && change.parent.is_none() {
+            let tables = admin.groups(scope).await.map_err(advise)?;
+            let is_bound = tables.successes().all(|(_, groups)| {
+                let config = groups.get(group.as_str());
+                config.is_some_and(|it| Binding::of(&it.attributes).is_some())
+            });
+            ensure!(
+                is_bound && !change.unbind,
+                "the --lite options need a group with a parent topic: pass --lite-parent TOPIC"
+            );
+        }
+        Ok(change)
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::admin) struct LagArgs {
+    /// Name of the consumer group
+    #[arg(value_name = "GROUP")]
+    group: GroupName,
+    /// Number of lite topics to show
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = value_parser!(u16).range(1..=1000))]
+    top: u16,
+    /// What makes a lite topic rank first
+    #[arg(long, value_enum, default_value_t = By::Count)]
+    by: By,
+    #[command(flatten)]
+    scope: ScopeArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum By {
+    /// The most unconsumed messages
+    Count,
+    /// The oldest unconsumed message
+    Age,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::admin) struct ClientArgs {
+    /// Name of the consumer group
+    #[arg(value_name = "GROUP")]
+    group: GroupName,
+    /// ID of the client, as shown by `group progress`
+    #[arg(value_name = "CLIENT_ID")]
+    client_id: String,
+    /// Maximum number of lite topics to show for each broker
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u16).range(1..))]
+    max: u16,
+    #[command(flatten)]
+    scope: ScopeArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::admin) struct ResetArgs {
+    /// Name of the consumer group
+    #[arg(value_name = "GROUP")]
+    group: GroupName,
+    /// Name of the lite topic
+    #[arg(value_name = "LITE_TOPIC")]
+    lite_topic: LiteName,
+    /// Reset to the start or the end of the lite topic
+    #[arg(
+        long,
+        value_enum,
+        required_unless_present_any = ["since", "offset"],
+        conflicts_with_all = ["since", "offset"]
+    )]
+    to: Option<To>,
+    /// Reset to the first message stored at or after a time: 2026-01-31T12:00:00Z, milliseconds
+    /// since the Unix epoch, or an age such as 10m
+    #[arg(long, value_name = "TIME", conflicts_with = "offset")]
+    since: Option<String>,
+    /// Reset to this offset of the lite topic
+    #[arg(long, value_name = "N")]
+    offset: Option<u64>,
+    /// Show the new offset without resetting
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    scope: ScopeArgs,
+}
+
+pub(super) async fn lag(admin: &AdminClient, args: &LagArgs, out: Output) -> anyhow::Result<()> {
+    let (group, scope) = (&args.group, args.scope.scope_or(Scope::AllClusters));
+    let answers = admin
+        .lite_lags(group, args.top, &scope)
+        .await
+        .map_err(advise)?;
+    let Some(view) = LiteLags::of(&answers, args.top, args.by == By::Age) else {
+        require_all(&answers)?;
+        bail!("group {group} or its parent topic does not exist; see `rocketmq admin group list`");
+    };
+    out.report(&view, &answers, lag_text)
+}
+
+fn lag_text(view: &LiteLags) -> String {
+    let rows = view.lite_topics.iter().map(|it| {
+        [
+            it.lite_topic.clone(),
+            it.broker.clone(),
+            it.lag.to_string(),
+            cell(it.oldest_unconsumed_at.map(moment)),
+        ]
+    });
+    let rows = table(["LITE TOPIC", "BROKER", "LAG", "OLDEST UNCONSUMED"], rows);
+    format!(
+        "{rows}\n\nlag {} in all lite topics of {}",
+        view.lag, view.parent
+    )
+}
+
+pub(super) async fn client(
+    admin: &AdminClient,
+    args: &ClientArgs,
+    out: Output,
+) -> anyhow::Result<()> {
+    let (group, scope) = (&args.group, args.scope.scope_or(Scope::AllClusters));
+    let answers = admin
+        .lite_client(group, &args.client_id, args.max, &scope)
+        .await;
+    let answers = answers.map_err(advise)?;
+    let brokers = OnBroker::all(&answers, Clone::clone);
+    if brokers.is_empty() {
+        require_all(&answers)?;
+        bail!(
+            "group {group} has no lite consumer {:?}; `rocketmq admin group progress {group}` lists its members",
+            args.client_id
+        );
+    }
+    out.report(&ByBroker { brokers }, &answers, client_text)
+}
+
+fn client_text(view: &ByBroker<LiteClient>) -> String {
+    let rows = view.brokers.iter().map(|OnBroker { broker, report }| {
+        let is_cut =
+            usize::try_from(report.subscriptions).is_ok_and(|all| all > report.lite_topics.len());
+        [
+            broker.clone(),
+            cell(report.last_poll_at.map(moment)),
+            report.subscriptions.to_string(),
+            report.lite_topics.join(",") + if is_cut { ",..." } else { "" },
+        ]
+    });
+    table(
+        ["BROKER", "LAST POLL", "SUBSCRIPTIONS", "LITE TOPICS"],
+        rows,
+    )
+}
+
+pub(super) async fn reset(
+    admin: &AdminClient,
+    args: &ResetArgs,
+    out: Output,
+) -> anyhow::Result<()> {
+    let (group, lite) = (&args.group, &args.lite_topic);
+    let scope = args.scope.scope_or(Scope::AllClusters);
+    let to = destination(args.to, args.since.as_deref(), args.offset)?;
+    let mut answers = admin
+        .preview_lite_reset(group, lite, to, &scope)
+        .await
+        .map_err(advise)?;
+    let planned = OnBroker::all(&answers, Clone::clone);
+    if planned.is_empty() {
+        require_all(&answers)?;
+        bail!(
+            "group {group} does not exist, or its parent topic has no lite topic {lite}; see `rocketmq \
+             admin group list`"
+        );
+    }
+    LiteMove::check(&planned, to)?;
+    if !args.dry_run {
+        answers = admin
+            .reset_lite_offset(group, lite, to, &scope)
+            .await
+            .map_err(advise)?;
+    }
+    let brokers = OnBroker::all(&answers, Clone::clone);
+    out.report(&ByBroker { brokers }, &answers, reset_text)?;
+    if args.dry_run {
+        out.remark("nothing was changed");
+    }
+    Ok(())
+}
+
+fn reset_text(view: &ByBroker<LiteMove>) -> String {
+    let rows = view.brokers.iter().map(|OnBroker { broker, report }| {
+        [
+            broker.clone(),
+            report.from.to_string(),
+            report.to.to_string(),
+        ]
+    });
+    table(["BROKER", "OLD OFFSET", "NEW OFFSET"], rows)
+}

@@ -1,0 +1,175 @@
+//! `admin lite summary`, `show` and `messages`.
+
+use anyhow::bail;
+use rmq_admin::{AdminClient, LiteMessage, LiteName, LiteParent, LiteTopic, OnBroker, Queue};
+use rmq_types::TopicName;
+use serde::Serialize;
+
+use super::ByBroker;
+use crate::admin::{
+    advice::advise,
+    archive::text::moment,
+    outcome::require_all,
+    output::{Output, cell, json_line, table, write_line},
+    view::{self, MessageView},
+};
+
+#[derive(Debug, clap::Args)]
+pub(in crate::admin) struct SummaryArgs {
+    /// Name of the parent topic
+    #[arg(value_name = "TOPIC")]
+    topic: TopicName,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::admin) struct ShowArgs {
+    /// Name of the parent topic
+    #[arg(value_name = "TOPIC")]
+    topic: TopicName,
+    /// Name of the lite topic
+    #[arg(value_name = "LITE_TOPIC")]
+    lite_topic: LiteName,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::admin) struct MessagesArgs {
+    #[command(flatten)]
+    which: ShowArgs,
+    /// Start at this offset of the lite topic [default: print its last messages]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(0..))]
+    offset: Option<i64>,
+    /// Maximum number of messages from each broker
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    max: u16,
+}
+
+pub(super) async fn summary(
+    admin: &AdminClient,
+    args: &SummaryArgs,
+    out: Output,
+) -> anyhow::Result<()> {
+    let answers = admin.lite_parent(&args.topic).await.map_err(advise)?;
+    let brokers = OnBroker::all(&answers, |parent| Some(parent.clone()));
+    if brokers.is_empty() {
+        require_all(&answers)?;
+    }
+    out.report(&ByBroker { brokers }, &answers, summary_text)
+}
+
+fn summary_text(view: &ByBroker<LiteParent>) -> String {
+    let rows = view.brokers.iter().map(|OnBroker { broker, report }| {
+        let groups: Vec<_> = report.groups.iter().map(String::as_str).collect();
+        [
+            broker.clone(),
+            report.lite_topics.to_string(),
+            report.expiry.to_string(),
+            groups.join(","),
+        ]
+    });
+    table(["BROKER", "LITE TOPICS", "EXPIRY", "GROUPS"], rows)
+}
+
+pub(super) async fn show(admin: &AdminClient, args: &ShowArgs, out: Output) -> anyhow::Result<()> {
+    let (topic, lite) = (&args.topic, &args.lite_topic);
+    let answers = admin.lite_topic(topic, lite).await.map_err(advise)?;
+    let brokers = OnBroker::all(&answers, Clone::clone);
+    if brokers.iter().all(|it| it.report.is_unused()) {
+        require_all(&answers)?;
+        bail!("topic {topic} has no lite topic {lite}: it never had a message, or it has expired");
+    }
+    out.report(&ByBroker { brokers }, &answers, show_text)
+}
+
+fn show_text(view: &ByBroker<LiteTopic>) -> String {
+    let places = view.brokers.iter().map(|OnBroker { broker, report }| {
+        [
+            broker.clone(),
+            report.min_offset.to_string(),
+            report.max_offset.to_string(),
+            cell(report.last_stored_at.map(moment)),
+            if report.is_home { "yes" } else { "no" }.to_owned(),
+        ]
+    });
+    let groups = view.brokers.iter().flat_map(|OnBroker { broker, report }| {
+        report.groups.iter().map(move |it| {
+            [
+                it.group.clone(),
+                broker.clone(),
+                cell(it.committed),
+                it.lag
+                    .map_or_else(|| "unknown".to_owned(), |lag| lag.to_string()),
+                cell(it.oldest_unconsumed_at.map(moment)),
+                it.subscribers.join(","),
+            ]
+        })
+    });
+    format!(
+        "{}\n\n{}",
+        table(
+            ["BROKER", "MIN", "MAX", "LAST STORED", "TAKES SENDS"],
+            places
+        ),
+        table(
+            [
+                "GROUP",
+                "BROKER",
+                "COMMITTED",
+                "LAG",
+                "OLDEST UNCONSUMED",
+                "SUBSCRIBERS"
+            ],
+            groups
+        )
+    )
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct LiteMessageView {
+    /// The offset in the lite topic; `offset` is the one in the parent's queue.
+    lite_offset: Option<i64>,
+    #[serde(flatten)]
+    message: MessageView,
+}
+
+pub(super) async fn messages(
+    admin: &AdminClient,
+    args: &MessagesArgs,
+    out: Output,
+) -> anyhow::Result<()> {
+    let (topic, lite) = (&args.which.topic, &args.which.lite_topic);
+    let answers = admin
+        .lite_messages(topic, lite, args.offset, args.max)
+        .await;
+    let answers = answers.map_err(advise)?;
+    let mut found: Vec<_> = answers
+        .successes()
+        .filter(|(_, all)| !all.is_empty())
+        .collect();
+    found.sort_by_key(|(_, all)| all.first().map(|it| it.message.stored_at));
+    for (target, all) in &found {
+        for LiteMessage { offset, message } in *all {
+            let queue = Queue {
+                broker: target.label().to_owned(),
+                id: message.queue,
+            };
+            let line = match out {
+                Output::Table => format!("{}\t{}", cell(*offset), view::line(message, &queue)),
+                Output::Json => json_line(&LiteMessageView {
+                    lite_offset: *offset,
+                    message: MessageView::new(message, Some(&queue)),
+                })?,
+            };
+            if !write_line(&line)? {
+                return Ok(());
+            }
+        }
+    }
+    require_all(&answers)?;
+    if found.is_empty() {
+        out.remark(&format!(
+            "no messages; see `rocketmq admin lite show {topic} {lite}` for the offsets of the lite topic"
+        ));
+    }
+    Ok(())
+}

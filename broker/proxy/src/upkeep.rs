@@ -1,5 +1,5 @@
 //! What the gateway does by itself: renewals, heartbeats of its clients to brokers, streams that
-//! stand still, clients that are gone.
+//! stand still, clients that are gone, copies of lite subscriptions.
 //!
 //! **Invariant:** one loop, one beat a second; what asks brokers runs beside it, at most
 //! [`AT_A_TIME`] questions of each beat's share at once, and every one ends.
@@ -11,7 +11,9 @@ use std::time::Duration;
 use futures::stream::{StreamExt as _, iter};
 
 use crate::access::Caller;
-use crate::rpc::Gateway;
+use crate::proto::v2::Code;
+use crate::rpc::{Gateway, Subscriber};
+use crate::rules::handle;
 use crate::rules::renewal::{Due, Step};
 
 const BEAT: Duration = Duration::from_secs(1);
@@ -78,6 +80,17 @@ pub(crate) fn beat(gateway: &Arc<Gateway>) {
             iter(members).for_each_concurrent(AT_A_TIME, beat).await;
         });
     }
+    let subscribers = gateway.subscribers.due(now);
+    if !subscribers.is_empty() {
+        let reading = Arc::clone(gateway);
+        gateway.tasks.spawn(async move {
+            let reading = &reading;
+            let refresh = |one: Arc<Subscriber>| async move { reading.refresh(&one).await };
+            iter(subscribers)
+                .for_each_concurrent(AT_A_TIME, refresh)
+                .await;
+        });
+    }
     let due = gateway.renewals().due(gateway.now());
     if !due.is_empty() {
         let renewing = Arc::clone(gateway);
@@ -116,6 +129,12 @@ async fn renew(gateway: &Gateway, due: Due) {
                 topic = kept.topic, %refusal,
                 "cannot renew the invisible time of a message"
             );
+            if refusal.code == Code::InvalidReceiptHandle
+                && handle::lite_topic(&kept.handle).is_some()
+            {
+                // Its client has settled it through another proxy.
+                gateway.renewals().remove(&due.owner, &due.first);
+            }
             None
         }
     };

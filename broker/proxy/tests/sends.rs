@@ -343,14 +343,6 @@ async fn what_nobody_serves_says_so() {
         .client
         .get_offset(call(v2::GetOffsetRequest::default()));
     assert_eq!(offset.await.unwrap_err().code(), tonic::Code::Unimplemented);
-    let lite = stage
-        .client
-        .sync_lite_subscription(call(v2::SyncLiteSubscriptionRequest {
-            topic: named("t"),
-            ..v2::SyncLiteSubscriptionRequest::default()
-        }));
-    let lite = lite.await.unwrap().into_inner();
-    assert_eq!(lite.status.unwrap().code(), Code::Unsupported);
 }
 
 #[tokio::test]

@@ -260,6 +260,21 @@ impl Cluster {
         }
     }
 
+    /// Applies `check` to a group's terms. They are read again before a refusal, since the group may just have changed.
+    pub(crate) async fn group_that<T>(
+        self: &Arc<Self>,
+        group: &str,
+        check: impl Fn(&GroupTerms) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let terms = self.group(group).await?;
+        if let Ok(passed) = check(&terms) {
+            return Ok(passed);
+        }
+        self.groups.doubt(group);
+        let terms = self.group(group).await?;
+        check(&terms)
+    }
+
     /// Whether a consumer group exists.
     pub(crate) async fn has_group(self: &Arc<Self>, group: &str) -> Result<bool, Refusal> {
         let ask = || Arc::clone(self).ask_group(group.to_owned());

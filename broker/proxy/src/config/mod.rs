@@ -93,6 +93,12 @@ pub struct Limits {
     pub remoting_bytes_max: usize,
     /// Messages that are kept invisible for push consumers.
     pub renewed_max: usize,
+    /// Longest name of a lite topic, in bytes (`maxLiteTopicSize`).
+    pub lite_topic_bytes_max: usize,
+    /// Lite messages that one push consumer may hold past their first renewal and still receive more.
+    pub lite_renewed_max: usize,
+    /// New lite subscriptions a second.
+    pub lite_subscription_rate_max: usize,
 }
 
 impl Default for Limits {
@@ -110,6 +116,9 @@ impl Default for Limits {
             delivery_bytes_max: 256 * 1024 * 1024,
             remoting_bytes_max: 256 * 1024 * 1024,
             renewed_max: 500_000,
+            lite_topic_bytes_max: rmq_types::light::LITE_BYTES_MAX,
+            lite_renewed_max: 100,
+            lite_subscription_rate_max: 5_000,
         }
     }
 }

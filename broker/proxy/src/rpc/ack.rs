@@ -43,7 +43,7 @@ const GIVEN_BACK: Duration = Duration::from_secs(1);
 enum Attempt {
     /// A client had the message.
     Made,
-    /// It never left the gateway.
+    /// It never left the gateway, or its client has suspended it.
     Unused,
 }
 
@@ -119,14 +119,14 @@ pub(super) async fn change(
     };
     let invisible = polling::of_change(invisible)?;
     let claim = gateway.claim(&owner, &asked.receipt_handle).await?;
+    let attempt = if asked.suspend() {
+        Attempt::Unused
+    } else {
+        Attempt::Made
+    };
+    let names = (owner.group.as_str(), topic.as_str());
     let changed = gateway
-        .change(
-            &context.caller,
-            &owner.group,
-            &topic,
-            &claim.newest,
-            invisible,
-        )
+        .change_as(&context.caller, names, &claim.newest, invisible, attempt)
         .await;
     let (receipt_handle, status) = match changed {
         Ok((handle, _)) => {
@@ -254,7 +254,8 @@ impl Gateway {
         text: &'t str,
     ) -> Result<ReceiptHandle<'t>, Refusal> {
         let handle = handle::parse(text)?;
-        if handle::has_expired(&handle, self.now()) {
+        // A lite handle stays valid when it is renewed, also by another proxy, so only its broker can judge it.
+        if handle::has_expired(&handle, self.now()) && handle::lite_topic(text).is_none() {
             // Rare, and too large for the future of every ack.
             let asked = Box::pin(self.time_at(&handle.broker_name, group, topic)).await?;
             if asked.is_none_or(|now| handle::has_expired(&handle, now)) {
@@ -318,7 +319,7 @@ impl Gateway {
             queue_id: handle.queue_id,
             extra_info: text.into(),
             offset: handle.queue_offset.unwrap_or_default(),
-            lite_topic: None,
+            lite_topic: handle::lite_topic(text).map(Into::into),
         };
         let cmd = caller.restrict(request(request_code::ACK_MESSAGE, &header));
         self.cluster.ask_of(topic, &addr, cmd).await.map(drop)
@@ -355,7 +356,7 @@ impl Gateway {
             extra_info: text.into(),
             offset: handle.queue_offset.unwrap_or_default(),
             invisible_time: i64::try_from(invisible.as_millis()).unwrap_or(i64::MAX),
-            lite_topic: None,
+            lite_topic: handle::lite_topic(text).map(Into::into),
         };
         let visible_at = self.now().plus_millis(header.invisible_time);
         let mut cmd = caller.restrict(request(request_code::CHANGE_MESSAGE_INVISIBLETIME, &header));
@@ -364,7 +365,11 @@ impl Gateway {
         }
         let answer = self.cluster.ask_of(topic, &addr, cmd).await?;
         let answer: ChangeInvisibleTimeResponse = fields(&answer)?;
-        Ok((handle::changed(&handle, &answer), visible_at))
+        let changed = handle::changed(&handle, &answer);
+        Ok((
+            handle::in_lite_topic(changed, handle::lite_topic(text)),
+            visible_at,
+        ))
     }
 
     /// Moves a message to the group's dead-letter topic, then acknowledges it.

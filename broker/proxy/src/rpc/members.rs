@@ -72,7 +72,7 @@ impl Questions {
     }
 }
 
-fn telling(command: Told) -> TelemetryCommand {
+pub(super) fn telling(command: Told) -> TelemetryCommand {
     TelemetryCommand {
         status: Some(refusal::ok()),
         command: Some(command),
@@ -345,6 +345,10 @@ impl Peer for Asked {
                     {
                         gateway.check_transaction(&client, &question);
                     }
+                    None
+                }
+                request_code::NOTIFY_UNSUBSCRIBE_LITE => {
+                    gateway.displaced(&client, &question);
                     None
                 }
                 // Members share by popping: nobody needs to know who else is there.

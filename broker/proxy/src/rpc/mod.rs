@@ -7,6 +7,7 @@
 mod ack;
 mod context;
 mod delivery;
+mod lite;
 mod members;
 mod namespace;
 mod query;
@@ -46,6 +47,7 @@ use crate::tasks::Tasks;
 
 pub(crate) use context::Context;
 pub(crate) use delivery::{Deliveries, counted};
+pub(crate) use lite::{Subscriber, Subscribers};
 pub(crate) use sessions::Sessions;
 
 /// What all calls share.
@@ -56,6 +58,7 @@ pub(crate) struct Gateway {
     pub(crate) options: Options,
     pub(crate) clock: SharedClock,
     pub(crate) sessions: Sessions,
+    pub(crate) subscribers: Subscribers,
     pub(crate) deliveries: Deliveries,
     pub(crate) tasks: Tasks,
     pub(crate) metrics: Metrics,
@@ -101,6 +104,7 @@ impl Gateway {
             cluster,
             clock: SharedClock(clock),
             sessions: Sessions::new(limits.clients_max),
+            subscribers: Subscribers::new(limits.clients_max),
             deliveries: Deliveries::new(limits.delivery_bytes_max),
             tasks: Tasks::default(),
             metrics: Metrics::default(),
@@ -389,7 +393,7 @@ impl MessagingService for Rpc {
         &self,
         request: Request<v2::SyncLiteSubscriptionRequest>,
     ) -> Answered<v2::SyncLiteSubscriptionResponse> {
-        self.answer("SyncLiteSubscription", request, transaction::lite)
+        self.answer("SyncLiteSubscription", request, lite::sync)
             .await
     }
 }

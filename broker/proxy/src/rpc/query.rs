@@ -45,7 +45,10 @@ pub(super) async fn assignment(
     let route = gateway.cluster.route(&topic).await?;
     let terms = gateway.cluster.group(&group).await?;
     let named = context.as_named(request.topic);
-    let assignments = route.assignments(&named, terms.fifo, &endpoints);
+    let assignments = match terms.lite {
+        Some(_) => route.lite_assignments(&named, &endpoints),
+        None => route.assignments(&named, terms.fifo, &endpoints),
+    };
     if assignments.is_empty() {
         return Err(route.no_queue("readable"));
     }

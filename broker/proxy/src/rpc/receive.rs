@@ -10,7 +10,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rmq_net::CallError;
-use rmq_protocol::header::{POP_INIT_MAX, PopMessage, PopMessageResponse};
+use rmq_protocol::header::{
+    POP_INIT_MAX, PopLiteMessage, PopLiteMessageResponse, PopMessage, PopMessageResponse,
+};
 use rmq_protocol::message::Record;
 use rmq_protocol::message::properties::{self, names};
 use rmq_protocol::remoting::{Command, request_code, response_code};
@@ -20,8 +22,10 @@ use tonic::Request;
 use super::delivery::{Delivery, Parcel};
 use crate::access::Caller;
 use crate::backend::{REQUEST_TIMEOUT, fields, request};
-use crate::proto::v2::{Code, FilterExpression, FilterType, ReceiveMessageRequest, Resource};
-use crate::rpc::{Context, Gateway, no_seat};
+use crate::proto::v2::{
+    ClientType, Code, FilterExpression, FilterType, ReceiveMessageRequest, Resource,
+};
+use crate::rpc::{Context, Gateway, Subscriber, no_seat};
 use crate::rules::attempts::Receiver;
 use crate::rules::handle::Handles;
 use crate::rules::incoming::{self, Popped};
@@ -29,7 +33,7 @@ use crate::rules::permission::Protected as _;
 use crate::rules::refusal::{self, Refusal};
 use crate::rules::renewal::{Kept, Owner};
 use crate::rules::settings::{GroupTerms, RECEIVE_BATCH_MAX, request_timeout};
-use crate::rules::{polling, validate};
+use crate::rules::{lite, polling, validate};
 
 /// A receive that was checked.
 struct Plan {
@@ -48,6 +52,8 @@ struct Plan {
     renew: bool,
     batch: i32,
     attempt_id: Option<String>,
+    /// Set for a client of a lite group.
+    subscriber: Option<Arc<Subscriber>>,
 }
 
 /// What a consumer wants of a topic.
@@ -161,6 +167,8 @@ async fn plan(
     let session = gateway.sessions.seen(&context.client, gateway.steady());
     // Nobody would notice that a client without settings is gone: what it has comes again by itself.
     let renew = request.auto_renew && session.is_some();
+    let is_simple =
+        (session.as_ref()).is_some_and(|it| it.client_type() == ClientType::LiteSimpleConsumer);
     let timeout = session.map_or(REQUEST_TIMEOUT, |settings| request_timeout(&settings));
     let asked = request.long_polling_timeout.as_ref();
     let wait = polling::wait(asked.and_then(polling::duration), context.left, timeout)?;
@@ -175,7 +183,7 @@ async fn plan(
     let Some((broker, addr)) = route.reader(&wanted) else {
         return Err(route.no_queue("readable"));
     };
-    Ok(Plan {
+    let mut plan = Plan {
         terms: gateway.cluster.group(&group).await?,
         named: context.as_named(queue.topic),
         caller: context.caller,
@@ -193,11 +201,58 @@ async fn plan(
         renew,
         batch: request.batch_size.min(RECEIVE_BATCH_MAX),
         attempt_id: request.attempt_id,
-    })
+        subscriber: None,
+    };
+    if plan.terms.lite.is_some() {
+        // A push consumer has a receive at each broker. Waiting at another one would delay its return to this one.
+        if !is_simple && route.has(&wanted) && route.master(&wanted).is_none() {
+            return Err(Refusal::no_master());
+        }
+        plan_lite(gateway, &mut plan)?;
+    }
+    Ok(plan)
 }
 
-fn command(plan: &Plan) -> Command {
+fn plan_lite(gateway: &Gateway, plan: &mut Plan) -> Result<(), Refusal> {
+    let terms = plan.terms.bound_to(&plan.owner.group, &plan.topic)?;
+    if plan.filter.expression != "*" {
+        let text = "lite consumers cannot filter messages; subscribe to single lite topics instead";
+        return Err(Refusal::new(Code::Unsupported, text));
+    }
+    let held = gateway.renewals().held(&plan.owner);
+    if held > gateway.options.limits.lite_renewed_max {
+        let text = format!(
+            "this client holds {held} lite messages, more than maxLiteRenewNumPerChannel; acknowledge some first"
+        );
+        return Err(Refusal::new(Code::TooManyRequests, text));
+    }
+    plan.subscriber = Some(
+        gateway
+            .subscribers
+            .get(&plan.owner, terms, gateway.steady()),
+    );
+    if plan.renew {
+        plan.invisible = polling::LITE_INVISIBLE;
+    }
+    Ok(())
+}
+
+fn command(plan: &Plan, can_resubscribe: bool) -> Command {
     let millis = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
+    if plan.subscriber.is_some() {
+        let header = PopLiteMessage {
+            client_id: plan.owner.client.as_str().into(),
+            consumer_group: plan.owner.group.as_str().into(),
+            topic: plan.topic.as_str().into(),
+            max_msg_num: plan.batch,
+            invisible_time: millis(plan.invisible),
+            poll_time: millis(plan.wait),
+            born_time: 0,
+            attempt_id: plan.attempt_id.as_deref().map(Into::into),
+            can_resubscribe,
+        };
+        return request(request_code::POP_LITE_MESSAGE, &header);
+    }
     let header = PopMessage {
         consumer_group: plan.owner.group.clone().into(),
         topic: plan.topic.clone().into(),
@@ -217,7 +272,11 @@ fn command(plan: &Plan) -> Command {
 }
 
 /// Asks the broker. An ordered pop repeats the attempt before it if that one failed.
-async fn exchange(gateway: &Gateway, plan: &mut Plan) -> Result<Command, CallError> {
+async fn exchange(
+    gateway: &Gateway,
+    plan: &mut Plan,
+    can_resubscribe: bool,
+) -> Result<Command, CallError> {
     let ordered = plan.terms.fifo.then(|| {
         let receiver = Receiver {
             owner: plan.owner.clone(),
@@ -230,7 +289,7 @@ async fn exchange(gateway: &Gateway, plan: &mut Plan) -> Result<Command, CallErr
         plan.attempt_id = Some(attempt.id.clone());
         (receiver, attempt)
     });
-    let cmd = plan.caller.restrict(command(plan));
+    let cmd = plan.caller.restrict(command(plan, can_resubscribe));
     let within = plan.wait + REQUEST_TIMEOUT;
     let answer = gateway.cluster.exchange(&plan.addr, cmd, within).await;
     if let Some((receiver, attempt)) = ordered {
@@ -250,7 +309,20 @@ async fn pop(
     mut plan: Plan,
     seat: OwnedSemaphorePermit,
 ) -> Result<Delivery, Refusal> {
-    let answer = exchange(gateway, &mut plan).await;
+    let began = gateway.steady();
+    let mut answer = exchange(gateway, &mut plan, true).await;
+    if let Some(subscriber) = &plan.subscriber
+        && answer
+            .as_ref()
+            .is_ok_and(|it| it.code == response_code::SUBSCRIPTION_NOT_EXIST)
+    {
+        gateway
+            .resubscribe(&plan.caller, subscriber, &plan.addr)
+            .await?;
+        let passed = Duration::from_millis(gateway.steady().since(began));
+        plan.wait = plan.wait.saturating_sub(passed);
+        answer = exchange(gateway, &mut plan, false).await;
+    }
     gateway.cluster.heard(&plan.topic, &answer);
     let answer = answer.map_err(|error| Refusal::of_call(&error))?;
     match answer.code {
@@ -291,13 +363,34 @@ fn nothing() -> Refusal {
 
 /// The messages of an answer that are for the client; the others go their way.
 fn sorted(gateway: &Arc<Gateway>, plan: &Plan, answer: &Command) -> Result<Vec<Parcel>, Refusal> {
+    if plan.subscriber.is_some() {
+        let header: PopLiteMessageResponse<'_> = fields(answer)?;
+        let mut counts = lite::counts(&header);
+        return parcels(gateway, plan, answer, header.invisible_time, |record| {
+            let handle = lite::locate(record, &header, &plan.broker)?;
+            Ok((handle, counts.next().unwrap_or(0)))
+        });
+    }
     let header: PopMessageResponse<'_> = fields(answer)?;
     let handles = Handles::new(&header, &plan.broker)?;
-    let invisible = Duration::from_millis(u64::try_from(header.invisible_time).unwrap_or(0));
+    parcels(gateway, plan, answer, header.invisible_time, |record| {
+        Ok((handles.of(record)?, handles.consumed(record)))
+    })
+}
+
+/// `describe` gives the handle of each record, and how often it was consumed before.
+fn parcels(
+    gateway: &Arc<Gateway>,
+    plan: &Plan,
+    answer: &Command,
+    invisible_millis: i64,
+    mut describe: impl FnMut(&mut Record<'_>) -> Result<(String, i32), Refusal>,
+) -> Result<Vec<Parcel>, Refusal> {
+    let invisible = Duration::from_millis(u64::try_from(invisible_millis).unwrap_or(0));
     let mut parcels = Vec::new();
     let mut rest = &answer.body[..];
     while !rest.is_empty() {
-        let (record, length) = match Record::decode(rest) {
+        let (mut record, length) = match Record::decode(rest) {
             Ok(read) => read,
             Err(error) => {
                 // What was read is delivered; the rest comes again after its invisible time.
@@ -310,12 +403,11 @@ fn sorted(gateway: &Arc<Gateway>, plan: &Plan, answer: &Command) -> Result<Vec<P
             }
         };
         rest = rest.get(length..).unwrap_or_default();
-        let handle = handles.of(&record)?;
+        let (handle, consumed) = describe(&mut record)?;
         if !plan.filter.wants(&record) {
             gateway.ack_unwanted(&plan.owner, &plan.topic, handle);
             continue;
         }
-        let consumed = handles.consumed(&record);
         if consumed >= plan.terms.max_attempts {
             let id = incoming::message_id(&record);
             gateway.bury(&plan.owner, &plan.topic, handle, id);

@@ -1,7 +1,7 @@
 //! SendMessage: one request of a client becomes one request to one broker.
 //!
 //! **Invariant:** a request is sent a second time only if the first certainly never reached a
-//! broker. A message group always goes to its own queue.
+//! broker. A message group or lite topic always goes to its own queue.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -43,6 +43,7 @@ pub(super) async fn send(
     let bounds = Bounds {
         body_bytes_max: gateway.options.limits.body_bytes_max,
         delay_millis_max: gateway.options.limits.delay_millis_max,
+        lite_topic_bytes_max: gateway.options.limits.lite_topic_bytes_max,
         now: gateway.now(),
     };
     let batch = Batch::new(asked.messages, bounds)?;
@@ -53,7 +54,7 @@ pub(super) async fn send(
             kind.check(&batch.topic, message.kind)?;
         }
     }
-    let group = batch.message_group().map(str::to_owned);
+    let group = batch.sharding_key().map(str::to_owned);
     let sent = Sent {
         topic: batch.topic.clone(),
         ids: batch.messages.iter().map(|one| one.id.clone()).collect(),

@@ -20,6 +20,7 @@ use crate::rpc::sessions::Channel;
 use crate::rpc::{Context, Gateway, no_seat};
 use crate::rules::permission::{Permission, Protected as _};
 use crate::rules::refusal::{self, Refusal};
+use crate::rules::renewal::Owner;
 use crate::rules::settings::{self, Role};
 use crate::rules::validate;
 
@@ -198,8 +199,16 @@ impl Telemetry {
                 settings::for_producer(as_sent, self.gateway.options.limits.body_bytes_max)
             }
             Role::Consumer { group, .. } => {
-                let terms = self.gateway.cluster.group(group).await?;
-                settings::for_consumer(as_sent, &terms)
+                let name_bytes_max = self.gateway.options.limits.lite_topic_bytes_max;
+                let merged = self.gateway.cluster.group_that(group, |terms| {
+                    terms.check_consumer(group, &told)?;
+                    Ok(settings::for_consumer(
+                        as_sent.clone(),
+                        terms,
+                        name_bytes_max,
+                    ))
+                });
+                merged.await?
             }
         };
         let now = (self.gateway.now(), self.gateway.steady());
@@ -233,11 +242,11 @@ pub(super) async fn heartbeat(
     let known = gateway.sessions.seen(&context.client, gateway.steady());
     match request.client_type() {
         ClientType::Producer => {}
-        ClientType::PushConsumer | ClientType::SimpleConsumer => {
+        ClientType::PushConsumer
+        | ClientType::SimpleConsumer
+        | ClientType::LitePushConsumer
+        | ClientType::LiteSimpleConsumer => {
             validate::group(request.group.as_ref())?;
-        }
-        ClientType::LitePushConsumer | ClientType::LiteSimpleConsumer => {
-            return Err(Refusal::lite_topics());
         }
         ClientType::Unspecified | ClientType::PullConsumer => {
             return Err(unrecognized("this client type is not supported"));
@@ -257,7 +266,20 @@ pub(super) async fn terminate(
     request: NotifyClientTerminationRequest,
 ) -> Result<NotifyClientTerminationResponse, Refusal> {
     if request.group.is_some() {
-        validate::group(request.group.as_ref())?;
+        let owner = Owner {
+            client: context.client.clone(),
+            group: validate::group(request.group.as_ref())?,
+        };
+        // Without a session here, only the group tells whether this was a lite consumer.
+        let known = gateway.sessions.get(&owner.client);
+        if known.is_none_or(|it| settings::is_lite(it.settings.client_type())) {
+            let (task, caller) = (Arc::clone(&gateway), context.caller);
+            gateway.tasks.spawn(async move {
+                if let Err(refusal) = task.unsubscribe(&caller, &owner).await {
+                    tracing::debug!(client = owner.client, %refusal, "cannot remove lite subscriptions");
+                }
+            });
+        }
     }
     if !gateway.sessions.leave(&context.client) {
         return Err(unrecognized("the client has not sent its settings"));

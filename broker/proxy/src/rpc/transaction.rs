@@ -9,8 +9,7 @@ use rmq_protocol::{header::EndTransaction, message::sys_flag, remoting::request_
 
 use crate::backend;
 use crate::proto::v2::{
-    Code, EndTransactionRequest, EndTransactionResponse, SyncLiteSubscriptionRequest,
-    SyncLiteSubscriptionResponse, TransactionResolution, TransactionSource,
+    Code, EndTransactionRequest, EndTransactionResponse, TransactionResolution, TransactionSource,
 };
 use crate::rpc::{Context, Gateway};
 use crate::rules::refusal::{self, Refusal};
@@ -69,16 +68,6 @@ fn recognise_unknown(refusal: Refusal) -> Refusal {
         return Refusal::new(Code::InvalidTransactionId, refusal.message);
     }
     refusal
-}
-
-pub(super) async fn lite(
-    _gateway: Arc<Gateway>,
-    _context: Context,
-    request: SyncLiteSubscriptionRequest,
-) -> Result<SyncLiteSubscriptionResponse, Refusal> {
-    validate::topic(request.topic.as_ref())?;
-    let text = "lite topics are not supported";
-    Err(Refusal::new(Code::Unsupported, text))
 }
 
 #[cfg(test)]

@@ -25,6 +25,20 @@ pub(crate) fn parse(text: &str) -> Result<ReceiptHandle<'_>, Refusal> {
     Ok(handle)
 }
 
+/// The lite topic of a handle's message: a tenth field, which other readers of handles ignore.
+pub(crate) fn lite_topic(text: &str) -> Option<&str> {
+    let mut spaces = text.bytes().enumerate().filter(|(_, byte)| *byte == b' ');
+    text.get(spaces.nth(8)?.0 + 1..)
+}
+
+/// Adds the lite topic, if there is one, to a handle of nine fields.
+pub(crate) fn in_lite_topic(mut text: String, lite_topic: Option<&str>) -> String {
+    if let Some(name) = lite_topic {
+        text.extend([" ", name]);
+    }
+    text
+}
+
 /// Whether the handle's message is delivered again at `now`.
 pub(crate) fn has_expired(handle: &ReceiptHandle<'_>, now: Timestamp) -> bool {
     Timestamp::from_millis(handle.pop_time).plus_millis(handle.invisible_time) <= now

@@ -89,7 +89,7 @@ pub(crate) fn message(record: &Record<'_>, popped: Popped<'_>) -> Message {
         trace_context: owned(names::TRACE_CONTEXT),
         orphaned_transaction_recovery_duration: None,
         dead_letter_queue: dead,
-        lite_topic: None,
+        lite_topic: owned(names::LITE_TOPIC),
         priority: text(names::PRIORITY).and_then(|value| value.parse().ok()),
     };
     Message {

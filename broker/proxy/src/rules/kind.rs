@@ -82,7 +82,7 @@ pub(crate) fn of_properties(text: &[u8]) -> MessageType {
 /// The same for properties that are split already.
 pub(crate) fn of_entries<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> MessageType {
     let (mut half, mut delayed, mut grouped) = (false, false, false);
-    let mut prioritized = false;
+    let (mut prioritized, mut lite) = (false, false);
     for (name, value) in entries {
         let is = |known: &str| name == known.as_bytes();
         if is(names::TRAN_MSG) {
@@ -91,6 +91,7 @@ pub(crate) fn of_entries<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>
         delayed |= DELAYS.into_iter().any(is);
         grouped |= is(names::SHARDING_KEY);
         prioritized |= is(names::PRIORITY);
+        lite |= is(names::LITE_TOPIC);
     }
     if half {
         MessageType::Transaction
@@ -100,6 +101,8 @@ pub(crate) fn of_entries<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>
         MessageType::Fifo
     } else if prioritized {
         MessageType::Priority
+    } else if lite {
+        MessageType::Lite
     } else {
         MessageType::Normal
     }

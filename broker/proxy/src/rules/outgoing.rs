@@ -27,6 +27,8 @@ pub(crate) struct Bounds {
     pub(crate) body_bytes_max: usize,
     /// Longest delay.
     pub(crate) delay_millis_max: i64,
+    /// Longest name of a lite topic.
+    pub(crate) lite_topic_bytes_max: usize,
     /// The time now.
     pub(crate) now: Timestamp,
 }
@@ -39,7 +41,8 @@ pub(crate) struct Outgoing {
     pub(crate) properties: Vec<u8>,
     pub(crate) sys_flag: i32,
     pub(crate) kind: MessageType,
-    pub(crate) message_group: Option<String>,
+    /// Its message group or lite topic, which chooses its queue.
+    pub(crate) sharding_key: Option<String>,
     pub(crate) born_at: i64,
 }
 
@@ -71,14 +74,14 @@ impl Batch {
             .collect::<Result<_, _>>()?;
         let plain = |one: &Outgoing| matches!(one.kind, MessageType::Normal | MessageType::Fifo);
         if !alone && !messages.iter().all(plain) {
-            let text = "priority, delayed and transactional messages cannot be batched; send \
-                        them one at a time";
+            let text = "lite, priority, delayed and transactional messages cannot be batched; \
+                        send them one at a time";
             return Err(Refusal::new(Code::BadRequest, text));
         }
         // A batch lies in one queue, and each message group has its own.
         if messages
             .windows(2)
-            .any(|pair| pair[0].message_group != pair[1].message_group)
+            .any(|pair| pair[0].sharding_key != pair[1].sharding_key)
         {
             let text = "all messages of a batch must have the same message group";
             return Err(Refusal::new(Code::BadRequest, text));
@@ -98,9 +101,9 @@ impl Batch {
         Ok(Self { topic, messages })
     }
 
-    /// The message group by which the queue is chosen; all have the same.
-    pub(crate) fn message_group(&self) -> Option<&str> {
-        self.messages.first()?.message_group.as_deref()
+    /// The key by which the queue is chosen; all have the same.
+    pub(crate) fn sharding_key(&self) -> Option<&str> {
+        self.messages.first()?.sharding_key.as_deref()
     }
 
     /// Body, properties text and system flag of one request to a broker.
@@ -137,9 +140,6 @@ fn too_large(bytes: usize, max: usize) -> Refusal {
 
 fn outgoing(message: Message, topic: &str, bounds: Bounds) -> Result<Outgoing, Refusal> {
     let system = message.system_properties.unwrap_or_default();
-    if !system.lite_topic().is_empty() || system.message_type() == MessageType::Lite {
-        return Err(Refusal::lite_topics());
-    }
     if message.body.is_empty() {
         return Err(Refusal::new(
             Code::MessageBodyEmpty,
@@ -166,6 +166,14 @@ fn outgoing(message: Message, topic: &str, bounds: Bounds) -> Result<Outgoing, R
         flag |= sys_flag::COMPRESSED;
     }
     let kind = kind::of_properties(&text);
+    let lite_topic = system.lite_topic.filter(|name| !name.is_empty());
+    if lite_topic.is_some() && kind != MessageType::Lite {
+        let text = format!(
+            "a message for a lite topic cannot also be a {} message",
+            kind.as_str_name()
+        );
+        return Err(Refusal::new(Code::MessagePropertyConflictWithType, text));
+    }
     if kind == MessageType::Transaction {
         flag |= sys_flag::TRANSACTION_PREPARED;
     }
@@ -179,7 +187,7 @@ fn outgoing(message: Message, topic: &str, bounds: Bounds) -> Result<Outgoing, R
         properties: text,
         sys_flag: flag,
         kind,
-        message_group: system.message_group,
+        sharding_key: system.message_group.or(lite_topic),
     })
 }
 
@@ -237,6 +245,10 @@ fn push_system(
     if let Some(group) = &system.message_group {
         validate::message_group(group)?;
         properties::push(text, names::SHARDING_KEY, group.as_bytes());
+    }
+    if !system.lite_topic().is_empty() || system.message_type() == MessageType::Lite {
+        validate::lite_topic(system.lite_topic(), bounds.lite_topic_bytes_max)?;
+        properties::push(text, names::LITE_TOPIC, system.lite_topic().as_bytes());
     }
     if let Some(context) = plain(system.trace_context.as_deref())? {
         properties::push(text, names::TRACE_CONTEXT, context.as_bytes());

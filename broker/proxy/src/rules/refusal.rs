@@ -30,13 +30,6 @@ impl Refusal {
         Self::new(Code::InternalServerError, message)
     }
 
-    pub(crate) fn lite_topics() -> Self {
-        Self::new(
-            Code::Unsupported,
-            "lite topics are not supported; use message groups or SQL92 filters",
-        )
-    }
-
     /// It passes with the next election, and is no fault of the caller.
     pub(crate) fn no_master() -> Self {
         Self::internal("a broker group has no master at the moment; try again")
@@ -105,6 +98,8 @@ fn of_broker(code: i32) -> Code {
         broker::SLAVE_NOT_AVAILABLE => Code::HaNotAvailable,
         broker::POLLING_TIMEOUT | broker::PULL_NOT_FOUND => Code::MessageNotFound,
         broker::SUBSCRIPTION_PARSE_FAILED => Code::IllegalFilterExpression,
+        broker::LMQ_QUOTA_EXCEEDED => Code::LiteTopicQuotaExceeded,
+        broker::LITE_SUBSCRIPTION_QUOTA_EXCEEDED => Code::LiteSubscriptionQuotaExceeded,
         // Ours: the caller can tell these from a fault of the broker.
         broker::NO_PERMISSION => Code::Forbidden,
         broker::MESSAGE_ILLEGAL | broker::INVALID_PARAMETER | broker::ILLEGAL_OPERATION => {
@@ -163,6 +158,8 @@ mod tests {
             (209, Code::TooManyRequests),
             (210, Code::MessageNotFound),
             (23, Code::IllegalFilterExpression),
+            (2017, Code::LiteTopicQuotaExceeded),
+            (2018, Code::LiteSubscriptionQuotaExceeded),
             (1, Code::InternalServerError),
             (14, Code::InternalServerError),
             (-77, Code::InternalServerError),

@@ -12,8 +12,12 @@ use std::time::Duration;
 
 use rmq_types::Timestamp;
 
+use crate::rules::{handle, polling};
+
 /// Renewed when no more than this is left.
 const AHEAD_MILLIS: i64 = 10_000;
+/// The same for lite messages, which are invisible for a shorter time.
+const LITE_AHEAD_MILLIS: i64 = 5_000;
 /// The new invisible time by the number of renewals, in minutes.
 const STEPS_MINUTES: [u64; 6] = [1, 3, 5, 10, 30, 60];
 /// Failures in a row after which a message is left to its time: as many as there are seconds ahead, so
@@ -52,6 +56,7 @@ struct Entry {
     busy: bool,
     /// Its client is done with it.
     over: bool,
+    is_lite: bool,
 }
 
 impl Entry {
@@ -95,6 +100,8 @@ pub(crate) enum Taken {
 #[derive(Debug)]
 pub(crate) struct Renewals {
     owners: HashMap<Owner, HashMap<String, Entry>>,
+    /// See [`Renewals::held`].
+    held: HashMap<Owner, usize>,
     count: usize,
     max: usize,
 }
@@ -103,6 +110,7 @@ impl Renewals {
     pub(crate) fn new(max: usize) -> Self {
         Self {
             owners: HashMap::new(),
+            held: HashMap::new(),
             count: 0,
             max,
         }
@@ -111,6 +119,12 @@ impl Renewals {
     /// Messages that are kept.
     pub(crate) fn len(&self) -> usize {
         self.count
+    }
+
+    /// The lite messages that a client held past a renewal at the last [`Renewals::due`]. Newer ones do not count,
+    /// since their acks may have passed through another proxy.
+    pub(crate) fn held(&self, owner: &Owner) -> usize {
+        self.held.get(owner).copied().unwrap_or(0)
     }
 
     /// The clients whose messages are kept, each once for each of its groups.
@@ -128,6 +142,7 @@ impl Renewals {
         }
         let first = kept.handle.clone();
         let entry = Entry {
+            is_lite: handle::lite_topic(&first).is_some(),
             kept,
             since: now,
             renewals: 0,
@@ -168,7 +183,8 @@ impl Renewals {
         self.owners.get_mut(owner)?.get_mut(first)
     }
 
-    fn remove(&mut self, owner: &Owner, first: &str) {
+    /// Forgets a message.
+    pub(crate) fn remove(&mut self, owner: &Owner, first: &str) {
         let Some(entries) = self.owners.get_mut(owner) else {
             return;
         };
@@ -183,18 +199,32 @@ impl Renewals {
     /// The renewals that are due; each stays busy until [`Renewals::done`].
     pub(crate) fn due(&mut self, now: Timestamp) -> Vec<Due> {
         let mut due = Vec::new();
+        self.held.clear();
         for (owner, entries) in &mut self.owners {
             let before = entries.len();
             entries.retain(|_, entry| !entry.is_void(now));
             self.count -= before - entries.len();
+            let held = entries
+                .values()
+                .filter(|it| it.is_lite && it.renewals > 0 && !it.over);
+            if let count @ 1.. = held.count() {
+                self.held.insert(owner.clone(), count);
+            }
             for (first, entry) in entries {
-                let later = entry.kept.visible_at.since(now) > AHEAD_MILLIS;
+                let ahead = if entry.is_lite {
+                    LITE_AHEAD_MILLIS
+                } else {
+                    AHEAD_MILLIS
+                };
+                let later = entry.kept.visible_at.since(now) > ahead;
                 if entry.busy || entry.over || later {
                     continue;
                 }
                 entry.busy = true;
                 let step = if now.since(entry.since) >= TOTAL_MILLIS {
                     Step::GiveUp
+                } else if entry.is_lite {
+                    Step::Renew(polling::LITE_INVISIBLE)
                 } else {
                     let index = entry.renewals.min(STEPS_MINUTES.len() - 1);
                     Step::Renew(Duration::from_mins(STEPS_MINUTES[index]))

@@ -6,7 +6,7 @@
 
 use rmq_protocol::message::properties::names as n;
 
-const RESERVED: [&str; 64] = [
+const RESERVED: [&str; 65] = [
     n::KEYS,
     n::TAGS,
     n::WAIT,
@@ -50,6 +50,7 @@ const RESERVED: [&str; 64] = [
     n::REDIRECT,
     n::INNER_MULTI_DISPATCH,
     n::INNER_MULTI_QUEUE_OFFSET,
+    n::LITE_TOPIC,
     n::TRACE_CONTEXT,
     n::TIMER_DELAY_SEC,
     n::TIMER_DELAY_MS,

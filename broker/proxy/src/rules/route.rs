@@ -159,21 +159,24 @@ impl Route {
         None
     }
 
+    /// The broker groups that can be read, with or without a master.
+    fn readable(&self) -> impl Iterator<Item = &QueueData> {
+        let all = self.data.queue_datas.iter();
+        all.filter(|queues| queues.perm & PERM_READ != 0 && queues.read_queue_nums > 0)
+    }
+
+    /// Names and addresses of the masters that can be read.
+    pub(crate) fn readers(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.readable().filter_map(|queues| {
+            let name = queues.broker_name.as_str();
+            Some((name, self.master(name)?))
+        })
+    }
+
     /// A broker that can be read and has a master: the one of this name, or else another.
     pub(crate) fn reader(&self, broker: &str) -> Option<(&str, &str)> {
-        let readable = || {
-            self.data
-                .queue_datas
-                .iter()
-                .filter(|queues| queues.perm & PERM_READ != 0 && queues.read_queue_nums > 0)
-                .filter_map(|queues| {
-                    let name = queues.broker_name.as_str();
-                    Some((name, self.master(name)?))
-                })
-        };
-        readable()
-            .find(|(name, _)| *name == broker)
-            .or_else(|| readable().next())
+        let named = self.readers().find(|(name, _)| *name == broker);
+        named.or_else(|| self.readers().next())
     }
 
     /// The queues that clients are told. `endpoints` are those at which the client reached us: every
@@ -220,10 +223,9 @@ impl Route {
         endpoints: &Endpoints,
     ) -> Vec<Assignment> {
         let mut assigned = Vec::new();
-        for queues in &self.data.queue_datas {
+        for queues in self.readable() {
             let name = &queues.broker_name;
-            let readable = queues.perm & PERM_READ != 0 && queues.read_queue_nums > 0;
-            if !readable || self.master(name).is_none() {
+            if self.master(name).is_none() {
                 continue;
             }
             let ids = if ordered {
@@ -231,21 +233,38 @@ impl Route {
             } else {
                 -1..0
             };
-            assigned.extend(ids.map(|id| Assignment {
-                message_queue: Some(MessageQueue {
-                    topic: Some(topic.clone()),
-                    id,
-                    permission: Permission::Read.into(),
-                    broker: Some(Broker {
-                        name: name.clone(),
-                        id: 0,
-                        endpoints: Some(endpoints.clone()),
-                    }),
-                    accept_message_types: Vec::new(),
-                }),
-            }));
+            assigned.extend(ids.map(|id| assignment(topic, name, id, endpoints)));
         }
         assigned
+    }
+
+    /// What a lite consumer receives from: each broker once. One without a master stays, so that the consumer
+    /// keeps trying it and does not wait for its next assignment after a failover.
+    pub(crate) fn lite_assignments(
+        &self,
+        topic: &Resource,
+        endpoints: &Endpoints,
+    ) -> Vec<Assignment> {
+        let present = self.readable().filter(|it| self.has(&it.broker_name));
+        present
+            .map(|it| assignment(topic, &it.broker_name, -1, endpoints))
+            .collect()
+    }
+}
+
+fn assignment(topic: &Resource, broker: &str, id: i32, endpoints: &Endpoints) -> Assignment {
+    Assignment {
+        message_queue: Some(MessageQueue {
+            topic: Some(topic.clone()),
+            id,
+            permission: Permission::Read.into(),
+            broker: Some(Broker {
+                name: broker.to_owned(),
+                id: 0,
+                endpoints: Some(endpoints.clone()),
+            }),
+            accept_message_types: Vec::new(),
+        }),
     }
 }
 

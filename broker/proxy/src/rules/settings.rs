@@ -6,14 +6,16 @@
 use std::time::Duration;
 
 use rmq_protocol::body::{GroupRetryPolicyType, SubscriptionGroupConfig};
+use rmq_protocol::lite::Binding;
 
 use crate::proto::v2::settings::PubSub;
 use crate::proto::v2::{
     ClientType, Code, CustomizedBackoff, ExponentialBackoff, Metric, RetryPolicy, Settings,
     retry_policy::Strategy,
 };
+use crate::rules::lite::LiteTerms;
 use crate::rules::refusal::Refusal;
-use crate::rules::{polling, validate};
+use crate::rules::{member, polling, validate};
 
 /// Most topics of a producer or subscriptions of a consumer.
 pub(crate) const TOPICS_MAX: usize = 4_096;
@@ -33,6 +35,8 @@ pub(crate) struct GroupTerms {
     pub(crate) fifo: bool,
     /// Deliveries before the dead-letter topic.
     pub(crate) max_attempts: i32,
+    /// Set for a lite group.
+    pub(crate) lite: Option<LiteTerms>,
     backoff: Strategy,
 }
 
@@ -59,8 +63,20 @@ impl GroupTerms {
                 },
             }),
         };
+        let lite = Binding::of(&group.attributes).map(|binding| LiteTerms {
+            parent: binding.parent.to_owned(),
+            // Clients would take a negative quota for one that allows nothing.
+            quota: if binding.client_quota < 0 {
+                i32::MAX
+            } else {
+                binding.client_quota
+            },
+            wildcard: binding.wildcard,
+        });
         Self {
-            fifo: group.consume_message_orderly,
+            // Otherwise clients would consume the batch of one lite topic concurrently.
+            fifo: group.consume_message_orderly || lite.is_some(),
+            lite,
             // Below zero there is no limit, as brokers have it.
             max_attempts: if group.retry_max_times < 0 {
                 i32::MAX
@@ -69,6 +85,40 @@ impl GroupTerms {
             },
             backoff,
         }
+    }
+
+    /// The terms of a lite group, which must be bound to `topic`.
+    pub(crate) fn bound_to(&self, group: &str, topic: &str) -> Result<&LiteTerms, Refusal> {
+        match &self.lite {
+            Some(lite) if lite.parent == topic => Ok(lite),
+            Some(lite) => {
+                let text = format!(
+                    "lite group {group} is bound to topic {}, not to {topic}",
+                    lite.parent
+                );
+                Err(Refusal::new(Code::IllegalTopic, text))
+            }
+            None => {
+                let text =
+                    format!("{group} is not a lite group: set its lite.bind.topic to {topic}");
+                Err(Refusal::new(Code::IllegalConsumerGroup, text))
+            }
+        }
+    }
+
+    /// Lite consumers need a group that is bound to their topic, and other consumers one that is not bound.
+    pub(crate) fn check_consumer(&self, group: &str, settings: &Settings) -> Result<(), Refusal> {
+        if is_lite(settings.client_type()) {
+            let topics = member::topics(settings);
+            return topics
+                .iter()
+                .try_for_each(|topic| self.bound_to(group, topic).map(drop));
+        }
+        if self.lite.is_some() {
+            let text = format!("{group} is a lite group: use a lite consumer, or another group");
+            return Err(Refusal::new(Code::IllegalConsumerGroup, text));
+        }
+        Ok(())
     }
 
     /// The wait before the next delivery of a message that was consumed `consumed` times.
@@ -94,6 +144,14 @@ impl GroupTerms {
         };
         wait.unwrap_or(Duration::from_secs(1))
     }
+}
+
+/// Whether clients of this type consume lite topics.
+pub(crate) fn is_lite(kind: ClientType) -> bool {
+    matches!(
+        kind,
+        ClientType::LitePushConsumer | ClientType::LiteSimpleConsumer
+    )
 }
 
 fn wire(duration: Duration) -> prost_types::Duration {
@@ -139,7 +197,9 @@ pub(crate) fn check(settings: &Settings) -> Result<Role, Refusal> {
             }
             let group = validate::group(it.group.as_ref())?;
             let kind = settings.client_type();
-            if !matches!(kind, ClientType::PushConsumer | ClientType::SimpleConsumer) {
+            if !is_lite(kind)
+                && !matches!(kind, ClientType::PushConsumer | ClientType::SimpleConsumer)
+            {
                 let text =
                     "this consumer type is not supported; use a push consumer or a simple consumer";
                 return Err(Refusal::new(Code::UnrecognizedClientType, text));
@@ -175,7 +235,11 @@ pub(crate) fn for_producer(mut settings: Settings, body_bytes_max: usize) -> Set
 }
 
 /// The settings that go back to a consumer.
-pub(crate) fn for_consumer(mut settings: Settings, terms: &GroupTerms) -> Settings {
+pub(crate) fn for_consumer(
+    mut settings: Settings,
+    terms: &GroupTerms,
+    lite_topic_bytes_max: usize,
+) -> Settings {
     settings.backoff_policy = Some(RetryPolicy {
         max_attempts: terms.max_attempts,
         strategy: Some(terms.backoff.clone()),
@@ -184,6 +248,9 @@ pub(crate) fn for_consumer(mut settings: Settings, terms: &GroupTerms) -> Settin
         it.fifo = Some(terms.fifo);
         it.receive_batch_size = Some(RECEIVE_BATCH_MAX);
         it.long_polling_timeout = Some(wire(polling::POLLING_MAX));
+        it.lite_subscription_quota = terms.lite.as_ref().map(|lite| lite.quota);
+        it.max_lite_topic_size =
+            (terms.lite.as_ref()).and_then(|_| lite_topic_bytes_max.try_into().ok());
     }
     without_metrics(settings)
 }
@@ -261,7 +328,7 @@ mod tests {
         config.consume_message_orderly = true;
         config.retry_max_times = 3;
         let terms = GroupTerms::new(&config);
-        let told = for_consumer(consumer("g", "t"), &terms);
+        let told = for_consumer(consumer("g", "t"), &terms, 64);
         let policy = told.backoff_policy.unwrap();
         assert_eq!(policy.max_attempts, 4);
         assert!(

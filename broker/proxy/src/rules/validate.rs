@@ -3,7 +3,7 @@
 //! **Invariant:** what passes is legal for a broker too: no control character reaches a properties
 //! text, no system name a broker.
 
-use rmq_types::{GroupName, TopicName, limits, system};
+use rmq_types::{GroupName, TopicName, light, limits, system};
 
 use crate::proto::v2::{Code, Resource};
 use crate::rules::refusal::Refusal;
@@ -115,6 +115,12 @@ pub(crate) fn message_group(group: &str) -> Result<(), Refusal> {
         return refuse(Code::IllegalMessageGroup, text);
     }
     Ok(())
+}
+
+/// The name of a lite topic.
+pub(crate) fn lite_topic(name: &str, bytes_max: usize) -> Result<(), Refusal> {
+    light::check_lite(name, bytes_max)
+        .or_else(|error| refuse(Code::IllegalLiteTopic, error.to_string()))
 }
 
 /// A message's id.

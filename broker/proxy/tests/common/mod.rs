@@ -7,6 +7,8 @@
     reason = "every test file uses a part of this module, and the wire's fields are options"
 )]
 
+pub mod lite;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -137,6 +139,7 @@ pub struct State {
     pub lined: Vec<(usize, String, i32)>,
     /// Lines that have ended.
     pub ended_lines: Vec<usize>,
+    pub lite: lite::Brokers,
 }
 
 /// The cluster.
@@ -334,6 +337,10 @@ impl Fake {
         let mut code = resp::SUCCESS;
         self.set(|state| {
             code = state.ack_code.take().unwrap_or(code);
+            state
+                .lite
+                .settled
+                .extend(header.lite_topic.as_deref().map(str::to_owned));
             state.acked.push(Given {
                 topic: header.topic.to_string(),
                 handle: header.extra_info.to_string(),
@@ -352,12 +359,19 @@ impl Fake {
             .collect();
         self.set(|state| {
             state.suspended += usize::from(cmd.ext.get("suspend") == Some("true"));
+            state
+                .lite
+                .settled
+                .extend(header.lite_topic.as_deref().map(str::to_owned));
             state.changed.push(Given {
                 topic: header.topic.to_string(),
                 handle: header.extra_info.to_string(),
                 invisible: header.invisible_time,
             });
         });
+        if self.state().lite.is_acked {
+            return Command::response(0, resp::NO_MESSAGE);
+        }
         let answer = ChangeInvisibleTimeResponse {
             pop_time: old[1] + 50_000,
             invisible_time: header.invisible_time,
@@ -397,6 +411,11 @@ impl Fake {
                 None => Command::response(0, resp::SUBSCRIPTION_GROUP_NOT_EXIST),
             },
             req::SEND_MESSAGE_V2 | req::SEND_BATCH_MESSAGE => self.send(addr, &cmd),
+            req::POP_LITE_MESSAGE | req::LITE_SUBSCRIPTION_CTL | req::GET_LITE_CLIENT_INFO => {
+                let (mut answer, now) = (None, self.clock.now().millis());
+                self.set(|state| answer = Some(lite::answer(state, addr, &cmd, now)));
+                answer.unwrap()
+            }
             req::POP_MESSAGE => {
                 let answer = self.pop(&cmd).await;
                 self.set(|state| state.pops_now -= 1);

@@ -6,6 +6,7 @@ use crate::proto::v2::Resource;
 const BOUNDS: Bounds = Bounds {
     delay_millis_max: 24 * 3_600_000,
     body_bytes_max: 1_000,
+    lite_topic_bytes_max: 64,
     now: Timestamp::from_millis(1_700_000_000_000),
 };
 
@@ -43,9 +44,24 @@ fn code(message: Message) -> Code {
 }
 
 #[test]
-fn a_message_for_a_lite_topic_is_refused_by_name() {
-    let lite = with(|_, system| system.lite_topic = Some("session-1".into()));
-    assert_eq!(one(lite).unwrap_err(), Refusal::lite_topics());
+fn a_lite_message_needs_a_legal_name_and_no_other_type() {
+    let lite = |name: &str| with(|_, system| system.lite_topic = Some(name.into()));
+    assert_eq!(one(lite(&"a".repeat(64))).unwrap().kind, MessageType::Lite);
+    for bad in [" ", "a$b", "a,b", "é", &"a".repeat(65)] {
+        assert_eq!(code(lite(bad)), Code::IllegalLiteTopic, "{bad}");
+    }
+    let nameless = with(|_, system| system.set_message_type(MessageType::Lite));
+    assert_eq!(code(nameless), Code::IllegalLiteTopic);
+    let grouped = with(|_, system| {
+        (system.lite_topic, system.message_group) = (Some("a".into()), Some("g".into()));
+    });
+    assert_eq!(code(grouped), Code::MessagePropertyConflictWithType);
+    let forged = with(|message, _| {
+        message
+            .user_properties
+            .insert("__LITE_TOPIC".into(), "a".into());
+    });
+    assert_eq!(code(forged), Code::IllegalMessagePropertyKey);
 }
 
 #[test]
@@ -201,12 +217,12 @@ fn a_batch_is_of_one_message_group_which_chooses_the_queue() {
     let grouped = |group: &str| with(|_, s| s.message_group = Some(group.into()));
     let batch = |messages| Batch::new(messages, BOUNDS).unwrap();
     assert_eq!(
-        batch(vec![grouped("a"), grouped("a")]).message_group(),
+        batch(vec![grouped("a"), grouped("a")]).sharding_key(),
         Some("a")
     );
     for other in [grouped("b"), message()] {
         let mixed = Batch::new(vec![grouped("a"), other], BOUNDS);
         assert_eq!(mixed.unwrap_err().code, Code::BadRequest);
     }
-    assert_eq!(batch(vec![message()]).message_group(), None);
+    assert_eq!(batch(vec![message()]).sharding_key(), None);
 }

@@ -3,6 +3,7 @@
 //! Invariant: every option has a working default; a bare `bench send` against a local broker runs.
 
 mod compare;
+mod lite;
 mod scale;
 mod timer;
 
@@ -12,6 +13,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 
 pub use compare::{CompareArgs, Workload};
+pub use lite::{LiteArgs, LitePart};
 pub use scale::{ScaleArgs, ScaleKind};
 pub use timer::TimerArgs;
 
@@ -48,6 +50,8 @@ pub enum BenchCommand {
     Expire(ExpireArgs),
     /// Send timer messages, then measure how late they are delivered
     Timer(TimerArgs),
+    /// Send to many lite topics, or receive from them and acknowledge each message
+    Lite(LiteArgs),
     /// Send through a proxy, then receive and acknowledge each message, as 5.x clients do
     Grpc(GrpcArgs),
     /// Query a NameServer for routes

@@ -34,6 +34,19 @@ pub(crate) fn resolve(addr: &str) -> Result<SocketAddr> {
         .with_context(|| format!("{addr} does not resolve to any address"))
 }
 
+/// The request that creates a topic, or changes its number of queues.
+pub(crate) fn create_topic(name: &str, queues: u32) -> Command {
+    Command::request(request_code::UPDATE_AND_CREATE_TOPIC)
+        .with_ext("topic", name.to_owned())
+        .with_ext("defaultTopic", "TBW102")
+        .with_ext("readQueueNums", queues.to_string())
+        .with_ext("writeQueueNums", queues.to_string())
+        .with_ext("perm", "6")
+        .with_ext("topicFilterType", "SINGLE_TAG")
+        .with_ext("topicSysFlag", "0")
+        .with_ext("order", "false")
+}
+
 impl Control {
     pub(crate) fn connect(addr: SocketAddr) -> Result<Self> {
         Ok(Self {
@@ -108,18 +121,7 @@ impl Control {
         queues: u32,
         each: impl FnMut(usize),
     ) -> Result<()> {
-        let queues = queues.to_string();
-        let commands = names.iter().map(|name| {
-            Command::request(request_code::UPDATE_AND_CREATE_TOPIC)
-                .with_ext("topic", name.clone())
-                .with_ext("defaultTopic", "TBW102")
-                .with_ext("readQueueNums", queues.clone())
-                .with_ext("writeQueueNums", queues.clone())
-                .with_ext("perm", "6")
-                .with_ext("topicFilterType", "SINGLE_TAG")
-                .with_ext("topicSysFlag", "0")
-                .with_ext("order", "false")
-        });
+        let commands = names.iter().map(|name| create_topic(name, queues));
         self.call_all(commands.collect(), each)
             .context("cannot create topics")?;
         Ok(())
@@ -127,7 +129,20 @@ impl Control {
 
     /// Creates a consumer group.
     pub(crate) fn create_group(&mut self, group: &str) -> Result<()> {
+        self.create_group_with(group, &[])
+    }
+
+    /// Creates a consumer group with attributes.
+    pub(crate) fn create_group_with(
+        &mut self,
+        group: &str,
+        attributes: &[(&str, &str)],
+    ) -> Result<()> {
+        let attributes = attributes
+            .iter()
+            .map(|(key, value)| (format!("+{key}"), *value));
         let config = serde_json::json!({
+            "attributes": attributes.collect::<HashMap<_, _>>(),
             "groupName": group, "consumeEnable": true, "consumeFromMinEnable": true,
             "consumeBroadcastEnable": true, "retryQueueNums": 1, "retryMaxTimes": 16,
             "brokerId": 0, "whichBrokerWhenConsumeSlowly": 1, "notifyConsumerIdsChangedEnable": true,

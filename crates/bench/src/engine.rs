@@ -35,6 +35,11 @@ pub(crate) trait Traffic {
 
     /// Takes an answer: the messages it stands for, or `None` if it is a failure.
     fn answer(&mut self, lane: usize, reply: &Reply<'_>) -> Option<u64>;
+
+    /// Whether there is nothing left to do, which ends the measurement early.
+    fn is_done(&self) -> bool {
+        false
+    }
 }
 
 /// What to run.
@@ -252,7 +257,7 @@ impl<T: Traffic> Engine<'_, T> {
                     Some(_) => all_sent && self.waiting == 0,
                     None => in_stage >= self.plan.duration,
                 };
-                if over || self.all_lost() {
+                if over || self.traffic.is_done() || self.all_lost() {
                     self.end_measuring(now);
                 }
             }

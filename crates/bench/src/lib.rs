@@ -30,8 +30,8 @@ mod timer;
 
 pub use args::{
     BenchArgs, BenchCommand, CompareArgs, ExpireArgs, FloorArgs, FlushMode, GrpcArgs, GrpcPart,
-    LatencyArgs, LoadArgs, MessageArgs, Output, PullArgs, PullShape, RouteArgs, ScaleArgs,
-    ScaleKind, SendArgs, TimerArgs, TopicsArgs, Workload,
+    LatencyArgs, LiteArgs, LitePart, LoadArgs, MessageArgs, Output, PullArgs, PullShape, RouteArgs,
+    ScaleArgs, ScaleKind, SendArgs, TimerArgs, TopicsArgs, Workload,
 };
 pub use compare::Comparison;
 pub use lag::ReplicaLag;
@@ -66,6 +66,7 @@ pub fn run(args: BenchArgs, security: rmq_net::ClientSecurity) -> Result<()> {
         BenchCommand::Send(args) => load::send::run(&args)?,
         BenchCommand::Pull(args) => load::pull::run(&args, load::pull::measure)?,
         BenchCommand::Pop(args) => load::pull::run(&args, load::pop::measure)?,
+        BenchCommand::Lite(args) => load::lite::run(&args)?,
         BenchCommand::Route(args) => load::route::run(&args)?,
         BenchCommand::Latency(args) => load::latency::run(&args)?,
         BenchCommand::Topics(args) => load::topics::run(&args)?,

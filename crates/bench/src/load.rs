@@ -5,6 +5,7 @@
 pub(crate) mod expire;
 pub(crate) mod grpc;
 pub(crate) mod latency;
+pub(crate) mod lite;
 pub(crate) mod pop;
 pub(crate) mod pull;
 pub(crate) mod route;

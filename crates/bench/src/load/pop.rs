@@ -22,7 +22,7 @@ use crate::reply::Reply;
 use crate::report::Report;
 
 /// Longer than a run.
-const INVISIBLE_MILLIS: &str = "300000";
+pub(super) const INVISIBLE_MILLIS: &str = "300000";
 
 /// A message to ack.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -234,7 +234,7 @@ pub(crate) fn measure(args: &PullArgs) -> Result<Report> {
 }
 
 /// The name in handles.
-fn broker_name(addr: std::net::SocketAddr) -> Result<String> {
+pub(super) fn broker_name(addr: std::net::SocketAddr) -> Result<String> {
     let asked = Command::request(request_code::GET_BROKER_CONFIG);
     let answer = Control::connect(addr)?.call(asked)?;
     let text = String::from_utf8_lossy(&answer.body).into_owned();

@@ -1,4 +1,4 @@
-//! Commit log, consume queues, key index, flush and recovery, in the folder format of RocketMQ 5.x.
+//! Commit log, consume queues, light queues, key index, flush and recovery, in the folder format of RocketMQ 5.x.
 //!
 //! Layer 2: files and the store's own threads, behind [`MessageStore`]. Reads no configuration; time
 //! comes from the clock it is given. **Invariant:** `unsafe` stands in `mmap` only. The bytes on the

@@ -661,10 +661,16 @@ impl Recovery<'_> {
                 .map_err(io)?;
         }
         self.force_to_disk(&segments, folder, end).map_err(io)?;
-        let log = light::Log::new(&chain, sums, end);
-        let light = self
-            .open_light(log, &mut checkpoint, borrowed)
-            .map_err(io)?;
+        let mut log = light::Log::new(&chain, sums, end);
+        let start = light::Start {
+            walked: self.first_light_record,
+            borrowed,
+            stored_at: self.last_stored_at,
+        };
+        let light = Light::open(self.options, &mut log, &mut checkpoint, &start).map_err(io)?;
+        for range in log.damaged {
+            self.note_damage(range);
+        }
         if written {
             checkpoint.log_time = self.last_stored_at;
             checkpoint.queue_time = self.last_stored_at;
@@ -707,31 +713,6 @@ impl Recovery<'_> {
             tombstones: self.tombstones,
         };
         Ok((parts, self.report))
-    }
-
-    /// Opens the index of light queues, and notes in the checkpoint where their records begin.
-    fn open_light(
-        &mut self,
-        mut log: light::Log<'_>,
-        checkpoint: &mut Checkpoint,
-        borrowed: Vec<Borrowed>,
-    ) -> io::Result<Light> {
-        let walked = self.first_light_record;
-        let java_ran = checkpoint.queues_below.is_none();
-        let java_had_some = !borrowed.is_empty()
-            || (java_ran && (walked.is_some() || light::had_rocksdb(&self.options.root)));
-        let known = [checkpoint.light_from, walked, java_had_some.then_some(0)];
-        let start = light::Start {
-            first_record: known.into_iter().flatten().min(),
-            borrowed,
-            stored_at: self.last_stored_at,
-        };
-        let light = Light::open(self.options, &mut log, &start)?;
-        for range in log.damaged {
-            self.note_damage(range);
-        }
-        checkpoint.light_from = light.index().first_record();
-        Ok(light)
     }
 
     /// Opens the index and records what is on the disk now; `written` says whether all queue entries are.

@@ -88,6 +88,10 @@ impl Old {
 
     /// Returns the record's log offset.
     fn send(&mut self, topic: &str, body: &str) -> u64 {
+        self.send_with(topic, body, b"")
+    }
+
+    fn send_with(&mut self, topic: &str, body: &str, properties: &[u8]) -> u64 {
         if self.at % FILE > FILE - 300 {
             self.close_file();
         }
@@ -108,7 +112,7 @@ impl Old {
             prepared_transaction_offset: 0,
             body: body.as_bytes(),
             topic,
-            properties: b"",
+            properties,
         };
         let mut bytes = vec![0; record.encoded_len()];
         let size = record.encode_into(&mut bytes).unwrap() as u32;
@@ -353,4 +357,24 @@ fn the_folder_of_a_running_broker_is_refused() {
     let _running = crate::folder::Folder::lock(&old.path(""), None).unwrap();
     let error = convert(&old.options(true), &Arc::default()).unwrap_err();
     assert!(error.to_string().contains("stop it first"), "{error}");
+}
+
+#[test]
+fn light_queues_keep_their_messages_and_the_ends_of_expired_ones() {
+    let mut old = Old::new(FILE);
+    let unit = |offset| Unit {
+        offset,
+        size: 100,
+        tags_code: 0,
+    };
+    old.enter("%LMQ%idle", unit(100));
+    old.enter("%LMQ%busy", unit(200));
+    let text = b"INNER_MULTI_DISPATCH\x01%LMQ%busy\x02INNER_MULTI_QUEUE_OFFSET\x011";
+    let offset = old.send_with("orders", "second", text);
+    old.enter("%LMQ%busy", unit(offset));
+    assert_eq!(old.convert().losses, []);
+    let store = old.open_new();
+    assert_eq!(body_at(&store, "%LMQ%busy", 1).as_deref(), Some("second"));
+    assert_eq!(store.next_queue_offset("%LMQ%idle", 0), Some(1));
+    assert_eq!(store.topics_on_disk(), ["orders"]);
 }

@@ -169,6 +169,8 @@ impl Entries {
             let tail = self.tail.read();
             if let Some(at) = number.checked_sub(tail.first) {
                 let entry = tail.entries.get(at as usize).copied();
+                // Its links may have come from a wrong row of a snapshot.
+                let entry = entry.filter(|entry| entry.leads_back(number));
                 return entry.map(Some).ok_or_else(|| damaged(number));
             }
         }

@@ -60,6 +60,11 @@ impl Entry {
         self.unit().end()
     }
 
+    /// Whether all its links are lower than its own `number`.
+    pub(super) fn leads_back(&self, number: u64) -> bool {
+        (0..STRIDES.len()).all(|level| self.links.get(level) < number)
+    }
+
     pub(super) fn encode(&self, number: u64, out: &mut Vec<u8>) {
         let start = out.len();
         out.put_u64(self.offset);
@@ -84,8 +89,7 @@ impl Entry {
             index: fields.try_get_u64().ok()?,
             links: Links::decode(&mut fields)?,
         };
-        let leads_back = (0..STRIDES.len()).all(|level| entry.links.get(level) < number);
-        (leads_back && entry.size > 0 && entry.index < INDEX_MAX).then_some(entry)
+        (entry.leads_back(number) && entry.size > 0 && entry.index < INDEX_MAX).then_some(entry)
     }
 }
 

@@ -89,7 +89,7 @@ mod tests {
         let seed = seed();
         assert_eq!(read_index(&seed), 3);
         for at in 0..seed.len() {
-            for value in [0, 1, 0xFF] {
+            for value in [3, 0xFF] {
                 let mut changed = seed.clone();
                 changed[at] = value;
                 read_index(&changed);

@@ -41,7 +41,7 @@ impl Borrowed {
 }
 
 /// Whether Java kept queues in RocksDB, where light ones cannot be seen.
-pub(crate) fn had_rocksdb(root: &Path) -> bool {
+pub(super) fn had_rocksdb(root: &Path) -> bool {
     let signs = ["consumequeue_rocksdb", "consumequeue/CURRENT"];
     signs.iter().any(|sign| root.join(sign).exists())
 }

@@ -8,6 +8,7 @@ use std::{
     fs::File,
     io::{self, BufReader},
     ops::Range,
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -20,13 +21,14 @@ use super::{
     Folder, Light,
     entries::{self, Entries},
     index::{Index, Saved},
-    java::Borrowed,
+    java::{Borrowed, had_rocksdb},
     reader::Reader,
     record::Change,
     save::{anchor, snapshot_in},
     snapshot,
 };
 use crate::{
+    checkpoint::Checkpoint,
     integrity::{
         check::{Checked, Checker, View},
         sums::Sums,
@@ -128,11 +130,26 @@ impl<'a> Log<'a> {
 /// What recovery knows about light queues.
 #[derive(Debug)]
 pub(crate) struct Start {
-    /// No record below this boundary names a light queue; `None` if no record does.
-    pub(crate) first_record: Option<u64>,
+    /// The first record that names a light queue, of those that recovery walked.
+    pub(crate) walked: Option<u64>,
     pub(crate) borrowed: Vec<Borrowed>,
     /// The store time of the last record of the log.
     pub(crate) stored_at: i64,
+}
+
+impl Start {
+    /// No record below this boundary names a light queue; `None` if no record does.
+    fn first_record(&self, root: &Path, checkpoint: &Checkpoint) -> Option<u64> {
+        let java_ran = checkpoint.queues_below.is_none();
+        let java_had_some =
+            !self.borrowed.is_empty() || (java_ran && (self.walked.is_some() || had_rocksdb(root)));
+        let known = [
+            checkpoint.light_from,
+            self.walked,
+            java_had_some.then_some(0),
+        ];
+        known.into_iter().flatten().min()
+    }
 }
 
 /// A snapshot that was read.
@@ -144,10 +161,12 @@ enum Found {
 }
 
 impl Light {
-    /// Opens the index of a log that recovery has finished and forced to the disk.
+    /// Opens the index of a log that recovery has finished and forced to the disk, and notes in the checkpoint where
+    /// its records begin.
     pub(crate) fn open(
         options: &StoreOptions,
         log: &mut Log<'_>,
+        checkpoint: &mut Checkpoint,
         start: &Start,
     ) -> io::Result<Self> {
         let folder = Folder::of(options);
@@ -161,11 +180,12 @@ impl Light {
             building: AtomicU64::new(0),
             rebuilds: AtomicU64::new(0),
         };
-        let index = light.load(log, start.first_record)?;
+        let index = light.load(log, start.first_record(&options.root, checkpoint))?;
         let log_min = log.chain.min();
         for queue in start.borrowed.iter().filter(|it| it.last_record < log_min) {
             index.extend(&queue.name, queue.next, start.stored_at, log_min, log_min);
         }
+        checkpoint.light_from = index.first_record();
         light.replace(index);
         light.save_at_rest(log.chain, log.end);
         Ok(light)

@@ -32,7 +32,7 @@ use std::{
 
 pub use handle::{LightQueue, LightState};
 use index::Index;
-pub(crate) use java::{Borrowed, had_rocksdb};
+pub(crate) use java::Borrowed;
 pub(crate) use load::{Log, Start};
 use parking_lot::{Mutex, RwLock};
 pub(crate) use reader::Reader;

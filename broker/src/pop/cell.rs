@@ -46,10 +46,10 @@ impl Place {
     pub(super) fn parse(topic: &str, kind: PopTopic, group: &str, queue: u32) -> Option<Self> {
         let stored = super::stored_topic(kind, topic, group);
         Some(Self {
-            topic: TopicName::parse(topic).ok()?,
+            topic: TopicName::parse_for_reader(topic).ok()?,
             group: GroupName::parse(group).ok()?,
             kind,
-            stored: TopicName::parse(&stored).ok()?,
+            stored: TopicName::parse_for_reader(&stored).ok()?,
             queue,
         })
     }
@@ -67,12 +67,15 @@ impl Place {
     /// Of a stored topic.
     pub(super) fn of_stored(stored: &str, group: &str, queue: u32) -> Option<Self> {
         let topic = rmq_types::pop::popped_topic(stored, group);
-        let kind = if topic == stored {
-            PopTopic::Normal
-        } else {
-            PopTopic::of(stored)
-        };
-        Self::parse(topic, kind, group, queue)
+        if topic == stored {
+            return Self::parse(topic, PopTopic::Normal, group, queue);
+        }
+        Self::parse(
+            &rmq_types::pop::unescaped(topic),
+            PopTopic::of(stored),
+            group,
+            queue,
+        )
     }
 }
 

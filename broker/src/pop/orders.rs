@@ -23,7 +23,7 @@ impl Pops {
         let file = read_json(&self.orders_path, OrderInfoFile::from_json)?.unwrap_or_default();
         let mut list = Vec::new();
         for (key, queues) in file.table {
-            let Some((topic, group)) = key.split_once('@') else {
+            let Some((topic, group)) = key.rsplit_once('@') else {
                 continue;
             };
             for (queue, info) in queues {

@@ -83,7 +83,7 @@ impl Waits {
     /// Lets one wait, or gives it back. The caller then looks for messages once more.
     pub(crate) fn hold(&self, held: Held) -> Result<PollId, (Box<Held>, PollingFull)> {
         let (Ok(topic), Ok(group)) = (
-            TopicName::parse(&held.wish.topic.topic_name),
+            TopicName::parse_for_reader(&held.wish.topic.topic_name),
             GroupName::parse(&held.wish.group.group_name),
         ) else {
             // Names that are in the tables were checked.

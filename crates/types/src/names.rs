@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** a name never holds a path separator, a dot or a control byte, so it may become a
 //! folder name as it is (CVE-2019-17572 was a topic named `../…`). Names are never URL-decoded.
+//! The one exception is [`TopicName::parse_for_reader`], whose light queues have no folder.
 
 use std::{borrow::Borrow, fmt, sync::Arc};
 
@@ -139,6 +140,14 @@ name!(
 );
 
 impl TopicName {
+    /// A topic or a light queue, for a name that is only read by. It never holds a slash or a control byte.
+    pub fn parse_for_reader(text: &str) -> Result<Self, NameError> {
+        match crate::light::check(text) {
+            Ok(()) => Ok(Self(text.into())),
+            Err(_) => Self::parse(text),
+        }
+    }
+
     /// What `TopicValidator.validateTopic` lets a client create or send to: no `+`, at most 127
     /// bytes, or 255 with the `%RETRY%` and `%DLQ%` prefixes.
     pub fn parse_for_client(text: &str) -> Result<Self, NameError> {

@@ -4,7 +4,16 @@
 //! **Invariant:** a name built here from a legal topic and a legal group is a legal topic name.
 //! Handles, records and queues are not here: `rmq-protocol` and `rmq-pop` own them.
 
-use crate::system::{RETRY_PREFIX, REVIVE_TOPIC_PREFIX};
+use std::{borrow::Cow, fmt::Write as _};
+
+use crate::{
+    light,
+    names::is_name_byte,
+    system::{RETRY_PREFIX, REVIVE_TOPIC_PREFIX},
+};
+
+/// Stands before two hexadecimal digits in the retry topic of a light queue.
+const ESCAPE: char = '|';
 
 /// The group that reads the revive topic.
 pub const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
@@ -64,8 +73,8 @@ impl PopTopic {
     pub fn stored_topic(self, topic: &str, group: &str) -> String {
         match self {
             Self::Normal => topic.to_owned(),
-            Self::RetryV1 => format!("{RETRY_PREFIX}{group}_{topic}"),
-            Self::RetryV2 => format!("{RETRY_PREFIX}{group}+{topic}"),
+            Self::RetryV1 => format!("{RETRY_PREFIX}{group}_{}", escaped(topic)),
+            Self::RetryV2 => format!("{RETRY_PREFIX}{group}+{}", escaped(topic)),
         }
     }
 
@@ -74,6 +83,40 @@ impl PopTopic {
     pub const fn is_retry(self) -> bool {
         !matches!(self, Self::Normal)
     }
+}
+
+/// A light queue may have characters that a topic, whose name is a folder, may not.
+fn escaped(topic: &str) -> Cow<'_, str> {
+    if !light::is_light(topic) {
+        return topic.into();
+    }
+    let mut text = String::with_capacity(topic.len());
+    for byte in topic.bytes() {
+        if is_name_byte(byte) && char::from(byte) != ESCAPE {
+            text.push(byte.into());
+        } else {
+            // Writing to a string cannot fail.
+            let _ = write!(text, "{ESCAPE}{byte:02x}");
+        }
+    }
+    text.into()
+}
+
+/// The light queue that is spelled so in the name of its retry topic. Any other name is returned as it is.
+#[must_use]
+pub fn unescaped(topic: &str) -> Cow<'_, str> {
+    let decode = || {
+        let mut parts = topic.split(ESCAPE);
+        let mut bytes = parts.next()?.as_bytes().to_vec();
+        for part in parts {
+            let (digits, rest) = part.split_at_checked(2)?;
+            bytes.push(u8::from_str_radix(digits, 16).ok()?);
+            bytes.extend(rest.bytes());
+        }
+        String::from_utf8(bytes).ok()
+    };
+    let decoded = light::is_light(topic).then(decode).flatten();
+    decoded.map_or(topic.into(), Cow::Owned)
 }
 
 /// The topic that a group popped, given the stored topic; a topic that is no retry topic of the
@@ -116,6 +159,21 @@ mod tests {
             assert!(TopicName::parse(&stored).is_ok());
         }
         assert_eq!(PopTopic::from_sign("3"), None);
+    }
+
+    #[test]
+    fn the_retry_topic_of_a_light_queue_is_a_legal_topic_that_leads_back_to_it() {
+        assert_eq!(
+            PopTopic::RetryV1.stored_topic("%LMQ%a%b", "g"),
+            "%RETRY%g_%LMQ%a%b"
+        );
+        for queue in ["%LMQ%a%+%#", "%LMQ%..", "%LMQ%é@|2b"] {
+            let stored = PopTopic::RetryV1.stored_topic(queue, "g");
+            assert!(TopicName::parse(&stored).is_ok(), "{stored}");
+            assert_eq!(PopTopic::of(&stored), PopTopic::RetryV1);
+            assert_eq!(unescaped(popped_topic(&stored, "g")), queue);
+        }
+        assert_eq!(unescaped("a|2b"), "a|2b");
     }
 
     #[test]

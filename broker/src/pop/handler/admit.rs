@@ -12,7 +12,7 @@ use rmq_protocol::{
     remoting::{request_code, response_code},
 };
 use rmq_types::{
-    GroupName, light,
+    TopicName, light,
     pop::{POP_MESSAGES_MAX, PopTopic},
 };
 
@@ -188,18 +188,17 @@ fn check(
     Ok(Some((config, group_config)))
 }
 
-/// What is not acknowledged comes again through a topic that is named after the queue, and that name is a folder.
+/// What is not acknowledged comes again through a topic that is named after the queue.
 fn check_light(queue: &str, group: &str) -> Result<(), Failure> {
     if light::split(queue).is_some() {
         return Err(Failure::parameter(
             "a lite topic cannot be popped by its queue's name; subscribe to it with a lite consumer",
         ));
     }
-    // The check of groups has the alphabet and the length of a retry topic, without the `+` of its second form.
-    GroupName::check(&PopTopic::RetryV1.stored_topic(queue, group)).map_err(|_| {
+    TopicName::check(&PopTopic::RetryV1.stored_topic(queue, group)).map_err(|_| {
         Failure::parameter(
-            "a light queue can be popped only if its name consists of letters, digits and %|_-, and has at \
-             most 247 bytes together with the group's; pull it instead",
+            "the names of this light queue and group are too long for the name of their retry topic; shorten \
+             them, or pull the queue",
         )
     })
 }

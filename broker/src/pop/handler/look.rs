@@ -75,7 +75,7 @@ pub(crate) fn polling_info(pops: &Arc<Pops>, call: &Call<'_>) -> Answer {
         )));
     }
     shared.tables.group(&header.consumer_group)?;
-    let topic = TopicName::parse(&header.topic)?;
+    let topic = TopicName::parse_for_reader(&header.topic)?;
     let group = GroupName::parse(&header.consumer_group)?;
     let queue = u32::try_from(header.queue_id).ok();
     let waiting = pops.waits.waiting_for(&topic, &group, queue);

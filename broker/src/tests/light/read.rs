@@ -181,22 +181,38 @@ async fn a_popped_queue_keeps_only_its_offset_once_everything_is_acknowledged() 
 async fn a_popped_message_that_is_not_acknowledged_comes_again_after_a_restart_and_is_not_queued_twice()
  {
     let mut broker = with_parent("").await;
-    broker.dispatch(QUEUE, &["1"]).await;
-    assert_eq!(
-        broker
-            .pop(&Ask {
-                invisible: 1000,
-                ..POP
-            })
-            .await
-            .bodies(),
-        ["1"]
-    );
-    broker.restart().await;
-    let again = broker.pop_waiting(&POP).await;
-    assert_eq!(again.bodies(), ["1"]);
-    assert_eq!(broker.light_end(QUEUE).await, 1);
-    for (topic, remedy) in [(A, "lite consumer"), ("%LMQ%a%#", "pull it instead")] {
+    let ask = Ask {
+        topic: "%LMQ%home%+%é@#",
+        invisible: 1000,
+        ..POP
+    };
+    broker.dispatch(ask.topic, &["1"]).await;
+    for times in 0..2 {
+        let popped = broker.pop_waiting(&ask).await;
+        assert_eq!(
+            (popped.bodies(), popped.messages[0].reconsume_times),
+            (vec!["1"], times)
+        );
+        broker.restart().await;
+    }
+    let again = broker
+        .pop_waiting(&Ask {
+            invisible: 600_000,
+            ..ask
+        })
+        .await;
+    ok(broker
+        .ack_as(&again.messages[0], |ack| ack.topic = ask.topic.into())
+        .await);
+    assert_eq!(broker.features().pops.totals().0, 0);
+    assert_eq!(broker.light_end(ask.topic).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pop_of_a_lite_topic_or_of_a_queue_too_long_for_a_retry_topic_is_refused() {
+    let broker = with_parent("").await;
+    let long: &str = format!("%LMQ%{}", "#".repeat(100)).leak();
+    for (topic, remedy) in [(A, "lite consumer"), (long, "shorten")] {
         refused(&broker.pop(&Ask { topic, ..POP }).await.command, 29, remedy);
     }
 }

@@ -182,3 +182,14 @@ async fn nothing_new_is_written_while_a_member_runs_an_older_release() {
     }
     broker.send("T", "plain").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reply_enters_no_light_queue() {
+    let broker = with_parent("").await;
+    let mut header = send_header(("T", 0));
+    header.properties = Some(format!("REPLY_TO_CLIENT\u{1}gone\u{2}{DISPATCH}\u{1}{A}").into());
+    let reply = Command::request(code::SEND_REPLY_MESSAGE_V2).with_header(&header);
+    broker.call(reply.with_body("x")).await;
+    assert_eq!(broker.light_end("c_REPLY_TOPIC").await, 1);
+    assert_eq!(broker.light_end(A).await, 0);
+}

@@ -151,6 +151,15 @@ fn unsupported(master: &OldMaster, found: &mut Findings) {
             );
         }
     }
+    if master.is_on("enableLmq") {
+        found.step(
+            "lmq",
+            "light queues and lite topics are copied with their offsets, but one whose messages have all \
+             expired starts again at offset 0, and the old master must fit all offsets into a response of 16 MiB",
+            "with more than about 100,000 offsets, stop the old master and reuse its store folder instead of \
+             following it",
+        );
+    }
     if !["", "0"].contains(&master.value("filterServerNums")) {
         found.blocks(
             "filter-servers",

@@ -33,10 +33,10 @@ const WARMUP_RATE: u32 = 10_000;
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Production set-up and containers")]
 pub(super) struct Plan {
-    /// The systems to run; the others are taken from --results
+    /// The systems to run, or none; the others are taken from --results
     #[arg(
         long,
-        value_enum,
+        value_enum, num_args = 0..,
         value_delimiter = ',',
         default_value = "java,kafka,nats,ours"
     )]
@@ -111,6 +111,7 @@ fn run(
     measured.notes.extend(unsettled);
     measured.highest = load.measure(None, options.turns())?;
     let limit = measured.highest_rate().unwrap_or(0.0) * SHARE_MAX;
+    anyhow::ensure!(limit > 0.0, "no message was acknowledged and consumed");
     for &rate in plan.rates.iter().filter(|it| f64::from(**it) <= limit) {
         let runs = load.measure(Some(rate), options.turns())?;
         measured.fixed.insert(rate, runs);

@@ -168,10 +168,15 @@ impl Row {
                 ));
             }
         }
-        if self.value(of, Figure::Failures) > Some(0.0) {
-            self.missed.push(format!("{of}: requests failed"));
-        }
+        self.require_no_failures(of);
         self.ratios.push(Ratios { of, to, figures });
+    }
+
+    pub(super) fn require_no_failures(&mut self, name: &str) {
+        let goal = format!("{name}: requests failed");
+        if self.value(name, Figure::Failures) > Some(0.0) && !self.missed.contains(&goal) {
+            self.missed.push(goal);
+        }
     }
 
     /// Checks that a contender kept up with a fixed rate of requests.

@@ -144,10 +144,7 @@ impl Results {
                 );
             }
         }
-        if row.value(OURS, Figure::Failures) > Some(0.0) {
-            row.missed.retain(|goal| !goal.ends_with("requests failed"));
-            row.missed.push(format!("{OURS}: requests failed"));
-        }
+        row.require_no_failures(OURS);
         row
     }
 

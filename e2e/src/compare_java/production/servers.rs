@@ -68,7 +68,12 @@ impl Servers {
     pub(super) fn jvm_options(&self, kind: Kind) -> Vec<&'static str> {
         let heap: &[_] = match kind {
             // The rest is for classes, compiled code, threads, buffers and the page cache.
-            Kind::Broker if self.is_limited => &["-Xmx96m", "-Xss512k", "-XX:+UseSerialGC"],
+            Kind::Broker if self.is_limited => &[
+                "-Xmx96m",
+                "-Xss512k",
+                "-XX:+ExitOnOutOfMemoryError",
+                "-XX:+UseSerialGC",
+            ],
             Kind::Broker => crate::java::AS_A_SERVER,
             Kind::Coordinator => &["-Xms256m", "-Xmx256m"],
         };
@@ -133,12 +138,13 @@ impl Servers {
             .sum()
     }
 
-    /// Why the system failed. A broker that was killed is the cause of whatever its clients saw.
+    /// Why the system failed. A server that has ended is the cause of whatever its clients saw.
     pub(super) fn explain(&self, error: &anyhow::Error) -> String {
         if self.containers.iter().any(Container::was_killed_for_memory) {
             return format!("the kernel killed a broker that exceeded {LIMIT_MIB} MiB");
         }
-        format!("{error:#}")
+        let ended = self.usages().err();
+        format!("{:#}", ended.as_ref().unwrap_or(error))
     }
 }
 

@@ -36,6 +36,8 @@ public final class ProductionLoad {
             case "kafka" -> new KafkaClient(settings, body -> current.received(body));
             default -> throw new IllegalArgumentException("unknown system: " + system);
         };
+        // A few messages open the connections, which a cold JVM would not manage in time under load.
+        current.perform(client, Duration.ofSeconds(1), 10);
         System.out.println("ready");
         try (Scanner input = new Scanner(System.in)) {
             for (int number = 1; input.hasNextLong(); number++) {

@@ -18,6 +18,8 @@ import org.apache.rocketmq.remoting.RPCHook;
 final class RocketMqClient implements Client {
     /** A batch is sent once it is larger than this. It then has 15 messages, as one of Kafka's 16 KiB has. */
     private static final int BATCH_BYTES = 14 * 1024;
+    /** With the default of 3 s, a stall would show as failures instead of latency. Kafka's client waits longer too. */
+    private static final int TIMEOUT_MILLIS = 20_000;
 
     private final DefaultMQProducer producer;
 
@@ -31,6 +33,7 @@ final class RocketMqClient implements Client {
 
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(GROUP, signer);
         consumer.setNamesrvAddr(settings.servers());
+        consumer.setMqClientApiTimeout(TIMEOUT_MILLIS);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         // The listener takes what a pull returned at once, as a poll of Kafka does.
         consumer.setConsumeMessageBatchMaxSize(consumer.getPullBatchSize());
@@ -43,6 +46,8 @@ final class RocketMqClient implements Client {
 
         producer = new DefaultMQProducer(GROUP, signer);
         producer.setNamesrvAddr(settings.servers());
+        producer.setMqClientApiTimeout(TIMEOUT_MILLIS);
+        producer.setSendMsgTimeout(TIMEOUT_MILLIS);
         if (settings.lingerMillis() > 0) {
             producer.setAutoBatch(true);
             producer.batchMaxDelayMs(settings.lingerMillis());

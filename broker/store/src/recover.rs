@@ -139,7 +139,8 @@ pub(crate) fn recover(
         report,
     };
     let own = checkpoint.inventory.is_some();
-    recovery.load_queues(tails.as_ref(), own).map_err(io)?;
+    let imported = own && checkpoint.light_from.is_some();
+    recovery.load_queues(tails.as_ref(), imported).map_err(io)?;
     let mut from = recovery.start(tails.as_ref());
     if own && tails.is_none() {
         tracing::warn!("the file queuetails is missing: checking all queues against the whole log");
@@ -231,8 +232,8 @@ impl Recovery<'_> {
         self.segments.first().map_or(0, |segment| segment.base)
     }
 
-    /// `own` says that this store wrote the checkpoint, and so has taken over any light queues of Java.
-    fn load_queues(&mut self, tails: Option<&Tails>, own: bool) -> io::Result<()> {
+    /// `imported` says that Java's folders of light queues were read at an earlier start.
+    fn load_queues(&mut self, tails: Option<&Tails>, imported: bool) -> io::Result<()> {
         let listed = tails.iter().flat_map(|tails| &tails.queues);
         let hints: FxHashMap<_, _> = listed.map(|tail| ((&*tail.topic, tail.id), tail)).collect();
         let listed_topics: FxHashSet<_> = hints.keys().map(|(topic, _)| *topic).collect();
@@ -247,8 +248,8 @@ impl Recovery<'_> {
             let Some(name) = name.to_str().filter(is_legal) else {
                 continue;
             };
-            let is_taken_over = own && is_light(name) && !listed_topics.contains(name);
-            if is_taken_over || !topic.file_type()?.is_dir() {
+            let is_left_over = imported && is_light(name) && !listed_topics.contains(name);
+            if is_left_over || !topic.file_type()?.is_dir() {
                 continue;
             }
             for queue in fs::read_dir(topic.path())? {

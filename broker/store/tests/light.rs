@@ -401,16 +401,19 @@ fn a_late_replica_learns_old_ends_and_gets_old_messages_by_a_refill() {
     );
 }
 
-/// Leaves the checkpoint as Java does: with its own fields only.
-fn make_javas(root: &Path) {
+/// Leaves the folder as Java does, or as an older release does that has opened it since.
+fn make_javas(root: &Path, older_release_ran: bool) {
     fs::remove_dir_all(root.join("light")).unwrap();
-    fs::remove_file(root.join("queuetails")).unwrap();
-    overwrite(&root.join("checkpoint"), 40, &[0; 200]);
+    overwrite(&root.join("checkpoint"), 172, &[0; 100]);
+    if !older_release_ran {
+        fs::remove_file(root.join("queuetails")).unwrap();
+        overwrite(&root.join("checkpoint"), 40, &[0; 200]);
+    }
 }
 
 #[test]
 fn a_java_folder_opens_with_its_light_queues_in_files_or_in_rocksdb() {
-    for has_files in [true, false] {
+    for (has_files, older_release_ran) in [(true, false), (true, true), (false, false)] {
         let (dir, clock) = (tempfile::tempdir().unwrap(), HandClock::at(1_000_000));
         let (store, _) =
             MessageStore::open(options(dir.path()), Arc::new(NoListener), clock.clone()).unwrap();
@@ -424,7 +427,7 @@ fn a_java_folder_opens_with_its_light_queues_in_files_or_in_rocksdb() {
         }
         store.shutdown().unwrap();
         drop(store);
-        make_javas(dir.path());
+        make_javas(dir.path(), older_release_ran);
         fs::remove_file(dir.path().join(format!("commitlog/{:020}", 0))).unwrap();
         let folder = dir.path().join("consumequeue").join(MQTT).join("0");
         if has_files {

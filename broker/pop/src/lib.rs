@@ -9,6 +9,7 @@
 //! | [`polls::Polls`] | group, topic, queue | pops that wait |
 //! | [`ReviveQueue`] | queue of the revive topic | up to where its records are done with |
 //! | [`redelivery`] | – | retry topic or dead-letter topic |
+//! | [`lite::Group`] | group | subscriptions to lite topics, and their batches |
 //!
 //! Each is independent of the others, so a shell keeps each behind a lock of its own and many
 //! threads pop and ack at once. No lock is held while another one is taken: actions are put into a
@@ -77,6 +78,7 @@
 mod action;
 mod buffer;
 mod checkpoint;
+pub mod lite;
 mod options;
 pub mod plan;
 pub mod polls;

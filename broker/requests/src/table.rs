@@ -55,13 +55,23 @@ macro_rules! read_rows { ($reader:ident) => { $reader! {
 
     // Pop consumers.
     code::POP_MESSAGE => Poll(pops, pop::handler::serve_direct), Master, POP, Pop, Waiting("pollTime");
-    code::NOTIFICATION => Poll(pops, pop::handler::serve_direct), Master, POP, Pop, Nowhere;
+    code::NOTIFICATION => Poll(route::notification), Master, POP, Pop, Nowhere;
     code::PEEK_MESSAGE => Direct(pops, pop::handler::serve_direct), Master, POP, Pop, Nowhere;
-    code::CHANGE_MESSAGE_INVISIBLETIME => Direct(pops, pop::handler::serve_direct), Master, ACK, Message, Named;
+    code::CHANGE_MESSAGE_INVISIBLETIME => Direct(route::change_invisible), Master, ACK, Message, Named;
     code::ACK_MESSAGE => Ack, Master, ACK, Progress, Named;
     code::BATCH_ACK_MESSAGE => Quick(pops, pop::handler::batch_ack), Master, BATCH_ACK, Progress, Nowhere;
     code::POLLING_INFO => Quick(pops, pop::handler::polling_info), Any, OFFSET_GET, Local, Nowhere;
     code::POP_ROLLBACK => Quick(shared, pop::handler::rollback), Master, CLUSTER_UPDATE, Local, Nowhere;
+
+    // Lite topics. Their acks, changes of invisible time and notifications have the codes of pop.
+    code::POP_LITE_MESSAGE => Poll(lite, lite::poll::serve), Master, LITE_POP, Pop, Waiting("pollTime");
+    code::LITE_SUBSCRIPTION_CTL => Slow(lite, lite::subscribe::control), Progress, LITE_SUBSCRIBE, Progress, Everywhere;
+    code::GET_BROKER_LITE_INFO => Slow(lite, lite::inspect::broker), Any, CLUSTER_GET, Local, Nowhere;
+    code::GET_PARENT_TOPIC_INFO => Slow(shared, lite::inspect::parent_topic), Any, TOPIC_READ, Local, Nowhere;
+    code::GET_LITE_TOPIC_INFO => Slow(route::lite_topic), Any, LITE_TOPIC_GET, Local, Nowhere;
+    code::GET_LITE_CLIENT_INFO => Slow(lite, lite::inspect::client), Any, LITE_CLIENT_GET, GroupQuery, Nowhere;
+    code::GET_LITE_GROUP_INFO => Slow(shared, lite::inspect::group), Any, LITE_GROUP_GET, Local, Nowhere;
+    code::TRIGGER_LITE_DISPATCH => Slow(lite, lite::inspect::dispatch), Progress, LITE_DISPATCH, Local, Nowhere;
 
     // Controllers and other members.
     code::NOTIFY_BROKER_ROLE_CHANGED => Quick(shared, replication::role_changed), Any, SERVERS, Always, Nowhere;

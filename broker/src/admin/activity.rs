@@ -17,6 +17,7 @@ use rmq_protocol::body::{
 use super::{is_left_behind, progress};
 use crate::{
     features::Features,
+    lite,
     metrics::Stat,
     shared::{Answer, Call, Shared, success},
 };
@@ -26,11 +27,14 @@ pub(crate) fn summary(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
     let shared = &features.shared;
     // Offsets are stored by topic, so a search for each group's topics would be quadratic.
     let mut backlogs: HashMap<String, Vec<TopicBacklog>> = HashMap::new();
+    let mut pairs = BTreeSet::from_iter(lite::bindings(shared));
     for topic in shared.tables.offsets().topics() {
-        for group in shared.tables.offsets().groups_of(&topic) {
-            let backlog = backlog(features, &group, topic.to_string());
-            backlogs.entry(group).or_default().extend(backlog);
-        }
+        let groups = shared.tables.offsets().groups_of(&topic).into_iter();
+        pairs.extend(groups.map(|group| (topic.to_string(), group)));
+    }
+    for (topic, group) in pairs {
+        let backlog = backlog(features, &group, topic);
+        backlogs.entry(group).or_default().extend(backlog);
     }
     let (_, groups) = shared.tables.groups().snapshot();
     let (_, topics) = shared.tables.topics().snapshot();
@@ -76,9 +80,10 @@ fn group(
             || history.last_subscriptions(name).broadcasting,
             |view| view.model == MessageModel::Broadcasting,
         ),
-        pops: topics
-            .iter()
-            .any(|backlog| !features.pops.of_group(&backlog.topic, name).is_empty()),
+        pops: lite::parent_of(shared, name).is_some()
+            || topics
+                .iter()
+                .any(|backlog| !features.pops.of_group(&backlog.topic, name).is_empty()),
         clients: Some(online.map_or(0, |view| view.members.len())),
         topics,
     }

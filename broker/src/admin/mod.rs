@@ -65,6 +65,14 @@ fn is_left_behind(shared: &Shared, group: &str, topic: &str) -> bool {
     })
 }
 
+/// The topics in which a group has offsets. Those of a lite group's lite topics count as offsets in their parent.
+fn topics_of(shared: &Shared, group: &str) -> Vec<String> {
+    let mut topics = shared.tables.offsets().topics_of(group);
+    let parent = crate::lite::parent_of(shared, group).filter(|it| !topics.contains(it));
+    topics.extend(parent);
+    topics
+}
+
 /// The names in the list `field` of a batch request, each resolved in the request's namespace.
 fn names_of(
     field: &str,

@@ -15,9 +15,10 @@ use rmq_protocol::{
 };
 use rmq_types::Timestamp;
 
-use super::{delivery::is_popping, is_left_behind};
+use super::{delivery::is_popping, is_left_behind, topics_of};
 use crate::{
     features::Features,
+    lite,
     metrics::Stat,
     pop::GroupFigures,
     replication::FOR_REPLICA_FIELD,
@@ -44,7 +45,7 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         let mut topic = header.topic.unwrap_or_default();
         namespace::topic(&features.shared, call, &mut topic);
         if topic.trim().is_empty() {
-            topics.extend(features.shared.tables.offsets().topics_of(group));
+            topics.extend(topics_of(&features.shared, group));
         } else {
             topics.insert(topic.into_owned());
         }
@@ -79,6 +80,13 @@ pub(super) fn add_queues(
     queues: i32,
 ) {
     let shared = &features.shared;
+    let key = format!("{topic}@{group}");
+    stats.consume_tps += (shared.stats).minute_rate(shared.now(), Stat::GroupGetNums, &key);
+    if let Some(lag) = features.lite.lag(topic, group) {
+        let entry = lite_row(shared, topic, lag);
+        (stats.offset_table).insert(shared.identity.queue(topic, 0), entry);
+        return;
+    }
     let offsets = shared.tables.offsets();
     let committed = offsets.of_group(topic, group);
     let popped = features.pops.of_group(topic, group);
@@ -104,9 +112,19 @@ pub(super) fn add_queues(
         };
         stats.offset_table.insert(queue, entry);
     }
-    let key = format!("{topic}@{group}");
-    let (counters, now) = (&shared.stats, shared.now());
-    stats.consume_tps += counters.minute_rate(now, Stat::GroupGetNums, &key);
+}
+
+/// One row stands for all lite topics of a group, and only its differences mean something. It begins at the end of
+/// the parent's first queue, because tools count nothing below the start of a queue as lag.
+fn lite_row(shared: &Shared, parent: &str, lag: lite::Lag) -> OffsetWrapper {
+    let base = shared.queues().max(parent, 0);
+    let oldest = shared.now().millis() - lag.millis;
+    OffsetWrapper {
+        broker_offset: base + lag.messages,
+        consumer_offset: base,
+        last_timestamp: if lag.messages > 0 { oldest } else { 0 },
+        pull_offset: base + lag.in_flight,
+    }
 }
 
 /// The offsets whose differences are what a pop group has in flight and not consumed.
@@ -125,7 +143,7 @@ pub(crate) fn of_all_groups(features: &Arc<Features>, call: &Call<'_>) -> Answer
     for group in features.shared.tables.groups().snapshot().1 {
         let group = group.group_name.as_str();
         let mut list = Vec::new();
-        for topic in features.shared.tables.offsets().topics_of(group) {
+        for topic in topics_of(&features.shared, group) {
             let Some(config) = features.shared.tables.topics().get(&topic) else {
                 continue;
             };
@@ -201,9 +219,18 @@ pub(super) fn span(
     } else {
         None
     };
+    let age = |next: i64| shared.now().millis().saturating_sub(next).max(0);
+    let delay_time = match lite::parent_of(shared, group) {
+        // As in `lite_row`, the first queue stands for the lite topics.
+        Some(parent) if parent == topic => {
+            let lag = (id == 0).then(|| features.lite.lag(topic, group));
+            lag.flatten().map_or(0, |lag| lag.millis)
+        }
+        _ => next.map_or(0, age),
+    };
     QueueTimeSpan {
         consume_time_stamp: consumed.unwrap_or(oldest),
-        delay_time: next.map_or(0, |next| shared.now().millis().saturating_sub(next).max(0)),
+        delay_time,
         max_time_stamp: time(max - 1).unwrap_or(-1),
         message_queue: shared.identity.queue(topic, queue_id),
         min_time_stamp: oldest,

@@ -7,28 +7,31 @@ use rmq_protocol::{
     header::{GroupHeader, QuerySubscription, TopicHeader},
 };
 
-use crate::shared::{Answer, Call, Shared, namespace, success};
+use crate::{
+    lite,
+    shared::{Answer, Call, Shared, namespace, success},
+};
 
-/// Code 300: groups that are online for the topic, and those that have offsets in it.
+/// Code 300: groups that are online for the topic, have offsets in it, or are bound to it.
 pub(crate) fn groups_of_topic(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
     let added = namespace::topic(shared, call, &mut header.topic);
     let online = shared.sessions.consumers().groups_of(&header.topic);
     let stored = shared.tables.offsets().groups_of(&header.topic);
-    let groups = online.into_iter().chain(stored);
+    let bound = lite::bindings(shared).into_iter();
+    let bound = bound.filter_map(|(parent, group)| (parent == header.topic).then_some(group));
+    let groups = online.into_iter().chain(stored).chain(bound);
     let group_list = groups.map(|it| namespace::shown(added, &it)).collect();
     Ok(success().with_body(GroupList { group_list }.to_json()))
 }
 
 /// Code 343.
 pub(crate) fn topics_of_group(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let offsets = shared.tables.offsets();
     let mut header: GroupHeader<'_> = call.decode()?;
     namespace::group(shared, call, &mut header.group);
     let body = TopicList {
         broker_addr: Some(shared.identity.advertised()),
-        topic_list: offsets
-            .topics_of(&header.group)
+        topic_list: super::topics_of(shared, &header.group)
             .into_iter()
             .map(|topic| namespace::shown(namespace::of(shared, call), &topic))
             .collect(),

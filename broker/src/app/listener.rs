@@ -14,7 +14,7 @@ use std::sync::{
 use rmq_net::IoThreads;
 use rmq_protocol::remoting::response_code;
 use rmq_store::{Arrival, RecoveryProgress, StoreListener};
-use rmq_types::{CommitLogOffset, system};
+use rmq_types::{CommitLogOffset, light, system};
 
 use super::{fan_out::FanOut, starting::Starting};
 use crate::{
@@ -78,6 +78,11 @@ impl StoreListener for Arrivals {
             && let Some(features) = self.features()
         {
             features.transactions.arrived();
+        }
+        if light::is_light(topic)
+            && let Some(features) = self.features()
+        {
+            features.lite.arrived(topic);
         }
         fence(Ordering::SeqCst);
         let pulls = self.waiting_pulls.load(Ordering::Acquire);

@@ -25,6 +25,7 @@ use crate::{
     features::Features,
     forward::Forwarding,
     integrity::Integrity,
+    lite::Lite,
     metadata::{ConfigTable, add_system_topics, align_template, restore_topics},
     metrics::Stats,
     migrate::{
@@ -243,6 +244,7 @@ fn open_features(
         action: format!("open the pop recovery marks in {}", folder.display()),
         source,
     })?;
+    let lite = Arc::new(Lite::new(shared.clone()));
     let users = Arc::new(Users::new(shared.clone()));
     let quotas = Quotas::new(shared.clone());
     let follower = Arc::new(Follower::new(shared.clone()));
@@ -259,6 +261,7 @@ fn open_features(
         // After pops, which import their records from the timer queue.
         timers.clone(),
         delays.clone(),
+        lite.clone(),
         users.clone(),
         quotas.clone(),
         Arc::new(HistoryUpkeep(shared.clone())),
@@ -286,6 +289,7 @@ fn open_features(
         }),
         pulls,
         pops,
+        lite,
         delays,
         retentions,
         timers,

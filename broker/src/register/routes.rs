@@ -11,6 +11,7 @@ use rmq_protocol::{
     body::{MessageQueue, TopicRouteData},
     header,
     remoting::{Command, request_code, response_code},
+    shard,
 };
 use rmq_types::Timestamp;
 
@@ -67,12 +68,13 @@ impl Routes {
         }
         let asked = shared.workers.handle().block_on(self.ask(&servers, topic));
         let mut kept = self.kept.lock();
-        let Some(queues) = asked else {
+        let Some(route) = asked else {
             let last = kept
                 .get(topic)
                 .filter(|last| now.since(last.at) < KEPT_MILLIS);
             return last.and_then(|last| last.queues.clone());
         };
+        let queues = route.map(|route| Arc::new(readable(topic, &route)));
         if kept.len() >= TOPICS_MAX {
             kept.retain(|_, entry| now.since(entry.at) < FRESH_MILLIS);
         }
@@ -86,8 +88,18 @@ impl Routes {
         queues
     }
 
+    /// Whether producers send a sharding key of a topic to this broker. As in Java, they do unless a route names
+    /// another. Waits for a peer.
+    pub(crate) fn is_home(&self, shared: &Shared, topic: &str, key: &str) -> bool {
+        let servers = parse_addresses(&shared.settings.get().namesrv_addr).unwrap_or_default();
+        let route = shared.workers.handle().block_on(self.ask(&servers, topic));
+        let route = route.flatten();
+        let home = route.as_ref().and_then(|route| shard::home(route, key));
+        home.is_none_or(|(broker, _)| broker == shared.identity.name.as_str())
+    }
+
     /// Outer `None`: nobody answered.
-    async fn ask(&self, servers: &[String], topic: &str) -> Option<Option<Queues>> {
+    async fn ask(&self, servers: &[String], topic: &str) -> Option<Option<TopicRouteData>> {
         for server in servers {
             let request = Command::request(request_code::GET_ROUTEINFO_BY_TOPIC).with_header(
                 &header::GetRoute {
@@ -99,7 +111,7 @@ impl Routes {
                 Ok(answer) if answer.code == response_code::TOPIC_NOT_EXIST => return Some(None),
                 Ok(answer) if answer.code == response_code::SUCCESS => {
                     match TopicRouteData::from_json(&answer.body) {
-                        Ok(route) => return Some(Some(Arc::new(readable(topic, &route)))),
+                        Ok(route) => return Some(Some(route)),
                         Err(error) => {
                             tracing::warn!(
                                 server, topic, %error,

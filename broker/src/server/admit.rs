@@ -90,7 +90,6 @@ fn not_supported(code: i32) -> Failure {
 fn missing_feature(request: i32) -> Option<&'static str> {
     use request_code as code;
     Some(match request {
-        code::POP_LITE_MESSAGE..=code::TRIGGER_LITE_DISPATCH => "lite topics",
         code::UPDATE_AND_CREATE_STATIC_TOPIC => "static topics",
         code::CHECK_ROCKSDB_CQ_WRITE_PROGRESS
         | code::EXPORT_ROCKSDB_CONFIG_TO_JSON

@@ -1,6 +1,7 @@
 //! The broker's ports: every request of a connection's buffer goes to its handler from here.
 
 mod admit;
+mod route;
 mod rule;
 mod table;
 
@@ -13,7 +14,6 @@ use rmq_protocol::remoting::Command;
 use crate::{
     features::Features,
     forward::{self, LocalServer},
-    pop,
     quota::{Halt, HeldServer},
     send,
     shared::{Call, Failure, KeptCall, Needs, Shared},
@@ -141,7 +141,7 @@ impl Server {
             let calls = group.iter().map(|one| (0, Call::new(conn, one, since)));
             send::serve(&self.features.sends, since, calls, &mut [out.buffer()]);
         } else {
-            pop::handler::acks(&self.features.pops, (conn, since), group, out.buffer());
+            route::acks(&self.features, (conn, since), group, out.buffer());
         }
         let Some((call, halt)) = refused else {
             return group.len();

@@ -6,8 +6,9 @@
 use rmq_auth::Actions;
 use rmq_protocol::{
     body::{
-        DeleteGroupList, DeleteTopicList, GroupConfigList, HeartbeatData, LockBatchRequest,
-        QueryAssignmentRequest, SetMessageRequestMode, SubscriptionGroupConfig, TopicConfigList,
+        DeleteGroupList, DeleteTopicList, GroupConfigList, HeartbeatData, LiteSubscriptionCtl,
+        LockBatchRequest, QueryAssignmentRequest, SetMessageRequestMode, SubscriptionGroupConfig,
+        TopicConfigList,
     },
     pop::BatchAckRequest,
     remoting::request_code,
@@ -112,6 +113,37 @@ pub(super) const SEND_BACK: Rule = Rule::Use(|on| {
     on.group(&group, Actions::SUB)?;
     on.publish(&format!("{}{group}", system::RETRY_PREFIX))
 });
+
+// Lite topics, which have the permissions of their parent.
+
+pub(super) const LITE_POP: Rule = Rule::Use(|on| {
+    consume(on, Actions::SUB)?;
+    on.member_id(&on.pair_fields("consumerGroup").1, on.raw_field("clientId"))
+});
+pub(super) const LITE_SUBSCRIBE: Rule = Rule::Use(|on| {
+    with_body(LiteSubscriptionCtl::from_json(on.call.body), |body| {
+        body.subscription_set.iter().try_for_each(|entry| {
+            let (topic, group) = on.pair(&entry.topic, &entry.group);
+            on.group(&group, Actions::SUB)?;
+            on.topic(&topic, Actions::SUB)?;
+            on.member_id(&group, &entry.client_id)
+        })
+    })
+});
+pub(super) const LITE_TOPIC_GET: Rule =
+    Rule::Use(|on| on.topic(&on.topic_field("parentTopic"), READ));
+pub(super) const LITE_CLIENT_GET: Rule = Rule::Use(|on| {
+    let (topic, group) = on.pair(on.raw_field("parentTopic"), on.raw_field("group"));
+    on.group(&group, READ)?;
+    on.topic(&topic, READ)
+});
+/// The response names lite topics of the group's parent.
+pub(super) const LITE_GROUP_GET: Rule = Rule::Use(|on| {
+    let group = on.group_field("group");
+    on.group(&group, READ)?;
+    crate::lite::parent_of(on.shared, &group).map_or(Ok(()), |parent| on.topic(&parent, READ))
+});
+pub(super) const LITE_DISPATCH: Rule = Rule::Use(|on| on.group(&on.group_field("group"), COMMIT));
 
 // Topics.
 

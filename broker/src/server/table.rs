@@ -9,12 +9,12 @@ use rmq_protocol::{
 };
 use rmq_requests::peer;
 
-use super::rule;
+use super::{route, rule};
 use crate::{
     admin, archive,
     clients::{heartbeat, queue_lock},
     features::Features,
-    forward, integrity, migrate, pop,
+    forward, integrity, lite, migrate, pop,
     pull::{self, offset},
     quota, replication,
     send::send_back,

@@ -164,7 +164,7 @@ async fn a_batch_deletes_every_name_or_none_if_one_is_illegal() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_features_are_refused_by_name() {
     let broker = TestBroker::to_pop(1, "").await;
-    for (request, feature) in [(200_071, "lite topics"), (513, "static topics")] {
+    for (request, feature) in [(5001, "RocksDB store"), (513, "static topics")] {
         refused(&broker.ask(request).await, 3, feature);
     }
     for (attribute, feature) in [

@@ -30,6 +30,7 @@ mod group;
 mod group_of_brokers;
 mod json;
 mod light;
+mod lite;
 mod metrics;
 mod migrate;
 mod name_server;

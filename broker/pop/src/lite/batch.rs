@@ -89,7 +89,8 @@ impl Holds {
         self.release(batch);
         self.serial += 1;
         let key = (until, self.serial);
-        self.by_time.insert(*batch.held.insert(key), Arc::clone(name));
+        self.by_time
+            .insert(*batch.held.insert(key), Arc::clone(name));
         if let Some(attempt) = batch.attempt {
             self.by_attempt.insert((attempt, key.1), Arc::clone(name));
         }

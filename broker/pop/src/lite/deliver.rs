@@ -232,7 +232,7 @@ impl<W: Waiters> Group<W> {
     }
 
     /// Changes when a message is visible again; its handle stays the same. A suspension applies to its whole batch.
-    /// Returns `false` if the handle is stale.
+    /// Returns `false` if the handle is stale, or a renewal would undo a suspension.
     pub fn change(&mut self, now: Now, name: &str, ask: ChangeAsk) -> bool {
         let visible_at = now.steady.plus_millis(ask.invisible.millis().into());
         let Some(batch) = self.topics.get_mut(name).and_then(|it| it.batch.as_mut()) else {
@@ -241,6 +241,9 @@ impl<W: Waiters> Group<W> {
         let Some(message) = batch.message(ask.handle.offset.get(), ask.handle.pop_time) else {
             return false;
         };
+        if !message.is_counted && !ask.suspend {
+            return false;
+        }
         message.visible_at = visible_at;
         if ask.suspend {
             for message in batch.open() {

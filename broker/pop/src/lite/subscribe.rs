@@ -60,6 +60,8 @@ pub struct ClientView {
     pub count: usize,
     /// Some of them.
     pub topics: Vec<Name>,
+    /// It has sent its whole set.
+    pub is_complete: bool,
     /// The time of its last request.
     pub accessed: Timestamp,
     /// When it last got a message.
@@ -218,6 +220,7 @@ impl<W: Waiters> Group<W> {
         Some(ClientView {
             count: client.topics.len(),
             topics: client.topics.iter().take(max).cloned().collect(),
+            is_complete: client.is_complete,
             accessed: client.accessed,
             consumed: client.consumed,
         })

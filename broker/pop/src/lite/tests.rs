@@ -193,6 +193,7 @@ fn a_repeated_attempt_and_a_suspension_count_no_delivery() {
     let again = world.attempt("x", 32, Some(7));
     assert_eq!(shown(&again), "a0 a1 b0");
     assert!(world.change("a", handle(0, again.pop_time), 10, true));
+    assert!(!world.change("a", handle(1, again.pop_time), 500, false));
     assert!(world.change("b", handle(0, again.pop_time), 20, false));
     world.pass(20);
     assert_eq!(shown(&world.pop("x", 32)), "a0 a1 b0'");
@@ -231,7 +232,10 @@ fn quotas_refuse_the_whole_change_but_never_a_removal_or_a_repetition() {
     };
     let mut world = World::new(false);
     world.subscribe("x", "a", two).unwrap();
-    assert_eq!(world.subscribe("x", "b c", two), Err(Refusal::ClientQuota(2)));
+    assert_eq!(
+        world.subscribe("x", "b c", two),
+        Err(Refusal::ClientQuota(2))
+    );
     assert_eq!(world.group.subscriptions(), 1);
     world.subscribe("x", "a b", two).unwrap();
     assert_eq!(world.subscribe("y", "a", full), Err(Refusal::BrokerQuota));
@@ -322,11 +326,19 @@ struct History {
 impl History {
     fn pop(&mut self, world: &mut World, client: &str, (max, attempt): (usize, Option<u64>)) {
         world.group.admit(world.now, client).unwrap();
+        world.pass(0);
         let was_ready = world.group.is_ready(client, &mut world.table);
         let held = TOPICS.map(|it| world.group.is_in_flight(it));
         let popped = world.attempt(client, max, attempt);
         assert!(attempt.is_some() || was_ready != popped.claims.is_empty());
-        assert!(popped.claims.iter().map(|it| it.counts.len()).sum::<usize>() <= max);
+        assert!(
+            popped
+                .claims
+                .iter()
+                .map(|it| it.counts.len())
+                .sum::<usize>()
+                <= max
+        );
         for claim in &popped.claims {
             let index = TOPICS.iter().position(|it| **it == *claim.topic).unwrap();
             assert!(attempt.is_some() || !held[index]);

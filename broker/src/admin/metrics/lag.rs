@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashMap};
 use rmq_protocol::body::MessageModel;
 use rmq_types::pop::popped_topic;
 
-use crate::{features::Features, metadata::QueueProgress, shared::session::Subscribed};
+use crate::{features::Features, lite, metadata::QueueProgress, shared::session::Subscribed};
 
 /// One group in one topic.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -36,6 +36,12 @@ pub(crate) fn all(features: &Features) -> Vec<Lag> {
         features.shared.sessions.consumers().subscribed().collect();
     let mut lags = Vec::new();
     let mut seen: BTreeSet<(Box<str>, Box<str>)> = BTreeSet::new();
+    for (topic, group) in lite::bindings(&features.shared) {
+        if let Some(lag) = features.lite.lag(&topic, &group) {
+            lags.push(of_lite_topics(&topic, &group, lag));
+            seen.insert((topic.into(), group.into()));
+        }
+    }
     for topic in features.shared.tables.offsets().topics() {
         if !features.shared.tables.topics().contains(&topic) {
             continue;
@@ -50,9 +56,8 @@ pub(crate) fn all(features: &Features) -> Vec<Lag> {
                 }
                 None => features.shared.tables.groups().contains(&group),
             };
-            if wanted {
+            if wanted && seen.insert((topic.clone(), group.clone())) {
                 lags.push(of_queues(features, &topic, &group, &queues));
-                seen.insert((topic.clone(), group));
             }
         }
     }
@@ -70,6 +75,20 @@ pub(crate) fn all(features: &Features) -> Vec<Lag> {
     }
     lags.sort_by(|one, other| (&one.topic, &one.group).cmp(&(&other.topic, &other.group)));
     lags
+}
+
+fn of_lite_topics(parent: &str, group: &str, lag: lite::Lag) -> Lag {
+    let ready = lag.messages - lag.in_flight;
+    Lag {
+        topic: parent.into(),
+        group: group.into(),
+        behind: lag.messages,
+        behind_millis: lag.millis,
+        inflight: lag.in_flight,
+        ready,
+        // An upper bound, since the oldest message may be in flight.
+        ready_millis: if ready > 0 { lag.millis } else { 0 },
+    }
 }
 
 fn of_queues(

@@ -69,6 +69,11 @@ impl Keys {
         Some((light::lite_queue(parent, lite), group.to_string()))
     }
 
+    /// What the keys of a group in the lite topics of a parent begin with.
+    pub(super) fn prefix(&self, parent: &str, group: &str) -> Option<Box<str>> {
+        self.0.read().prefixes.get(parent)?.get(group).cloned()
+    }
+
     /// The groups that have had a number with this parent.
     pub(super) fn groups_of(&self, parent: &str) -> Vec<Box<str>> {
         let numbers = self.0.read();

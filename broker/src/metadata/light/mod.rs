@@ -278,6 +278,33 @@ impl LightOffsets {
         }
     }
 
+    /// Visits the lite topics of a parent in which a group is behind, with its offsets, in no order and under no lock.
+    /// It allocates nothing for each.
+    pub(crate) fn each_behind(&self, parent: &str, group: &str, mut visit: impl FnMut(&str, i64)) {
+        let Some(number) = self.keys.prefix(parent, group) else {
+            return;
+        };
+        let mut queue = light::lite_prefix(parent);
+        let (before_name, mut names, mut rows) = (queue.len(), String::new(), Vec::new());
+        for shard in 0..SHARDS {
+            names.clear();
+            self.rows.scan(shard, |key, row| {
+                if let Some(name) = key.strip_prefix(&*number) {
+                    rows.push((names.len()..names.len() + name.len(), *row));
+                    names.push_str(name);
+                }
+            });
+            for (name, row) in rows.drain(..) {
+                queue.replace_range(before_name.., &names[name]);
+                let extent = self.store.extent(&queue);
+                let offset = row.position_in(extent).offset;
+                if extent.is_some_and(|it| offset < it.next) {
+                    visit(&queue, offset);
+                }
+            }
+        }
+    }
+
     /// Visits every queue and group with its offset, in no order and under no lock.
     pub(crate) fn each_offset(&self, mut visit: impl FnMut(&str, &str, i64)) {
         self.each(|queue, group, row| {

@@ -205,9 +205,18 @@ fn check_light(queue: &str, group: &str) -> Result<(), Failure> {
 
 /// For one that has waited: what it was allowed then may be forbidden now.
 pub(super) fn check_again(shared: &Shared, wish: &Wish) -> Result<(), Failure> {
+    check_readable(shared, &wish.topic, &wish.group)
+}
+
+/// Fails unless the settings of the broker, the topic and the group allow a pop.
+pub(crate) fn check_readable(
+    shared: &Shared,
+    topic: &TopicConfig,
+    group: &SubscriptionGroupConfig,
+) -> Result<(), Failure> {
     check_broker(shared)?;
-    check_topic(&wish.topic)?;
-    check_group(&shared.tables, &wish.group, &wish.topic.topic_name)
+    check_topic(topic)?;
+    check_group(&shared.tables, group, &topic.topic_name)
 }
 
 fn check_broker(shared: &Shared) -> Result<(), Failure> {

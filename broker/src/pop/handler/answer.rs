@@ -167,7 +167,7 @@ pub(super) fn peeked(
 }
 
 /// The answer of a notification.
-pub(super) fn notification(opaque: i32, (has_msg, polling_full): (bool, bool), out: &mut BytesMut) {
+pub(crate) fn notification(opaque: i32, (has_msg, polling_full): (bool, bool), out: &mut BytesMut) {
     let mut writer = ResponseWriter::new(out, opaque, response_code::SUCCESS);
     writer
         .text("hasMsg", flag(has_msg))

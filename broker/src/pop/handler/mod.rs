@@ -32,6 +32,8 @@ use change::change_invisible;
 use look::peek;
 
 pub(crate) use ack::{acks, batch_ack};
+pub(crate) use admit::check_readable;
+pub(crate) use answer::notification as write_notification;
 pub(crate) use look::{polling_info, rollback};
 
 /// Looks at the queues before a pop is put among the waiting, or answered.

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use rmq_auth::Credentials;
 use rmq_net::{Client, ClientOptions, ClientSecurity, Connection, Outbox, Request, Service};
 use rmq_protocol::{
-    body::{AclInfo, TransactionList},
+    body::{AclInfo, LiteAction, TransactionList},
     header::{ACTING_USER, LIST_TRANSACTIONS},
     remoting::{Command, request_code as code},
 };
 
 use super::{PASSWORD, Secured, acl_request, pull, send};
-use crate::tests::{fixture::heartbeat, ok, refused, send_header, transaction::begin};
+use crate::tests::{fixture::heartbeat, lite, ok, refused, send_header, transaction::begin};
 
 /// A client that refuses every request of the broker with its user's name, which shows who was asked.
 struct Named(&'static str);
@@ -59,6 +59,25 @@ fn reply(id: &str) -> Command {
     Command::request(code::SEND_REPLY_MESSAGE_V2)
         .with_header(&header)
         .with_body("yes")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_user_who_holds_a_client_id_changes_or_pops_its_lite_subscriptions() {
+    let broker = Secured::start("").await;
+    broker.bind("").await;
+    let grants = ["Topic:P=Sub", "Group:L=Sub"];
+    let holder = client(&broker, "holder", &grants).await;
+    let other = client(&broker, "other", &grants).await;
+    ok(broker.call_as(&holder, join("x", "L", &["P"])).await);
+    let subscribe = || lite::control(LiteAction::PartialAdd, "x", "a", None);
+    ok(broker.call_as(&holder, subscribe()).await);
+    for request in [subscribe(), lite::pop_request("x", 0)] {
+        assert_eq!(broker.call_as(&other, request).await.code, 16);
+    }
+    // The lag of a group names lite topics of its parent.
+    let outsider = client(&broker, "outsider", &["Group:L=Get"]).await;
+    let lag = Command::request(code::GET_LITE_GROUP_INFO).with_ext("group", "L");
+    refused(&broker.call_as(&outsider, lag).await, 16, "Topic:P");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

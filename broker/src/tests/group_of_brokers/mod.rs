@@ -8,6 +8,7 @@ mod failover;
 mod forwarding;
 mod late_replica;
 mod light;
+mod lite;
 mod load;
 mod lost_tables;
 mod migrating;

@@ -76,7 +76,7 @@ async fn replicate_progress(master: &TestBroker) {
         .await);
 }
 
-async fn fail_over(group: &mut Group, first: usize) -> usize {
+pub(super) async fn fail_over(group: &mut Group, first: usize) -> usize {
     replicate_progress(&group.brokers[first]).await;
     group.brokers[first].kill();
     group.master().await

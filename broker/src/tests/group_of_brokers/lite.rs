@@ -22,7 +22,7 @@ use super::{
 use crate::shared::Capability;
 
 async fn bound(lines: &str, attributes: &str) -> (Group, usize) {
-    let group = Group::start(2, lines, &[]).await;
+    let group = Group::start(2, &format!("forwardToMaster=true\n{lines}"), &[]).await;
     let master = group.in_sync(1).await;
     let role = &group.brokers[master].shared().role;
     (group.until(async || role.require(Capability::LightQueues).ok())).await;

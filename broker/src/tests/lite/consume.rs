@@ -99,7 +99,7 @@ async fn each_offset_option_says_where_a_subscription_begins() {
     let broker = TestBroker::for_lite("", "").await;
     broker.send_lite("a0 a1").await;
     broker.let_pass(Duration::from_mins(2));
-    let between = broker.now() - 60_000;
+    let between = broker.shared().now().millis() - 60_000;
     broker.send_lite("a2").await;
     let subscribe = async |kind, value| {
         let option = Some(OffsetOption { kind, value });

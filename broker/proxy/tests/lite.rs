@@ -237,6 +237,27 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_namespace_prefixes_the_parent_and_the_group_but_not_the_lite_topic() {
+        let stage = stage().await;
+        let mut group = SubscriptionGroupConfig::named("n%g");
+        group
+            .attributes
+            .insert(lite::BIND_TOPIC.into(), "n%t".into());
+        stage.fake.set(|state| {
+            state.topics.insert("n%t".into(), Some("LITE".into()));
+            state.groups.insert("n%g".into(), group);
+        });
+        let mut request = change(PartialAdd, &["x"]);
+        for name in [&mut request.topic, &mut request.group] {
+            name.as_mut().unwrap().resource_namespace = "n".into();
+        }
+        assert_eq!(sync(&stage, request).await, Code::Ok);
+        let sent = stage.fake.state().lite.changes[0].clone();
+        assert_eq!([sent.topic, sent.group], ["n%t", "n%g"]);
+        assert_eq!(set_at(&stage, A), ["x"]);
+    }
+
+    #[tokio::test]
     async fn bad_subscriptions_and_those_over_a_limit_have_their_codes() {
         let stage = stage_with(|options| options.limits.lite_subscription_rate_max = 1).await;
         let one = || change(PartialAdd, &["x"]);

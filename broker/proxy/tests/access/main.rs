@@ -10,6 +10,7 @@ mod calls;
 mod common;
 mod groups;
 mod grpc;
+mod lite;
 mod quotas;
 mod remoting;
 mod rig;

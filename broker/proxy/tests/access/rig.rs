@@ -223,6 +223,13 @@ impl Managed {
         self.done(request.with_body(fields.to_string())).await;
     }
 
+    pub(crate) async fn has_consumers(&self, group: &'static str) -> bool {
+        let request =
+            Command::request(code::GET_CONSUMER_CONNECTION_LIST).with_ext("consumerGroup", group);
+        let addr = self.broker.local_addr().to_string();
+        self.peer.call(&addr, request, WITHIN).await.unwrap().code == 0
+    }
+
     /// A value of the runtime table.
     pub(crate) async fn runtime(&self, key: &str) -> Option<String> {
         let response = self

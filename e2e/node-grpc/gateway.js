@@ -4,7 +4,9 @@
 
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
-const { FilterExpression, Producer, PushConsumer, SimpleConsumer, ConsumeResult } = require('rocketmq-client-nodejs');
+const {
+  ConsumeResult, FilterExpression, LitePushConsumerBuilder, Producer, PushConsumer, SimpleConsumer,
+} = require('rocketmq-client-nodejs');
 const { FilterType, TransactionResolution } = require('rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb');
 
 // Long enough for a busy computer: nothing waits for it unless something is broken.
@@ -19,12 +21,9 @@ const unique = (what) => `e2e-node-${what}-${run}-${number++}`;
 const admin = (...line) => execFileSync(process.env.ROCKETMQ_BIN, ['admin', ...line]);
 const progress = (group) => JSON.parse(admin('group', 'progress', group, '-o', 'json'));
 const pause = (millis) => new Promise((done) => setTimeout(done, millis));
-const options = () => ({
-  endpoints: process.env.GRPC_ADDR,
-  namespace: '',
-  requestTimeout: 10_000,
-  logger: silent,
-});
+const defaults = () => ({ endpoints: process.env.GRPC_ADDR, namespace: '', logger: silent });
+const options = () => ({ ...defaults(), requestTimeout: 10_000 });
+const range = (first, end) => Array.from({ length: end - first }, (_, at) => first + at);
 
 function newTopic(kind) {
   const topic = unique('topic');
@@ -91,6 +90,19 @@ async function push(group, topic) {
     new PushConsumer({ ...options(), consumerGroup: group, subscriptions, messageListener }),
   );
   return inbox;
+}
+
+/** A lite push consumer with default settings, and the bodies that it got from each lite topic. */
+async function litePush(group, parent) {
+  const inbox = {};
+  const consume = async (message) => {
+    (inbox[message.liteTopic] ??= []).push(Number(message.body));
+    return ConsumeResult.SUCCESS;
+  };
+  const builder = new LitePushConsumerBuilder().setClientConfiguration(defaults()).setMessageListener({ consume });
+  const consumer = await builder.setConsumerGroup(group).bindTopic(parent).build();
+  opened.push(consumer);
+  return [consumer, inbox];
 }
 
 const tests = {
@@ -180,6 +192,32 @@ const tests = {
     for (const name of ['a', 'b']) {
       assert.deepEqual(inbox.filter(([group]) => group === name).map(([, body]) => body), wanted);
     }
+  },
+
+  async 'each client receives its own lite topics in order'() {
+    const [topic, group] = [newTopic('LITE'), unique('group')];
+    admin('group', 'create', group, '--ordered', 'true', '--lite-parent', topic);
+    const sender = await started(new Producer({ ...defaults(), topics: [topic] }));
+    const send = (liteTopic, at) => sender.send({ topic, liteTopic, body: Buffer.from(`${at}`) });
+    const [[one, first], [two, second]] = [await litePush(group, topic), await litePush(group, topic)];
+    await send('a', 0);
+    await one.subscribeLite('a');
+    await one.subscribeLite('b');
+    await two.subscribeLite('c');
+    for (const at of range(1, COUNT)) {
+      for (const name of 'abc') await send(name, at);
+    }
+    await until(() => [first.a, first.b, second.c].every((got) => got?.includes(COUNT - 1)), 'every message');
+    await until(() => JSON.parse(admin('lite', 'lag', group, '-o', 'json')).lag === 0, 'no lag');
+
+    await one.unsubscribeLite('b');
+    await send('b', COUNT);
+    await send('a', COUNT);
+    await until(() => first.a.includes(COUNT), 'the last message of a');
+    await two.subscribeLite('b');
+    await until(() => second.b, 'the rest of b');
+    assert.deepEqual(first, { a: range(0, COUNT + 1), b: range(1, COUNT) });
+    assert.deepEqual(second, { b: [COUNT], c: range(1, COUNT) });
   },
 };
 

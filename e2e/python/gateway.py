@@ -11,10 +11,23 @@ import sys
 import threading
 import time
 import traceback
+from unittest import SkipTest
 
-from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, Message,
-                      MessageListener, Producer, PushConsumer, SimpleConsumer, TransactionChecker,
-                      TransactionResolution)
+from rocketmq import (
+    ClientConfiguration,
+    ConsumeResult,
+    Credentials,
+    FilterExpression,
+    LitePushConsumer,
+    LiteSimpleConsumer,
+    Message,
+    MessageListener,
+    Producer,
+    PushConsumer,
+    SimpleConsumer,
+    TransactionChecker,
+    TransactionResolution,
+)
 from rocketmq.grpc_protocol import FilterType
 
 # Long enough for a busy computer: nothing waits for it unless something is broken.
@@ -30,7 +43,7 @@ def unique(what):
 
 
 def admin(*arguments):
-    subprocess.run([os.environ["ROCKETMQ_BIN"], "admin", *arguments], check=True, capture_output=True)
+    return subprocess.run([os.environ["ROCKETMQ_BIN"], "admin", *arguments], check=True, capture_output=True).stdout
 
 
 def new_topic(kind):
@@ -101,8 +114,16 @@ class Inbox(MessageListener):
 
     def consume(self, message):
         with self.lock:
-            self.messages.append((message.message_group, message.body.decode()))
+            self.messages.append((message.message_group or message.lite_topic, message.body.decode()))
         return ConsumeResult.SUCCESS
+
+    def numbers(self):
+        """The bodies of each message group or lite topic, in the order of their arrival."""
+        found = {}
+        with self.lock:
+            for name, body in self.messages:
+                found.setdefault(name, []).append(int(body))
+        return found
 
 
 def test_a_message_comes_back_with_its_parts():
@@ -184,6 +205,69 @@ def test_messages_of_a_group_come_in_order():
         assert [int(body) for group, body in inbox.messages if group == name] == list(range(20)), inbox.messages
 
 
+class LiteParent:
+    """A parent topic, a group that is bound to it, and a producer. The clients keep their default settings."""
+
+    def __init__(self):
+        self.topic, self.group = new_topic("LITE"), unique("group")
+        admin("group", "create", self.group, "--ordered", "true", "--lite-parent", self.topic)
+        self.defaults = ClientConfiguration(os.environ["GRPC_ADDR"], Credentials())
+        self.producer = started(Producer(self.defaults, (self.topic,)))
+
+    def send(self, lite_topic, number):
+        sent = message(self.topic, str(number))
+        sent.lite_topic = lite_topic
+        self.producer.send(sent)
+
+    def push(self, inbox):
+        return started(LitePushConsumer(self.defaults, self.group, self.topic, inbox))
+
+    def wait_until_acknowledged(self):
+        wait_for(lambda: json.loads(admin("lite", "lag", self.group, "-o", "json"))["lag"] == 0, "no lag")
+
+
+def subscribe(consumer, *lite_topics):
+    for name in lite_topics:
+        consumer.subscribe_lite(name)
+    # Client 5.1.2 has sent each character as a name of its own. Its whole set has the right names.
+    consumer.subscribe_lite_all()
+
+
+def test_each_client_receives_its_own_lite_topics_in_order() -> None:
+    parent, first, second = LiteParent(), Inbox(), Inbox()
+    one, two = parent.push(first), parent.push(second)
+    parent.send("alpha", 0)
+    subscribe(one, "alpha", "beta")
+    subscribe(two, "gamma")
+    for number in range(1, COUNT):
+        for name in ("alpha", "beta", "gamma"):
+            parent.send(name, number)
+    wait_for(lambda: len(first.messages) + len(second.messages) > 3 * (COUNT - 1), "every message")
+    parent.wait_until_acknowledged()
+
+    one.unsubscribe_lite("beta")
+    parent.send("beta", COUNT)
+    parent.send("alpha", COUNT)
+    wait_for(lambda: COUNT in first.numbers()["alpha"], "the last message of alpha")
+    subscribe(two, "beta")
+    wait_for(lambda: "beta" in second.numbers(), "the rest of beta")
+    assert first.numbers() == {"alpha": list(range(COUNT + 1)), "beta": list(range(1, COUNT))}, first.numbers()
+    assert second.numbers() == {"beta": [COUNT], "gamma": list(range(1, COUNT))}, second.numbers()
+
+
+def test_a_simple_consumer_receives_a_lite_topic_in_order() -> None:
+    if os.environ.get("E2E_AGAINST") == "java":
+        raise SkipTest("Java 5.5.0 has no lite simple consumers")
+    parent = LiteParent()
+    consumer = started(LiteSimpleConsumer(parent.topic, parent.defaults, parent.group))
+    subscribe(consumer, "alpha")
+    for number in range(COUNT):
+        parent.send("alpha", number)
+        parent.send("beta", number)
+    got = [(it.lite_topic, int(it.body)) for it in receive(consumer, COUNT)]
+    assert got == [("alpha", number) for number in range(COUNT)], got
+
+
 class CommitWhenAsked(TransactionChecker):
     def check(self, message: Message) -> TransactionResolution:
         return TransactionResolution.COMMIT
@@ -214,13 +298,16 @@ def main():
     if len(tests) > 1 and only not in dict(tests):
         # They mostly wait. A process for each: clients of one process share their connection.
         children = [subprocess.Popen([sys.executable, __file__, name]) for name, _ in tests]
-        sys.exit(1 if any([child.wait() for child in children]) else 0)
+        codes = [child.wait() for child in children]
+        sys.exit(1 if any(codes) else 0)
     failed = False
     for name, test in tests:
         try:
             test()
             event("pass", name)
-        except Exception:  # noqa: BLE001: every failure is a result
+        except SkipTest:
+            event("skip", name)
+        except Exception:  # noqa: BLE001 - every failure is a result
             failed = True
             event("output", name, traceback.format_exc())
             event("fail", name)

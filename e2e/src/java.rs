@@ -117,11 +117,16 @@ pub struct JavaServer {
 impl JavaServer {
     /// Starts both on free ports, with small files, and waits until the broker is registered.
     pub fn start(tools: &JavaTools) -> anyhow::Result<Self> {
+        Self::start_small(tools, &[])
+    }
+
+    /// As [`JavaServer::start`], with more lines of `broker.conf`.
+    pub(crate) fn start_small(tools: &JavaTools, more: &[(&str, String)]) -> anyhow::Result<Self> {
         let small = [
             ("mappedFileSizeCommitLog", (64 << 20).to_string()),
             ("mappedFileSizeConsumeQueue", "600000".to_owned()),
         ];
-        Self::start_with(tools, &[&small[..], &for_tests()].concat())
+        Self::start_with(tools, &[&small[..], &for_tests(), more].concat())
     }
 
     /// As [`JavaServer::start`], with these lines of `broker.conf`.
@@ -300,6 +305,12 @@ pub(crate) fn for_tests() -> [(&'static str, String); 4] {
         ("transactionMetricFlushInterval", "200".to_owned()),
         ("osPageCacheBusyTimeOutMills", "10000".to_owned()),
     ]
+}
+
+/// Lines of `broker.conf` without which a Java broker has no light queues and no lite topics.
+/// They also move all its offsets to another file.
+pub(crate) fn light_queues() -> [(&'static str, String); 2] {
+    ["enableLmq", "enableMultiDispatch"].map(|key| (key, "true".to_owned()))
 }
 
 /// A `broker.conf` that the Java broker and ours both read.

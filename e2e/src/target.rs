@@ -4,7 +4,7 @@
 //! one it has, but for the name in `E2E_AGAINST`.
 
 use crate::cluster::Cluster;
-use crate::java::{JavaServer, JavaTools};
+use crate::java::{JavaServer, JavaTools, light_queues};
 use crate::process::End;
 
 /// Which server.
@@ -14,6 +14,8 @@ pub enum Against {
     Ours,
     /// The Java NameServer and broker from Maven, with our gateway before them.
     Java,
+    /// The same with Java's own proxy.
+    JavaProxy,
 }
 
 impl Against {
@@ -21,7 +23,7 @@ impl Against {
     pub fn name(self) -> &'static str {
         match self {
             Self::Ours => "ours",
-            Self::Java => "java",
+            Self::Java | Self::JavaProxy => "java",
         }
     }
 }
@@ -41,11 +43,20 @@ impl Target {
         Ok(match against {
             Against::Ours => Self::Ours(Box::new(Cluster::up()?)),
             Against::Java => {
-                let mut java = JavaServer::start(&JavaTools::prepare()?)?;
+                let mut java = JavaServer::start_small(&JavaTools::prepare()?, &light_queues())?;
                 java.start_our_gateway()?;
                 Self::Java(Box::new(java))
             }
+            Against::JavaProxy => Self::all_java(&[])?,
         })
+    }
+
+    /// Starts Java's NameServer, its broker with more lines of `broker.conf`, and its proxy.
+    pub(crate) fn all_java(settings: &[(&str, String)]) -> anyhow::Result<Self> {
+        let settings = [&light_queues(), settings].concat();
+        let mut java = JavaServer::start_small(&JavaTools::prepare_with_proxy()?, &settings)?;
+        java.gateway()?;
+        Ok(Self::Java(Box::new(java)))
     }
 
     /// What the suites get in their environment.

@@ -4,6 +4,7 @@
 //! a failing tool whose report shows no failure is an error.
 
 use super::{Case, Outcome, go, junit};
+use crate::access::ROOT;
 use crate::cluster::{program, project_root};
 use crate::control::Control;
 use crate::java::SHORT_LIVED;
@@ -25,7 +26,7 @@ pub(super) fn java(
     jvm: &[&str],
     log: &Path,
 ) -> anyhow::Result<Vec<Case>> {
-    java_project(JAVA, against, tests, jvm, log)
+    java_project(JAVA, Target::start(against)?, tests, jvm, log)
 }
 
 /// Runs classes of the project with the Java client of gRPC, which has its own dependencies.
@@ -34,12 +35,17 @@ pub(super) fn java_grpc(
     only: Option<&str>,
     log: &Path,
 ) -> anyhow::Result<Vec<Case>> {
-    java_project(JAVA_GRPC, against, only.unwrap_or("*Test"), &[], log)
+    java_grpc_on(Target::start(against)?, only.unwrap_or("*Test"), log)
+}
+
+/// The same on servers that the caller has started.
+pub(super) fn java_grpc_on(target: Target, tests: &str, log: &Path) -> anyhow::Result<Vec<Case>> {
+    java_project(JAVA_GRPC, target, tests, &[], log)
 }
 
 fn java_project(
     project: &str,
-    against: Against,
+    target: Target,
     tests: &str,
     jvm: &[&str],
     log: &Path,
@@ -57,8 +63,11 @@ fn java_project(
         .args(jvm)
         .arg(format!("-Duser.home={}", home.display()))
         .args(["-cp", &maven::classpath(&project, &[])?])
-        .args(junit::arguments(tests, &home));
-    let status = run(against, command, log, None)?;
+        .args(junit::arguments(tests, &home))
+        // For `rocketmq admin`. Servers without access control ignore them.
+        .env("ROCKETMQ_ACCESS_KEY", ROOT.user)
+        .env("ROCKETMQ_SECRET_KEY", ROOT.password);
+    let status = run(target, command, log, None)?;
     let cases = junit::read(&home)?;
     check(status, &cases, log)?;
     Ok(cases)
@@ -92,7 +101,7 @@ fn go_module(
         .args(["-vet=off", "-run", only.unwrap_or("."), "./..."])
         .current_dir(project_root().join(module));
     let output = File::create(&events).context("cannot write the events of go test")?;
-    let status = run(against, command, log, Some(output))?;
+    let status = run(Target::start(against)?, command, log, Some(output))?;
     let text = std::fs::read_to_string(&events)?;
     let cases = go::read(&text);
     check(status, &cases, &events)?;
@@ -188,7 +197,7 @@ pub(super) fn rust_command(binary: &str) -> anyhow::Result<Command> {
 fn script(against: Against, command: Command, log: &Path) -> anyhow::Result<Vec<Case>> {
     let events = log.with_extension("json");
     let output = File::create(&events).context("cannot write the events of the tests")?;
-    let status = run(against, command, log, Some(output))?;
+    let status = run(Target::start(against)?, command, log, Some(output))?;
     let cases = go::read(&std::fs::read_to_string(&events)?);
     check(status, &cases, log)?;
     Ok(cases)
@@ -201,10 +210,10 @@ pub(super) fn done(mut command: Command, what: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Starts a cluster, runs the tool with its addresses, and stops the cluster. What the tool says goes to
+/// Runs the tool with the addresses of a cluster, and stops the cluster. What the tool says goes to
 /// `log`, its standard output to `events` if there are some.
 fn run(
-    against: Against,
+    target: Target,
     mut command: Command,
     log: &Path,
     events: Option<File>,
@@ -213,7 +222,6 @@ fn run(
     if let Some(program) = program().ok().and_then(|path| path.canonicalize().ok()) {
         command.env("ROCKETMQ_BIN", program);
     }
-    let target = Target::start(against)?;
     let environment = target.environment();
     let target = Arc::new(Mutex::new(Some(target)));
     let control = Control::serve(Arc::clone(&target))?;

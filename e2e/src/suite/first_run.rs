@@ -15,6 +15,7 @@ use anyhow::Context as _;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(90);
@@ -27,7 +28,7 @@ const SEND: &[&str] = &["send", "hello", BODY];
 /// A test, which gets an empty directory.
 type Test = fn(&Path) -> anyhow::Result<()>;
 
-const TESTS: [(&str, Test); 6] = [
+const TESTS: [(&str, Test); 7] = [
     (
         "the binary of the release archive runs a cluster outside the checkout",
         release_archive,
@@ -35,6 +36,10 @@ const TESTS: [(&str, Test); 6] = [
     ("the Python example receives what it sends", |scratch| {
         example(scratch, || python(scratch))
     }),
+    (
+        "the Python example of lite topics receives the sessions that it follows, in order",
+        |scratch| despite_timeouts(|| lite_topics(scratch)),
+    ),
     ("the Java gRPC example receives what it sends", |scratch| {
         example(scratch, || java("java-grpc", scratch))
     }),
@@ -195,6 +200,16 @@ fn go(scratch: &Path) -> anyhow::Result<Example> {
 }
 
 fn python(scratch: &Path) -> anyhow::Result<Example> {
+    Ok(Example {
+        producer: python_script("producer.py", scratch)?,
+        consumer: python_script("consumer.py", scratch)?,
+    })
+}
+
+fn python_script(script: &str, scratch: &Path) -> anyhow::Result<Command> {
+    // Two tests share the virtual environment.
+    static INSTALLATION: Mutex<()> = Mutex::new(());
+    let _turn = INSTALLATION.lock();
     let project = project("python");
     let venv = project.join(".venv");
     if !venv.join("bin/pip").is_file() {
@@ -203,29 +218,46 @@ fn python(scratch: &Path) -> anyhow::Result<Example> {
     let mut install = Command::new(venv.join("bin/pip"));
     install.args(["install", "--no-compile", "--disable-pip-version-check"]);
     output(install.arg("-r").arg(project.join("requirements.txt")))?;
-    let [producer, consumer] = ["producer.py", "consumer.py"].map(|script| {
-        let mut command = Command::new(venv.join("bin/python"));
-        // The client writes its log below the home directory.
-        command.arg(project.join(script)).env("HOME", scratch);
-        command
-    });
-    Ok(Example { producer, consumer })
+    let mut command = Command::new(venv.join("bin/python"));
+    // The client writes its log below the home directory.
+    command.arg(project.join(script)).env("HOME", scratch);
+    Ok(command)
+}
+
+/// Runs the example of `docs/develop/lite-topics.md` on its manifest.
+fn lite_topics(scratch: &Path) -> anyhow::Result<()> {
+    let mut example = python_script("lite_topics.py", scratch)?;
+    let cluster = Cluster::up_manifest(&project_root().join("examples/lite-topics.yaml"))?;
+    let printed = output(example.env("GRPC_ADDR", cluster.gateway()))?;
+    for session in ["chat-1", "chat-2"] {
+        let prefix = format!("received {session}: ");
+        let turns = printed.lines().filter_map(|line| line.strip_prefix(&prefix));
+        anyhow::ensure!(
+            turns.eq(["turn 1", "turn 2", "turn 3"]),
+            "{session} is incomplete or out of order: {printed}"
+        );
+    }
+    Ok(())
+}
+
+fn example(scratch: &Path, build: impl Fn() -> anyhow::Result<Example>) -> anyhow::Result<()> {
+    despite_timeouts(|| exchange(scratch, build()?))
 }
 
 /// Tests an example. The clients' default timeout of three seconds includes loading their own code, which
 /// can take longer on a busy host. So a client that reports a timeout gets two more attempts.
-fn example(scratch: &Path, build: impl Fn() -> anyhow::Result<Example>) -> anyhow::Result<()> {
+fn despite_timeouts(test: impl Fn() -> anyhow::Result<()>) -> anyhow::Result<()> {
     let timed_out = |error: &anyhow::Error| {
         let text = format!("{error:#}").to_lowercase();
         text.contains("timeout") || text.contains("deadline")
     };
     for _ in 0..2 {
-        match exchange(scratch, build()?) {
+        match test() {
             Err(error) if timed_out(&error) => eprintln!("trying again after: {error:#}"),
             outcome => return outcome,
         }
     }
-    exchange(scratch, build()?)
+    test()
 }
 
 /// Runs the producer and then the consumer, which must print the same message ids and bodies.

@@ -10,6 +10,7 @@ mod first_run;
 mod go;
 mod junit;
 mod kill;
+mod lite_limits;
 mod popping;
 mod security;
 mod sql;
@@ -55,6 +56,8 @@ pub enum Suite {
     GoGrpc,
     /// The official Rust client of gRPC.
     RustGrpc,
+    /// The expiry of lite topics, a broker's limits on them, and their permissions.
+    LiteLimits,
     /// The Java clients with right and wrong credentials, with and without TLS.
     Security,
     /// The same with every other official client and tool, and a secured group with a Java broker.
@@ -69,6 +72,8 @@ pub enum Suite {
     SwapTimers,
     /// The same with open transactions.
     SwapTransactions,
+    /// The same with light queues and lite topics.
+    SwapLight,
     /// Our broker, killed at random moments under load.
     Kill,
     /// Groups with replicas, whose masters are killed, frozen and moved.
@@ -211,6 +216,7 @@ pub fn run(
         Suite::NodeGrpc => clients::node_grpc(against, only, log)?,
         Suite::GoGrpc => clients::go_grpc(against, only, log)?,
         Suite::RustGrpc => clients::rust_grpc(against, only, log)?,
+        Suite::LiteLimits => lite_limits::run(against, only, log)?,
         Suite::Security => security::java(against, only, log)?,
         Suite::SecurityOthers => security::others(against, only, log)?,
         Suite::FirstRun => first_run::run(only),
@@ -218,6 +224,7 @@ pub fn run(
         Suite::Swap => swap::run(against, only, log)?,
         Suite::SwapTimers => swap::timers::run(against, only, log)?,
         Suite::SwapTransactions => swap::transactions::run(against, log)?,
+        Suite::SwapLight => swap::light::run(against, log)?,
         Suite::Kill => kill::run(against, only, rounds)?,
         Suite::Failover => failover::run(against, only, rounds)?,
         Suite::FailoverNetwork => failover::run_network(against, only, rounds)?,

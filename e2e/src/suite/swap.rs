@@ -4,6 +4,7 @@
 //! hosts and properties, queue bounds, topic and group settings, progress) with what the step before
 //! showed, line by line; then it adds to the same topics for the next.
 
+pub(super) mod light;
 mod pop;
 pub(super) mod timers;
 pub(super) mod transactions;
@@ -181,7 +182,7 @@ impl<'a> Folder<'a> {
 
     fn start_broker(&self, by: By) -> anyhow::Result<Process> {
         let conf = self.folder.path().join("broker.conf");
-        if by == By::Java || self.against == Against::Java {
+        if by == By::Java || self.against != Against::Ours {
             return java::start_broker(self.tools, self.folder.path(), &conf);
         }
         let mut command = Command::new(program()?);
@@ -197,8 +198,11 @@ impl<'a> Folder<'a> {
     }
 
     fn driver(&self, what: &str, ledger: &Path) -> anyhow::Result<()> {
-        let mut arguments = vec![what, "--namesrv", &self.name_server];
-        arguments.extend(["--ledger", path_text(ledger)?, "--seed", "swap"]);
+        self.driver_with(what, &["--ledger", path_text(ledger)?, "--seed", "swap"])
+    }
+
+    fn driver_with(&self, what: &str, options: &[&str]) -> anyhow::Result<()> {
+        let arguments = [&[what, "--namesrv", self.name_server.as_str()], options].concat();
         let errors = File::options().create(true).append(true).open(self.log)?;
         let mut command = self.tools.driver(self.folder.path(), "driver", &arguments);
         let output = command

@@ -63,6 +63,7 @@ const CONSOLE: Step = Step::suite("console in Chromium", "console");
 const SWAP: Step = Step::suite("store folders, Java and ours", "swap");
 const SWAP_TIMERS: Step = Step::suite("timers in store folders", "swap-timers");
 const SWAP_TRANSACTIONS: Step = Step::suite("transactions in store folders", "swap-transactions");
+const SWAP_LIGHT: Step = Step::suite("light queues in store folders", "swap-light");
 const KILL: Step = Step::own_suite("kills under load", "kill");
 /// Makes a debug build use the code that replaces the calls of Linux on macOS.
 const PORTABLE: (&str, &str) = ("ROCKETMQ_TEST_PORTABLE", "1");
@@ -98,6 +99,10 @@ const RETENTION_OTHERS: Step =
     Step::suite("reads through a long outage", "retention-others").in_turn(Turn::Alone);
 /// On a busy host its clients are too slow to reach their quotas.
 const QUOTAS: Step = Step::suite("clients under quotas", "quotas").in_turn(Turn::Alone);
+const LITE: Step = Step::suite("lite topics through faults", "lite").in_turn(Turn::Alone);
+const LITE_OTHERS: Step =
+    Step::suite("lite topics, other faults", "lite-others").in_turn(Turn::Alone);
+const LITE_LIMITS: Step = Step::suite("lite topics, expiry and limits", "lite-limits");
 const MIGRATE: Step = Step::suite("migration from Java 4.9", "migrate").in_turn(Turn::Alone);
 const MIGRATE_OTHERS: Step =
     Step::suite("migration, other cases", "migrate-others").in_turn(Turn::Alone);
@@ -154,6 +159,7 @@ const COMMON: &[Step] = &[
     ARCHIVE,
     RETENTION,
     QUOTAS,
+    LITE,
     MIGRATE,
     JAVA,
     CONSOLE,
@@ -178,9 +184,12 @@ const REST: &[Step] = &[
     UPGRADE,
     ARCHIVE_OTHERS,
     RETENTION_OTHERS,
+    LITE_OTHERS,
     MIGRATE_OTHERS,
     UNNOTICED,
+    LITE_LIMITS,
     SWAP,
+    SWAP_LIGHT,
     SWAP_TIMERS,
     SWAP_TRANSACTIONS,
     STORE_PORTABLE,
@@ -231,7 +240,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "first-run" => &[PROGRAMS, FIRST_RUN],
         "console" => &[PROGRAMS, CONSOLE],
         "portable" => &[PROGRAMS, STORE_PORTABLE],
-        "swap" => &[PROGRAMS, SWAP, SWAP_TIMERS, SWAP_TRANSACTIONS],
+        "swap" => &[PROGRAMS, SWAP, SWAP_LIGHT, SWAP_TIMERS, SWAP_TRANSACTIONS],
         "kill" => &[PROGRAMS, KILL],
         "failover" => &[PROGRAMS, FAILOVER, FAILOVER_NETWORK, FAILOVER_JAVA],
         "unnoticed" => &[PROGRAMS, UNNOTICED],
@@ -240,6 +249,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "archive" => &[PROGRAMS, ARCHIVE, ARCHIVE_OTHERS],
         "retention" => &[PROGRAMS, RETENTION, RETENTION_OTHERS],
         "quotas" => &[PROGRAMS, QUOTAS],
+        "lite" => &[PROGRAMS, LITE, LITE_OTHERS, LITE_LIMITS, SWAP_LIGHT],
         "migrate" => &[PROGRAMS, MIGRATE, MIGRATE_OTHERS],
         "simulation" => &[SIMULATION],
         "charts" => &[PROGRAMS, CHARTS],
@@ -250,7 +260,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
             "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, archive, retention, \
-             quotas, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, rest and all"
+             quotas, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, rest and all"
         ),
     };
     Ok(steps.to_vec())

@@ -13,6 +13,7 @@ import java.util.Map;
  * Driver broker  --conf FILE                     likewise; the file is a broker.conf
  * Driver produce --namesrv A --ledger F --seed S writes topics, messages and group progress, notes them in F
  * Driver extend  --namesrv A --ledger F --seed S checks that everything noted in F is there, exit 1 if not; then produces
+ * Driver light   --namesrv A --turn N            checks the light queues and lite topics of N earlier turns, and adds to them
  * Driver endure  --namesrv A --topic T --until F sends and consumes until F is there; exit 1 if a message is missing
  * Driver leave   --namesrv A --ledger F --until U --patience N sends delays, timers and transactions until U is there, and leaves some pending
  * Driver collect --namesrv A --ledger F --lost T --patience N  checks that all in F arrives, the pending ones after T; exit 1 if not
@@ -24,7 +25,7 @@ public final class Driver {
 
     public static void main(String[] args) throws Exception {
         if (args.length == 0) {
-            System.err.println("usage: Driver namesrv|broker|produce|extend|endure|leave|collect --option value ...");
+            System.err.println("usage: Driver namesrv|broker|produce|extend|light|endure|leave|collect --option value ...");
             System.exit(2);
         }
         Map<String, String> options = options(args);
@@ -36,6 +37,10 @@ public final class Driver {
                     System.exit(1);
                 }
                 new LedgerWriter(required(options, "namesrv"), required(options, "seed")).write(required(options, "ledger"));
+                System.exit(0);
+            }
+            case "light" -> {
+                LightHandover.run(required(options, "namesrv"), Integer.parseInt(required(options, "turn")));
                 System.exit(0);
             }
             case "endure" -> System.exit(new Endurance().run(required(options, "namesrv"), required(options, "topic"),

@@ -50,14 +50,15 @@ public final class Topology {
 
     /** Creates (or changes) a topic and waits until clients can see it. */
     public void createTopic(String topic, int queues) throws Exception {
-        TopicConfig config = new TopicConfig(topic);
-        config.setReadQueueNums(queues);
-        config.setWriteQueueNums(queues);
+        createTopic(new TopicConfig(topic, queues, queues));
+    }
+
+    public void createTopic(TopicConfig config) throws Exception {
         clients.admin().createAndUpdateTopicConfig(brokerAddr, config);
         if (AGAINST_JAVA) {
             updateAgainUntilRouted(config);
         }
-        awaitRoute(topic, queues);
+        awaitRoute(config.getTopicName(), config.getWriteQueueNums());
     }
 
     /** The Java broker at times registers two changes in the wrong order; the older one then stays at the name server. */

@@ -58,7 +58,7 @@ final class Gateway implements AutoCloseable {
         }
     }
 
-    /** A topic of this kind: NORMAL, FIFO, DELAY or TRANSACTION. */
+    /** A topic of this kind: NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY or LITE. */
     static String topic(String kind) throws Exception {
         String topic = unique("topic");
         admin("topic", "create", topic, "-q", "4", "-a", "message.type=" + kind);

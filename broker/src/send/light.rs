@@ -47,7 +47,7 @@ impl Dispatch {
             (None, Some(list)) => listed(shared, call, topic, &String::from_utf8_lossy(list))?,
             (None, None) => return Ok(None),
         };
-        if queues_in(&names).next().is_none() {
+        if names.is_empty() {
             return Ok(None);
         }
         if !(settings.enable_lmq && settings.enable_multi_dispatch) {
@@ -71,7 +71,11 @@ impl Dispatch {
     ) -> Result<(), Failure> {
         let is_new =
             |name: &&str| shared.store.light_queue(name).is_none() && !self.created.contains(*name);
-        let new: Vec<_> = queues_in(names).filter(is_new).map(str::to_owned).collect();
+        let new: Vec<_> = names
+            .split(SEPARATOR)
+            .filter(is_new)
+            .map(str::to_owned)
+            .collect();
         let count = shared.store.light_queue_count() + self.created.len();
         let max = settings.max_lmq_consume_queue_num.get() as usize;
         if !new.is_empty() && count + new.len() > max {
@@ -91,12 +95,8 @@ pub(super) fn reserved_bytes(list: &str) -> usize {
     names::INNER_MULTI_QUEUE_OFFSET.len() + 2 + list.split(SEPARATOR).count() * OFFSET_BYTES_MAX
 }
 
-/// A list may hold other names, which get no offset.
-fn queues_in(names: &str) -> impl Iterator<Item = &str> {
-    names.split(SEPARATOR).filter(|name| light::is_light(name))
-}
-
-/// A client's list without repetitions.
+/// A client's list without repetitions and other names. Those would get an empty offset, and a Java broker that reads
+/// such a record stops dispatching.
 fn listed(
     shared: &Shared,
     call: &Call<'_>,
@@ -110,9 +110,9 @@ fn listed(
         )));
     }
     let mut seen = BTreeSet::new();
-    names.retain(|name| seen.insert(*name));
+    names.retain(|name| light::is_light(name) && seen.insert(*name));
     let mut others = Vec::new();
-    for name in names.iter().filter(|name| light::is_light(name)) {
+    for name in &names {
         light::check(name).map_err(|error| illegal(error.to_string()).about(name))?;
         // Wider than `light::split`, so that no other queue shares the prefix of a parent's lite topics.
         match name

@@ -231,7 +231,9 @@ fn lite_topics(scratch: &Path) -> anyhow::Result<()> {
     let printed = output(example.env("GRPC_ADDR", cluster.gateway()))?;
     for session in ["chat-1", "chat-2"] {
         let prefix = format!("received {session}: ");
-        let turns = printed.lines().filter_map(|line| line.strip_prefix(&prefix));
+        let turns = printed
+            .lines()
+            .filter_map(|line| line.strip_prefix(&prefix));
         anyhow::ensure!(
             turns.eq(["turn 1", "turn 2", "turn 3"]),
             "{session} is incomplete or out of order: {printed}"

@@ -30,11 +30,8 @@ async fn a_message_is_stored_once_and_enters_each_queue_once_at_an_offset_that_t
         .await);
     let pulled = broker.pull("G", (QUEUE, 0), 0).await;
     assert_eq!(pulled.bodies, ["1", "2"]);
-    assert_eq!(
-        pulled.property(1, DISPATCH),
-        Some("%LMQ%q,other,%LMQ%home%+%#%")
-    );
-    assert_eq!(pulled.property(1, OFFSETS), Some("1,,0"));
+    assert_eq!(pulled.property(1, DISPATCH), Some("%LMQ%q,%LMQ%home%+%#%"));
+    assert_eq!(pulled.property(1, OFFSETS), Some("1,0"));
     assert_eq!(broker.light_bodies("%LMQ%home%+%#%").await, ["2"]);
     assert_eq!(broker.light_bodies(A).await, ["3"]);
     let parent = broker.pull("G", ("T", 0), 0).await;

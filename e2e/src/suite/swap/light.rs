@@ -12,7 +12,8 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::Path;
 
-const NAME: &str = "light queues, lite topics and their offsets pass between a Java broker and ours";
+const NAME: &str =
+    "light queues, lite topics and their offsets pass between a Java broker and ours";
 
 pub(in crate::suite) fn run(against: Against, log: &Path) -> anyhow::Result<Vec<Case>> {
     let tools = JavaTools::prepare()?;
@@ -28,13 +29,21 @@ impl Folder<'_> {
         for (key, value) in java::light_queues() {
             writeln!(conf, "{key}={value}")?;
         }
-        for (turn, by) in [By::Java, By::Ours, By::Java, By::Ours].into_iter().enumerate() {
+        for (turn, by) in [By::Java, By::Ours, By::Java, By::Ours]
+            .into_iter()
+            .enumerate()
+        {
             if by == By::Java && turn > 0 {
                 self.prepare_for_java()?;
             }
             let mut broker = self.start_broker(by)?;
             self.driver_with("light", &["--turn", &turn.to_string()])
-                .with_context(|| format!("turn {turn} ({by:?}); the log ends with: {}", broker.log_tail()))?;
+                .with_context(|| {
+                    format!(
+                        "turn {turn} ({by:?}); the log ends with: {}",
+                        broker.log_tail()
+                    )
+                })?;
             broker.end(End::Orderly)?;
         }
         Ok(())

@@ -215,10 +215,13 @@ fn delete_light_queue(shared: &Shared, name: &str) -> Answer {
                 "the light queue has just received a message; stop its producers and delete it again",
             ));
         }
+        // At once, because a late ack must not move an offset in a new queue of this name.
+        shared.each_subsystem(|it| it.topic_deleted(name));
         shared.wait_until_kept(term)?;
         tracing::info!(queue = ?name, "light queue deleted");
+    } else {
+        shared.each_subsystem(|it| it.topic_deleted(name));
     }
-    shared.each_subsystem(|it| it.topic_deleted(name));
     shared
         .tables
         .offsets()

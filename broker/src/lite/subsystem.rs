@@ -49,6 +49,12 @@ impl Subsystem for Lite {
     }
 
     fn topic_deleted(&self, topic: &str) {
+        if let Some((parent, _)) = light::split(topic) {
+            for cell in self.cells_of(parent).unwrap_or_default().iter() {
+                self.with(cell, |group, offsets| group.reset(topic, offsets));
+            }
+            return;
+        }
         self.retire(|cell| *cell.parent == *topic);
         self.expiry.counts.lock().remove(topic);
         self.lags.clear();

@@ -234,6 +234,19 @@ async fn an_idle_lite_topic_expires_and_its_subscriber_gets_the_next_one_from_th
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_handles_of_a_deleted_lite_topic_do_not_count_in_its_successor() {
+    let broker = TestBroker::for_lite("", "").await;
+    broker.subscribe("x", "a").await;
+    broker.send_lite("a0").await;
+    let old = broker.pop_lite("x").await;
+    let queue = [("topic", "%LMQ%$P$a")];
+    ok(broker.ask_with(code::DELETE_TOPIC_IN_BROKER, &queue).await);
+    broker.send_lite("a1").await;
+    broker.ack_lite(&old).await;
+    assert_eq!(shown(&broker.pop_lite("x").await), "a1");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lite_pop_waits_for_the_read_quota_of_the_parent() {
     let broker = TestBroker::for_lite("", "").await;
     let allow = async |bytes| {

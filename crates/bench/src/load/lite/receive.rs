@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use rmq_protocol::body::{
-    LiteAction, LiteSubscription, LiteSubscriptionCtl, OffsetOption, OffsetOptionType,
+    KvTable, LiteAction, LiteSubscription, LiteSubscriptionCtl, OffsetOption, OffsetOptionType,
 };
 use rmq_protocol::lite;
 use rmq_protocol::message::Record;
@@ -182,10 +182,30 @@ fn control_all(args: &LiteArgs, addr: SocketAddr, action: LiteAction) -> Result<
     Ok(())
 }
 
+/// Java indexes messages after it has acknowledged them, and until then its queues do not count them.
+fn wait_until_indexed(control: &mut Control) -> Result<()> {
+    let began = Instant::now();
+    loop {
+        let info = control.call(Command::request(request_code::GET_BROKER_RUNTIME_INFO))?;
+        let behind = KvTable::from_json(&info.body)?
+            .table
+            .remove("dispatchBehindBytes");
+        if behind.is_none_or(|bytes| bytes == "0") {
+            return Ok(());
+        }
+        ensure!(
+            began.elapsed() < Duration::from_mins(5),
+            "the broker is still indexing messages after 5 minutes: stop other loads, and try again"
+        );
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
 /// Pops and acknowledges until the parent's messages are consumed or the time is over.
 pub(super) fn measure(args: &LiteArgs, addr: SocketAddr) -> Result<Report> {
     let began = Instant::now();
     let mut control = Control::connect(addr)?;
+    wait_until_indexed(&mut control)?;
     let ends = control.max_offsets(std::slice::from_ref(&args.topic), args.queues)?;
     let left = ends.iter().sum::<i64>().unsigned_abs();
     ensure!(

@@ -5,7 +5,7 @@ mod common;
 
 use std::{
     fs, io,
-    os::unix::fs::FileExt as _,
+    os::unix::fs::{FileExt as _, MetadataExt as _},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -22,17 +22,19 @@ const A: &str = "%LMQ%$chat$a";
 const B: &str = "%LMQ%$chat$b";
 const MQTT: &str = "%LMQ%home%+%";
 
+type Harm = fn(&Path);
+
 /// Sends the numbers to `A`, and every third also to `B`.
 fn fill(store: &MessageStore, numbers: std::ops::Range<u64>) {
     for number in numbers {
-        let names: &[&str] = if number % 3 == 0 { &[A, B] } else { &[A] };
+        let names: &[&str] = if number.is_multiple_of(3) { &[A, B] } else { &[A] };
         send(store, names, number);
     }
 }
 
 fn assert_filled(store: &MessageStore, count: u64) {
-    assert_eq!(numbers(store, A), Vec::from_iter(0..count));
-    assert_eq!(numbers(store, B), Vec::from_iter((0..count).step_by(3)));
+    assert_eq!(numbers(store, A), (0..count).collect::<Vec<_>>());
+    assert_eq!(numbers(store, B), (0..count).step_by(3).collect::<Vec<_>>());
 }
 
 fn entries_files(root: &Path) -> Vec<PathBuf> {
@@ -198,7 +200,7 @@ fn a_deletion_spares_a_queue_with_a_newer_message_and_reaches_a_replica() {
     let mut deleted = Vec::new();
     store
         .delete_light_queues(&[(A, 1), (B, 1), (MQTT, 1)], |name| {
-            deleted.push(name.to_owned())
+            deleted.push(name.to_owned());
         })
         .unwrap();
     assert_eq!(deleted, [B]);
@@ -228,7 +230,7 @@ fn many_queues_are_listed_in_slices_need_no_files_and_go_with_their_parent() {
             .collect();
         send(
             &store,
-            &Vec::from_iter(names.iter().map(String::as_str)),
+            &names.iter().map(String::as_str).collect::<Vec<_>>(),
             group,
         );
     }
@@ -275,7 +277,7 @@ fn a_lost_or_damaged_index_is_rebuilt_at_the_start() {
             .unwrap()
             .light_index_damaged
     );
-    let harms: [(fn(&Path), bool); 4] = [
+    let harms: [(Harm, bool); 4] = [
         (
             |root| fs::remove_dir_all(root.join("light")).unwrap(),
             false,
@@ -533,10 +535,83 @@ fn a_snapshot_that_is_written_during_appends_is_true_for_one_moment() {
     for first in 0..300 {
         assert_eq!(
             numbers(&store, &name(first)),
-            Vec::from_iter((first..6000).step_by(300))
+            (first..6000).step_by(300).collect::<Vec<_>>()
         );
     }
     scrub_all(&store);
     let state = store.light_state();
     assert_eq!((state.rebuilds, state.rebuilding), (0, false));
+}
+
+/// The log offset at which the snapshot in place was true.
+fn snapshot_moment(root: &Path) -> Option<u64> {
+    let bytes = fs::read(root.join("light/snapshot")).ok()?;
+    Some(u64::from_be_bytes(bytes[48..56].try_into().unwrap()))
+}
+
+#[test]
+fn a_master_whose_replicas_always_lag_still_gets_snapshots() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let mut confirmed = None;
+    for round in 0..4 {
+        store.bound_reads(Some(store.max_offset()));
+        fill(&store, round * 100..round * 100 + 100);
+        store.checkpoint().unwrap();
+        assert_eq!(snapshot_moment(dir.path()), confirmed);
+        confirmed = Some(store.max_offset().get());
+    }
+    let crashed = crash_copy(dir.path());
+    let (store, _) = open(crashed.path());
+    assert_filled(&store, 400);
+    assert_eq!(store.light_state().rebuilds, 0);
+    assert!(!crashed.path().join("light/snapshot.tmp").exists());
+}
+
+#[test]
+fn a_snapshot_that_waits_for_confirmation_does_not_outlive_a_truncation() {
+    for loses_light_records in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, _) = open(dir.path());
+        fill(&store, 0..100);
+        let shared = store.max_offset();
+        store.bound_reads(Some(shared));
+        if loses_light_records {
+            fill(&store, 100..110);
+        }
+        let lost = put(&store, "other", 0, b"lost").end.get();
+        store.checkpoint().unwrap();
+        store.cut(shared).unwrap();
+        store.bound_reads(None);
+        fill(&store, 100..120);
+        store.checkpoint().unwrap();
+        assert_ne!(snapshot_moment(dir.path()), Some(lost));
+        let crashed = crash_copy(dir.path());
+        let (store, _) = open(crashed.path());
+        assert_filled(&store, 120);
+        assert_eq!(store.light_state().rebuilds, 0);
+    }
+}
+
+#[test]
+fn messages_of_other_topics_do_not_have_idle_queues_written_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("light/snapshot");
+    fill(&open(dir.path()).0, 0..10);
+    for _ in 0..2 {
+        let (store, _) = open(dir.path());
+        // While it is open, no other file can get its inode.
+        let before = fs::File::open(&path).unwrap();
+        pad(&store);
+        store.checkpoint().unwrap();
+        assert_eq!(snapshot_moment(dir.path()), Some(store.max_offset().get()));
+        assert_eq!(before.metadata().unwrap().nlink(), 1);
+    }
+    let (store, _) = open(dir.path());
+    assert_filled(&store, 10);
+    assert_eq!(store.light_state().rebuilds, 0);
+    fs::remove_file(&path).unwrap();
+    pad(&store);
+    store.checkpoint().unwrap();
+    assert_eq!(snapshot_moment(dir.path()), Some(store.max_offset().get()));
 }

@@ -98,7 +98,7 @@ impl Run {
         self.sent += 1;
         let end = send(
             store,
-            &Vec::from_iter(names.iter().map(String::as_str)),
+            &names.iter().map(String::as_str).collect::<Vec<_>>(),
             self.sent,
         )
         .end
@@ -162,7 +162,7 @@ impl Run {
                 for (at, byte) in bytes
                     .iter_mut()
                     .enumerate()
-                    .filter(|(at, _)| at / 512 % 2 == 0)
+                    .filter(|(at, _)| (at / 512).is_multiple_of(2))
                 {
                     *byte = old.get(at).copied().unwrap_or(0xA5);
                 }
@@ -186,8 +186,8 @@ impl Run {
         }
         let listed = listed(store, "");
         assert_eq!(
-            Vec::from_iter(listed.keys()),
-            Vec::from_iter(model.keys()),
+            listed.keys().collect::<Vec<_>>(),
+            model.keys().collect::<Vec<_>>(),
             "{context}"
         );
         assert_eq!(store.lite_topic_count(PARENT), model.len(), "{context}");

@@ -61,7 +61,7 @@ pub fn read_index(mut input: &[u8]) -> usize {
         put_block(number, content, &mut file);
     }
     let decoded = snapshot::decode(&file[..], |name, row| {
-        index.change(name, |slot| *slot = row)
+        index.change(name, |slot| *slot = row);
     });
     for (start, text) in (400..).step_by(200).zip(parts) {
         if let Some(change) = Change::parse("T", 0, text) {

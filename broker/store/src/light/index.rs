@@ -18,6 +18,7 @@ use super::{
     entries::Entries,
     entry::{Entry, Links, Slot},
     record::Change,
+    save::Draft,
 };
 use crate::read::Patience;
 
@@ -26,15 +27,20 @@ const SHARDS: usize = 1024;
 /// [`Index::first_record`] while the store has had no light queue.
 const UNUSED: u64 = u64::MAX;
 
+/// Slots with their names.
+type Rows = Vec<(Box<str>, Slot)>;
+
 #[derive(Debug)]
 pub(crate) struct Index {
     pub(super) slots: NameMap<Slot>,
     pub(super) entries: Entries,
     pub(super) saved: Mutex<Saved>,
+    /// A snapshot that waits until its messages are confirmed.
+    pub(super) draft: Mutex<Option<Draft>>,
     /// The number of lite topics of each parent.
     parents: Mutex<HashMap<Box<str>, usize>>,
     /// While a snapshot is written: what each change replaced.
-    pub(super) replaced: Mutex<Option<Vec<(Box<str>, Slot)>>>,
+    pub(super) replaced: Mutex<Option<Rows>>,
     /// A record boundary below which the log has no record of a light queue.
     first_record: AtomicU64,
     /// The end of the last record that changed the index.
@@ -59,6 +65,7 @@ impl Index {
             slots: NameMap::new(SHARDS),
             entries: Entries::new(folder, generation, 1..1),
             saved: Mutex::default(),
+            draft: Mutex::default(),
             parents: Mutex::default(),
             replaced: Mutex::default(),
             first_record: AtomicU64::new(UNUSED),
@@ -107,7 +114,7 @@ impl Index {
     }
 
     /// A copy of the slots in one shard whose names begin with `prefix`.
-    pub(super) fn slots_of(&self, shard: usize, prefix: &str) -> Vec<(Box<str>, Slot)> {
+    pub(super) fn slots_of(&self, shard: usize, prefix: &str) -> Rows {
         let mut found = Vec::new();
         self.slots.scan(shard, |name, slot| {
             if name.starts_with(prefix) {

@@ -5,7 +5,7 @@
 //! offsets do not fall back.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{self, BufReader},
     ops::Range,
     path::Path,
@@ -24,7 +24,7 @@ use super::{
     java::{Borrowed, had_rocksdb},
     reader::Reader,
     record::Change,
-    save::{anchor, snapshot_in},
+    save::{anchor, draft_in, snapshot_in},
     snapshot,
 };
 use crate::{
@@ -170,6 +170,8 @@ impl Light {
         start: &Start,
     ) -> io::Result<Self> {
         let folder = Folder::of(options);
+        // A draft that was left behind only takes room.
+        let _ = fs::remove_file(draft_in(&folder.path));
         let generations = entries::list(&folder.path).map(|(generation, ..)| generation);
         let light = Self {
             generation: AtomicU64::new(generations.max().unwrap_or(0)),

@@ -15,6 +15,7 @@ mod handle;
 mod index;
 mod java;
 mod load;
+mod offline;
 mod reader;
 mod rebuild;
 mod record;
@@ -34,13 +35,12 @@ pub use handle::{LightQueue, LightState};
 use index::Index;
 pub(crate) use java::Borrowed;
 pub(crate) use load::{Log, Start};
+pub(crate) use offline::is_damaged;
 use parking_lot::{Mutex, RwLock};
 pub(crate) use reader::Reader;
 pub(crate) use rebuild::{Verifier, clear, cut, rebuild_loop};
 pub(crate) use record::{Change, may_name_queues};
-pub(crate) use save::{
-    is_damaged, save_before_expiry, save_if_due, save_on_shutdown, write_entries,
-};
+pub(crate) use save::{save_before_expiry, save_if_due, save_on_shutdown, write_entries};
 
 use crate::{
     core::Core,

@@ -183,6 +183,7 @@ pub(crate) fn cut(core: &Core, end: u64) -> io::Result<()> {
     };
     if old.changed_until.load(Ordering::Acquire) <= end {
         old.use_from(end);
+        *old.draft.lock() = None;
         let mut saved = old.saved.lock();
         saved.is_outdated |= saved.at > end;
     } else {

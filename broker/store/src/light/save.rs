@@ -1,22 +1,20 @@
 //! When and how the index reaches the disk.
 //!
-//! **Invariant:** a snapshot is renamed into place only after the log and the entries that it speaks of are on the
+//! **Invariant:** a snapshot is put in place only after the log and the entries that it speaks of are on the
 //! disk, and files are deleted only once no snapshot needs them. Appends go on while it is written.
 
 use std::{
     fs::{self, File},
-    io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _},
+    io::{self, Seek as _, Write as _},
+    os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     sync::atomic::Ordering,
 };
 
 use super::{
-    Light,
-    entries::{self, by_file, file_path},
-    entry::{ENTRY_BYTES, Entry},
-    folder_in,
+    Light, entries,
     index::{Index, Saved},
-    snapshot::{self, Encoder, Header},
+    snapshot::{Encoder, Header},
 };
 use crate::{core::Core, health::Source, log::Chain, storage::DiskAction};
 
@@ -29,6 +27,18 @@ const ANCHOR_BYTES: usize = 1024;
 
 pub(super) fn snapshot_in(folder: &Path) -> PathBuf {
     folder.join("snapshot")
+}
+
+pub(super) fn draft_in(folder: &Path) -> PathBuf {
+    folder.join("snapshot.tmp")
+}
+
+/// A snapshot that only needs to be put in place.
+#[derive(Debug)]
+pub(super) struct Draft {
+    header: Header,
+    /// The size of its file; `None` if it has the rows of the snapshot in place, and so needs no file.
+    bytes: Option<u64>,
 }
 
 /// A checksum of the log just before `at`; 0 if the log does not have those bytes.
@@ -57,6 +67,10 @@ pub(crate) fn save_if_due(core: &Core) -> io::Result<()> {
     let Some(first) = index.first_record() else {
         return Ok(());
     };
+    let is_outdated = index.saved.lock().is_outdated;
+    if !is_outdated && !publish_if_confirmed(core, &index)? {
+        return Ok(());
+    }
     let saved = *index.saved.lock();
     let growth = (saved.bytes * GROWTH_PER_SNAPSHOT).max(core.chain.segment_bytes() / FILE_PARTS);
     let is_due = saved.is_outdated
@@ -91,20 +105,29 @@ pub(crate) fn save_on_shutdown(core: &Core) {
     }
 }
 
-/// Unless it `must` be kept, a snapshot of unconfirmed messages is dropped: a truncation below it would have to replay
-/// the whole log.
+/// Unless it `must` count at once, a snapshot of unconfirmed messages waits as a draft: a truncation below it would
+/// have to replay the whole log.
 fn save(core: &Core, index: &Index, must: bool) -> io::Result<()> {
     let header = {
         let appender = core.appender.lock();
         core.light.begin_snapshot(index, appender.at())
     };
-    let at = header.at;
-    let is_kept = || {
-        core.flush_below(at)
-            .map(|()| must || core.confirmed() >= at)
-    };
-    core.light
-        .finish_snapshot(index, &core.chain, header, is_kept)
+    let draft = core.light.draft(index, &core.chain, header)?;
+    core.flush_below(draft.header.at)?;
+    if must {
+        return core.light.publish(index, &draft);
+    }
+    *index.draft.lock() = Some(draft);
+    publish_if_confirmed(core, index).map(drop)
+}
+
+/// Returns `false` if a draft still waits.
+fn publish_if_confirmed(core: &Core, index: &Index) -> io::Result<bool> {
+    let mut waiting = index.draft.lock();
+    if let Some(draft) = waiting.take_if(|draft| draft.header.at <= core.confirmed()) {
+        core.light.publish(index, &draft)?;
+    }
+    Ok(waiting.is_none())
 }
 
 impl Light {
@@ -116,13 +139,15 @@ impl Light {
             return;
         }
         let header = self.begin_snapshot(&index, at);
-        if let Err(error) = self.finish_snapshot(&index, chain, header, || Ok(true)) {
+        let draft = self.draft(&index, chain, header);
+        if let Err(error) = draft.and_then(|draft| self.publish(&index, &draft)) {
             tracing::warn!(%error, "cannot save the index of light queues");
         }
     }
 
     /// Fixes the moment of a snapshot. Nothing may be appended during this call.
     fn begin_snapshot(&self, index: &Index, at: u64) -> Header {
+        *index.draft.lock() = None;
         *index.replaced.lock() = Some(Vec::new());
         Header {
             generation: index.entries.generation,
@@ -135,30 +160,41 @@ impl Light {
         }
     }
 
-    fn finish_snapshot(
-        &self,
-        index: &Index,
-        chain: &Chain,
-        mut header: Header,
-        is_kept: impl FnOnce() -> io::Result<bool>,
-    ) -> io::Result<()> {
+    fn draft(&self, index: &Index, chain: &Chain, mut header: Header) -> io::Result<Draft> {
         header.anchor = anchor(chain, header.at);
         let floor = index.entries.floor_for(chain.min());
         header.entries.start = floor.min(header.entries.end);
-        let path = snapshot_in(&self.folder.path);
-        let temporary = path.with_extension("tmp");
-        let written = self.write_snapshot(index, &header, &temporary);
+        let saved = *index.saved.lock();
+        // Otherwise messages of other topics would pay for writing idle queues again and again.
+        let has_same_rows = !saved.is_outdated
+            && header.changed_until <= saved.at
+            && fs::metadata(snapshot_in(&self.folder.path)).is_ok_and(|it| it.len() == saved.bytes);
+        let path = draft_in(&self.folder.path);
+        let written = (!has_same_rows).then(|| self.write_snapshot(index, &header, &path));
         *index.replaced.lock() = None;
-        let bytes = match written.and_then(|bytes| Ok(is_kept()?.then_some(bytes))) {
-            Ok(Some(bytes)) => bytes,
-            dropped => {
-                // It may hold the last free space of the volume.
-                let _ = fs::remove_file(&temporary);
-                return dropped.map(|_| ());
-            }
+        let bytes = written.transpose().inspect_err(|_| {
+            // It may hold the last free space of the volume.
+            let _ = fs::remove_file(&path);
+        })?;
+        Ok(Draft { header, bytes })
+    }
+
+    /// Puts a draft in place. The log must be on the disk up to its moment.
+    fn publish(&self, index: &Index, draft: &Draft) -> io::Result<()> {
+        let (header, path) = (&draft.header, snapshot_in(&self.folder.path));
+        let bytes = if let Some(bytes) = draft.bytes {
+            fs::rename(draft_in(&self.folder.path), &path)?;
+            rmq_files::sync_folder(&path)?;
+            bytes
+        } else {
+            // Like the checkpoint, the header fits one sector.
+            self.folder.disk.before(DiskAction::WriteLight)?;
+            let file = File::options().write(true).open(&path)?;
+            file.write_all_at(&Encoder::new(header).ready, 0)?;
+            self.folder.disk.before(DiskAction::SyncLight)?;
+            file.sync_data()?;
+            index.saved.lock().bytes
         };
-        fs::rename(&temporary, &path)?;
-        rmq_files::sync_folder(&path)?;
         *index.saved.lock() = Saved {
             at: header.at,
             bytes,
@@ -216,31 +252,4 @@ pub(super) fn remove_if_present(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed,
     }
-}
-
-/// Whether the snapshot in a store that no broker has open, or one of its entries, is damaged or missing.
-pub(crate) fn is_damaged(root: &Path) -> bool {
-    let folder = folder_in(root);
-    let decoded = match File::open(snapshot_in(&folder)) {
-        Ok(file) => snapshot::decode(BufReader::new(file), |_, _| {}),
-        Err(error) => return error.kind() != io::ErrorKind::NotFound,
-    };
-    let Some(header) = decoded.header.filter(|_| decoded.is_whole) else {
-        return true;
-    };
-    let checked =
-        by_file(header.entries.clone(), header.file_entries).try_for_each(|(position, numbers)| {
-            let mut file =
-                BufReader::new(File::open(file_path(&folder, header.generation, position))?);
-            file.seek(SeekFrom::Start(
-                numbers.start % header.file_entries * ENTRY_BYTES as u64,
-            ))?;
-            let mut bytes = [0; ENTRY_BYTES];
-            for number in numbers {
-                file.read_exact(&mut bytes)?;
-                Entry::decode(number, &bytes).ok_or_else(|| entries::damaged(number))?;
-            }
-            io::Result::Ok(())
-        });
-    checked.is_err()
 }

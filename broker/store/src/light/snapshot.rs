@@ -128,6 +128,7 @@ pub(super) fn decode(mut from: impl Read, mut take: impl FnMut(&str, Slot)) -> D
     if from.read_exact(&mut head).is_err() || head != MAGIC {
         return decoded;
     }
+    decoded.bytes = MAGIC.len() as u64;
     let (mut number, mut all_sound) = (0, true);
     while from.read_exact(&mut head).is_ok() {
         number += 1;

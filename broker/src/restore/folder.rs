@@ -18,7 +18,7 @@ use crate::config::OVERRIDES_FILE;
 const LOCK: &str = "restore.lock";
 const LOG: &str = "commitlog";
 /// What a broker keeps beside its log.
-const DERIVED: [&str; 16] = [
+const DERIVED: [&str; 17] = [
     "abort",
     "boot",
     "brokerIdentity",
@@ -30,6 +30,7 @@ const DERIVED: [&str; 16] = [
     "deletedtopics",
     "epochFileCheckpoint",
     "index",
+    "light",
     "membership.json",
     "queuesums",
     "queuetails",

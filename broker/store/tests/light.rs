@@ -27,7 +27,11 @@ type Harm = fn(&Path);
 /// Sends the numbers to `A`, and every third also to `B`.
 fn fill(store: &MessageStore, numbers: std::ops::Range<u64>) {
     for number in numbers {
-        let names: &[&str] = if number.is_multiple_of(3) { &[A, B] } else { &[A] };
+        let names: &[&str] = if number.is_multiple_of(3) {
+            &[A, B]
+        } else {
+            &[A]
+        };
         send(store, names, number);
     }
 }

@@ -40,7 +40,10 @@ pub(crate) fn numbers(store: &MessageStore, name: &str) -> Vec<u64> {
         let outcome = store.read(&request(name, 0, at));
         match outcome.status {
             ReadStatus::Found => {
-                assert_eq!(outcome.queue_offsets, (at..outcome.next).collect::<Vec<_>>());
+                assert_eq!(
+                    outcome.queue_offsets,
+                    (at..outcome.next).collect::<Vec<_>>()
+                );
             }
             ReadStatus::OffsetTooSmall if at == 0 => {}
             ReadStatus::OffsetOverflowOne => return found,

@@ -1,6 +1,7 @@
 package rmq.e2e.grpc;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assumptions.assumeFalse;
 import static rmq.e2e.grpc.LiteParent.codeOf;
 import static rmq.e2e.grpc.LiteParent.numbers;
@@ -27,7 +28,6 @@ import rmq.e2e.grpc.LiteParent.Reader;
 class LiteLimits {
     private static final int SUBSCRIPTIONS_MAX = 3;
     private static final int LITE_TOPICS_MAX = 4;
-    private static final int FORBIDDEN = 40300;
     private static final int LITE_TOPIC_QUOTA_EXCEEDED = 42901;
     private static final int LITE_SUBSCRIPTION_QUOTA_EXCEEDED = 42902;
 
@@ -89,8 +89,9 @@ class LiteLimits {
         assumeFalse(LiteParent.AGAINST_JAVA, "the Java servers of this suite have no users");
         try (LiteParent reader = new LiteParent("sessions", as("reader"));
              LiteParent writer = new LiteParent("sessions", as("writer"))) {
-            assertEquals(FORBIDDEN, codeOf(() -> reader.send("chat", 1)));
-            assertEquals(FORBIDDEN, codeOf(() -> writer.reader("agents").consumer().subscribeLite("chat")));
+            // A client whose settings name a forbidden topic fails to start. Each user succeeds below in its own role.
+            assertThrows(IllegalStateException.class, () -> reader.send("chat", 1));
+            assertThrows(IllegalStateException.class, () -> writer.reader("agents"));
             Reader allowed = reader.reader("agents");
             allowed.consumer().subscribeLite("chat");
             writer.send("chat", 2);

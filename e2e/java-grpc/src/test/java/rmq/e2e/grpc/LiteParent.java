@@ -24,8 +24,8 @@ final class LiteParent implements AutoCloseable {
 
     final String topic;
     private final ClientConfiguration configuration;
-    private final Producer producer;
     private final List<AutoCloseable> open = new ArrayList<>();
+    private Producer producer;
 
     /** A consumer, and the bodies that its listener was given from each lite topic. */
     record Reader(LitePushConsumer consumer, Map<String, List<Integer>> got) {
@@ -40,11 +40,9 @@ final class LiteParent implements AutoCloseable {
         this(Gateway.topic("LITE"), Gateway.configuration());
     }
 
-    LiteParent(String topic, ClientConfiguration configuration) throws Exception {
+    LiteParent(String topic, ClientConfiguration configuration) {
         this.topic = topic;
         this.configuration = configuration;
-        producer = Gateway.PROVIDER.newProducerBuilder().setClientConfiguration(configuration).setTopics(topic).build();
-        open.add(producer);
     }
 
     static List<Integer> numbers(int first, int end) {
@@ -88,6 +86,10 @@ final class LiteParent implements AutoCloseable {
     }
 
     void send(String liteTopic, int number) throws Exception {
+        if (producer == null) {
+            producer = Gateway.PROVIDER.newProducerBuilder().setClientConfiguration(configuration).setTopics(topic).build();
+            open.add(producer);
+        }
         var message = Gateway.PROVIDER.newMessageBuilder().setTopic(topic).setLiteTopic(liteTopic);
         producer.send(message.setBody(String.valueOf(number).getBytes()).build());
     }

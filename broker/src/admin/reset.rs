@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use rmq_protocol::{
+use rmq_protocol::{lite::Binding, 
     body::ResetOffsetBody,
     header::{CloneGroupOffset, ResetOffset},
 };
@@ -34,6 +34,14 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let config = shared.tables.topic(topic)?;
     shared.tables.check_reader(topic, group)?;
     shared.admit_light_offset(topic, group)?;
+    // Lite consumers never read the parent's own queues, so such a reset would succeed and change nothing.
+    if let Some(reader) = shared.tables.groups().get(group)
+        && Binding::of(&reader.attributes).is_some_and(|it| it.parent == topic)
+    {
+        return Err(Failure::parameter(format!(
+            "group {group} has an offset in each lite topic of {topic}; reset one with `rocketmq admin lite reset`"
+        )));
+    }
     let count = config.read_queue_nums;
     if header.queue_id >= count {
         return Err(Failure::parameter(format!(

@@ -6,9 +6,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use rmq_protocol::{lite::Binding, 
+use rmq_protocol::{
     body::ResetOffsetBody,
     header::{CloneGroupOffset, ResetOffset},
+    lite::Binding,
 };
 use rmq_store::Boundary;
 use rmq_types::{GroupName, Timestamp, light};

@@ -175,7 +175,10 @@ fn one_lite_topic_is_found_among_others_and_reset_alone() {
         ("lite reset agents e --to first", "no lite topic e"),
         ("lite show sessions e", "no lite topic e"),
         ("lite show sessions a.b", "letters, digits"),
-        ("offset reset -g agents -t sessions --to first", "admin lite reset"),
+        (
+            "offset reset -g agents -t sessions --to first",
+            "admin lite reset",
+        ),
         ("lite lag nobody", "nobody"),
         ("lite client agents nobody", "no lite consumer"),
         (long.as_str(), "the limit is"),

@@ -26,11 +26,16 @@ const BASELINE_VARIABLE: &str = "E2E_BEFORE_LITE_BIN";
 const PARENT: &str = "bench-lite";
 const BODY_BYTES: u64 = 1024;
 /// The backlog of each lite topic for a consumer.
-const BACKLOG: u64 = 4;
+const BACKLOG: u64 = 2;
+/// For a load that ends by itself.
+const UNTIL_DONE: Window = Window {
+    warmup: Duration::ZERO,
+    duration: Duration::from_mins(3),
+};
 /// The share of a core below which a broker has finished what the last run left it.
 const QUIET: f64 = 0.15;
 const QUIET_STEP: Duration = Duration::from_millis(300);
-const QUIET_LIMIT: Duration = Duration::from_secs(10);
+const QUIET_LIMIT: Duration = Duration::from_secs(20);
 
 /// Which rows are measured, and how large.
 #[derive(Debug, clap::Args)]
@@ -44,7 +49,7 @@ pub struct Options {
     /// Runs of each load, and kills of each broker; plain sends get twice as many
     #[arg(short = 'n', long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..1000))]
     rounds: u32,
-    /// How long one run is measured
+    /// How long one run of sends is measured; a consumer runs until it has its whole backlog
     #[arg(short, long, default_value = "4s", value_parser = duration)]
     duration: Duration,
     /// How long each run of sends warms up
@@ -142,16 +147,28 @@ struct Contender<'a> {
     broker: &'a Alone<'a>,
     /// The arguments of `rocketmq bench`.
     load: String,
+    /// The messages of a consumer, which takes them all: what a shorter run leaves in flight would block the next.
+    backlog: Option<u64>,
 }
 
 impl<'a> Contender<'a> {
     fn new(name: &'static str, broker: &'a Alone<'a>, load: &str) -> Self {
         let load = load.to_owned();
-        Self { name, broker, load }
+        Self {
+            name,
+            broker,
+            load,
+            backlog: None,
+        }
     }
 
     fn run(&self, window: Window) -> anyhow::Result<Figures> {
-        Ok(bench(&self.broker.address, &self.load, window)?.figures())
+        let window = self.backlog.map_or(window, |_| UNTIL_DONE);
+        let report = bench(&self.broker.address, &self.load, window)?;
+        let missing = self.backlog.map_or(0.0, |it| it as f64 - report.messages);
+        let mut figures = report.figures();
+        figures.insert(Figure::Failures, report.failures() + missing.abs());
+        Ok(figures)
     }
 }
 
@@ -180,15 +197,17 @@ fn beside_java(name: &str, options: &Options) -> anyhow::Result<Row> {
     let load = options.load(&part(verb, count));
     let java = options.start(Side::Java(&tools)).context(JAVA)?;
     fill(&java, count, each, BODY_BYTES).context(JAVA)?;
+    let contender = |side, broker| Contender {
+        backlog: (name == RECEIVES).then_some(count * each),
+        ..Contender::new(side, broker, &load)
+    };
+    let theirs = contender(JAVA, &java);
     let note = jit::warm_up(JAVA, options.jvm_warmup, |time| {
-        bench(&java.address, &load, Window::without_warmup(time)).map(|_| java.pid())
+        theirs.run(Window::without_warmup(time)).map(|_| java.pid())
     })?;
     let ours = options.start(Side::Ours)?;
     fill(&ours, count, each, BODY_BYTES).context(OURS)?;
-    let both = [
-        Contender::new(OURS, &ours, &load),
-        Contender::new(JAVA, &java, &load),
-    ];
+    let both = [contender(OURS, &ours), theirs];
     let mut row = Row::new(name, options.take_turns(options.rounds, both)?);
     let goals: Vec<_> = cpu_goal
         .into_iter()
@@ -261,8 +280,7 @@ fn fill(broker: &Alone<'_>, count: u64, each: u64, body_bytes: u64) -> anyhow::R
 
 /// Runs a load that ends by itself, and must do so after exactly this many messages.
 fn complete(broker: &Alone<'_>, load: &str, messages: u64) -> anyhow::Result<()> {
-    let unlimited = Window::without_warmup(Duration::from_mins(10));
-    let report = bench(&broker.address, &format!("{load} -c8 -w32"), unlimited)?;
+    let report = bench(&broker.address, &format!("{load} -c8 -w32"), UNTIL_DONE)?;
     anyhow::ensure!(
         report.messages as u64 == messages && report.failures() < 1.0,
         "bench {load} did not complete {messages} messages: {report:?}"

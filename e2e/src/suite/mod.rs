@@ -98,9 +98,9 @@ pub enum Suite {
     RetentionOthers,
     /// Official clients under every kind of quota, on every path.
     Quotas,
-    /// Lite topics through a kill, a switchover, a proxy restart, damage, quotas and a restore.
+    /// Lite topics through a kill, a switchover, a proxy restart, damage and quotas.
     Lite,
-    /// The same through more faults, their expiry, and an upgrade.
+    /// The same through more faults, their expiry, a restore and an upgrade.
     LiteOthers,
     /// A Java 4.9 master and slave that our group takes over from, under the official client.
     Migrate,

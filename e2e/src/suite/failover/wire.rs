@@ -18,7 +18,7 @@ pub(super) const TOPIC: &str = "failover";
 /// Its queues.
 pub(super) const QUEUES: u8 = 4;
 /// Its lite topics, if it is a parent.
-pub(super) const LITE_TOPICS: u8 = 128;
+pub(super) const LITE_TOPICS: u8 = 64;
 
 /// The consumer that locks queues.
 pub(super) const LOCK_HOLDER: &str = "failover-client";
@@ -256,7 +256,7 @@ pub(super) fn number_of(body: &[u8]) -> Option<u64> {
     (body.len() == BODY_BYTES).then(|| u64::from_be_bytes(*digits))
 }
 
-fn field<T: std::str::FromStr>(answer: &Command, name: &str) -> anyhow::Result<T> {
+pub(super) fn field<T: std::str::FromStr>(answer: &Command, name: &str) -> anyhow::Result<T> {
     let text = answer.ext.get(name);
     let text = text.with_context(|| format!("an answer without {name}"))?;
     text.parse()

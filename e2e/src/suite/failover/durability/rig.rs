@@ -93,7 +93,7 @@ pub(in crate::suite::failover) struct Rig {
 }
 
 impl Rig {
-    pub(super) fn start(shape: Shape, binary: &Path) -> anyhow::Result<Self> {
+    pub(in crate::suite::failover) fn start(shape: Shape, binary: &Path) -> anyhow::Result<Self> {
         let manifest = shape.manifest_with("", "");
         let (rig, ()) = Self::start_with(&manifest, binary, |group| group.create_topic())?;
         Ok(rig)

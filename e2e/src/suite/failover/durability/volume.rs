@@ -1,6 +1,6 @@
 //! What can happen to a volume, done to the data folder of a process.
 //!
-//! **Invariant:** a folder is changed only while its process is down. The log is read from its files,
+//! **Invariant:** a folder is changed only while its process is down, except for a flipped bit. The log is read from its files,
 //! without the store's code.
 
 use super::super::wire::TOPIC;

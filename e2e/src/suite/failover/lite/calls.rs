@@ -3,7 +3,7 @@
 //! **Invariant:** a read is served by the member that gets it, so it shows what that member holds.
 
 use super::super::group::Group;
-use super::super::wire::{body, number_of};
+use super::super::wire::{body, field, number_of};
 use crate::poll::until_done;
 use crate::requests::lite_header;
 use anyhow::Context as _;
@@ -95,12 +95,8 @@ impl Group {
                     response.remark
                 ),
             }
-            let named = response
-                .ext
-                .get("nextBeginOffset")
-                .context("no next offset")?
-                .parse()?;
-            if named <= next {
+            let named: i64 = field(&response, "nextBeginOffset")?;
+            if named <= next || named >= field::<i64>(&response, "maxOffset")? {
                 return Ok(entries);
             }
             next = named;
@@ -118,10 +114,9 @@ impl Group {
         let request = Command::request(request_code::QUERY_CONSUMER_OFFSET).with_header(&header);
         let response = self.ask_member(broker, request)?;
         match response.code {
-            response_code::SUCCESS => {
-                Ok(response.ext.get("offset").context("no offset")?.parse()?)
-            }
-            response_code::QUERY_NOT_FOUND => Ok(0),
+            response_code::SUCCESS => field(&response, "offset"),
+            // A replica that has none names its master instead.
+            response_code::QUERY_NOT_FOUND | response_code::SERVICE_NOT_AVAILABLE => Ok(0),
             code => anyhow::bail!(
                 "{broker} refused a query of an offset with code {code}: {:?}",
                 response.remark

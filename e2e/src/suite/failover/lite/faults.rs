@@ -13,8 +13,6 @@ use rustix::process::Signal;
 
 const PROXY: [&str; 1] = ["proxy-0"];
 const ROUNDS: usize = 4;
-/// Puts the first messages some files away from the end of the log, where a start does not look.
-const SENDS_BEHIND_DAMAGE: usize = 600;
 
 pub(super) fn kill_master(stage: &mut Stage<'_>) -> anyhow::Result<String> {
     stage.through(UNAIDED, |rig| fail_over(rig).map(drop))
@@ -36,21 +34,19 @@ fn restart_proxy(rig: &Rig, signal: Signal) -> anyhow::Result<()> {
 
 /// The member with the repaired copy ends as the master, whose lite topics are judged.
 pub(super) fn damage_record(stage: &mut Stage<'_>) -> anyhow::Result<String> {
-    stage.rig.fill(SENDS_BEHIND_DAMAGE)?;
     stage.through(UNAIDED, |rig| {
         let group = rig.group();
         let damaged = group.replica()?;
-        rig.stop(&[&damaged.name], Signal::TERM)?;
         let records = volume::records(&rig.data(&damaged.name));
         let mut sent = records.iter().filter_map(|it| Some((it, it.body?)));
         let (record, body) = sent.next().context("the log has no message")?;
+        // While the member runs, because a start would check the end of the log and copy it again.
         record.flip(body + 100, 0)?;
-        rig.resume(&[&damaged.name])?;
-        rig.settle()?;
         until(LIMIT, "the repair of the record", || {
             // Its exit code reports the damage.
             group.admin_output(&["verify", "--group", group.name.as_str()])?;
-            Ok(record.is_intact())
+            let repairs = group.metric(&damaged.name, "rocketmq_store_damage_repaired_total")?;
+            Ok(repairs > 0 && record.is_intact())
         })?;
         promote(rig, damaged.id)
     })

@@ -11,7 +11,7 @@ use super::super::group::Group;
 use super::super::load::Shared;
 use super::calls::{LIMIT, Lite};
 use super::reader::Reader;
-use super::stage::{PROXY, READABLE, members, prepare};
+use super::stage::{PROXY, members, prepare};
 use super::verdict::{self, offsets};
 use crate::bucket::Store;
 use crate::cluster::program;
@@ -68,13 +68,13 @@ pub(super) fn restore() -> anyhow::Result<String> {
 
 /// The master that expires the lite topic is not the one that wrote it.
 pub(super) fn expiry() -> anyhow::Result<String> {
-    let keys = format!("{READABLE}, minLiteTTl: '1000', liteTtlCheckInterval: '1000'");
+    let keys = ", minLiteTTl: '1000', liteTtlCheckInterval: '1000'";
     let [idle, busy] = ["idle", "busy"].map(|name| Lite {
         parent: "brief",
         name,
     });
     let (rig, ()) = Rig::start_with(
-        &Shape::THREE.manifest_with("", &keys),
+        &Shape::THREE.manifest_with("", keys),
         &program()?,
         |group| {
             group.create_topic()?;
@@ -135,9 +135,7 @@ fn expect_everywhere(
 
 pub(super) fn upgrade() -> anyhow::Result<String> {
     let earlier = earlier::binary(FORMAT_2, Profile::Debug)?;
-    let manifest = Shape::THREE.manifest_with("", READABLE);
-    let (rig, ()) = Rig::start_with(&manifest, &earlier, |group| group.create_topic())?;
-    rig.judge(|rig| {
+    Rig::start(Shape::THREE, &earlier)?.judge(|rig| {
         let (group, lite) = (
             rig.group(),
             Lite {

@@ -47,11 +47,6 @@ const SHARED: &[(&str, OnStage)] = &[
 ];
 const VERDICT: &str = "every member has every lite topic whole and in order";
 
-const CORE: &[(&str, Alone)] = &[(
-    "a restored cluster has its lite topics, and a consumer goes on from its offsets",
-    lifetime::restore,
-)];
-
 /// The longest first: they run side by side.
 const OTHERS: &[(&str, Alone)] = &[
     (
@@ -65,6 +60,10 @@ const OTHERS: &[(&str, Alone)] = &[
     (
         "lite topics outlive a lost volume, a power cut, and the loss of master and proxy together",
         || Stage::run(faults::disasters),
+    ),
+    (
+        "a restored cluster has its lite topics, and a consumer goes on from its offsets",
+        lifetime::restore,
     ),
     (
         "a group refuses lite topics until its last member is upgraded",
@@ -87,7 +86,6 @@ pub(in crate::suite) fn run(against: Against, only: Option<&str>) -> anyhow::Res
         });
         cases.push(Case::of(VERDICT, verdict));
     }
-    cases.extend(table::in_turn(CORE, only, |(_, play)| play()));
     Ok(cases)
 }
 

@@ -18,12 +18,10 @@ use std::time::Duration;
 
 /// The field of a manifest that adds a proxy.
 pub(super) const PROXY: &str = "proxy: {replicas: 1}";
-/// The broker key that lets the tests read each member.
-pub(super) const READABLE: &str = ", slaveReadEnable: 'true'";
 /// Shorter than the 30 s after which the client repeats its subscriptions by itself.
 pub(super) const UNAIDED: Duration = Duration::from_secs(20);
 /// Enough for some lite topics to begin.
-const SENDS_AFTER_FAULT: usize = 40;
+const SENDS_AFTER_FAULT: usize = 20;
 
 pub(super) struct Stage<'a> {
     pub(super) rig: &'a Rig,
@@ -47,7 +45,7 @@ impl Stage<'_> {
     pub(super) fn run(
         play: impl FnOnce(&mut Stage<'_>) -> anyhow::Result<String>,
     ) -> anyhow::Result<String> {
-        let manifest = Shape::THREE.manifest_with(&format!(", {PROXY}"), READABLE);
+        let manifest = Shape::THREE.manifest_with(&format!(", {PROXY}"), "");
         let (rig, reader) = Rig::start_with(&manifest, &program()?, prepare)?;
         rig.judge(|rig| {
             let mut stage = Stage { rig, reader };

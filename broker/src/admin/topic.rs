@@ -203,9 +203,10 @@ pub(crate) fn delete(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 }
 
 fn delete_light_queue(shared: &Shared, name: &str) -> Answer {
-    if let Some(queue) = shared.store.light_queue(name) {
+    let (term, queue) = (shared.role.term(), shared.store.light_queue(name));
+    if let Some(queue) = &queue {
         shared.role.require(Capability::LightQueues)?;
-        let (term, mut is_deleted) = (shared.role.term(), false);
+        let mut is_deleted = false;
         let deleted = shared
             .store
             .delete_light_queues(&[(name, queue.bounds.next)], |_| is_deleted = true);
@@ -215,18 +216,18 @@ fn delete_light_queue(shared: &Shared, name: &str) -> Answer {
                 "the light queue has just received a message; stop its producers and delete it again",
             ));
         }
-        // At once, because a late ack must not move an offset in a new queue of this name.
-        shared.each_subsystem(|it| it.topic_deleted(name));
+    }
+    // Before the wait, because neither a late ack nor this removal must touch an offset in a new queue of this name.
+    shared.each_subsystem(|it| it.topic_deleted(name));
+    let offsets = shared.tables.offsets().light();
+    match light::split(name) {
+        Some(_) => offsets.remove_lite_topic(name),
+        None => offsets.remove_all(|queue, _| queue == name),
+    }
+    if queue.is_some() {
         shared.wait_until_kept(term)?;
         tracing::info!(queue = ?name, "light queue deleted");
-    } else {
-        shared.each_subsystem(|it| it.topic_deleted(name));
     }
-    shared
-        .tables
-        .offsets()
-        .light()
-        .remove_all(|queue, _| queue == name);
     Ok(success())
 }
 

@@ -135,6 +135,10 @@ impl Offsets for GroupOffsets<'_> {
     }
 
     fn commit(&mut self, queue: &str, offset: u64) {
+        // Offsets go when their lite topic expires, so one for a name without messages would stay for ever.
+        if offset == 0 && self.shared.store.light_queue(queue).is_none() {
+            return;
+        }
         let offsets = self.shared.tables.offsets();
         offsets.commit(queue, self.group, 0, offset as i64);
     }

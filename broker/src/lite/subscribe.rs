@@ -178,7 +178,6 @@ fn remove(lite: &Lite, entry: &LiteSubscription) -> Result<(), Failure> {
     let resets = binding(&config, Some(&entry.topic))?.reset_on_unsubscribe;
     for name in &entry.lite_topic_set {
         let queue = rmq_types::light::lite_queue(&entry.topic, name);
-        let resets = resets && shared.store.light_queue(&queue).is_some();
         lite.with(&cell, |group, offsets| {
             group.unsubscribe(id, &queue, resets, offsets);
         });

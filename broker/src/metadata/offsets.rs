@@ -317,8 +317,7 @@ impl OffsetTable {
 
     /// Forgets a topic: its offsets mean nothing for a later topic of the same name.
     pub(crate) fn remove_topic(&self, topic: &str) {
-        self.light
-            .remove_all(|queue, _| light::split(queue).is_some_and(|(parent, _)| parent == topic));
+        self.light.remove_parent(topic);
         let mut state = self.lock();
         if let Some(groups) = state.topics.remove(topic) {
             for group in groups.keys() {
@@ -430,7 +429,10 @@ impl OffsetTable {
     }
 
     /// Takes over what [`OffsetTable::queue_changes`] queued on a master.
-    pub(crate) fn follow(&self, news: ConsumerOffsets) {
+    pub(crate) fn follow(&self, mut news: ConsumerOffsets) {
+        // A master of an earlier release may have an ordinary topic with the name of a light queue.
+        self.move_light(&mut news.offset_table, false);
+        self.move_light(&mut news.reset_offset_table, true);
         let mut state = self.lock();
         let mut resets = news.reset_offset_table;
         for (key, committed) in news.offset_table {

@@ -123,6 +123,12 @@ fn listed(
             None => others.push(*name),
         }
     }
+    // A popped record does not say through which lite topic it came, so it could be acknowledged in only one.
+    if names.len() - others.len() > 1 {
+        return Err(illegal(
+            "a message can enter only one lite topic; send it once for each",
+        ));
+    }
     if !others.is_empty() {
         shared.authorize(call, |on| {
             others

@@ -231,6 +231,14 @@ impl LightOffsets {
         }
     }
 
+    /// Removes the offsets in the lite topics of a parent. It scans only if an ordinary group has had one there,
+    /// because no topic can be created while another is being deleted.
+    pub(crate) fn remove_parent(&self, topic: &str) {
+        if !self.keys.groups_of(topic).is_empty() {
+            self.remove_all(|queue, _| light::split(queue).is_some_and(|it| it.0 == topic));
+        }
+    }
+
     /// Removes the offsets for whose queue and group `is_gone` holds. Scans the table, so not on an io thread.
     pub(crate) fn remove_all(&self, is_gone: impl Fn(&str, &str) -> bool) {
         self.each(|queue, group, _| {

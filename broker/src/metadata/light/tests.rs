@@ -1,9 +1,10 @@
 use std::{collections::BTreeMap, fs, sync::Arc};
 
+use rmq_protocol::body::ConsumerOffsets;
 use tempfile::TempDir;
 
 use super::*;
-use crate::metadata::Changes;
+use crate::metadata::{Changes, OffsetTable};
 
 const LITE: &str = "%LMQ%$T$a";
 const MQTT: (&str, &str) = ("%LMQ%home%+%é@x", "%LMQ%GID@@@a,b");
@@ -68,6 +69,18 @@ fn fill(table: &LightOffsets, count: usize, offset: i64) {
         let queue = light::lite_queue("a-parent-with-a-long-name", &format!("session-{number:08}"));
         commit(table, (&queue, "a-group-with-a-long-name"), offset);
     }
+}
+
+#[test]
+fn a_replica_finds_what_an_older_master_committed_in_a_topic_that_is_named_like_a_light_queue() {
+    let folder = TempDir::new().unwrap();
+    let table = OffsetTable::open(folder.path(), Box::new(Log::new())).unwrap();
+    table.follow(ConsumerOffsets {
+        offset_table: [("%LMQ%old@G".to_owned(), [(0, 3), (1, 4)].into())].into(),
+        ..ConsumerOffsets::default()
+    });
+    let committed = [0, 1].map(|queue| table.committed("%LMQ%old", "G", queue));
+    assert_eq!(committed, [Some(3), Some(4)]);
 }
 
 #[test]

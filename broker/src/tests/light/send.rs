@@ -113,6 +113,7 @@ async fn a_name_that_breaks_a_rule_is_refused_with_that_rule_and_nothing_is_stor
         ("Plain", (DISPATCH, A), "must be sent to that topic"),
         ("T", (LITE, "a$b"), "letters, digits"),
         ("T", (DISPATCH, "%LMQ%$T$a$b"), "letters, digits"),
+        ("T", (DISPATCH, "%LMQ%$T$a,%LMQ%$T$b"), "one lite topic"),
         ("T", (LITE, long.as_str()), "limit is 64"),
         ("T", (DISPATCH, "%LMQ%a,%LMQ%../b"), "slash"),
         ("T", (DISPATCH, many.as_str()), "more than 1000"),

@@ -147,6 +147,28 @@ async fn a_subscription_beyond_a_quota_is_refused_until_another_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reset_leaves_no_offset_in_a_lite_topic_that_does_not_exist() {
+    let attributes = concat!(
+        r#","+lite.sub.model":"Exclusive","+lite.sub.reset.offset.exclusive":"true""#,
+        r#","+lite.sub.reset.offset.unsubscribe":"true""#,
+    );
+    let broker = TestBroker::for_lite("", attributes).await;
+    let offsets = || broker.shared().tables.offsets().light().len();
+    broker.subscribe("x", "a b").await;
+    broker.send_lite("a0").await;
+    broker.ack_lite(&broker.pop_lite("x").await).await;
+    broker.subscribe("y", "a b").await;
+    assert_eq!(shown(&broker.pop_lite("y").await), "a0");
+    assert_eq!(offsets(), 1);
+
+    let queue = [("topic", "%LMQ%$P$a")];
+    ok(broker.ask_with(code::DELETE_TOPIC_IN_BROKER, &queue).await);
+    let remove = control(LiteAction::PartialRemove, "y", "a b", None);
+    ok(broker.call(remove).await);
+    assert_eq!(offsets(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wildcard_group_gets_old_and_new_lite_topics() {
     let broker = TestBroker::for_lite("", r#","+lite.sub.wildcard":"true""#).await;
     broker.send_lite("a0").await;

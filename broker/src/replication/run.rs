@@ -98,8 +98,8 @@ async fn run(shared: Arc<Shared>, replication: Arc<Replication>, listener: TcpLi
             && pace.admits(epoch)
         {
             let link = replication.new_link();
-            let member = (Arc::clone(&shared), Arc::clone(&replication));
-            let following = to_master::follow(member, Arc::clone(&setback), link);
+            let dialling = to_master::Dialling::begin(&replication, link);
+            let following = to_master::follow(Arc::clone(&shared), Arc::clone(&setback), dialling);
             replication.keep_link(link, tasks.spawn(following));
         }
     }

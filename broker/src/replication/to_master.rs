@@ -101,10 +101,18 @@ impl From<io::Error> for End {
     }
 }
 
-/// Marks that somebody is on the way, until the link has ended.
-struct Dialling<'a>(&'a Replication, LinkId);
+/// Marks that somebody is on the way, until the link has ended. It is made before its task is spawned, because the
+/// replication loop may run again before that task does, and would then dial a second time.
+pub(super) struct Dialling(Arc<Replication>, LinkId);
 
-impl Drop for Dialling<'_> {
+impl Dialling {
+    pub(super) fn begin(replication: &Arc<Replication>, link: LinkId) -> Self {
+        replication.dials.store(true, Ordering::Release);
+        Self(Arc::clone(replication), link)
+    }
+}
+
+impl Drop for Dialling {
     fn drop(&mut self) {
         let link = self.1;
         self.0.with_replica(|replica, _| replica.unlinked(link));
@@ -113,13 +121,8 @@ impl Drop for Dialling<'_> {
 }
 
 /// Follows the master until the link ends.
-pub(super) async fn follow(
-    (shared, replication): (Arc<Shared>, Arc<Replication>),
-    setback: Arc<Setback>,
-    id: LinkId,
-) {
-    replication.dials.store(true, Ordering::Release);
-    let _dialling = Dialling(&replication, id);
+pub(super) async fn follow(shared: Arc<Shared>, setback: Arc<Setback>, dialling: Dialling) {
+    let (replication, id) = (Arc::clone(&dialling.0), dialling.1);
     let Err(end) = run(&shared, &replication, id).await;
     note_end(&shared.peers, &replication, &end);
     let pause_and_log = || {

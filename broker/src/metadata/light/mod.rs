@@ -131,6 +131,17 @@ impl Row {
     }
 }
 
+/// A reset beyond the end of a queue means its end. A commit there moves nothing: it comes from a client that read an
+/// earlier queue of that name, and has not seen these messages.
+fn within(extent: Option<Extent>, before: Option<Position>, wanted: Position) -> Position {
+    let (min, next) = extent.map_or((0, 0), |it| (it.min, it.next));
+    if wanted.offset > next && !wanted.is_reset {
+        return before.unwrap_or(Position::committed(min));
+    }
+    let offset = wanted.offset.min(next).max(0);
+    Position { offset, ..wanted }
+}
+
 /// The table.
 #[derive(Debug)]
 pub(crate) struct LightOffsets {
@@ -192,10 +203,7 @@ impl LightOffsets {
         let extent = self.store.extent(queue);
         let (before, has_changed) = self.rows.update(&key, |row| {
             let before = row.map(|row| row.position_in(extent));
-            let after = change(before).map(|it| Position {
-                offset: it.offset.min(extent.map_or(0, |it| it.next)).max(0),
-                ..it
-            });
+            let after = change(before).map(|wanted| within(extent, before, wanted));
             let news = after.filter(|_| after != before);
             if let Some(position) = news {
                 *row = Some(Row::new(position, as_of));

@@ -97,10 +97,25 @@ fn an_offset_from_before_its_queue_was_created_again_reads_as_the_start() {
 }
 
 #[test]
+fn a_commit_beyond_the_end_of_its_queue_skips_no_message() {
+    let (log, folder) = (Log::new(), TempDir::new().unwrap());
+    let table = log.open(&folder);
+    commit(&table, (LITE, "G"), 500);
+    assert_eq!(offset(&table), Some(0));
+    commit(&table, (LITE, "G"), 4);
+    commit(&table, (LITE, "G"), 500);
+    assert_eq!(offset(&table), Some(4));
+}
+
+#[test]
 fn an_offset_never_lies_beyond_the_end_of_its_queue() {
     let (log, folder) = (Log::new(), TempDir::new().unwrap());
     let table = log.open(&folder);
-    commit(&table, (LITE, "G"), i64::MAX);
+    let reset = Position {
+        offset: i64::MAX,
+        is_reset: true,
+    };
+    table.update((LITE, "G"), |_| Some(reset));
     assert_eq!(offset(&table), Some(10));
     log.set(600, 0..6, 0);
     table.clip();

@@ -20,6 +20,8 @@ const TICK: Duration = Duration::from_millis(100);
 const SLOW_TICKS: u64 = SAMPLE_SECONDS * 10;
 /// Ticks between attempts to write the tables after one failed: a second.
 const RETRY_TICKS: u64 = 10;
+/// Enough for the allocator to give it a page of its own.
+const OWN_PAGE_BYTES: usize = 1 << 20;
 
 /// The loop; ends when its task is cancelled.
 pub(crate) async fn run(features: Arc<Features>) {
@@ -55,7 +57,10 @@ pub(crate) async fn run(features: Arc<Features>) {
             offsets_due = now.millis().saturating_add(period);
             written_at = ticks;
             let features = Arc::clone(&features);
-            writing = Some(tokio::task::spawn_blocking(move || features.checkpoint()));
+            writing = Some(tokio::task::spawn_blocking(move || {
+                features.checkpoint();
+                return_freed_memory();
+            }));
         }
         if ticks.is_multiple_of(SLOW_TICKS) {
             expire(&features.shared);
@@ -120,4 +125,12 @@ pub(crate) fn close(features: &Features) -> std::io::Result<()> {
         tracing::warn!(%error, "a Java broker with enableLmq would start from older offsets in this folder");
     }
     features.shared.store.shutdown()
+}
+
+/// The allocator returns freed memory to the system only when it next frees a page, which an idle broker never does.
+/// Its call for that is `unsafe`, so a page is allocated and freed instead.
+fn return_freed_memory() {
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(
+        OWN_PAGE_BYTES,
+    )));
 }

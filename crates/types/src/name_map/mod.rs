@@ -1,8 +1,12 @@
 //! A map for millions of names with small values.
 //!
-//! Each shard keeps its names in one buffer and its values in one array, so a name costs no allocation.
-//! **Invariant:** no operation locks, rehashes or copies more than one shard. The hash is keyed, because
-//! clients choose the names.
+//! Each shard keeps its names in one buffer and its values in a few arrays, so a name costs no allocation. A name has
+//! the same shard in every process, so a file that was written shard by shard loads without a cache miss for each row.
+//!
+//! **Invariant:** no operation locks, rehashes or copies more than one shard. The hash within a shard is keyed, because
+//! clients choose the names: those that crowd one shard lengthen its scans, but no lookup.
+
+mod chunks;
 
 use std::{
     fmt,
@@ -12,6 +16,9 @@ use std::{
 
 use hashbrown::HashTable;
 use parking_lot::Mutex;
+use rustc_hash::FxBuildHasher;
+
+use chunks::Chunks;
 
 /// A buffer grows by one part in so many. Doubling would leave a quarter of the memory unused.
 const GROWTH: usize = 8;
@@ -26,7 +33,7 @@ pub struct NameMap<V> {
 struct Shard<V> {
     /// Positions in `rows`.
     table: HashTable<u32>,
-    rows: Vec<Row<V>>,
+    rows: Chunks<Row<V>>,
     names: String,
     /// Bytes of `names` that belong to removed rows.
     unused: usize,
@@ -63,11 +70,9 @@ impl<V: Copy> NameMap<V> {
     }
 
     fn shard_of(&self, name: &str) -> (&Mutex<Shard<V>>, u64) {
-        let hash = hash_of(&self.keys, name);
-        // The table uses the lowest bits and the highest seven.
-        let bits = (hash >> 24) & u64::from(u32::MAX);
+        let bits = FxBuildHasher.hash_one(name) & u64::from(u32::MAX);
         let number = (bits * self.shards.len() as u64) >> 32;
-        (&self.shards[number as usize], hash)
+        (&self.shards[number as usize], hash_of(&self.keys, name))
     }
 
     /// The value of a name.
@@ -116,7 +121,7 @@ impl<V: Copy> NameMap<V> {
         let Some(shard) = self.shards.get(shard).map(Mutex::lock) else {
             return;
         };
-        for row in &shard.rows {
+        for row in shard.rows.iter() {
             visit(row.name(&shard.names), &row.value);
         }
     }
@@ -156,8 +161,7 @@ impl<V: Copy> NameMap<V> {
     pub fn bytes(&self) -> usize {
         let of = |shard: &Mutex<Shard<V>>| {
             let shard = shard.lock();
-            let rows = shard.rows.capacity() * size_of::<Row<V>>();
-            shard.table.allocation_size() + rows + shard.names.capacity()
+            shard.table.allocation_size() + shard.rows.bytes() + shard.names.capacity()
         };
         self.shards.iter().map(of).sum()
     }
@@ -173,7 +177,7 @@ impl<V: Copy> Shard<V> {
     fn with_capacity(rows: usize, name_bytes: usize) -> Self {
         Self {
             table: HashTable::with_capacity(rows),
-            rows: Vec::with_capacity(rows),
+            rows: Chunks::new(),
             names: String::with_capacity(name_bytes),
             unused: 0,
         }
@@ -186,9 +190,6 @@ impl<V: Copy> Shard<V> {
 
     fn push(&mut self, keys: &RandomState, hash: u64, name: &str, value: V) {
         let Self { rows, names, .. } = self;
-        if rows.len() == rows.capacity() {
-            rows.reserve_exact(rows.len() / GROWTH + 1);
-        }
         if names.len() + name.len() > names.capacity() {
             names.reserve_exact(names.len() / GROWTH + name.len());
         }
@@ -207,8 +208,8 @@ impl<V: Copy> Shard<V> {
             entry.remove();
         }
         let last = self.rows.len() as u32;
-        if let Some(moved) = self.rows.get(at)
-            && let Some(position) = self.table.find_mut(hash(moved), |it| *it == last)
+        if at < self.rows.len()
+            && let Some(position) = self.table.find_mut(hash(&self.rows[at]), |it| *it == last)
         {
             *position = at as u32;
         }
@@ -221,7 +222,7 @@ impl<V: Copy> Shard<V> {
             return;
         }
         let mut new = Self::with_capacity(self.rows.len(), self.names.len() - self.unused);
-        for row in &self.rows {
+        for row in self.rows.iter() {
             let name = row.name(&self.names);
             new.push(keys, hash_of(keys, name), name, row.value);
         }
@@ -264,6 +265,21 @@ mod tests {
             }
             assert_eq!(map.len(), model.len());
         }
+    }
+
+    #[test]
+    fn similar_names_spread_evenly_and_alike_in_every_map() {
+        let sizes = || {
+            let map = NameMap::new(16);
+            for number in 0..16_000 {
+                map.insert(&format!("%LMQ%$parent$s{number:08}"), ());
+            }
+            let shards = map.shards.iter().map(|shard| shard.lock().rows.len());
+            shards.collect::<Vec<_>>()
+        };
+        let first = sizes();
+        assert!(first.iter().all(|it| (800..1200).contains(it)), "{first:?}");
+        assert_eq!(first, sizes());
     }
 
     #[test]

@@ -38,6 +38,10 @@ fn ttl(topic: &TopicConfig) -> i32 {
 }
 
 /// Code 200074.
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "all handlers have one signature, also those that cannot fail"
+)]
 pub(crate) fn broker(lite: &Arc<Lite>, _call: &Call<'_>) -> Answer {
     let (shared, cells) = (&lite.shared, lite.all_cells());
     let sum = |count: fn(&Group) -> usize| int(cells.iter().map(|it| it.view(count)).sum());

@@ -70,10 +70,13 @@ impl Lags {
     }
 }
 
-/// The `max` lite topics with the highest rank, each with its first unacknowledged offset and its lag.
+/// The rank and the name of a lite topic, with its first unacknowledged offset and its lag.
+type Ranked = (i64, String, (i64, i64));
+
+/// The `max` lite topics with the highest rank.
 struct Top {
     max: usize,
-    heap: BinaryHeap<Reverse<(i64, String, (i64, i64))>>,
+    heap: BinaryHeap<Reverse<Ranked>>,
 }
 
 impl Top {

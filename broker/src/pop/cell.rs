@@ -209,12 +209,11 @@ impl Cells {
 
     /// Drops the cells of light queues that hold nothing but the group's offset, which the table has too.
     pub(super) fn drop_idle_light(&self, marks: &Marks) {
-        let is_light = |name: &&Box<str>| light::is_light(name);
         let names: Vec<_> = self
             .topics
             .read()
             .keys()
-            .filter(is_light)
+            .filter(|name| light::is_light(name))
             .cloned()
             .collect();
         for name in names {

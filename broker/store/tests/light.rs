@@ -108,7 +108,7 @@ fn a_retry_enters_no_light_queue_and_a_caller_cannot_forge_a_deletion() {
 fn offsets_that_would_make_the_properties_too_long_refuse_the_message() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    let text = properties::with(&naming(&[A]), "PAD", &[b'x'; 32_720]);
+    let text = properties::with(&naming(&[A]), "PAD", &vec![b'x'; 32_720]);
     assert!(text.len() <= 32_767);
     let refused = store.append_one(&message(PARENT, 0, b"x", &text));
     assert!(matches!(

@@ -50,7 +50,7 @@ pub fn check(name: &str) -> Result<(), LightNameError> {
         return Err(LightNameError::Prefix);
     }
     check_length(name, limits::TOPIC_BYTES_HARD_MAX)?;
-    let is_illegal = |byte: u8| byte.is_ascii_control() | (byte == b',') | (byte == b'/');
+    let is_illegal = |byte: u8| matches!(byte, 0..0x20 | 0x7f | b',' | b'/');
     // Without an early exit the loop is vectorised.
     let illegal = name.bytes().fold(false, |any, byte| any | is_illegal(byte));
     if illegal {

@@ -130,7 +130,7 @@ impl Options {
     fn take_turns(
         &self,
         rounds: u32,
-        contenders: [Contender<'_>; 2],
+        contenders: &[Contender<'_>; 2],
     ) -> anyhow::Result<Vec<Series>> {
         let (names, window) = (contenders.each_ref().map(|it| it.name), self.window());
         Turns { rounds, window }.take_backed(&names, |name| {
@@ -208,7 +208,7 @@ fn beside_java(name: &str, options: &Options) -> anyhow::Result<Row> {
     let ours = options.start(Side::Ours)?;
     fill(&ours, count, each, BODY_BYTES).context(OURS)?;
     let both = [contender(OURS, &ours), theirs];
-    let mut row = Row::new(name, options.take_turns(options.rounds, both)?);
+    let mut row = Row::new(name, options.take_turns(options.rounds, &both)?);
     let goals: Vec<_> = cpu_goal
         .into_iter()
         .chain([Figure::MessagesPerSecond.goal(3.0)])
@@ -238,7 +238,7 @@ fn scale(options: &Options) -> anyhow::Result<Row> {
         Contender::new(MANY, &many.0, &many.1),
         Contender::new(FEW, &few.0, &few.1),
     ];
-    let mut row = Row::new(SCALE, options.take_turns(options.rounds, both)?);
+    let mut row = Row::new(SCALE, options.take_turns(options.rounds, &both)?);
     row.compare(MANY, FEW, &[Figure::MessagesPerSecond.goal(0.7)]);
     row.notes
         .push(format!("bench {}, and bench {}", many.1, few.1));
@@ -261,7 +261,7 @@ fn plain(options: &Options) -> anyhow::Result<Row> {
         Contender::new(BEFORE, &before, &load),
     ];
     // The goal is within the noise of a few runs.
-    let mut row = Row::new(PLAIN, options.take_turns(2 * options.rounds, both)?);
+    let mut row = Row::new(PLAIN, options.take_turns(2 * options.rounds, &both)?);
     row.compare(OURS, BEFORE, &[Figure::MessagesPerSecond.goal(0.97)]);
     Ok(row)
 }

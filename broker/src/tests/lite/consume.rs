@@ -182,10 +182,10 @@ async fn a_wildcard_group_gets_old_and_new_lite_topics() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_that_do_not_fit_the_binding_or_the_limits_are_refused() {
+    type Change = fn(&mut PopLiteMessage<'_>);
     let broker = TestBroker::for_lite("", "").await;
     broker.topic("T", 1).await;
     broker.group("G").await;
-    type Change = fn(&mut PopLiteMessage<'_>);
     let cases: [(Change, i32, &str); 7] = [
         (|it| it.topic = "T".into(), 29, "LITE"),
         (|it| it.topic = "none".into(), 17, "none"),

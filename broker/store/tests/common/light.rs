@@ -47,7 +47,7 @@ pub(crate) fn numbers(store: &MessageStore, name: &str) -> Vec<u64> {
             }
             ReadStatus::OffsetTooSmall if at == 0 => {}
             ReadStatus::OffsetOverflowOne => return found,
-            other => panic!("{name} at {at}: {other:?}"),
+            other => assert_eq!(other, ReadStatus::Found, "{name} at {at}"),
         }
         for bytes in &outcome.messages {
             let body = Record::decode(bytes).unwrap().0.body;

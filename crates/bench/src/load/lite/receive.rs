@@ -197,6 +197,10 @@ fn wait_until_indexed(control: &mut Control) -> Result<()> {
             began.elapsed() < Duration::from_mins(5),
             "the broker is still indexing messages after 5 minutes: stop other loads, and try again"
         );
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the broker reports its backlog only when it is asked"
+        )]
         std::thread::sleep(Duration::from_millis(100));
     }
 }

@@ -310,6 +310,20 @@ impl Appender {
         })
     }
 
+    /// Has the arrival of a message reported once it is on the disk.
+    fn await_flush(&mut self, message: &Append<'_>, ready: &Ready, appended: &Appended) {
+        if let Some(queue) = &ready.queue
+            && sys_flag::enters_queue(message.sys_flag)
+        {
+            let arrival = Arrival {
+                queue_offset: appended.queue_offset,
+                tags_code: message.tags_code,
+            };
+            let target = Target::Queue(Arc::clone(queue));
+            self.pending.push((target, arrival));
+        }
+    }
+
     /// Lets readers see what was written. After an error nothing more is appended: queues may have
     /// entries of records that the log does not have, which no reader is given, since none is
     /// confirmed.
@@ -521,11 +535,7 @@ pub(crate) fn append(
     group: &[Append<'_>],
     results: &mut Vec<Result<Appended, AppendError>>,
 ) {
-    let Terms {
-        passed_over,
-        patience,
-        ..
-    } = terms;
+    let (passed_over, patience) = (terms.passed_over, terms.patience);
     results.clear();
     results.reserve(group.len());
     if let Some(refusal) = core.refusal_of_message(passed_over) {
@@ -561,17 +571,8 @@ pub(crate) fn append(
                 }
                 (Ok(ready), None) => appender.append_one(core, message, ready, now),
             };
-            if let (true, Ok(appended), Ok(ready)) = (sync && !bounded, &answer, &*ready)
-                && let Some(queue) = &ready.queue
-                && sys_flag::enters_queue(message.sys_flag)
-            {
-                let arrival = Arrival {
-                    queue_offset: appended.queue_offset,
-                    tags_code: message.tags_code,
-                };
-                appender
-                    .pending
-                    .push((Target::Queue(Arc::clone(queue)), arrival));
+            if let (true, Ok(appended), Ok(ready)) = (sync && !bounded, &answer, &*ready) {
+                appender.await_flush(message, ready, appended);
             }
             results.push(answer);
         }

@@ -27,6 +27,7 @@ mod integrity;
 mod light;
 mod log;
 mod mmap;
+mod name_map;
 mod options;
 mod part;
 mod platform;
@@ -61,6 +62,7 @@ pub use integrity::{
 };
 pub use light::{LightQueue, LightState, fuzz as light_fuzz};
 pub use mmap::RecordSlice;
+pub use name_map::NameMap;
 pub use options::{
     Arrival, FlushMode, NoListener, ReadLimits, RecoveryProgress, StoreListener, StoreOptions,
     TagsCodeOf, container_memory,

@@ -9,6 +9,8 @@
 //! records that are in the log, and everything is on the disk, except queue entries for which it has no
 //! room: those wait in memory, and the checkpoint with them.
 
+mod finish;
+
 use std::{fs, io, ops::Range, sync::Arc};
 
 use rmq_protocol::message::{Record, record::RECORD_BYTES_MIN};
@@ -16,7 +18,6 @@ use rmq_types::{CommitLogOffset, TopicName, light::is_light};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::{
-    append::Appender,
     boot,
     checkpoint::{Checkpoint, Inventory},
     core::Parts,
@@ -26,13 +27,13 @@ use crate::{
     folder::{Folder, Tombstones},
     index::Index,
     integrity::{
-        Integrity, PENDING_MAX,
+        PENDING_MAX,
         check::{Checked, Checker, Framed, View},
         damage::{Damage, Ranges},
         sums::{Pending, Sums},
     },
-    light::{self, Borrowed, Change, Light},
-    log::{self, Chain, Segment, walk},
+    light::Change,
+    log::{self, Segment, walk},
     options::{RecoveryProgress, StoreListener, StoreOptions},
     queue::{
         Queue, Replayed,
@@ -43,7 +44,6 @@ use crate::{
     },
     storage::{Disk, DiskAction, is_full},
     tails::Tails,
-    upkeep::Rounds,
 };
 
 /// Entries made in memory before they are written.
@@ -92,8 +92,7 @@ pub(crate) fn recover(
 ) -> Result<(Parts, RecoveryReport), OpenError> {
     let clean = !folder.was_aborted();
     folder.mark_open()?;
-    let root = &folder.root;
-    let last_run = boot::last_run(root, !clean);
+    let (root, last_run) = (&folder.root, boot::last_run(&folder.root, !clean));
     // After the marker: the sync of this file's folder keeps the marker too.
     let may_lack_acknowledged = boot::note(root, !clean, options.flush)
         .map_err(OpenError::io("write", root.join("boot")))?;
@@ -626,94 +625,6 @@ impl Recovery<'_> {
             }
             written => written.map(|()| true),
         }
-    }
-
-    /// Makes the disk agree and hands the parts over.
-    fn finish(
-        mut self,
-        folder: &Folder,
-        mut checkpoint: Checkpoint,
-        end: u64,
-        sums: &Sums,
-        io: impl Fn(io::Error) -> OpenError + Copy,
-    ) -> Result<(Parts, RecoveryReport), OpenError> {
-        for range in self.evidence.lost(self.log_min()..end) {
-            note_loss(&mut self.report, self.options, range).map_err(io)?;
-        }
-        sums.truncate(end).map_err(io)?;
-        sums.expire(self.log_min()).map_err(io)?;
-        self.damage.remove(end..u64::MAX);
-        let segments = self.cut_log(folder, end).map_err(io)?;
-        // A power cut may have taken the end at which a topic was deleted: what comes there is new.
-        self.tombstones.cut(end).map_err(io)?;
-        let chain = Chain::new(
-            folder.log.clone(),
-            self.options.segment_bytes,
-            segments.clone(),
-        );
-        let borrowed = Borrowed::detach_all(&self.table, &chain);
-        self.stale.retain(|queue| !queue.is_gone());
-        let written = self.write_queues_if_room(&checkpoint, end).map_err(io)?;
-        self.cut_queues |= !self.stale.is_empty();
-        for queue in std::mem::take(&mut self.stale) {
-            self.table
-                .files
-                .cut(queue.name(), queue.next())
-                .map_err(io)?;
-        }
-        self.force_to_disk(&segments, folder, end).map_err(io)?;
-        let mut log = light::Log::new(&chain, sums, end);
-        let start = light::Start {
-            walked: self.first_light_record,
-            borrowed,
-            stored_at: self.last_stored_at,
-        };
-        let light = Light::open(self.options, &mut log, &mut checkpoint, &start).map_err(io)?;
-        for range in log.damaged {
-            self.note_damage(range);
-        }
-        if written {
-            checkpoint.log_time = self.last_stored_at;
-            checkpoint.queue_time = self.last_stored_at;
-            checkpoint.queues_below = Some(end);
-        }
-        checkpoint.confirm = checkpoint.confirm.clamp(0, end as i64);
-        self.report.confirmed = CommitLogOffset::new(checkpoint.confirm as u64);
-        let log_min = self.log_min();
-        let index = self
-            .save_checkpoint(folder, &mut checkpoint, end, written)
-            .map_err(io)?;
-        let current = segments
-            .last()
-            .cloned()
-            .ok_or_else(|| io(io::Error::other("the commit log has no files")))?;
-        let writer = current
-            .writer()
-            .ok_or_else(|| io(io::Error::other("the last log file is in use")))?;
-        self.report.log_min = log_min;
-        self.report.log_end = end;
-        (self.report.topics, self.report.queues) = self.table.counts();
-        let mut appender = Appender::new(current, writer, self.last_stored_at);
-        appender.dirty = self.unwritten();
-        appender.sums = std::mem::take(&mut self.new_sums);
-        appender
-            .sums
-            .retain(|(offset, _)| self.damage.containing(*offset).is_none());
-        self.report.damaged = self.damage.all().map(|one| (one.start, one.end)).collect();
-        let damage = Damage::new(&folder.root, self.damage);
-        let parts = Parts {
-            integrity: Integrity::new(Sums::new(&folder.root), damage, end),
-            appender,
-            chain,
-            light,
-            table: self.table,
-            index,
-            log_end: end,
-            queues_durable: if written { end } else { self.trusted },
-            rounds: Rounds::new(checkpoint),
-            tombstones: self.tombstones,
-        };
-        Ok((parts, self.report))
     }
 
     /// Opens the index and records what is on the disk now; `written` says whether all queue entries are.

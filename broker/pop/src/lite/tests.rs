@@ -1,3 +1,5 @@
+//! Subscriptions and ordered delivery, against offsets in memory.
+
 use std::{cell::Cell, collections::HashMap};
 
 use proptest::prelude::*;

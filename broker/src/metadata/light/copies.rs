@@ -4,7 +4,7 @@
 
 use std::sync::atomic::Ordering;
 
-use rmq_types::NameMap;
+use rmq_store::NameMap;
 use serde::{Deserialize, Serialize};
 
 use super::{LightOffsets, Row, SHARDS};

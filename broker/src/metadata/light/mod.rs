@@ -22,8 +22,8 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rmq_store::MessageStore;
-use rmq_types::{NameMap, light};
+use rmq_store::{MessageStore, NameMap};
+use rmq_types::light;
 
 use crate::files::LoadError;
 use file::File;

@@ -1,3 +1,5 @@
+//! The table of light offsets, its file and its copies, beside a made-up log.
+
 use std::{collections::BTreeMap, fs, sync::Arc};
 
 use rmq_protocol::body::ConsumerOffsets;

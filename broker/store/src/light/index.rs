@@ -11,7 +11,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rmq_types::{NameMap, light};
+use rmq_types::light;
 
 use super::{
     Folder,
@@ -20,7 +20,7 @@ use super::{
     record::Change,
     save::Draft,
 };
-use crate::read::Patience;
+use crate::{NameMap, read::Patience};
 
 /// A shard of a million queues is scanned or rehashed in well under a millisecond.
 const SHARDS: usize = 1024;

@@ -220,6 +220,9 @@ fn runtime(threads: usize) -> std::io::Result<Runtime> {
     builder
         .worker_threads(threads)
         .thread_name("control")
+        // A worker's heap keeps what other threads have freed in it until the worker ends. With a longer time, periodic
+        // jobs would keep the workers of a burst alive.
+        .thread_keep_alive(Duration::from_secs(2))
         .enable_all()
         .build()
 }

@@ -59,7 +59,7 @@ pub struct Options {
     #[arg(long, default_value = "60s", value_parser = duration)]
     jvm_warmup: Duration,
     /// How long a broker is idle before its memory is read
-    #[arg(long, default_value = "15s", value_parser = duration)]
+    #[arg(long, default_value = "24s", value_parser = duration)]
     rest: Duration,
     /// Connections of each measured load
     #[arg(short, long, default_value_t = 64)]

@@ -18,6 +18,7 @@ pub(super) const BODY_BYTES: u64 = 128;
 /// The first lite topic of `rocketmq bench lite`.
 const FIRST_NAME: &str = "s00000000";
 const BYTES_EACH_MAX: f64 = 200.0;
+const READINGS: u32 = 4;
 const START_RATIO_MAX: f64 = 10.0;
 /// What a broker takes last before a kill, so that its checkpoint is not at the end of the log.
 const LAST_LOAD: Duration = Duration::from_secs(1);
@@ -46,11 +47,17 @@ struct Held {
 }
 
 impl Held {
+    /// The least of several readings, because a periodic flush opens files and fills buffers for a moment.
     fn after(rest: Duration, broker: &Alone<'_>) -> anyhow::Result<Self> {
-        let_pass(rest);
+        let (mut anonymous_mib, mut files) = (f64::MAX, usize::MAX);
+        for _ in 0..READINGS {
+            let_pass(rest / READINGS);
+            anonymous_mib = anonymous_mib.min(broker.usage()?.anonymous_mib);
+            files = files.min(std::fs::read_dir(format!("/proc/{}/fd", broker.pid()))?.count());
+        }
         Ok(Self {
-            anonymous_mib: broker.usage()?.anonymous_mib,
-            files: std::fs::read_dir(format!("/proc/{}/fd", broker.pid()))?.count(),
+            anonymous_mib,
+            files,
         })
     }
 }

@@ -29,6 +29,7 @@ from rocketmq import (
     TransactionResolution,
 )
 from rocketmq.grpc_protocol import FilterType
+from rocketmq.v5.exception import LiteSubscriptionQuotaExceededException
 
 # Long enough for a busy computer: nothing waits for it unless something is broken.
 LIMIT = 90
@@ -260,7 +261,16 @@ def test_a_simple_consumer_receives_a_lite_topic_in_order() -> None:
         raise SkipTest("Java 5.5.0 has no lite simple consumers")
     parent = LiteParent()
     consumer = started(LiteSimpleConsumer(parent.topic, parent.defaults, parent.group))
-    subscribe(consumer, "alpha")
+
+    def is_subscribed():
+        # This consumer starts before it has its settings, and its quota is 0 until then.
+        try:
+            subscribe(consumer, "alpha")
+        except LiteSubscriptionQuotaExceededException:
+            return False
+        return True
+
+    wait_for(is_subscribed, "the consumer's settings")
     for number in range(COUNT):
         parent.send("alpha", number)
         parent.send("beta", number)

@@ -102,6 +102,7 @@ fn replica_reads(teams: &mut Teams) -> anyhow::Result<String> {
     // Before the topics are filled, because the members take half a second to begin sharing what they have read.
     teams.set_key("slaveReadEnable", true)?;
     let flows = flows(teams, &all, LONG_COUNT)?;
+    teams.await_replicated(&flows)?;
     teams.set_key("slaveReadPreferred", true)?;
     let master = teams.group.master()?.name;
     let served = |teams: &Teams| -> anyhow::Result<i64> {

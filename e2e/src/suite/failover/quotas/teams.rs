@@ -13,7 +13,7 @@ use anyhow::Context as _;
 use rmq_admin::ConfigMap;
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::body::{LimitUsage, QuotaKind, QuotaLimit, QuotaUsageList};
-use rmq_protocol::header::GET_QUOTA_USAGE;
+use rmq_protocol::header::{GET_QUOTA_USAGE, LIST_QUOTAS};
 use rmq_protocol::remoting::Command;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -234,14 +234,31 @@ impl Teams {
         Ok(flow.count as f64 / span.as_secs_f64())
     }
 
-    fn usage(&self, flow: &Flow) -> anyhow::Result<LimitUsage> {
+    /// Waits until every member lists the quota of each flow. A replica applies one a moment after its master.
+    pub(super) fn await_replicated(&self, flows: &[Flow]) -> anyhow::Result<()> {
+        until_done(LIMIT, "the quotas on every member", || {
+            for member in self.group.members() {
+                let listed = self.ask(&member.address, LIST_QUOTAS)?;
+                let listed = String::from_utf8_lossy(&listed.body);
+                let missing = flows.iter().find(|flow| !listed.contains(&flow.team));
+                anyhow::ensure!(missing.is_none(), "{} lacks {missing:?}", member.name);
+            }
+            Ok(())
+        })
+    }
+
+    fn ask(&self, address: &str, code: i32) -> anyhow::Result<Command> {
         let client = Client::new(ClientOptions {
             security: ROOT.security(),
             ..ClientOptions::default()
         });
-        let master = self.group.master_address()?;
-        let call = client.call(&master, Command::request(GET_QUOTA_USAGE), LIMIT);
-        let all = QuotaUsageList::from_json(&self.group.runtime.block_on(call)?.body)?;
+        let call = client.call(address, Command::request(code), LIMIT);
+        Ok(self.group.runtime.block_on(call)?)
+    }
+
+    fn usage(&self, flow: &Flow) -> anyhow::Result<LimitUsage> {
+        let response = self.ask(&self.group.master_address()?, GET_QUOTA_USAGE)?;
+        let all = QuotaUsageList::from_json(&response.body)?;
         let kind = flow.kind.max(QuotaKind::User);
         let own = all.usage.into_iter();
         let own = own.filter(|it| it.kind == kind && it.name == flow.team);

@@ -184,6 +184,8 @@ fn in_all(
     let top = usize::try_from(top).ok().filter(|top| *top <= TOP_MAX);
     let top =
         top.ok_or_else(|| Failure::parameter(format!("topK must be between 0 and {TOP_MAX}")))?;
+    // A lag of 0 would hide that the group can receive nothing.
+    shared.tables.topic(binding.parent)?;
     let scan = lag::scan(shared, group, binding, top);
     let mut longest = scan.worst.clone();
     longest.sort_by_key(|it| Reverse(it.lag_count));

@@ -196,6 +196,17 @@ impl AdminClient {
         unless_absent(self.fetch(addr, request, LiteGroupInfo::from_json).await)
     }
 
+    /// The parent to which a group is bound on the first master that gave one of `answers`; `None` also if that master
+    /// does not say.
+    pub async fn lite_parent_in<T>(
+        &self,
+        group: &GroupName,
+        answers: &Answers<T>,
+    ) -> Option<String> {
+        let addr = answers.successes().next()?.0.addr.as_deref()?;
+        self.lite_parent_of(addr, group).await.ok()?
+    }
+
     /// The parent to which a group is bound on the master at `addr`; `None` if it is absent or not bound. Unlike the
     /// table of groups, this needs permissions on this group only.
     pub async fn lite_parent_of(

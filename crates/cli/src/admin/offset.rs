@@ -1,7 +1,7 @@
 //! `admin offset`: makes a group go on somewhere else, or skip one message.
 
 use anyhow::{bail, ensure};
-use clap::{Subcommand, ValueEnum};
+use clap::{ArgGroup, Subcommand, ValueEnum};
 use rmq_admin::{
     AdminClient, Answer, MessagePlace, OffsetMove, Queue, ResetOutcome, ResetTo, Scope, SkipError,
 };
@@ -48,6 +48,7 @@ pub(super) struct SkipArgs {
 }
 
 #[derive(Debug, clap::Args)]
+#[command(group(ArgGroup::new("exact").arg("offset").requires("queue")))]
 pub(super) struct ResetArgs {
     /// Name of the consumer group
     #[arg(short = 'g', long, value_name = "GROUP")]
@@ -55,21 +56,8 @@ pub(super) struct ResetArgs {
     /// Name of the topic
     #[arg(short = 't', long, value_name = "TOPIC")]
     topic: TopicName,
-    /// Reset to the start or the end of each queue
-    #[arg(
-        long,
-        value_enum,
-        required_unless_present_any = ["since", "offset"],
-        conflicts_with_all = ["since", "offset"]
-    )]
-    to: Option<To>,
-    /// Reset to the first message stored at or after a time: 2026-01-31T12:00:00Z, milliseconds
-    /// since the Unix epoch, or an age such as 10m
-    #[arg(long, value_name = "TIME", conflicts_with = "offset")]
-    since: Option<String>,
-    /// Reset one queue to this offset
-    #[arg(long, value_name = "N", requires = "queue")]
-    offset: Option<u64>,
+    #[command(flatten)]
+    destination: Destination,
     /// Reset only on the broker with this name
     #[arg(short = 'b', long, value_name = "NAME", requires = "queue")]
     broker: Option<String>,
@@ -81,8 +69,39 @@ pub(super) struct ResetArgs {
     dry_run: bool,
 }
 
+/// Where a reset goes, in a queue or in a lite topic.
+#[derive(Debug, clap::Args)]
+pub(super) struct Destination {
+    /// Reset to the start or the end
+    #[arg(
+        long,
+        value_enum,
+        required_unless_present_any = ["since", "offset"],
+        conflicts_with_all = ["since", "offset"]
+    )]
+    to: Option<To>,
+    /// Reset to the first message stored at or after a time: 2026-01-31T12:00:00Z, milliseconds
+    /// since the Unix epoch, or an age such as 10m
+    #[arg(long, value_name = "TIME", conflicts_with = "offset")]
+    since: Option<String>,
+    /// Reset to this offset of one queue or lite topic
+    #[arg(long, value_name = "N")]
+    offset: Option<u64>,
+}
+
+impl Destination {
+    pub(super) fn resolve(&self) -> anyhow::Result<ResetTo> {
+        Ok(match (self.to, &self.since, self.offset) {
+            (_, Some(text), _) => ResetTo::Timestamp(time::parse(text, SystemClock.now())?),
+            (_, _, Some(offset)) => ResetTo::Offset(QueueOffset::new(offset)),
+            (Some(To::First), ..) => ResetTo::First,
+            (Some(To::Last) | None, ..) => ResetTo::Last,
+        })
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum To {
+enum To {
     /// The oldest message
     First,
     /// After the newest message
@@ -162,22 +181,8 @@ pub(super) async fn run(admin: &AdminClient, verb: &OffsetVerb, out: Output) -> 
     }
 }
 
-/// What `--to`, `--since` and `--offset` stand for.
-pub(super) fn destination(
-    to: Option<To>,
-    since: Option<&str>,
-    offset: Option<u64>,
-) -> anyhow::Result<ResetTo> {
-    Ok(match (to, since, offset) {
-        (_, Some(text), _) => ResetTo::Timestamp(time::parse(text, SystemClock.now())?),
-        (_, _, Some(offset)) => ResetTo::Offset(QueueOffset::new(offset)),
-        (Some(To::First), ..) => ResetTo::First,
-        (Some(To::Last) | None, ..) => ResetTo::Last,
-    })
-}
-
 async fn reset(admin: &AdminClient, args: &ResetArgs, out: Output) -> anyhow::Result<()> {
-    let to = destination(args.to, args.since.as_deref(), args.offset)?;
+    let to = args.destination.resolve()?;
     let queue = match (&args.broker, args.queue) {
         (Some(broker), Some(id)) => Some(Queue {
             broker: broker.clone(),
@@ -238,6 +243,10 @@ async fn dry_run(
     if let Ok(false) = is_known(admin, group, &Scope::AllClusters).await {
         bail!("group {group} does not exist; see `rocketmq admin group list`");
     }
+    ensure!(
+        admin.lite_parent_in(group, &answers).await.as_deref() != Some(topic.as_str()),
+        "group {group} has an offset in each lite topic of {topic}; reset one with `rocketmq admin lite reset`"
+    );
     let selects = |it: &OffsetMove| only.is_none_or(|queue| *queue == it.queue);
     let all = answers.successes().flat_map(|(_, moves)| moves);
     let moves: Vec<_> = all.filter(|it| selects(it)).collect();
@@ -246,7 +255,7 @@ async fn dry_run(
             require_all(&answers)?;
             bail!("topic {topic} has no queue {queue}; see `rocketmq admin topic route {topic}`");
         };
-        if let Some(offset) = args.offset {
+        if let Some(offset) = args.destination.offset {
             ensure!(
                 u64::try_from(one.to) == Ok(offset),
                 "offset {offset} is outside queue {queue}; the nearest valid offset is {}",

@@ -34,6 +34,9 @@ struct ProgressView {
     lag: Option<i64>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     broadcasting: bool,
+    /// The topic whose one row on each broker stands for all its lite topics, so that only differences count there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lite_parent: Option<String>,
     /// The different ways in which the members subscribe, if they disagree.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     conflicts: Vec<ConflictView>,
@@ -85,7 +88,10 @@ pub(super) async fn run(
         .await
         .map_err(advise)?;
     let history = admin.group_history(group, &progress.brokers).await;
-    let view = view(group, &progress, history);
+    let view = ProgressView {
+        lite_parent: admin.lite_parent_in(group, &progress.brokers).await,
+        ..view(group, &progress, history)
+    };
     // A group that was never used shows zeros; one that no broker has is an error.
     if view.queues.is_empty()
         && view.members.is_empty()
@@ -148,6 +154,7 @@ fn view(group: &GroupName, progress: &GroupProgress, history: GroupHistory) -> P
         group: group.to_string(),
         lag: known(progress.lag()),
         broadcasting,
+        lite_parent: None,
         conflicts: conflicts.collect(),
         tps: progress.tps(),
         members: members.collect(),
@@ -156,14 +163,19 @@ fn view(group: &GroupName, progress: &GroupProgress, history: GroupHistory) -> P
     }
 }
 
-fn text(view: &ProgressView) -> String {
+fn queues_text(view: &ProgressView) -> String {
     let rows = view.queues.iter().map(|queue| {
+        let is_queue = view.lite_parent.as_ref() != Some(&queue.topic);
         [
             queue.topic.clone(),
             queue.broker.clone(),
-            queue.queue.to_string(),
-            queue.committed.to_string(),
-            queue.end.to_string(),
+            if is_queue {
+                queue.queue.to_string()
+            } else {
+                "lite".to_owned()
+            },
+            cell(is_queue.then_some(queue.committed)),
+            cell(is_queue.then_some(queue.end)),
             cell(queue.lag),
             cell(queue.in_flight),
             cell(queue.consumed_at.clone()),
@@ -179,7 +191,11 @@ fn text(view: &ProgressView) -> String {
         "IN FLIGHT",
         "LAST CONSUMED",
     ];
-    let mut text = table(head, rows);
+    table(head, rows)
+}
+
+fn text(view: &ProgressView) -> String {
+    let mut text = queues_text(view);
     if !view.members.is_empty() {
         let rows = view.members.iter().map(|member| {
             [
@@ -226,6 +242,7 @@ mod tests {
             group: "billing".into(),
             lag: Some(3),
             broadcasting: false,
+            lite_parent: None,
             conflicts: Vec::new(),
             tps: 1.5,
             members: vec![MemberView {
@@ -255,11 +272,42 @@ mod tests {
     }
 
     #[test]
+    fn the_row_of_a_lite_group_shows_its_lag_and_no_offsets() {
+        let view = ProgressView {
+            group: "agents".into(),
+            lag: Some(3),
+            broadcasting: false,
+            lite_parent: Some("sessions".into()),
+            conflicts: Vec::new(),
+            tps: 0.0,
+            members: Vec::new(),
+            queues: vec![QueueView {
+                topic: "sessions".into(),
+                broker: "broker-0".into(),
+                queue: 0,
+                end: 10,
+                committed: 7,
+                lag: Some(3),
+                in_flight: Some(1),
+                consumed_at: None,
+            }],
+            failures: Vec::new(),
+        };
+        let text = queues_text(&view);
+        let row: Vec<_> = text.lines().nth(1).unwrap().split_whitespace().collect();
+        assert_eq!(
+            row,
+            ["sessions", "broker-0", "lite", "-", "-", "3", "1", "-"]
+        );
+    }
+
+    #[test]
     fn a_group_without_progress_and_members_is_zeros() {
         let view = ProgressView {
             group: "g".into(),
             lag: Some(0),
             broadcasting: false,
+            lite_parent: None,
             conflicts: Vec::new(),
             tps: 0.0,
             members: Vec::new(),

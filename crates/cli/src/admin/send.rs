@@ -216,7 +216,7 @@ impl Sending<'_> {
         } else if self.is_read {
             self.is_read = match self.out {
                 Output::Json => write_line(&json_line(&self.view(&sent))?)?,
-                Output::Table => write_line(&text(&sent))?,
+                Output::Table => write_line(&text(&sent, self.args.lite_topic.as_ref()))?,
             };
         }
         Ok(())
@@ -261,7 +261,7 @@ impl Sending<'_> {
     }
 }
 
-fn text(sent: &Sent) -> String {
+fn text(sent: &Sent, lite_topic: Option<&LiteName>) -> String {
     let mut text = match &sent.recall_handle {
         Some(handle) => format!(
             "scheduled for queue {}, recall handle {}",
@@ -273,6 +273,10 @@ fn text(sent: &Sent) -> String {
             sent.queue, sent.queue_offset, sent.offset_id
         ),
     };
+    // The response has no offset in the lite topic.
+    if let Some(lite) = lite_topic {
+        text = format!("lite topic {lite}; in its parent, {text}");
+    }
     if sent.status != SendStatus::Ok {
         text = format!("{text} ({})", sent.status.name());
     }
@@ -368,9 +372,16 @@ mod tests {
             status,
         };
         assert_eq!(
-            text(&sent(SendStatus::Ok)),
+            text(&sent(SendStatus::Ok), None),
             "stored in queue a/1 at offset 7, id ID"
         );
-        assert!(text(&sent(SendStatus::FlushDiskTimeout)).ends_with("(FLUSH_DISK_TIMEOUT)"));
+        let late = text(
+            &sent(SendStatus::FlushDiskTimeout),
+            Some(&"chat-1".parse().unwrap()),
+        );
+        assert_eq!(
+            late,
+            "lite topic chat-1; in its parent, stored in queue a/1 at offset 7, id ID (FLUSH_DISK_TIMEOUT)"
+        );
     }
 }

@@ -12,7 +12,7 @@ use super::ByBroker;
 use crate::admin::{
     advice::advise,
     archive::text::moment,
-    offset::{To, destination},
+    offset::Destination,
     outcome::require_all,
     output::{Output, cell, table},
     scope::ScopeArgs,
@@ -115,21 +115,8 @@ pub(in crate::admin) struct ResetArgs {
     /// Name of the lite topic
     #[arg(value_name = "LITE_TOPIC")]
     lite_topic: LiteName,
-    /// Reset to the start or the end of the lite topic
-    #[arg(
-        long,
-        value_enum,
-        required_unless_present_any = ["since", "offset"],
-        conflicts_with_all = ["since", "offset"]
-    )]
-    to: Option<To>,
-    /// Reset to the first message stored at or after a time: 2026-01-31T12:00:00Z, milliseconds
-    /// since the Unix epoch, or an age such as 10m
-    #[arg(long, value_name = "TIME", conflicts_with = "offset")]
-    since: Option<String>,
-    /// Reset to this offset of the lite topic
-    #[arg(long, value_name = "N")]
-    offset: Option<u64>,
+    #[command(flatten)]
+    destination: Destination,
     /// Show the new offset without resetting
     #[arg(long)]
     dry_run: bool,
@@ -211,7 +198,7 @@ pub(super) async fn reset(
 ) -> anyhow::Result<()> {
     let (group, lite) = (&args.group, &args.lite_topic);
     let scope = args.scope.scope_or(Scope::AllClusters);
-    let to = destination(args.to, args.since.as_deref(), args.offset)?;
+    let to = args.destination.resolve()?;
     let mut answers = admin
         .preview_lite_reset(group, lite, to, &scope)
         .await

@@ -163,6 +163,12 @@ fn one_lite_topic_is_found_among_others_and_reset_alone() {
     cluster.admin("lite reset agents b --since 1d");
     assert_eq!(progress()["lag"], 3);
 
+    assert_eq!(
+        cluster.admin("group progress agents")["liteParent"],
+        "sessions"
+    );
+    cluster.admin("group create orphans --lite-parent missing");
+
     let long = format!(
         "send sessions x --lite-topic {}",
         "x".repeat(4 * LITE_BYTES_MAX)
@@ -179,7 +185,13 @@ fn one_lite_topic_is_found_among_others_and_reset_alone() {
             "offset reset -g agents -t sessions --to first",
             "admin lite reset",
         ),
+        (
+            "offset reset -g agents -t sessions --to first --dry-run",
+            "admin lite reset",
+        ),
+        ("offset reset -g agents -t sessions --offset 1", "--queue"),
         ("lite lag nobody", "nobody"),
+        ("lite lag orphans", "its parent topic does not exist"),
         ("lite client agents nobody", "no lite consumer"),
         (long.as_str(), "the limit is"),
     ] {

@@ -47,6 +47,36 @@ pub(super) fn command(cx: &Context, verb: &str, name: &str) -> CommandLine {
         .optional("--cluster", cx.cluster())
 }
 
+/// Completes the plan of a `topic alter` that may delete messages: shortening needs the permission to delete, and a
+/// guarded change is confirmed by the topic's name.
+pub(super) fn confirm_shortening(
+    cx: &Context,
+    (plan, command): (Plan, CommandLine),
+    topic: &str,
+    Shortening {
+        shortens,
+        is_guarded,
+    }: Shortening,
+) -> Result<Plan> {
+    if shortens {
+        cx.require_permission("topic.delete", topic)?;
+    }
+    let plan = plan.command(command.flag("--yes", is_guarded));
+    Ok(if is_guarded {
+        plan.ask_for_name()
+    } else {
+        plan
+    })
+}
+
+/// What the masters say about a change of how long something is kept.
+#[derive(Clone, Copy)]
+pub(super) struct Shortening {
+    pub(super) shortens: bool,
+    /// It may delete something, or a master could not say.
+    pub(super) is_guarded: bool,
+}
+
 /// How a change went on each server.
 #[derive(Default, Serialize)]
 pub(super) struct Applied {

@@ -9,7 +9,7 @@ use rmq_protocol::{body::SubscriptionGroupConfig, lite::Binding};
 use serde_json::{Value, json};
 
 use super::{
-    change::{Applied, Differences, command, refuse_owned},
+    change::{Applied, Differences, Shortening, command, confirm_shortening, refuse_owned},
     reset::destination,
     retention::scope,
     topic::Topic,
@@ -52,20 +52,12 @@ pub(super) async fn expiry(cx: Context) -> Result<Plan> {
     if let Some(owner) = owner {
         return Ok(refuse_owned(plan(&preview), &owner));
     }
-    if shortens {
-        cx.require_permission("topic.delete", name.as_str())?;
-    }
-    let is_guarded =
-        effects.iter().any(ExpiryPreview::needs_confirmation) || !masters.is_complete();
-    let command = command(&cx, "topic alter", name.as_str())
-        .option("--lite-expiry", wanted)
-        .flag("--yes", is_guarded);
-    let plan = plan(&preview).command(command);
-    let plan = if is_guarded {
-        plan.ask_for_name()
-    } else {
-        plan
+    let shortening = Shortening {
+        shortens,
+        is_guarded: effects.iter().any(ExpiryPreview::needs_confirmation) || !masters.is_complete(),
     };
+    let command = command(&cx, "topic alter", name.as_str()).option("--lite-expiry", wanted);
+    let plan = confirm_shortening(&cx, (plan(&preview), command), name.as_str(), shortening)?;
     Ok(plan.apply(async move {
         Ok(Applied::of(&cx.admin().alter_topic(&name, &change, &scope).await?)?.outcome())
     }))

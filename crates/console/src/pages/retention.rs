@@ -8,7 +8,7 @@ use rmq_types::{Timestamp, TopicName, system};
 use serde_json::{Value, json};
 
 use super::{
-    change::{Applied, command, refuse_owned},
+    change::{Applied, Shortening, command, confirm_shortening, refuse_owned},
     topic::Topic,
 };
 use crate::frame::{Context, Error, Plan, Result};
@@ -98,19 +98,12 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
     if let Some(owner) = owner {
         return Ok(refuse_owned(plan(&preview), &owner));
     }
-    if effects.iter().any(RetentionPreview::shortens) {
-        cx.require_permission("topic.delete", name.as_str())?;
-    }
-    let is_guarded = effects.iter().any(needs_confirmation) || !gaps.is_empty();
-    let command = command(&cx, "topic alter", name.as_str())
-        .option("--retention", text(wanted))
-        .flag("--yes", is_guarded);
-    let plan = plan(&preview).command(command);
-    let plan = if is_guarded {
-        plan.ask_for_name()
-    } else {
-        plan
+    let shortening = Shortening {
+        shortens: effects.iter().any(RetentionPreview::shortens),
+        is_guarded: effects.iter().any(needs_confirmation) || !gaps.is_empty(),
     };
+    let command = command(&cx, "topic alter", name.as_str()).option("--retention", text(wanted));
+    let plan = confirm_shortening(&cx, (plan(&preview), command), name.as_str(), shortening)?;
     Ok(plan.apply(async move {
         Ok(Applied::of(&cx.admin().alter_topic(&name, &change, &scope).await?)?.outcome())
     }))

@@ -142,7 +142,7 @@ pub(super) fn abort(stage: &mut Stage) -> anyhow::Result<String> {
 }
 
 /// Returns our master, once it serves and the history's load has stopped.
-fn promote(stage: &mut Stage) -> anyhow::Result<String> {
+pub(super) fn promote(stage: &mut Stage) -> anyhow::Result<String> {
     let load = stage.load()?;
     stage.follow()?;
     stage.begin_cut_over(QUICK_REFRESH)?;

@@ -3,6 +3,7 @@
 //! **Invariant:** every test has a Java cluster of its own, and one runs at a time.
 
 mod faults;
+mod light;
 mod live;
 mod old;
 mod rate;
@@ -49,6 +50,15 @@ const OTHERS: &[Test] = &[
             ..Plan::PAIR
         },
         live::migrate,
+    ),
+    (
+        "light queues, lite topics and their offsets are taken over",
+        Plan {
+            release: Release::V5_5,
+            keys: light::KEYS,
+            ..Plan::LONE
+        },
+        light::take_over,
     ),
     (
         "a master with ACL 1.0 is taken over with an administrator's keys",

@@ -117,14 +117,22 @@ impl LightOffsets {
         }
     }
 
-    /// Sets the rows of a batch, and reports each key.
-    pub(super) fn apply(&self, batch: Batch, mut applied: impl FnMut(&str)) {
-        for (queue, group, numbers) in batch.rows {
-            if let Some(key) = self.keys.make(&queue, &group) {
+    /// The rows of a batch under their keys.
+    pub(super) fn keyed(&self, batch: Batch) -> impl Iterator<Item = (String, Option<Row>)> {
+        batch
+            .rows
+            .into_iter()
+            .filter_map(|(queue, group, numbers)| {
                 let row = numbers.map(|(mark, as_of)| Row { mark, as_of });
-                self.rows.update(&key, |current| *current = row);
-                applied(&key);
-            }
+                Some((self.keys.make(&queue, &group)?, row))
+            })
+    }
+
+    /// Sets the rows of a batch, and reports each key.
+    fn apply(&self, batch: Batch, mut applied: impl FnMut(&str)) {
+        for (key, row) in self.keyed(batch) {
+            self.rows.update(&key, |current| *current = row);
+            applied(&key);
         }
     }
 

@@ -6,8 +6,11 @@
 
 use std::{
     fs::{self, OpenOptions},
-    io::{self, BufRead as _, BufReader, Write as _},
+    io::{self, BufRead, BufReader, Write as _},
+    panic::resume_unwind,
     path::{Path, PathBuf},
+    sync::mpsc,
+    thread,
 };
 
 use super::{LightOffsets, copies::Batch};
@@ -17,6 +20,8 @@ use crate::files::{Checksum, LoadError, PersistError};
 pub(super) const NAME: &str = "lightOffsets.jsonl";
 /// Outdated rows that a small file may have.
 const SPARE_ROWS: usize = 10_000;
+/// Parsed lines that may wait to be inserted.
+const LINES_AHEAD: usize = 2;
 
 #[derive(Debug)]
 pub(super) struct File {
@@ -39,6 +44,27 @@ impl File {
             is_outdated: false,
             had_damage: false,
         }
+    }
+
+    fn read(&mut self, mut lines: impl BufRead, mut take: impl FnMut(Batch)) -> io::Result<()> {
+        let mut line = Vec::new();
+        while lines.read_until(b'\n', &mut line)? > 0 {
+            if let Some(batch) = parse(&line) {
+                self.writes = self.writes.max(batch.write.unwrap_or(0));
+                self.rows += batch.rows.len();
+                take(batch);
+            } else {
+                self.is_outdated = true;
+                self.had_damage |= line.ends_with(b"\n");
+            }
+            line.clear();
+        }
+        if self.had_damage {
+            tracing::error!(file = %self.path.display(),
+                "skipping damaged lines; a member of a group takes their offsets from the log, and \
+                 the consumers of a single broker may receive messages again");
+        }
+        Ok(())
     }
 
     /// Returns the number of rows.
@@ -88,25 +114,22 @@ impl LightOffsets {
         }
     }
 
+    /// Parsing takes about as long as inserting, so another thread does it.
     fn read(&self, file: &mut File) -> io::Result<()> {
-        let (mut lines, mut line) = (BufReader::new(fs::File::open(&file.path)?), Vec::new());
-        while lines.read_until(b'\n', &mut line)? > 0 {
-            if let Some(batch) = parse(&line) {
-                file.writes = file.writes.max(batch.write.unwrap_or(0));
-                file.rows += batch.rows.len();
-                self.apply(batch, |_| {});
-            } else {
-                file.is_outdated = true;
-                file.had_damage |= line.ends_with(b"\n");
+        let lines = BufReader::new(fs::File::open(&file.path)?);
+        let (sender, parsed) = mpsc::sync_channel::<Vec<_>>(LINES_AHEAD);
+        thread::scope(|scope| {
+            let parser = thread::Builder::new().name("light-offsets".into());
+            let parser = parser.spawn_scoped(scope, move || {
+                file.read(lines, |batch| {
+                    drop(sender.send(self.keyed(batch).collect()))
+                })
+            })?;
+            for (key, row) in parsed.into_iter().flatten() {
+                self.rows.update(&key, |current| *current = row);
             }
-            line.clear();
-        }
-        if file.had_damage {
-            tracing::error!(file = %file.path.display(),
-                "skipping damaged lines; a member of a group takes their offsets from the log, and \
-                 the consumers of a single broker may receive messages again");
-        }
-        Ok(())
+            parser.join().unwrap_or_else(|panic| resume_unwind(panic))
+        })
     }
 
     /// The number of writes that the file on the disk has.

@@ -6,6 +6,7 @@
 use std::{
     io,
     net::SocketAddr,
+    pin::pin,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -26,7 +27,7 @@ use rmq_store::{AppendPartError, CutError};
 use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Moment, member::Contact};
 use tokio::{
     net::TcpStream,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
@@ -345,8 +346,11 @@ impl Link<'_> {
     async fn stream(&mut self, mut stream: Transport) -> Result<Never, End> {
         let rest = Duration::from_millis(self.replication.options.replica.heartbeat.max(2) / 2);
         let mut inbox = BytesMut::with_capacity(READ_BYTES);
+        // One timer for all turns: postponing it takes no lock.
+        let mut alarm = pin!(sleep(rest));
         loop {
             let mut heard = false;
+            alarm.as_mut().reset(Instant::now() + rest);
             tokio::select! {
                 read = stream.read(&mut inbox) => {
                     if read? == 0 {
@@ -362,7 +366,7 @@ impl Link<'_> {
                     let next = self.machine(|replica, now| Ok(replica.flushed(now, durable)))?;
                     self.perform(next, &[])?;
                 }
-                () = sleep(rest) => {
+                () = &mut alarm => {
                     let next = self.machine(|replica, now| Ok(replica.tick(now)))?;
                     self.perform(next, &[])?;
                 }
@@ -396,7 +400,13 @@ impl Link<'_> {
             let length = match take_from_master(inbox)? {
                 Taken::Incomplete { needed } => {
                     let missing = needed.saturating_sub(inbox.len());
-                    inbox.reserve(missing.max(READ_BYTES / 4));
+                    // An empty buffer then begins again at its start, which is still in the CPU's cache.
+                    let room = if inbox.is_empty() {
+                        READ_BYTES
+                    } else {
+                        READ_BYTES / 4
+                    };
+                    inbox.reserve(missing.max(room));
                     break;
                 }
                 Taken::Frame(MasterFrame::Transfer { head, body }, length) => {

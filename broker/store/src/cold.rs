@@ -9,6 +9,7 @@
 use std::{
     ops::Range,
     sync::atomic::{AtomicU64, Ordering},
+    time::Instant,
 };
 
 use crate::{
@@ -26,6 +27,8 @@ const STEP: usize = 64 * 1024;
 /// How far ahead of a reader its queue is read.
 const AHEAD_ENTRIES: i64 = 1024;
 const REMEMBERED_PARTS: usize = 1024;
+/// For at most so long, a part that was found in memory is taken to be there.
+const FOUND_MILLIS: u128 = 100;
 
 #[derive(Debug)]
 pub(crate) struct ColdLog {
@@ -33,6 +36,9 @@ pub(crate) struct ColdLog {
     end: AtomicU64,
     /// The numbers of the parts that were read ahead lately, each in the slot of its remainder.
     requested: Box<[AtomicU64]>,
+    /// Likewise those that were found in memory, with the period in which they were.
+    found: Box<[AtomicU64]>,
+    since: Instant,
 }
 
 impl Default for ColdLog {
@@ -41,6 +47,8 @@ impl Default for ColdLog {
         Self {
             end: AtomicU64::new(0),
             requested: (0..REMEMBERED_PARTS).map(none).collect(),
+            found: (0..REMEMBERED_PARTS).map(none).collect(),
+            since: Instant::now(),
         }
     }
 }
@@ -53,6 +61,22 @@ impl ColdLog {
     /// Notes that the log before `end` was not in memory.
     pub(crate) fn extend_to(&self, end: u64) {
         self.end.fetch_max(end, Ordering::Relaxed);
+    }
+
+    /// What `probe` says of a part of the log, unless it said yes a moment ago. A probe is a system call, and the
+    /// readers of scattered messages would make one for each.
+    pub(crate) fn is_cached(&self, part: u64, now: Instant, probe: impl FnOnce() -> bool) -> bool {
+        let period = now.duration_since(self.since).as_millis() / FOUND_MILLIS;
+        let mark = (period as u64) << 32 | u64::from(part as u32);
+        let slot = &self.found[part as usize % REMEMBERED_PARTS];
+        if slot.load(Ordering::Relaxed) == mark {
+            return true;
+        }
+        let is_cached = probe();
+        if is_cached {
+            slot.store(mark, Ordering::Relaxed);
+        }
+        is_cached
     }
 
     /// The parts to request for a reader that has passed `messages` in `log`, without those requested before.
@@ -124,6 +148,19 @@ mod tests {
         assert_eq!(parts(0..1000), [0, 1, 2, 3, 4, 5, 6, 7]);
         assert!(parts(1000..2000).is_empty());
         assert_eq!(parts(2000..2 * PART), [8, 9]);
+    }
+
+    #[test]
+    fn a_part_that_was_in_memory_is_probed_again_only_after_a_while() {
+        let cold = ColdLog::default();
+        let now = cold.since;
+        let later = now + std::time::Duration::from_millis(FOUND_MILLIS as u64);
+        assert!(!cold.is_cached(7, now, || false));
+        assert!(!cold.is_cached(7, now, || false));
+        assert!(cold.is_cached(7, now, || true));
+        assert!(cold.is_cached(7, now, || false));
+        assert!(!cold.is_cached(7 + REMEMBERED_PARTS as u64, now, || false));
+        assert!(!cold.is_cached(7, later, || false));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::{
     io,
     ops::Range,
     sync::{Arc, atomic::Ordering},
+    time::Instant,
 };
 
 use rmq_protocol::message::{Record, properties, record};
@@ -164,8 +165,8 @@ const CHECK_COST: usize = 256;
 
 /// How many entries ahead of a read the CPU cache is filled.
 const PREFETCH_AHEAD: usize = 6;
-/// The end of a record that usually holds its topic and properties.
-const PREFETCH_TAIL_BYTES: usize = 256;
+/// Of a longer record, the CPU predicts the rest by itself.
+const PREFETCH_BYTES_MAX: usize = 2048;
 
 /// Selects messages by their encoded records.
 pub type RecordFilter<'a> = &'a dyn Fn(&[u8]) -> bool;
@@ -370,12 +371,15 @@ impl<'a> Scan<'a> {
                 break;
             }
             let (mut selection, filter) = (Selection::default(), self.request.filter);
+            let mut prefetched = 0;
+            self.segment(units[0].offset);
             for (position, unit) in units.iter().enumerate() {
-                if let Some(ahead) = units.get(position + PREFETCH_AHEAD)
-                    && self.segment.is_some()
-                    && selection.has(&units, position + PREFETCH_AHEAD, filter)
-                {
-                    self.prefetch(ahead);
+                let room = (self.request.max_messages).saturating_sub(self.outcome.messages.len());
+                while prefetched < units.len().min(position + PREFETCH_AHEAD) {
+                    if prefetched < position + room && selection.has(&units, prefetched, filter) {
+                        self.prefetch(&units[prefetched]);
+                    }
+                    prefetched += 1;
                 }
                 if !self.take(unit, at, selection.has(&units, position, filter)) {
                     break 'chunks;
@@ -403,11 +407,14 @@ impl<'a> Scan<'a> {
             && (segment.base..segment.end()).contains(&unit.offset)
         {
             let (start, size) = ((unit.offset - segment.base) as usize, unit.size as usize);
-            let tail = size.min(PREFETCH_TAIL_BYTES);
-            segment.region.prefetch(start, record::RECORD_BYTES_MIN);
-            if self.selects.is_some() {
-                segment.region.prefetch(start + size - tail, tail);
-            }
+            // A record filter reads both ends, and may reject the body.
+            let head = match self.selects {
+                Some(_) => record::RECORD_BYTES_MIN,
+                None => PREFETCH_BYTES_MAX,
+            };
+            segment.region.prefetch(start, head.min(size));
+            let tail = size.saturating_sub(head).min(log::walk::TAIL_BYTES);
+            segment.region.prefetch(start + size - tail, tail);
         }
     }
 
@@ -532,11 +539,17 @@ impl<'a> Scan<'a> {
             if self.cached_part == Some(part) {
                 return true;
             }
+            let (core, is_busy) = (self.core, !self.verify_all);
             let at = unit.offset.max(part * LOOKED_AT);
             let Some(segment) = self.segment(at) else {
                 return true;
             };
-            let cached = segment.region.is_cached((at - segment.base) as usize);
+            let probe = || segment.region.is_cached((at - segment.base) as usize);
+            let cached = if is_busy {
+                core.cold.is_cached(part, Instant::now(), probe)
+            } else {
+                probe()
+            };
             if cached {
                 self.cached_part = Some(part);
             }

@@ -226,7 +226,7 @@ fn upkeep_loop(core: &Core, stop: &Stop) {
     let tick = Duration::from_secs(1).min(core.options.queue_flush_interval);
     let mut last_round = Instant::now();
     let mut pause = core.options.queue_flush_interval;
-    let mut ticks = 0u64;
+    let (mut ticks, mut indexed) = (0u64, 0);
     let mut last_probe = (Instant::now(), 0u64);
     while !stop.wait(tick) {
         ticks += 1;
@@ -246,7 +246,11 @@ fn upkeep_loop(core: &Core, stop: &Stop) {
             );
         }
         if ticks.is_multiple_of(10) {
-            core.index.release();
+            // Keys land on all pages of the hash table, and each would fault again at once.
+            let seen = core.index.seen();
+            if std::mem::replace(&mut indexed, seen) == seen || ticks.is_multiple_of(60) {
+                core.index.release();
+            }
             crate::expire::run(core, false);
         }
     }

@@ -10,6 +10,11 @@ use rmq_protocol::message::record::{self, Record};
 
 use super::Segment;
 
+/// How many records ahead of a walk the CPU cache is filled.
+const PREFETCH_RECORDS: usize = 4;
+/// The end of a record that usually holds its topic and properties.
+pub(crate) const TAIL_BYTES: usize = 256;
+
 /// What stands at a position of a file.
 #[derive(Debug)]
 pub(crate) enum Entry<'a> {
@@ -60,6 +65,10 @@ pub(crate) fn records<E>(
             // The range may end inside a record.
             Entry::Record(_, len) if at + len as u64 > end => break,
             Entry::Record(record, len) => {
+                // Records often have one size. The CPU cannot predict the jumps over their bodies.
+                let boundary = (at - segment.base) as usize + PREFETCH_RECORDS * len;
+                let start = boundary.saturating_sub(TAIL_BYTES);
+                (segment.region).prefetch(start, TAIL_BYTES + record::RECORD_BYTES_MIN);
                 if let Err(error) = take(&record) {
                     return (at, Err(error));
                 }

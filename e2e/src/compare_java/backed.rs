@@ -3,34 +3,35 @@
 //! Some virtual machines give every free block of 2 MiB back to their host, and pay dearly when they next touch it.
 //! That cost would be charged to whichever server fills the page cache.
 //!
-//! **Invariant:** no setting of the host changes. The memory is touched and freed again, except for single pages that
+//! **Invariant:** no setting of the host changes. The memory is touched and freed again, except for small pieces that
 //! keep its blocks from being given back. The kernel hands out such fragments before it splits whole blocks.
 
 use anyhow::Context as _;
-use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create};
+use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::File;
 use std::io::Write as _;
 
-const PAGE: u64 = 4096;
-/// One page of this many bytes is retained.
-const STRIDE: u64 = 256 << 10;
-/// A long run must not push the host out of memory.
-const MIB_MAX: u64 = 4096;
+/// The page cache keeps each write of this size in one block. Single pages, as of a file in memory, would be freed into
+/// lists that such blocks are not taken from.
+const PIECE: u64 = 64 << 10;
+/// One piece of this many bytes is retained.
+const STRIDE: u64 = 1 << 20;
+/// The kernel would begin to write much more to the disk.
+const MIB_MAX: u64 = 2048;
 
 /// A line of `broker.conf` without which our broker would avoid fresh memory by reusing its own pages.
 pub(super) const NO_PAGE_REUSE: (&str, &str) = ("cachedLogBytesMin", "1099511627776");
 
 /// Backs this much free memory for as long as the returned file is open.
 pub(super) fn memory(mib: u64) -> anyhow::Result<File> {
-    let mut file = File::from(memfd_create("backed", MemfdFlags::CLOEXEC)?);
-    let (bytes, zeros) = (mib.min(MIB_MAX) << 20, vec![0; STRIDE as usize]);
-    let starts = (0..bytes).step_by(STRIDE as usize);
-    for _ in starts.clone() {
+    let mut file = tempfile::tempfile()?;
+    let (bytes, zeros) = (mib.min(MIB_MAX) << 20, vec![0; PIECE as usize]);
+    for _ in 0..bytes / PIECE {
         file.write_all(&zeros).context("cannot touch free memory")?;
     }
     let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-    for start in starts {
-        fallocate(&file, hole, start + PAGE, STRIDE - PAGE)?;
+    for start in (0..bytes).step_by(STRIDE as usize) {
+        fallocate(&file, hole, start + PIECE, STRIDE - PIECE)?;
     }
     Ok(file)
 }

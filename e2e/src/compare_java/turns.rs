@@ -15,7 +15,7 @@ const RESERVE_MIB: u64 = 4096;
 /// What a run is assumed to write at most.
 const MIB_PER_SECOND: u64 = 1024;
 /// What the fastest loads add to the page cache.
-const BACKED_MIB_PER_SECOND: f64 = 512.0;
+const BACKED_MIB_PER_SECOND: f64 = 768.0;
 /// A neighbour runs this much longer than the measured load, which takes a moment to connect.
 const OVERLAP: Duration = Duration::from_millis(200);
 /// The messages that loads of cached reads go through, again and again.

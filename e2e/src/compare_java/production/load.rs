@@ -21,6 +21,8 @@ const WARMUP_STEP: Duration = Duration::from_secs(4);
 const COMPILERS_QUIET: f64 = 10.0;
 /// A cost has settled once a step no longer lowers it below this share.
 const SETTLED: f64 = 0.95;
+/// A server may prepare its log for so much longer than a run lasts.
+const AHEAD: Duration = Duration::from_secs(1);
 /// A record is up to a quarter larger than its body.
 const RECORDS_PER_MIB: f64 = 800.0;
 
@@ -112,7 +114,8 @@ impl<'a> Load<'a> {
         let warmup = window.warmup + rate.map_or(window.duration, |_| Duration::ZERO);
         let mut series = turns.take(&[self.name], |_| {
             let reached = self.run(rate, warmup)?[&Figure::MessagesPerSecond];
-            let records = rate.map_or(reached * 1.5, f64::from) * window.duration.as_secs_f64();
+            let seconds = (window.duration + window.warmup / 4 + AHEAD).as_secs_f64();
+            let records = rate.map_or(reached * 1.25, f64::from) * seconds;
             let _backed = backed::memory((records * MEMBERS as f64 / RECORDS_PER_MIB) as u64)?;
             // The pause has let the servers' threads and timers fall asleep.
             self.run(rate, window.warmup / 4)?;

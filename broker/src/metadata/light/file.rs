@@ -122,7 +122,7 @@ impl LightOffsets {
             let parser = thread::Builder::new().name("light-offsets".into());
             let parser = parser.spawn_scoped(scope, move || {
                 file.read(lines, |batch| {
-                    drop(sender.send(self.keyed(batch).collect()))
+                    drop(sender.send(self.keyed(batch).collect()));
                 })
             })?;
             for (key, row) in parsed.into_iter().flatten() {

@@ -196,14 +196,13 @@ impl AdminClient {
         unless_absent(self.fetch(addr, request, LiteGroupInfo::from_json).await)
     }
 
-    /// The parent to which a group is bound on the first master that gave one of `answers`; `None` also if that master
-    /// does not say.
-    pub async fn lite_parent_in<T>(
-        &self,
-        group: &GroupName,
-        answers: &Answers<T>,
-    ) -> Option<String> {
-        let addr = answers.successes().next()?.0.addr.as_deref()?;
+    /// The parent to which a group is bound on the first master of `scope` that has it; `None` also if that master does
+    /// not say.
+    pub async fn lite_parent_in(&self, group: &GroupName, scope: &Scope) -> Option<String> {
+        // A Java broker creates a group whose lite topics are asked for.
+        let masters = self.has_group(group, scope).await.ok()?;
+        let (master, _) = masters.successes().find(|(_, has_group)| **has_group)?;
+        let addr = master.addr.as_deref()?;
         self.lite_parent_of(addr, group).await.ok()?
     }
 

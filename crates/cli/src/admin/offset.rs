@@ -243,8 +243,9 @@ async fn dry_run(
     if let Ok(false) = is_known(admin, group, &Scope::AllClusters).await {
         bail!("group {group} does not exist; see `rocketmq admin group list`");
     }
+    let parent = admin.lite_parent_in(group, &Scope::AllClusters).await;
     ensure!(
-        admin.lite_parent_in(group, &answers).await.as_deref() != Some(topic.as_str()),
+        parent.as_deref() != Some(topic.as_str()),
         "group {group} has an offset in each lite topic of {topic}; reset one with `rocketmq admin lite reset`"
     );
     let selects = |it: &OffsetMove| only.is_none_or(|queue| *queue == it.queue);

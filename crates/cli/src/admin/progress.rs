@@ -89,7 +89,7 @@ pub(super) async fn run(
         .map_err(advise)?;
     let history = admin.group_history(group, &progress.brokers).await;
     let view = ProgressView {
-        lite_parent: admin.lite_parent_in(group, &progress.brokers).await,
+        lite_parent: admin.lite_parent_in(group, &scope).await,
         ..view(group, &progress, history)
     };
     // A group that was never used shows zeros; one that no broker has is an error.

@@ -310,8 +310,12 @@ pub(crate) fn for_tests() -> [(&'static str, String); 4] {
 /// Lines of `broker.conf` without which a Java broker has no light queues and no lite topics.
 /// They also move all its offsets to another file.
 pub(crate) fn light_queues() -> [(&'static str, String); 2] {
-    ["enableLmq", "enableMultiDispatch"].map(|key| (key, "true".to_owned()))
+    LIGHT_QUEUES.map(|(key, value)| (key, value.to_owned()))
 }
+
+/// The keys of [`light_queues`], for constant tables.
+pub(crate) const LIGHT_QUEUES: [(&str, &str); 2] =
+    [("enableLmq", "true"), ("enableMultiDispatch", "true")];
 
 /// A `broker.conf` that the Java broker and ours both read.
 pub(crate) fn broker_conf(port: u16, store: &Path, settings: &[(&str, String)]) -> String {

@@ -9,8 +9,6 @@ use crate::java::JavaTools;
 use crate::process::output;
 use anyhow::Context as _;
 
-pub(super) const KEYS: &[(&str, &str)] = &[("enableLmq", "true"), ("enableMultiDispatch", "true")];
-
 pub(super) fn take_over(stage: &mut Stage) -> anyhow::Result<String> {
     let tools = JavaTools::prepare()?;
     let turn = |stage: &Stage, number| {

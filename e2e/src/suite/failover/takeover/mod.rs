@@ -11,7 +11,7 @@ mod remote;
 mod routes;
 mod stage;
 
-use crate::java::Release;
+use crate::java::{LIGHT_QUEUES, Release};
 use crate::suite::{Case, table};
 use crate::target::Against;
 use faults::Victim;
@@ -55,7 +55,7 @@ const OTHERS: &[Test] = &[
         "light queues, lite topics and their offsets are taken over",
         Plan {
             release: Release::V5_5,
-            keys: light::KEYS,
+            keys: &LIGHT_QUEUES,
             ..Plan::LONE
         },
         light::take_over,

@@ -109,7 +109,11 @@ impl AdminClient {
     }
 
     /// The list comes first, because a Java broker creates a group that is asked for by name.
-    async fn has_group_at(&self, addr: &str, group: &GroupName) -> Result<bool, AskError> {
+    pub(crate) async fn has_group_at(
+        &self,
+        addr: &str,
+        group: &GroupName,
+    ) -> Result<bool, AskError> {
         match self.groups_at(addr).await {
             Err(error) if error.code() == Some(response_code::NO_PERMISSION) => {}
             listed => return Ok(listed?.contains_key(group.as_str())),

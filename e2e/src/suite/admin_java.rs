@@ -427,6 +427,11 @@ fn refusals(admin: &Admin<'_>) -> anyhow::Result<()> {
     admin.refused(&["topic", "route", "nowhere"], "topic create nowhere")?;
     admin.refused(&["topic", "delete", "nowhere"], "nothing to delete")?;
     admin.refused(&["send", "nowhere", "x"], "topic create nowhere")?;
+    admin.refused(&["lite", "lag", "nobody"], "does not exist")?;
+    admin.refused(&["lite", "client", "nobody", "c"], "no lite consumer")?;
+    let reset = ["lite", "reset", "nobody", "a", "--to", "first"];
+    admin.refused(&reset, "does not exist")?;
+    // No question about the group has created it.
     admin.refused(&["group", "progress", "nobody"], "group create nobody")?;
     admin.refused(&["group", "delete", "nobody"], "nothing to delete")?;
     let place = ["message", "-t", TOPIC, "-q", "1", "--offset", "77"];

@@ -1,7 +1,8 @@
 //! A group of lite consumers: where it lags most, what one client subscribes to, and its offset in one lite topic.
 //!
 //! **Invariant:** a broker that lacks the group or its parent reports `None`, which is no failure: a parent may be on
-//! some broker groups only.
+//! some broker groups only. A group's name from a user is looked up first, because a Java broker creates a group whose
+//! lite topics are asked for.
 
 use std::cmp::Reverse;
 
@@ -175,6 +176,9 @@ impl AdminClient {
         scope: &Scope,
     ) -> Result<Answers<Option<LiteGroupInfo>>, TargetError> {
         let work = |addr: String| async move {
+            if !self.has_group_at(&addr, group).await? {
+                return Ok(None);
+            }
             self.lite_group_info(&addr, group.as_str(), None, top).await
         };
         self.ask_scope(scope, work).await
@@ -196,18 +200,20 @@ impl AdminClient {
         unless_absent(self.fetch(addr, request, LiteGroupInfo::from_json).await)
     }
 
-    /// The parent to which a group is bound on the first master of `scope` that has it; `None` also if that master does
-    /// not say.
-    pub async fn lite_parent_in(&self, group: &GroupName, scope: &Scope) -> Option<String> {
-        // A Java broker creates a group whose lite topics are asked for.
-        let masters = self.has_group(group, scope).await.ok()?;
+    /// The parent to which a group is bound on the first master that has it, by the responses of
+    /// [`AdminClient::has_group`]; `None` also if that master does not say.
+    pub async fn lite_parent_among(
+        &self,
+        group: &GroupName,
+        masters: &Answers<bool>,
+    ) -> Option<String> {
         let (master, _) = masters.successes().find(|(_, has_group)| **has_group)?;
         let addr = master.addr.as_deref()?;
         self.lite_parent_of(addr, group).await.ok()?
     }
 
-    /// The parent to which a group is bound on the master at `addr`; `None` if it is absent or not bound. Unlike the
-    /// table of groups, this needs permissions on this group only.
+    /// The parent to which a group is bound on the master at `addr`; `None` if it is not bound. Unlike the table of
+    /// groups, this needs permissions on this group only. The caller knows that the group exists there.
     pub async fn lite_parent_of(
         &self,
         addr: &str,
@@ -233,6 +239,9 @@ impl AdminClient {
         scope: &Scope,
     ) -> Result<Answers<Option<LiteClient>>, TargetError> {
         let work = |addr: String| async move {
+            if !self.has_group_at(&addr, group).await? {
+                return Ok(None);
+            }
             let Some(parent) = self.lite_parent_of(&addr, group).await? else {
                 return Ok(None);
             };
@@ -308,6 +317,9 @@ impl AdminClient {
         lite: &LiteName,
         to: ResetTo,
     ) -> Result<Option<LiteMove>, AskError> {
+        if !self.has_group_at(addr, group).await? {
+            return Ok(None);
+        }
         let info = self.lite_group_info(addr, group.as_str(), Some(lite.as_str()), 1);
         let Some(info) = info.await? else {
             return Ok(None);

@@ -12,7 +12,7 @@ use super::{
     advice::advise,
     outcome::{ChangeView, Row, require_all},
     output::{Output, cell, table},
-    progress::is_known,
+    progress::is_among,
     time,
     view::{self, MessageView},
 };
@@ -240,14 +240,16 @@ async fn dry_run(
         .await
         .map_err(advise)?;
     // Brokers report offsets for any name. A user who may not list the groups gets no check.
-    if let Ok(false) = is_known(admin, group, &Scope::AllClusters).await {
-        bail!("group {group} does not exist; see `rocketmq admin group list`");
+    if let Ok(masters) = admin.has_group(group, &Scope::AllClusters).await {
+        if let Ok(false) = is_among(&masters) {
+            bail!("group {group} does not exist; see `rocketmq admin group list`");
+        }
+        let parent = admin.lite_parent_among(group, &masters).await;
+        ensure!(
+            parent.as_deref() != Some(topic.as_str()),
+            "group {group} has an offset in each lite topic of {topic}; reset one with `rocketmq admin lite reset`"
+        );
     }
-    let parent = admin.lite_parent_in(group, &Scope::AllClusters).await;
-    ensure!(
-        parent.as_deref() != Some(topic.as_str()),
-        "group {group} has an offset in each lite topic of {topic}; reset one with `rocketmq admin lite reset`"
-    );
     let selects = |it: &OffsetMove| only.is_none_or(|queue| *queue == it.queue);
     let all = answers.successes().flat_map(|(_, moves)| moves);
     let moves: Vec<_> = all.filter(|it| selects(it)).collect();

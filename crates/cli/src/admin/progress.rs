@@ -1,7 +1,7 @@
 //! `admin group progress`: how far a group is.
 
 use anyhow::bail;
-use rmq_admin::{AdminClient, GroupProgress, Scope};
+use rmq_admin::{AdminClient, Answers, GroupProgress, Scope};
 use rmq_protocol::body::{GroupHistory, MessageModel};
 use rmq_types::{GroupName, TopicName};
 use serde::Serialize;
@@ -88,15 +88,16 @@ pub(super) async fn run(
         .await
         .map_err(advise)?;
     let history = admin.group_history(group, &progress.brokers).await;
+    let masters = admin.has_group(group, &scope).await.map_err(advise)?;
     let view = ProgressView {
-        lite_parent: admin.lite_parent_in(group, &scope).await,
+        lite_parent: admin.lite_parent_among(group, &masters).await,
         ..view(group, &progress, history)
     };
     // A group that was never used shows zeros; one that no broker has is an error.
     if view.queues.is_empty()
         && view.members.is_empty()
         && progress.brokers.is_complete()
-        && !is_known(admin, group, &scope).await?
+        && !is_among(&masters)?
     {
         bail!(
             "group {group} does not exist: see `rocketmq admin group list`, or create it with \
@@ -112,11 +113,15 @@ pub(super) async fn is_known(
     group: &GroupName,
     scope: &Scope,
 ) -> anyhow::Result<bool> {
-    let groups = admin.has_group(group, scope).await.map_err(advise)?;
-    if groups.successes().any(|(_, has_group)| *has_group) {
+    is_among(&admin.has_group(group, scope).await.map_err(advise)?)
+}
+
+/// The same by the responses of [`AdminClient::has_group`].
+pub(super) fn is_among(masters: &Answers<bool>) -> anyhow::Result<bool> {
+    if masters.successes().any(|(_, has_group)| *has_group) {
         return Ok(true);
     }
-    require_all(&groups)?;
+    require_all(masters)?;
     Ok(false)
 }
 

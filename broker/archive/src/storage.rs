@@ -3,6 +3,10 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use futures::future::join_all;
+
+/// Deletions that are under way together. Uploads wait for a batch of several hundred.
+const DELETIONS_MAX: usize = 16;
 
 /// An object store. Keys are relative to the archive's URL, with `/` between folders.
 pub trait Storage: Send + Sync {
@@ -38,6 +42,18 @@ pub trait Storage: Send + Sync {
 
     /// Deletes an object, which need not exist.
     fn delete(&self, key: &str) -> impl Future<Output = Result<(), StorageError>> + Send;
+}
+
+/// Deletes objects in no particular order. After an error, some of them remain.
+pub(crate) async fn delete_all(
+    storage: &impl Storage,
+    keys: &[String],
+) -> Result<(), StorageError> {
+    for keys in keys.chunks(DELETIONS_MAX) {
+        let outcomes = join_all(keys.iter().map(|key| storage.delete(key))).await;
+        outcomes.into_iter().collect::<Result<(), _>>()?;
+    }
+    Ok(())
 }
 
 /// The part of `range` that `bytes` have.

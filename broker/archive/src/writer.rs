@@ -15,6 +15,7 @@ use crate::{
     keys::{self, Rank},
     line::Page,
     object,
+    storage::delete_all,
 };
 
 /// The longest manifest that a head takes.
@@ -324,15 +325,11 @@ impl Writer {
                 continue;
             }
             let folder = self.place.object(&hour);
-            for name in storage
-                .list(&folder, SWEEP_MAX)
-                .await?
-                .into_iter()
-                .filter(is_ours)
-            {
-                storage.delete(&format!("{folder}/{name}")).await?;
-                deleted += 1;
-            }
+            let names = storage.list(&folder, SWEEP_MAX - deleted).await?;
+            let names = names.into_iter().filter(is_ours);
+            let keys: Vec<_> = names.map(|name| format!("{folder}/{name}")).collect();
+            delete_all(storage, &keys).await?;
+            deleted += keys.len();
             if deleted >= SWEEP_MAX {
                 break;
             }

@@ -4,7 +4,7 @@
 //! grace period, and neither the mark's trees nor the current ones hold it.
 
 use super::{Next, Step};
-use crate::{ArchiveError, Storage, Writer, keys::Stamp};
+use crate::{ArchiveError, Storage, Writer, keys::Stamp, storage::delete_all};
 
 /// Names that are listed of one folder. If it has more, later sweeps find them.
 const LISTED_MAX: usize = 100_000;
@@ -100,9 +100,7 @@ impl Writer {
     /// The caller must have confirmed in its log, after that step, that it is still master.
     pub async fn delete_garbage(&mut self, storage: &impl Storage) -> Result<usize, ArchiveError> {
         let garbage = std::mem::take(&mut self.compactor.sweep.garbage);
-        for key in &garbage {
-            storage.delete(key).await?;
-        }
+        delete_all(storage, &garbage).await?;
         Ok(garbage.len())
     }
 }

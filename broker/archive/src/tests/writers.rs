@@ -1,5 +1,13 @@
 //! Forks, deposed masters, lost volumes and expiry.
 
+use std::{
+    future::poll_fn,
+    pin::pin,
+    task::{Context, Poll, Waker},
+};
+
+use bytes::Bytes;
+
 use super::fixture::*;
 use crate::*;
 
@@ -66,6 +74,48 @@ fn expiry_keeps_every_moment_of_the_window_and_the_archive_stays_bounded() {
         plan(&storage, Some(90 * HOUR - 1)),
         Err(ArchiveError::OutsideWindow { .. })
     ));
+}
+
+/// A store in which a deletion takes one round trip, which is one poll.
+struct Distant<'a>(&'a MemoryStorage);
+
+impl Storage for Distant<'_> {
+    async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StorageError> {
+        self.0.put(key, bytes).await
+    }
+
+    async fn get(&self, key: &str) -> Result<Option<Bytes>, StorageError> {
+        self.0.get(key).await
+    }
+
+    async fn list(&self, folder: &str, limit: usize) -> Result<Vec<String>, StorageError> {
+        self.0.list(folder, limit).await
+    }
+
+    async fn folders(&self, folder: &str) -> Result<Vec<String>, StorageError> {
+        self.0.folders(folder).await
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), StorageError> {
+        let mut polls = [Poll::Pending].into_iter();
+        poll_fn(|_| polls.next().unwrap_or(Poll::Ready(()))).await;
+        self.0.delete(key).await
+    }
+}
+
+#[test]
+fn a_sweep_holds_up_the_uploads_for_few_round_trips_however_much_has_expired() {
+    let storage = MemoryStorage::default();
+    let mut master = Master::first(&storage, place("i"), 1, HOUR);
+    for time in (HOUR..5 * HOUR).step_by(36_000) {
+        master.send(time).unwrap();
+    }
+    master.send_at(50..=100);
+    let distant = Distant(&storage);
+    let mut sweep = pin!(master.writer.sweep(&distant));
+    let mut context = Context::from_waker(Waker::noop());
+    let mut polls = (0..=20).map(|_| sweep.as_mut().poll(&mut context));
+    assert_eq!(polls.find(Poll::is_ready), Some(Poll::Ready(Ok(256))));
 }
 
 #[test]

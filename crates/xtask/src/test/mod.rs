@@ -22,7 +22,12 @@ const UNIT: Step = Step::tests(
 .in_turn(Turn::Alone);
 const SIMULATION: Step = Step::tests(
     "simulation",
-    &["test", "--profile", "sim", "--package", "rmq-sim"],
+    &[
+        "test",
+        "--profile=sim",
+        "--package=rmq-sim",
+        "--no-fail-fast",
+    ],
 )
 .with(&[("SIM_SEEDS", "2000")])
 .in_turn(Turn::Background);

@@ -49,8 +49,7 @@ pub(in super::super) fn check(group: &Group<'_>) -> Found {
     let alerts: Vec<_> = items(&rules["spec"]["groups"][0]["rules"]).collect();
     for alert in &alerts {
         // Without its threshold, the expression must have a value.
-        let measured = text(&alert["expr"]).rsplitn(3, ' ').last();
-        queries.extend(measured.map(str::to_owned));
+        queries.push(before_threshold(text(&alert["expr"]))?.to_owned());
     }
     until_done(SCRAPED, "every query returns data", || {
         gateway::send_and_receive(cluster)?;
@@ -72,6 +71,13 @@ pub(in super::super) fn check(group: &Group<'_>) -> Found {
         "({panels} dashboard queries, {} alerts)",
         alerts.len()
     ))
+}
+
+/// An alert's expression up to its last comparison, which exceptions may follow.
+fn before_threshold(expression: &str) -> anyhow::Result<&str> {
+    let comparisons = [" == ", " > ", " < "].map(|it| expression.rfind(it));
+    let last = comparisons.into_iter().flatten().max();
+    Ok(&expression[..last.with_context(|| format!("no threshold: {expression}"))?])
 }
 
 /// The master and its replica both report the backlog.

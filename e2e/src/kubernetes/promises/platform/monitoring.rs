@@ -158,11 +158,8 @@ fn alerts_follow_a_fault(cluster: &RocketMq<'_>, prometheus: &Prometheus) -> any
         Ok(prometheus.query(unexpected)?.is_empty())
     })?;
     let no_room = NoRoom::for_pods_of(cluster)?;
-    kill(
-        cluster.kube,
-        cluster.namespace(),
-        &cluster.named("controller-0"),
-    )?;
+    let controller = cluster.named("controller-0");
+    kill(cluster.kube, cluster.namespace(), &controller)?;
     for name in ["RocketMQPodDown", "RocketMQControllersUnreachable"] {
         let active = format!("ALERTS{{alertname={name:?}}}");
         crate::until(SCRAPED, &active, || {
@@ -170,5 +167,6 @@ fn alerts_follow_a_fault(cluster: &RocketMq<'_>, prometheus: &Prometheus) -> any
         })?;
     }
     drop(no_room);
-    Ok(())
+    // On a quiet cluster, the scheduler would try the pending pod again only after five minutes.
+    kill(cluster.kube, cluster.namespace(), &controller)
 }

@@ -28,6 +28,7 @@ mod field;
 mod follow;
 mod group;
 mod history;
+mod holdings;
 mod inventory;
 mod lag;
 mod lite;
@@ -90,6 +91,7 @@ pub use field::{FieldError, FieldFilter};
 pub use follow::{Batch, Event, FollowOptions, Follower, StartAt, TagFilter, Trouble};
 pub use group::{GroupChange, GroupDeletion, GroupOutcome, Groups};
 pub use history::ResentLetters;
+pub use holdings::{Part, Remains};
 pub use inventory::{Inventory, JavaVersion, OldConsumerGroup, OldGroup, OldMaster, OldNameServer};
 pub use lag::{GroupLag, GroupLags, TopicLags};
 pub use lite::{

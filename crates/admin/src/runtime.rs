@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, str::FromStr};
 
 use rmq_auth::{USERS_COPIED_TO, USERS_COPY_PROBLEM};
 use rmq_protocol::{
-    body::{KvTable, OPEN_TRANSACTIONS_PREFIX},
+    body::{HIDDEN_MESSAGES_PREFIX, KvTable, OPEN_TRANSACTIONS_PREFIX},
     timer::PENDING_TIMERS_PREFIX,
 };
 
@@ -51,6 +51,8 @@ pub struct BrokerRuntime {
     pub damage_repaired: i64,
     /// Log tails that it saved before a truncation.
     pub saved_tails: i64,
+    /// A master's messages that are still needed and lie beyond their topic's read queues, by topic.
+    pub hidden: BTreeMap<String, i64>,
 
     /// Its id at the controllers, once it has one.
     pub controller_id: Option<i64>,
@@ -127,6 +129,7 @@ impl From<&KvTable> for BrokerRuntime {
             damage_found: count("damageFound"),
             damage_repaired: count("damageRepaired"),
             saved_tails: count("savedTails"),
+            hidden: family(keys, HIDDEN_MESSAGES_PREFIX, |text| text.parse().ok()),
             controller_id: number("brokerControllerId").filter(|id| *id > 0),
             reaches_controllers: is("controllersReachable", "true"),
             is_replica: is("replicationRole", "replica"),

@@ -14,6 +14,7 @@ mod connection;
 mod delivery;
 mod group;
 mod heartbeat;
+mod holdings;
 mod inspect;
 mod integrity;
 mod lists;
@@ -93,6 +94,7 @@ pub use heartbeat::{
     CheckClientRequest, ConsumeFromWhere, ConsumeType, ConsumerData, HeartbeatData, MessageModel,
     ProducerData, SubscriptionData,
 };
+pub use holdings::{HIDDEN_MESSAGES_PREFIX, Holding, HoldingKind, Holdings, OtherReaders};
 pub use inspect::{
     ConsumeMessageDirectlyResult, ConsumeQueueData, ConsumeResult, ConsumeStatus,
     ConsumerRunningInfo, PopProcessQueueInfo, ProcessQueueInfo, QueryConsumeQueueResponse,

@@ -7,10 +7,10 @@ use crate::{
     body::{
         BrokerLiteInfo, CheckClientRequest, ClusterInfo, ConsumeStats, ConsumerConnection,
         ConsumerOffsets, ConsumerRunningInfo, ConsumerStatusBody, DataVersion, HeartbeatData,
-        KvTable, LiteClientInfo, LiteGroupInfo, LiteSubscriptionCtl, LiteTopicInfo,
-        LockBatchRequest, ParentTopicInfo, QueryAssignmentRequest, QuotaList, RegisterBrokerBody,
-        ResetOffsetBody, SubscriptionGroupWrapper, TopicConfigWrapper, TopicList, TopicRouteData,
-        TopicStatsTable,
+        Holdings, KvTable, LiteClientInfo, LiteGroupInfo, LiteSubscriptionCtl, LiteTopicInfo,
+        LockBatchRequest, OtherReaders, ParentTopicInfo, QueryAssignmentRequest, QuotaList,
+        RegisterBrokerBody, ResetOffsetBody, SubscriptionGroupWrapper, TopicConfigWrapper,
+        TopicList, TopicRouteData, TopicStatsTable,
     },
     java_properties,
     json::{self, JsonError},
@@ -62,7 +62,7 @@ pub fn fuzz_bodies(data: &[u8]) {
         DataVersion HeartbeatData KvTable LockBatchRequest QueryAssignmentRequest
         RegisterBrokerBody ResetOffsetBody SubscriptionGroupWrapper TopicConfigWrapper TopicList
         TopicRouteData QuotaList LiteSubscriptionCtl BrokerLiteInfo ParentTopicInfo LiteTopicInfo
-        LiteClientInfo LiteGroupInfo
+        LiteClientInfo LiteGroupInfo Holdings OtherReaders
     }
     if let Ok(route) = TopicRouteData::from_json(data) {
         let again = TopicRouteData::from_json(&route.to_json_legacy());

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// As many as two cores carry.
 const LANES: usize = 3;
 
-fn lanes() -> usize {
+fn lanes(usual: usize) -> usize {
     // Unit tests have items that wait for each other.
     let given = std::env::var("E2E_LANES").ok().filter(|_| !cfg!(test));
-    given.unwrap_or_default().parse().unwrap_or(LANES).max(1)
+    given.unwrap_or_default().parse().unwrap_or(usual).max(1)
 }
 
 /// What `run` makes of each item; `E2E_LANES` says how many run at a time.
@@ -19,7 +19,16 @@ pub(crate) fn side_by_side<T: Sync, R: Send + Sync>(
     items: &[T],
     run: impl Fn(&T) -> R + Sync,
 ) -> Vec<R> {
-    let lanes = lanes();
+    side_by_side_in(LANES, items, run)
+}
+
+/// The same with another number of lanes, unless `E2E_LANES` is set.
+pub(crate) fn side_by_side_in<T: Sync, R: Send + Sync>(
+    usual: usize,
+    items: &[T],
+    run: impl Fn(&T) -> R + Sync,
+) -> Vec<R> {
+    let lanes = lanes(usual);
     let work: Vec<_> = items.iter().map(|item| (item, OnceLock::new())).collect();
     let next = AtomicUsize::new(0);
     std::thread::scope(|scope| {

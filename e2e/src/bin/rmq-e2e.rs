@@ -78,6 +78,10 @@ enum Command {
     /// Kills, pauses, power cuts, damaged volumes, lost controllers and closed connections, under a
     /// light load. A cluster that fails keeps its folder, and the command that repeats it is printed.
     Campaign(CampaignOptions),
+    /// Take clusters of `rocketmq up` through random changes, and check them against a model
+    ///
+    /// A life that fails keeps its folder, and is reduced to the few steps that repeat the failure.
+    Lifecycle(suite::LifecycleOptions),
     /// Measure this build beside an earlier commit, and print the ratios of the medians
     ///
     /// Build with --release first, and leave the host alone. Succeeds if every ratio is within its
@@ -111,6 +115,7 @@ fn main() -> ExitCode {
         Command::CompareFailover { only } => suite::compare_failover(only.as_deref()),
         Command::CompareGaps(options) => suite::compare_gaps(&options),
         Command::Campaign(options) => suite::run_campaign(&options),
+        Command::Lifecycle(options) => suite::run_lifecycle(&options),
         Command::CompareCost(options) => suite::compare_cost(&options),
         Command::CompareArchive(options) => suite::compare_archive(&options),
         Command::CompareRetention(options) => suite::compare_retention(&options),

@@ -20,10 +20,11 @@ mod timers;
 mod transactions;
 
 pub(crate) use failover::Trio;
+pub use failover::lifecycle::{LifecycleOptions, run_lifecycle};
 pub use failover::unnoticed::{GapsOptions, compare_gaps};
 pub use failover::{ArchiveOptions, compare_archive};
 pub use failover::{CampaignOptions, CostOptions, compare_cost, compare_failover, run_campaign};
-pub(crate) use failover::{Endurance, Said, baseline_binary, takeover, unnoticed};
+pub(crate) use failover::{Endurance, Said, baseline_binary, lifecycle, takeover, unnoticed};
 pub use failover::{RetentionOptions, compare_retention};
 
 use crate::target::Against;
@@ -96,6 +97,10 @@ pub enum Suite {
     Retention,
     /// The same through an outage of the bucket that lasts a minute.
     RetentionOthers,
+    /// A few short lives of a cluster: random changes, checked against a model.
+    Lifecycle,
+    /// The same with 1,000 changes, which cover every pair of changes.
+    LifecycleOthers,
     /// Official clients under every kind of quota, on every path.
     Quotas,
     /// Lite topics through a kill, a switchover, a proxy restart, damage and quotas.
@@ -236,6 +241,8 @@ pub fn run(
         Suite::ArchiveOthers => failover::run_archive_others(against, only)?,
         Suite::Retention => failover::run_retention(against, only)?,
         Suite::RetentionOthers => failover::run_retention_others(against, only)?,
+        Suite::Lifecycle => lifecycle::run(only)?,
+        Suite::LifecycleOthers => lifecycle::run_others(only)?,
         Suite::Quotas => failover::run_quotas(against, only)?,
         Suite::Lite => failover::run_lite(against, only)?,
         Suite::LiteOthers => failover::run_lite_others(against, only)?,

@@ -146,7 +146,7 @@ impl Popper {
         let command = Command::request(code::POP_MESSAGE).with_header(&header);
         let answer = self.call(command).await?;
         match answer.code {
-            answer::SUCCESS => self.messages(&answer),
+            answer::SUCCESS => Popped::all_of(&answer, &self.name),
             answer::POLLING_TIMEOUT | answer::PULL_NOT_FOUND | answer::POLLING_FULL => {
                 Ok(Vec::new())
             }
@@ -157,7 +157,17 @@ impl Popper {
         }
     }
 
-    fn messages(&self, answer: &Command) -> anyhow::Result<Vec<Popped>> {
+    /// Acknowledges a message.
+    pub(super) async fn ack(&self, message: &Popped) -> anyhow::Result<()> {
+        self.ask(message.ack_request(self.topic, self.group)?)
+            .await
+            .map(drop)
+    }
+}
+
+impl Popped {
+    /// The messages of a response from the broker of this name.
+    pub(super) fn all_of(answer: &Command, broker_name: &str) -> anyhow::Result<Vec<Self>> {
         let header = PopMessageResponse::decode(&answer.ext).context("a pop's header")?;
         let starts = parse_start_offsets(header.start_offset_info.as_deref().unwrap_or_default())?;
         let mut rest = &answer.body[..];
@@ -178,14 +188,14 @@ impl Popper {
                     invisible_time: header.invisible_time,
                     revive_queue_id: header.revive_qid,
                     topic,
-                    broker_name: self.name.as_str().into(),
+                    broker_name: broker_name.into(),
                     queue_id: record.queue_id,
                     queue_offset: Some(record.queue_offset),
                     commit_log_offset: None,
                 };
                 handle.to_string()
             };
-            popped.push(Popped {
+            popped.push(Self {
                 number: std::str::from_utf8(record.body)?.parse()?,
                 visible_at: header.pop_time + header.invisible_time,
                 queue: record.queue_id,
@@ -196,19 +206,16 @@ impl Popper {
         Ok(popped)
     }
 
-    /// Acknowledges a message.
-    pub(super) async fn ack(&self, message: &Popped) -> anyhow::Result<()> {
-        let handle = ReceiptHandle::parse_of_message(&message.handle)?;
+    pub(super) fn ack_request(&self, topic: &str, group: &str) -> anyhow::Result<Command> {
+        let handle = ReceiptHandle::parse_of_message(&self.handle)?;
         let header = AckMessage {
-            consumer_group: self.group.into(),
-            topic: handle.topic.stored_topic(self.topic, self.group).into(),
-            queue_id: message.queue,
-            extra_info: message.handle.clone().into(),
-            offset: message.offset,
+            consumer_group: group.into(),
+            topic: handle.topic.stored_topic(topic, group).into(),
+            queue_id: self.queue,
+            extra_info: self.handle.clone().into(),
+            offset: self.offset,
             lite_topic: None,
         };
-        self.ask(Command::request(code::ACK_MESSAGE).with_header(&header))
-            .await
-            .map(drop)
+        Ok(Command::request(code::ACK_MESSAGE).with_header(&header))
     }
 }

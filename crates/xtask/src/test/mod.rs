@@ -102,6 +102,9 @@ const ARCHIVE_OTHERS: Step =
 const RETENTION: Step = Step::suite("reads from the bucket", "retention").in_turn(Turn::Alone);
 const RETENTION_OTHERS: Step =
     Step::suite("reads through a long outage", "retention-others").in_turn(Turn::Alone);
+const LIFECYCLE: Step = Step::own_suite("random changes", "lifecycle").in_turn(Turn::Alone);
+const LIFECYCLE_OTHERS: Step =
+    Step::own_suite("every pair of changes", "lifecycle-others").in_turn(Turn::Alone);
 /// On a busy host its clients are too slow to reach their quotas.
 const QUOTAS: Step = Step::suite("clients under quotas", "quotas").in_turn(Turn::Alone);
 const LITE: Step = Step::suite("lite topics through faults", "lite").in_turn(Turn::Alone);
@@ -163,6 +166,7 @@ const COMMON: &[Step] = &[
     FAILOVER,
     ARCHIVE,
     RETENTION,
+    LIFECYCLE,
     QUOTAS,
     LITE,
     MIGRATE,
@@ -189,6 +193,7 @@ const REST: &[Step] = &[
     UPGRADE,
     ARCHIVE_OTHERS,
     RETENTION_OTHERS,
+    LIFECYCLE_OTHERS,
     LITE_OTHERS,
     MIGRATE_OTHERS,
     UNNOTICED,
@@ -253,6 +258,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "upgrade" => &[PROGRAMS, UPGRADE],
         "archive" => &[PROGRAMS, ARCHIVE, ARCHIVE_OTHERS],
         "retention" => &[PROGRAMS, RETENTION, RETENTION_OTHERS],
+        "lifecycle" => &[PROGRAMS, LIFECYCLE, LIFECYCLE_OTHERS],
         "quotas" => &[PROGRAMS, QUOTAS],
         "lite" => &[PROGRAMS, LITE, LITE_OTHERS, LITE_LIMITS, SWAP_LIGHT],
         "migrate" => &[PROGRAMS, MIGRATE, MIGRATE_OTHERS],
@@ -265,7 +271,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
             "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, archive, retention, \
-             quotas, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, rest and all"
+             lifecycle, quotas, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, rest and all"
         ),
     };
     Ok(steps.to_vec())

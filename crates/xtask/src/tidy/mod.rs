@@ -5,6 +5,7 @@
 
 mod cycles;
 mod drift;
+mod fields;
 mod functions;
 mod layers;
 mod links;
@@ -67,6 +68,7 @@ pub(crate) fn run() -> anyhow::Result<bool> {
     findings.extend(imports.check());
     findings.extend(links::check(&files, &texts));
     findings.extend(tables::check(&texts));
+    findings.extend(fields::check(&texts));
     findings.extend(version::check(VERSION)?);
     findings.extend(drift::check()?);
     findings.extend(drift::charts()?);

@@ -17,6 +17,7 @@ mod history;
 mod java;
 mod java_controller;
 mod jobs;
+pub(crate) mod lifecycle;
 mod lite;
 mod load;
 mod migration;

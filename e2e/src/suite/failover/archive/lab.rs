@@ -148,7 +148,7 @@ pub(super) fn find_logs(folder: &Path, skipped: &[&str]) -> anyhow::Result<Vec<P
     Ok(found)
 }
 
-fn check_logs(root: &Path) -> anyhow::Result<()> {
+pub(in crate::suite::failover) fn check_logs(root: &Path) -> anyhow::Result<()> {
     for log in find_logs(root, &["store", "data"])? {
         let text = String::from_utf8_lossy(&fs::read(&log)?).into_owned();
         refuse_keys(&text).with_context(|| log.display().to_string())?;

@@ -11,6 +11,8 @@ use std::process::Command;
 pub(super) const FORMAT_1: &str = "47a81da";
 /// The commit of format version 2, to which a cluster can also roll back.
 pub(in crate::suite::failover) const FORMAT_2: &str = "e84371d0";
+/// The commit of format version 3: the previous release.
+pub(in crate::suite::failover) const FORMAT_3: &str = "f1d4b4a2";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::suite::failover) enum Profile {
@@ -23,14 +25,15 @@ pub(crate) fn baseline_binary() -> anyhow::Result<PathBuf> {
     binary(FORMAT_2, Profile::Release)
 }
 
-/// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1) or `E2E_FORMAT_2_BIN` names a ready one.
+/// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1), `E2E_FORMAT_2_BIN` or `E2E_FORMAT_3_BIN` names a ready one.
 pub(in crate::suite::failover) fn binary(
     commit: &str,
     profile: Profile,
 ) -> anyhow::Result<PathBuf> {
     let variable = match commit {
         FORMAT_1 => "E2E_EARLIER_BIN",
-        _ => "E2E_FORMAT_2_BIN",
+        FORMAT_2 => "E2E_FORMAT_2_BIN",
+        _ => "E2E_FORMAT_3_BIN",
     };
     if let Some(path) = std::env::var_os(variable).map(PathBuf::from) {
         anyhow::ensure!(

@@ -111,6 +111,7 @@ pub(in crate::suite) fn run_upgrade(
     for (commit, prefix) in [
         (earlier::FORMAT_1, "format 1"),
         (earlier::FORMAT_2, "format 2"),
+        (earlier::FORMAT_3, "format 3"),
     ] {
         let mut names = upgrade::CASES.iter().map(|(name, _)| *name);
         if names.any(|name| name.starts_with(prefix) && name.contains(only.unwrap_or_default())) {

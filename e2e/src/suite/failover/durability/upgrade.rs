@@ -2,11 +2,12 @@
 //!
 //! **Invariant:** one history spans both versions, and a roll replaces one process at a time.
 
+use super::super::lifecycle::play_steps;
 use super::super::progress;
 use super::super::wire::TOPIC;
 use super::Play;
 use super::controllers::{fail_over, wipe_all};
-use super::earlier::{self, FORMAT_1, FORMAT_2, Profile};
+use super::earlier::{self, FORMAT_1, FORMAT_2, FORMAT_3, Profile};
 use super::rig::{LIMIT, Rig, Shape};
 use crate::cluster::program;
 use crate::poll::{until, until_done};
@@ -17,15 +18,15 @@ use std::path::Path;
 pub(super) const CASES: &[(&str, Play)] = &[
     (
         "format 1: an earlier cluster rolls to this code under load, controllers first",
-        || roll(Shape::THREE, [Role::Controllers, Role::Brokers]),
+        || roll(FORMAT_1, Shape::THREE, [Role::Controllers, Role::Brokers]),
     ),
     (
         "format 1: an earlier cluster rolls to this code under load, brokers first",
-        || roll(Shape::THREE, [Role::Brokers, Role::Controllers]),
+        || roll(FORMAT_1, Shape::THREE, [Role::Brokers, Role::Controllers]),
     ),
     (
         "format 1: an earlier group of two rolls to this code under load",
-        || roll(Shape::TWO, [Role::Controllers, Role::Brokers]),
+        || roll(FORMAT_1, Shape::TWO, [Role::Controllers, Role::Brokers]),
     ),
     (
         "format 1: the data of a stopped earlier cluster opens",
@@ -39,7 +40,32 @@ pub(super) const CASES: &[(&str, Play)] = &[
         "format 2: the data of a stopped earlier cluster opens",
         || reopen(FORMAT_2),
     ),
+    (
+        "format 3: an earlier cluster rolls to this code under load, controllers first",
+        || roll(FORMAT_3, Shape::THREE, [Role::Controllers, Role::Brokers]),
+    ),
+    (
+        "format 3: an earlier group of two rolls to this code under load, brokers first",
+        || roll(FORMAT_3, Shape::TWO, [Role::Brokers, Role::Controllers]),
+    ),
+    (
+        "format 3: the data of a stopped earlier cluster opens",
+        || reopen(FORMAT_3),
+    ),
+    (
+        "format 3: a single broker's light queues, pending messages and compacted history open whole",
+        || play_steps(WITH_A_PAST),
+    ),
+    (
+        "format 3: a replicated group's light queues, pending messages and compacted history open whole",
+        || play_steps(&format!("AddReplica {WITH_A_PAST}")),
+    ),
 ];
+
+/// Steps of the lifecycle test. After each event, this code also restores what the earlier one has archived.
+const WITH_A_PAST: &str = "ArchiveOn LengthenRetention(Audit) Start Send(Batch,Audit) Read Send(Ordered,Audit) \
+    Expire PassWindow Send(Lite,Sessions) Read Send(Lite,Sessions) Send(Transactional,Audit) Send(Dead,Orders) \
+    Send(InFlight,Orders) Send(Retried,Orders) Send(Timer,Audit) Upgrade Send(Lite,Sessions) Read Expire PassWindow";
 
 #[derive(Clone, Copy, Debug)]
 enum Role {
@@ -47,8 +73,8 @@ enum Role {
     Brokers,
 }
 
-fn roll(shape: Shape, order: [Role; 2]) -> anyhow::Result<String> {
-    Rig::start(shape, &earlier::binary(FORMAT_1, Profile::Debug)?)?.judge(|rig| {
+fn roll(commit: &str, shape: Shape, order: [Role; 2]) -> anyhow::Result<String> {
+    Rig::start(shape, &earlier::binary(commit, Profile::Debug)?)?.judge(|rig| {
         let committed = prepare(rig)?;
         roll_to(rig, &program()?, order)?;
         check(rig, committed)

@@ -63,12 +63,7 @@ impl<P: Processes> Group<P> {
         for (address, store) in volumes {
             let member = Link::to(address)?;
             until_every(POLL, LIMIT, "the end of old log files", || {
-                for (_, path) in log_files(store)?.iter().filter(|(start, _)| *start < end) {
-                    match File::open(path) {
-                        Err(error) if error.kind() == ErrorKind::NotFound => {}
-                        file => file?.set_modified(SystemTime::now() - AGE)?,
-                    }
-                }
+                backdate(store, end)?;
                 member.ask(Command::request(request_code::DELETE_EXPIRED_COMMITLOG))?;
                 Ok(log_start(store)? >= end)
             })
@@ -98,8 +93,19 @@ impl<P: Processes> Group<P> {
     }
 }
 
+/// Makes the log files that begin below an offset older than the log's retention.
+pub(in crate::suite::failover) fn backdate(store: &Path, end: u64) -> anyhow::Result<()> {
+    for (_, path) in log_files(store)?.iter().filter(|(start, _)| *start < end) {
+        match File::open(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            file => file?.set_modified(SystemTime::now() - AGE)?,
+        }
+    }
+    Ok(())
+}
+
 /// Each file of the commit log with its first offset, in order.
-pub(super) fn log_files(store: &Path) -> anyhow::Result<Vec<(u64, PathBuf)>> {
+pub(in crate::suite::failover) fn log_files(store: &Path) -> anyhow::Result<Vec<(u64, PathBuf)>> {
     let mut files = Vec::new();
     for entry in store.join("commitlog").read_dir()? {
         let entry = entry?;
@@ -111,6 +117,6 @@ pub(super) fn log_files(store: &Path) -> anyhow::Result<Vec<(u64, PathBuf)>> {
     Ok(files)
 }
 
-pub(super) fn log_start(store: &Path) -> anyhow::Result<u64> {
+pub(in crate::suite::failover) fn log_start(store: &Path) -> anyhow::Result<u64> {
     Ok(log_files(store)?.first().context("the log has no file")?.0)
 }

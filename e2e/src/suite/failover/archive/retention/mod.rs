@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a message counts as read from the bucket only after every member has deleted its log file.
 
-mod aging;
+pub(in crate::suite::failover) mod aging;
 mod cost;
 mod feed;
 mod readers;

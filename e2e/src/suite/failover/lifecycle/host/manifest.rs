@@ -1,0 +1,64 @@
+//! The file that `rocketmq up` gets for a shape.
+//!
+//! **Invariant:** only sizes and timers differ from the defaults, so that steps are quick.
+
+use super::super::shape::{Shape, object};
+use crate::access::ROOT;
+use serde_json::{Value, json};
+
+const CLUSTER: &str = "life";
+/// A topic on every group, whose messages only move the log on.
+pub(super) const PADDING: &str = "padding";
+pub(super) const FILE_BYTES: usize = 65_536;
+
+/// The `RocketMQCluster`. `url` is that of the shape's archive.
+pub(super) fn cluster(shape: &Shape, url: Option<&str>) -> Value {
+    let mut spec = json!({
+        "version": env!("CARGO_PKG_VERSION"),
+        "nameServer": {"replicas": 1},
+        "brokers": {"groups": shape.groups, "replicasPerGroup": shape.replicas, "config": {
+            "mappedFileSizeCommitLog": FILE_BYTES.to_string(),
+            "mappedFileSizeConsumeQueue": "2000",
+            "maxMessageSize": (FILE_BYTES / 2).to_string(),
+            "maxHashSlotNum": "100",
+            "maxIndexNum": "2000",
+            "messageDelayLevel": "1s 2s",
+            // As on a busy broker, the first message of a queue is soon far from the end of the log.
+            "accessMessageInMemoryMaxRatio": "0",
+        }},
+    });
+    if shape.has_controllers {
+        spec["controller"] = json!({"replicas": 1});
+    }
+    if let Some(url) = url {
+        spec["archive"] = json!({"url": url, "interval": "1s"});
+    }
+    if shape.retains_by_default {
+        spec["archive"]["retention"] = "30d".into();
+    }
+    if shape.is_secured {
+        spec["security"] = json!({"accessControl": "Enforced"});
+    }
+    object("RocketMQCluster", CLUSTER, &spec)
+}
+
+/// The other objects.
+pub(super) fn objects(shape: &Shape) -> Vec<Value> {
+    let mut objects = shape.objects(CLUSTER);
+    for object in &mut objects {
+        // The retentions of a shape are confirmed, also for a group that returns with a longer one.
+        if let Some(retention) = object["spec"].get("retention").cloned() {
+            object["metadata"]["annotations"]["rocketmq.rs/allow-retention"] = retention;
+        }
+    }
+    let padding = json!({"cluster": CLUSTER, "readQueues": 1, "writeQueues": 1, "retention": "1s"});
+    objects.push(object("Topic", PADDING, &padding));
+    if shape.is_secured {
+        objects.push(object(
+            "User",
+            ROOT.user,
+            &json!({"cluster": CLUSTER, "type": "Super"}),
+        ));
+    }
+    objects
+}

@@ -1,0 +1,348 @@
+//! What the manual promises of each message: whether it must be readable, and who must still get it.
+//!
+//! **Invariant:** pure, and written from the manual. A promise ends only when the message expires, when it was
+//! consumed before its queue left, or when the administrator has confirmed its loss.
+
+use super::shape::{Retention, Shape};
+use super::step::{Change, Consumer, Event, Topic};
+use std::collections::BTreeMap;
+
+/// A set of queues that clients read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Source {
+    Topic(Topic),
+    /// The lite topics: one for each queue of their parent.
+    Lite,
+    Retries,
+    DeadLetters,
+}
+
+impl Source {
+    pub(super) const ALL: [Self; 6] = [
+        Self::Topic(Topic::Orders),
+        Self::Topic(Topic::Audit),
+        Self::Topic(Topic::Sessions),
+        Self::Lite,
+        Self::Retries,
+        Self::DeadLetters,
+    ];
+
+    /// The topic whose settings apply.
+    pub(super) fn topic(self) -> Option<Topic> {
+        match self {
+            Self::Topic(topic) => Some(topic),
+            Self::Lite => Some(Topic::Sessions),
+            Self::Retries | Self::DeadLetters => None,
+        }
+    }
+
+    pub(super) fn is_read_by(self, consumer: Consumer) -> bool {
+        match self {
+            Self::Topic(Topic::Sessions) | Self::DeadLetters => false,
+            Self::Topic(_) => consumer != Consumer::Agents,
+            Self::Lite => consumer == Consumer::Agents,
+            Self::Retries => consumer == Consumer::Pullers,
+        }
+    }
+
+    fn retention(self, shape: &Shape) -> Retention {
+        let topic = self.topic().and_then(|topic| shape.topic(topic));
+        topic.map_or(Retention::Inherited, |topic| topic.retention)
+    }
+
+    /// Whether its messages are read from the bucket once they have left the volumes.
+    fn outlives_the_log(self, shape: &Shape) -> bool {
+        self != Self::Lite
+            && match self.retention(shape) {
+                Retention::Long => true,
+                Retention::Inherited => shape.retains_by_default,
+                Retention::Brief | Retention::AsTheLog => false,
+            }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Queue {
+    pub(super) source: Source,
+    pub(super) group: u8,
+    pub(super) id: u8,
+}
+
+impl Queue {
+    /// Whether its broker group is meant to serve it, if that group runs.
+    fn is_declared(self, shape: &Shape) -> bool {
+        self.source.topic().is_none_or(|topic| {
+            shape.topic(topic).is_some_and(|topic| {
+                topic.group.is_none_or(|only| only == self.group)
+                    && (self.source == Source::Lite || self.id < topic.queues)
+            })
+        })
+    }
+}
+
+/// Where a broker has acknowledged a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Receipt {
+    pub(super) offset: i64,
+    pub(super) physical: i64,
+}
+
+/// How far a message has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// An open transaction, which nobody may see.
+    Open(Receipt),
+    /// It reaches its queue by itself.
+    Due,
+    /// In its queue, at an offset that is not known yet.
+    Stored,
+    At(i64),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Fate {
+    OnVolume,
+    OnlyInBucket,
+    /// Expired or given up: it may be readable or not.
+    Released,
+    /// It must never be readable again.
+    Deleted,
+}
+
+/// What one consumer group has of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    Owed,
+    /// Popped and not acknowledged, so it must come again.
+    InFlight,
+    Consumed,
+    /// It may come or not.
+    Unsure,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Message {
+    pub(super) number: u64,
+    pub(super) queue: Queue,
+    pub(super) stage: Stage,
+    pub(super) fate: Fate,
+    /// Stored by its send, and so behind those that were sent before it.
+    pub(super) is_ordered: bool,
+    /// Stored by a scheduler, which a crash can make repeat it.
+    pub(super) is_scheduled: bool,
+    pub(super) may_repeat: bool,
+    /// Its group was removed, and has kept its volumes.
+    pub(super) is_away: bool,
+    pub(super) progress: BTreeMap<Consumer, Progress>,
+}
+
+impl Message {
+    pub(super) fn is_promised(&self, shape: &Shape) -> bool {
+        self.fate < Fate::Released && !self.is_away && !self.has_lapsed(shape)
+    }
+
+    pub(super) fn is_owed_to(&self, consumer: Consumer) -> bool {
+        matches!(
+            self.progress.get(&consumer),
+            Some(Progress::Owed | Progress::InFlight)
+        )
+    }
+
+    /// Hidden by a retention, which can still be lengthened.
+    fn has_lapsed(&self, shape: &Shape) -> bool {
+        self.queue.source.retention(shape) == Retention::Brief
+    }
+
+    /// Whether its queue may leave without a confirmation.
+    fn is_drained(&self, shape: &Shape) -> bool {
+        // A parent's messages are consumed through its lite topics.
+        let has_reader =
+            !self.progress.is_empty() || self.queue.source == Source::Topic(Topic::Sessions);
+        let is_consumed = has_reader && !Consumer::ALL.iter().any(|it| self.is_owed_to(*it));
+        self.fate >= Fate::Released
+            || self.has_lapsed(shape)
+            || (is_consumed && !self.queue.source.outlives_the_log(shape))
+    }
+
+    fn release(&mut self) {
+        self.fate = self.fate.max(Fate::Released);
+    }
+
+    fn doubt(&mut self, doubted: Progress) {
+        for progress in self.progress.values_mut().filter(|it| **it == doubted) {
+            *progress = Progress::Unsure;
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Model {
+    pub(super) shape: Shape,
+    /// In the order of their sends. A lite message, a retry and a dead letter have the number of their original.
+    pub(super) messages: Vec<Message>,
+}
+
+impl Model {
+    pub(super) fn new(shape: Shape) -> Self {
+        Self {
+            shape,
+            messages: Vec::new(),
+        }
+    }
+
+    pub(super) fn promised(&self) -> impl Iterator<Item = &Message> {
+        self.messages
+            .iter()
+            .filter(|it| it.is_promised(&self.shape))
+    }
+
+    pub(super) fn acknowledge(&mut self, number: u64, queue: Queue, stage: Stage) {
+        let readers = self
+            .shape
+            .consumers()
+            .filter(|it| queue.source.is_read_by(*it));
+        self.messages.push(Message {
+            number,
+            queue,
+            stage,
+            fate: Fate::OnVolume,
+            is_ordered: matches!(stage, Stage::Stored | Stage::At(_)),
+            is_scheduled: stage == Stage::Due,
+            may_repeat: false,
+            is_away: false,
+            progress: readers.map(|it| (it, Progress::Owed)).collect(),
+        });
+    }
+
+    /// A consumer group has received a message.
+    pub(super) fn deliver(
+        &mut self,
+        consumer: Consumer,
+        (source, number): (Source, u64),
+        progress: Progress,
+    ) -> Result<(), String> {
+        let mut all = self.messages.iter_mut();
+        match all.find(|it| it.number == number && it.queue.source == source) {
+            Some(message) if message.fate != Fate::Deleted => {
+                message.progress.insert(consumer, progress);
+                Ok(())
+            }
+            _ => Err(format!(
+                "{consumer:?} got the deleted message {number} of {source:?}"
+            )),
+        }
+    }
+
+    /// The consumers have caught up, and skipped what had expired.
+    pub(super) fn catch_up(&mut self) {
+        for message in &mut self.messages {
+            if message.has_lapsed(&self.shape) && !message.is_away {
+                message.doubt(Progress::Owed);
+            }
+        }
+        self.release_drained();
+    }
+
+    /// `is_confirmed`: the administrator has accepted the loss of what this very change takes away.
+    pub(super) fn change(&mut self, change: Change, to: Shape, is_confirmed: bool) {
+        let from = std::mem::replace(&mut self.shape, to);
+        for message in &mut self.messages {
+            let Queue { source, group, .. } = message.queue;
+            let (is_history, has_lapsed) =
+                (message.fate == Fate::OnlyInBucket, message.has_lapsed(&to));
+            match change {
+                Change::AddGroup if group < to.groups => message.is_away = false,
+                Change::RemoveGroup if group == to.groups => {
+                    message.is_away = is_confirmed || message.is_drained(&from);
+                }
+                // It is committed into a queue that stays.
+                Change::RemoveQueues(_) if matches!(message.stage, Stage::Open(_)) => {}
+                Change::RemoveQueues(topic) | Change::MoveTopic(topic)
+                    if is_confirmed
+                        && source.topic() == Some(topic)
+                        && !message.queue.is_declared(&to) =>
+                {
+                    message.release();
+                }
+                Change::DeleteTopic(topic) if source.topic() == Some(topic) => {
+                    message.fate = Fate::Deleted
+                }
+                Change::DeleteConsumer(Consumer::Pullers) if source.topic().is_none() => {
+                    message.fate = Fate::Deleted;
+                }
+                Change::DeleteConsumer(consumer) => {
+                    message.progress.remove(&consumer);
+                }
+                Change::CreateConsumer(consumer) if source.is_read_by(consumer) => {
+                    // It begins at the first message that it can see.
+                    let sees = message.is_promised(&to);
+                    message.progress.insert(
+                        consumer,
+                        if sees {
+                            Progress::Owed
+                        } else {
+                            Progress::Unsure
+                        },
+                    );
+                }
+                Change::ShortenRetention(_) if has_lapsed => message.doubt(Progress::InFlight),
+                Change::ArchiveOff | Change::MoveArchive
+                    if is_history && (is_confirmed || has_lapsed || message.is_away) =>
+                {
+                    message.release();
+                }
+                // The new cluster has the groups of its moment, and copies what they retain.
+                Change::Restore | Change::Promote if message.is_away => {
+                    message.fate = Fate::Deleted
+                }
+                Change::Restore | Change::Promote if is_history && has_lapsed => message.release(),
+                Change::Restore => message.may_repeat = message.is_scheduled,
+                _ => {}
+            }
+        }
+        self.release_drained();
+    }
+
+    fn release_drained(&mut self) {
+        for message in &mut self.messages {
+            let has_left =
+                !message.queue.is_declared(&self.shape) && !matches!(message.stage, Stage::Open(_));
+            if has_left && message.is_drained(&self.shape) {
+                message.release();
+                message.doubt(Progress::Consumed);
+            }
+        }
+    }
+
+    pub(super) fn undergo(&mut self, event: Event) {
+        let shape = &self.shape;
+        for message in self.messages.iter_mut().filter(|it| !it.is_away) {
+            match event {
+                // An open transaction is copied forward.
+                Event::Expire if !matches!(message.stage, Stage::Open(_)) => {
+                    // The copy that comes again has the retention of a retry topic.
+                    message.doubt(Progress::InFlight);
+                    if message.fate == Fate::OnVolume {
+                        let is_retained = message.queue.source.outlives_the_log(shape);
+                        message.fate = if is_retained {
+                            Fate::OnlyInBucket
+                        } else {
+                            Fate::Released
+                        };
+                    }
+                }
+                Event::PassWindow
+                    if message.fate == Fate::OnlyInBucket && message.has_lapsed(shape) =>
+                {
+                    message.release();
+                }
+                // A crash can lose the last commits, and repeat what was being delivered.
+                Event::Kill => {
+                    message.doubt(Progress::Consumed);
+                    message.may_repeat = message.is_scheduled;
+                }
+                _ => {}
+            }
+        }
+    }
+}

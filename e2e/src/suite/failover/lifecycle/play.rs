@@ -1,0 +1,280 @@
+//! Plays a life on a cluster, whoever runs it, and checks the cluster after each step.
+//!
+//! **Invariant:** a change is first tried without a confirmation. A request that fails is repeated, as clients repeat
+//! it; a wrong response ends the life at once, because a consumer would have acted on it.
+
+use super::clients::{Clients, Routes, queues_of};
+use super::judge::{Breach, judge, judge_lags};
+use super::model::{Message, Model, Progress, Source, Stage};
+use super::shape::{Course, Shape};
+use super::step::{Change, Consumer, Event, Kind, Life, Step, Topic};
+use crate::poll::{until_done, until_every};
+use anyhow::Context as _;
+use std::ops::RangeFrom;
+use std::time::Duration;
+
+/// The longest wait for something that must happen.
+pub(super) const LIMIT: Duration = Duration::from_secs(40);
+const PAUSE: Duration = Duration::from_millis(300);
+
+/// The attempts at a change, in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Attempt {
+    First,
+    /// After the consumers have caught up, for a change that takes queues away.
+    Drained,
+    /// With the administrator's confirmation.
+    Confirmed,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Applied,
+    /// Applied by `up`, which has named the data that it leaves unserved.
+    Unserved,
+    /// Refused, or waiting, for this reason.
+    Held(String),
+}
+
+/// A moment that the archive's status calls recoverable.
+#[derive(Clone, Debug)]
+pub(crate) struct Moment {
+    pub(super) millis: i64,
+    pub(super) incarnation: String,
+}
+
+/// What runs the cluster.
+pub(crate) trait Driver {
+    fn clients(&self) -> &Clients;
+
+    /// Any change but a restore. Returns once it is complete or held.
+    fn change(&mut self, change: Change, to: &Shape, attempt: Attempt) -> anyhow::Result<Outcome>;
+
+    /// Returns once the cluster serves again.
+    fn undergo(&mut self, event: Event) -> anyhow::Result<()>;
+
+    /// The present, if there is an archive and this driver restores.
+    fn mark(&mut self) -> anyhow::Result<Option<Moment>> {
+        Ok(None)
+    }
+
+    /// Replaces the cluster with one that is restored.
+    fn restore(&mut self, _: &Moment, _: &Shape) -> anyhow::Result<()> {
+        anyhow::bail!("this driver does not restore")
+    }
+
+    /// Restores a copy beside the cluster, if there is an archive, and has it checked.
+    fn drill(&mut self, _: &dyn Fn(&Clients) -> anyhow::Result<()>) -> anyhow::Result<()> {
+        Ok(())
+    }
+}
+
+/// The context of a failure.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("step {index}, {step}")]
+pub(super) struct At {
+    pub(super) index: usize,
+    step: Step,
+}
+
+/// The driver must run a cluster of the life's first shape. At the end, every consumer catches up.
+pub(crate) fn play(life: &Life, driver: &mut impl Driver) -> anyhow::Result<()> {
+    let mut player = Player {
+        driver,
+        course: Course::before(life.first_shape()),
+        model: Model::new(life.first_shape()),
+        undo: None,
+        numbers: 0..,
+    };
+    for (index, step) in life.played().chain([(life.steps().len(), Step::Read)]) {
+        player.take(step).context(At { index, step })?;
+    }
+    Ok(())
+}
+
+struct Player<'a, D> {
+    driver: &'a mut D,
+    course: Course,
+    model: Model,
+    /// The moment before the last change.
+    undo: Option<(Moment, Model)>,
+    numbers: RangeFrom<u64>,
+}
+
+impl<D: Driver> Player<'_, D> {
+    fn take(&mut self, step: Step) -> anyhow::Result<()> {
+        self.course = self
+            .course
+            .after(step)
+            .context("the step is not possible")?;
+        match step {
+            Step::Start => self.join(|_, _| true)?,
+            Step::Send(kind, topic) => self.send(kind, topic)?,
+            Step::Read => self.catch_up()?,
+            Step::Change(change) => self.change(change)?,
+            Step::Event(event) => {
+                if event == Event::Expire {
+                    // Otherwise nobody knows whether they arrived in a file that expired.
+                    self.await_due()?;
+                }
+                self.driver.undergo(event)?;
+                self.model.undergo(event);
+            }
+        }
+        if self.course.undo.is_none() {
+            self.undo = None;
+        }
+        check(self.driver.clients(), &mut self.model)?;
+        if matches!(step, Step::Change(_) | Step::Event(_)) {
+            let mut restored = self.model.clone();
+            restored.change(Change::Restore, restored.shape, false);
+            let drilled = self
+                .driver
+                .drill(&|copy| check(copy, &mut restored.clone()));
+            drilled.context("in a restore of what the status calls recoverable")?;
+        }
+        Ok(())
+    }
+
+    fn routes(&self) -> anyhow::Result<Routes> {
+        until_done(LIMIT, "complete routes", || {
+            self.driver.clients().routes(&self.model.shape)
+        })
+    }
+
+    fn join(&self, is_new: impl Fn(Consumer, Topic) -> bool) -> anyhow::Result<()> {
+        for (queue, master) in self.routes()? {
+            let Source::Topic(topic) = queue.source else {
+                continue;
+            };
+            let joins = |it: &Consumer| queue.source.is_read_by(*it) && is_new(*it, topic);
+            for consumer in self.model.shape.consumers().filter(joins) {
+                until_done(LIMIT, "a first offset", || {
+                    self.driver.clients().join(&master, consumer, queue)
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, kind: Kind, topic: Topic) -> anyhow::Result<()> {
+        let (routes, clients) = (self.routes()?, self.driver.clients());
+        for queue in queues_of(&self.model.shape, topic) {
+            let master = routes[&queue].as_str();
+            clients.send((queue, master), kind, &mut self.numbers, &mut self.model)?;
+            if kind == Kind::InFlight {
+                clients.pop(master, queue, Progress::InFlight, &mut self.model)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn change(&mut self, change: Change) -> anyhow::Result<()> {
+        let to = self.course.shape;
+        let present = self
+            .driver
+            .mark()?
+            .map(|moment| (moment, self.model.clone()));
+        let undo = std::mem::replace(&mut self.undo, present);
+        let is_confirmed = if change == Change::Restore {
+            let (moment, model) = undo
+                .or_else(|| self.undo.clone())
+                .context("no moment to restore")?;
+            self.driver.restore(&moment, &to)?;
+            self.model = model;
+            false
+        } else {
+            self.insist(change, to)?
+        };
+        self.model.change(change, to, is_confirmed);
+        match change {
+            Change::CreateTopic(new) => self.join(|_, topic| topic == new),
+            Change::CreateConsumer(new) => self.join(|consumer, _| consumer == new),
+            _ => Ok(()),
+        }
+    }
+
+    /// Has a change applied, and returns whether the administrator had to accept a loss.
+    fn insist(&mut self, change: Change, to: Shape) -> anyhow::Result<bool> {
+        let mut attempt = Attempt::First;
+        loop {
+            let reason = match self.driver.change(change, &to, attempt)? {
+                Outcome::Applied => return Ok(attempt == Attempt::Confirmed),
+                Outcome::Unserved => return Ok(true),
+                Outcome::Held(reason) => reason,
+            };
+            anyhow::ensure!(
+                !reason.trim().is_empty(),
+                "the change is held without a reason"
+            );
+            anyhow::ensure!(
+                attempt != Attempt::Confirmed,
+                "the confirmed change is held: {reason}"
+            );
+            // A drain may end at any time, and on one broker group before the others.
+            if change.drains() {
+                self.model.change(change, to, false);
+            }
+            check(self.driver.clients(), &mut self.model)
+                .with_context(|| format!("while the change is held ({reason})"))?;
+            attempt = if attempt == Attempt::First && change.drains() {
+                self.catch_up()?;
+                Attempt::Drained
+            } else {
+                Attempt::Confirmed
+            };
+        }
+    }
+
+    fn await_due(&mut self) -> anyhow::Result<()> {
+        let (clients, model) = (self.driver.clients(), &mut self.model);
+        let due = |model: &Model| model.promised().find(|it| it.stage == Stage::Due).cloned();
+        eventually(|| {
+            if due(model).is_some() {
+                let sight = clients.sight(&model.shape)?;
+                judge(model, &sight)?;
+            }
+            Ok(due(model).map(|it| Breach::Lost(format!("{it:?} does not arrive"))))
+        })
+    }
+
+    fn catch_up(&mut self) -> anyhow::Result<()> {
+        until_done(LIMIT, "the commit of open transactions", || {
+            let clients = self.driver.clients();
+            clients.commit_transactions(&clients.routes(&self.model.shape)?, &mut self.model)
+        })?;
+        self.await_due()?;
+        let (clients, model) = (self.driver.clients(), &mut self.model);
+        eventually(|| {
+            clients.consume(&clients.routes(&model.shape)?, model)?;
+            let is_owed =
+                |message: &&Message| Consumer::ALL.iter().any(|it| message.is_owed_to(*it));
+            let owed = model.promised().find(is_owed);
+            Ok(owed.map(|it| Breach::Skipped(format!("{it:?} is not delivered"))))
+        })?;
+        model.catch_up();
+        Ok(())
+    }
+}
+
+fn check(clients: &Clients, model: &mut Model) -> anyhow::Result<()> {
+    eventually(|| {
+        let sight = clients.sight(&model.shape)?;
+        judge(model, &sight)?;
+        Ok(judge_lags(model, &sight).err())
+    })
+}
+
+/// Repeats `attempt` while a request fails, or while it returns what becomes a breach only if it lasts.
+fn eventually(mut attempt: impl FnMut() -> anyhow::Result<Option<Breach>>) -> anyhow::Result<()> {
+    let mut last = Ok(());
+    let waited = until_every(PAUSE, LIMIT, "agreement with the model", || {
+        let tried = attempt();
+        let is_final = tried
+            .as_ref()
+            .map_or_else(anyhow::Error::is::<Breach>, Option::is_none);
+        last = tried.and_then(|lasting| lasting.map_or(Ok(()), |breach| Err(breach.into())));
+        Ok(is_final)
+    });
+    last.and(waited)
+}

@@ -21,6 +21,7 @@ mod lite;
 mod metadata;
 mod metrics;
 mod migrate;
+mod new_queues;
 mod pop;
 mod pull;
 mod quota;

@@ -132,6 +132,7 @@ macro_rules! read_rows { ($reader:ident) => { $reader! {
     code::GET_TOPIC_CONFIG => Quick(shared, admin::topic_view::one), Any, TOPIC_GET, Local, Nowhere;
     code::GET_ALL_TOPIC_CONFIG => Slow(shared, admin::topic_view::all), Any, CLUSTER_GET, Local, Nowhere;
     code::GET_SYSTEM_TOPIC_LIST_FROM_BROKER => Slow(shared, admin::topic_view::system_list), Any, CLUSTER_GET, Local, Nowhere;
+    header::GET_HOLDINGS => Slow(admin::holdings::list), Any, HOLDINGS_LIST, Local, Nowhere;
     header::GET_RETENTION => Slow(admin::retention::report), Any, WAITING_LIST, Local, Nowhere;
     header::PREVIEW_RETENTION => Slow(shared, admin::retention::preview), Any, WAITING_LIST, Local, Nowhere;
     code::GET_TOPIC_STATS_INFO => Slow(shared, admin::topic_view::stats), Any, TOPIC_GET, Local, Nowhere;

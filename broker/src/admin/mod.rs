@@ -15,6 +15,7 @@ pub(crate) mod config;
 pub(crate) mod delivery;
 pub(crate) mod group;
 pub(crate) mod history;
+pub(crate) mod holdings;
 pub(crate) mod maintenance;
 pub(crate) mod metrics;
 mod page;

@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use rmq_protocol::{
-    body::{KvTable, OPEN_TRANSACTIONS_PREFIX},
+    body::{HIDDEN_MESSAGES_PREFIX, KvTable, OPEN_TRANSACTIONS_PREFIX},
     header::ViewBrokerStats,
     remoting::{VERSION, version_name},
 };
@@ -71,6 +71,9 @@ pub(crate) fn info(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
     }
     for (topic, count) in features.transactions.open_by_topic() {
         table.put(&format!("{OPEN_TRANSACTIONS_PREFIX}{topic}"), count);
+    }
+    for (topic, count) in super::holdings::hidden(features) {
+        table.put(&format!("{HIDDEN_MESSAGES_PREFIX}{topic}"), count);
     }
     let capabilities = Capability::of(&features.shared.settings.get());
     let names: Vec<_> = capabilities.into_iter().map(Capability::name).collect();

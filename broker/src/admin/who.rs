@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rmq_protocol::{
     body::{GroupList, QuerySubscriptionResponse, TopicList},
-    header::{GroupHeader, QuerySubscription, TopicHeader},
+    header::{GroupHeader, QuerySubscription, READERS_ONLY, TopicHeader},
 };
 
 use crate::{
@@ -16,6 +16,12 @@ use crate::{
 pub(crate) fn groups_of_topic(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
     let added = namespace::topic(shared, call, &mut header.topic);
+    if call.header.ext.is_true(READERS_ONLY) {
+        shared.role.check_tables_complete()?;
+        let readers = shared.readers_of(&header.topic).into_iter();
+        let group_list = readers.map(|it| namespace::shown(added, &it)).collect();
+        return Ok(success().with_body(GroupList { group_list }.to_json()));
+    }
     let online = shared.sessions.consumers().groups_of(&header.topic);
     let stored = shared.tables.offsets().groups_of(&header.topic);
     let bound = lite::bindings(shared).into_iter();

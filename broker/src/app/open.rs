@@ -32,6 +32,7 @@ use crate::{
         cutover::CutOvers,
         follow::{self, Follower},
     },
+    new_queues::NewQueues,
     pop::Pops,
     pull::Pulls,
     quota::Quotas,
@@ -271,6 +272,7 @@ fn open_features(
         tables,
         vec![
             pulls.clone(),
+            Arc::new(NewQueues::new(shared.clone())),
             transactions.clone(),
             retentions.clone(),
             follower.clone(),

@@ -8,9 +8,11 @@
 mod deliver;
 mod rest;
 mod table;
+mod waiting;
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rmq_protocol::{body::DelayOffsets, remoting::request_code};
 use rmq_types::{CommitLogOffset, system::SCHEDULE_TOPIC};
 
@@ -31,6 +33,7 @@ pub(crate) struct Delays {
     shared: Arc<Shared>,
     pub(crate) table: DelayTable,
     scheduler: Scheduler,
+    counted: Mutex<waiting::Counted>,
 }
 
 impl Delays {
@@ -39,6 +42,7 @@ impl Delays {
             shared,
             table,
             scheduler: Scheduler::default(),
+            counted: Mutex::default(),
         }
     }
 }
@@ -105,6 +109,7 @@ impl ReplicatedTable for Delays {
     }
 
     fn truncate(&self) {
+        *self.counted.lock() = waiting::Counted::default();
         self.table.clip(&self.shared.store);
     }
 

@@ -9,7 +9,7 @@
 //! | `upkeep` | the thread: invisible times, silent clients, the backlog of wildcard groups |
 //! | `expiry` | deleting idle lite topics |
 //! | `handover` | the batches in flight at a switchover |
-//! | `lag` | how far a group is behind |
+//! | `lag`, `holdings` | how far a group is behind; what is unread in all light queues |
 //! | `inspect` | the requests of tools (200074 to 200079) |
 //! | `subsystem`, `metrics` | changes of role; metrics |
 //!
@@ -21,6 +21,7 @@ pub(crate) mod ack;
 mod cell;
 mod expiry;
 mod handover;
+mod holdings;
 pub(crate) mod inspect;
 mod lag;
 mod metrics;

@@ -21,7 +21,7 @@ pub(crate) use changes::{Change, Changes};
 pub(crate) use groups::{GroupProblem, PRIORITY_FACTOR, change_group_attributes};
 pub(crate) use health::WriteHealth;
 pub(crate) use light::{Extents, LightOffsets};
-pub(crate) use offsets::{OffsetTable, Pending, QueueProgress, committed_in};
+pub(crate) use offsets::{OffsetTable, Pending, QueueProgress, UNKNOWN_READERS, committed_in};
 pub(crate) use request_modes::RequestModes;
 pub(crate) use restore::restore_topics;
 pub(crate) use rmq_protocol::body::{PERM_READ, PERM_WRITE};

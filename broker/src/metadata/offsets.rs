@@ -6,6 +6,7 @@
 //! The offsets in light queues are in [`LightOffsets`]. Methods that name a topic lead there; lists leave them out.
 
 mod java;
+mod new_queues;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,6 +23,7 @@ use crate::files::{self, LoadError, PersistError};
 use java::split_key;
 
 pub(crate) use java::committed_in;
+pub(crate) use new_queues::UNKNOWN_READERS;
 
 /// How many commits make one step of the table's version (`consumerOffsetUpdateVersionStep`).
 const VERSION_STEP: u64 = 500;
@@ -310,7 +312,7 @@ impl OffsetTable {
         let state = self.lock();
         let groups = state.topics.get(topic).into_iter().flatten();
         groups
-            .filter(|(_, queues)| has_offset(queues))
+            .filter(|(group, queues)| has_offset(queues) && ***group != *UNKNOWN_READERS)
             .map(|(group, _)| group.to_string())
             .collect()
     }

@@ -184,10 +184,13 @@ fn own_topic(shared: &Shared, cell: &Cell, topic: &str, dead: bool) -> Option<Ar
         perm: PERM_READ | PERM_WRITE,
         ..TopicConfig::named(topic)
     };
-    match shared.tables.topics().put_if_absent(made, shared.now()) {
+    // Another broker group's dead letters of this name may have readers.
+    let started = shared.start_new_queues(std::slice::from_ref(&made));
+    match started.and_then(|_| shared.tables.topics().put_if_absent(made, shared.now())) {
         Ok(_) => {
             change_log::replicate(shared);
             shared.registrar.refresh();
+            shared.each_subsystem(|it| it.queues_added());
         }
         Err(error) => {
             tracing::warn!(topic, %error, "cannot create a retry or dead-letter topic; will retry");

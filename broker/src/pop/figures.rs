@@ -5,10 +5,15 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
+use rmq_protocol::body::HoldingKind;
+use rmq_types::light::is_light;
 use rustc_hash::FxHashMap;
 
 use super::{Cell, Place, Pops, Taken, Wish, metrics::ReviveLatency};
-use crate::{metrics::Stat, shared::Shared};
+use crate::{
+    metrics::Stat,
+    shared::{Shared, Tally, light},
+};
 
 /// A number that grows.
 #[derive(Debug, Default)]
@@ -128,6 +133,22 @@ impl Pops {
         let cells = self.cells.of_group(stored, group);
         let cell = cells.iter().find(|cell| cell.place.queue == queue)?;
         Some(view(&cell.lock().queue))
+    }
+
+    /// Adds what is in flight in light queues, whose committed offsets may have passed it.
+    pub(crate) fn add_light_holdings(&self, tally: &mut Tally<'_>) {
+        for cell in self.cells.all() {
+            let (stored, group, _) = cell.place.key();
+            if is_light(stored) {
+                let count = cell.lock().queue.figures().in_flight as i64;
+                tally.add(
+                    HoldingKind::InFlight,
+                    light::listed_as(stored),
+                    Some(group),
+                    count,
+                );
+            }
+        }
     }
 
     /// Messages in flight, checkpoints in memory only, bytes of state: of all queues.

@@ -52,6 +52,9 @@ pub(crate) fn query(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// the first message came between the two questions: it would never be consumed.
 fn begins_at_0(shared: &Shared, header: &QueryConsumerOffset<'_>) -> Result<bool, Failure> {
     let (topic, id) = (header.topic.as_ref(), header.queue_id);
+    if shared.is_new_queue(topic, &header.consumer_group, id) {
+        return Ok(true);
+    }
     let queue = queue_number(id);
     let volume = shared.volume_bounds(topic, queue);
     if volume.next == 0 {

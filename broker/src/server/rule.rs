@@ -155,6 +155,13 @@ pub(super) const WAITING_LIST: Rule = Rule::Use(|on| match on.raw_field("topic")
     "" => on.cluster(LIST),
     topic => on.topic(topic, READ),
 });
+/// The same, or those that wait for one group.
+pub(super) const HOLDINGS_LIST: Rule =
+    Rule::Use(|on| match (on.raw_field("topic"), on.raw_field("group")) {
+        ("", "") => on.cluster(LIST),
+        ("", group) => on.group(group, READ),
+        (topic, _) => on.topic(topic, READ),
+    });
 pub(super) const TOPIC_PUT: Rule = Rule::Change(|on| put_topic(on, on.raw_field("topic")));
 pub(super) const TOPICS_PUT: Rule = Rule::Change(|on| {
     with_body(TopicConfigList::from_json(on.call.body), |body| {

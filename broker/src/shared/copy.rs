@@ -46,7 +46,11 @@ pub(crate) fn target_queue(
     if is_for_deleted_topic(&shared.store, held, topic) {
         return None;
     }
-    let queues = config.read_queue_nums.max(config.write_queue_nums).max(1);
+    // A queue that is closed to sends is being drained, and may be closed to reads at any moment.
+    let queues = match config.write_queue_nums {
+        0 => config.read_queue_nums.max(1),
+        open => open,
+    };
     Some(queue_id % queues.unsigned_abs())
 }
 

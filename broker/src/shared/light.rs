@@ -21,6 +21,13 @@ pub(crate) fn owner(topic: &str) -> &str {
     light::split(topic).map_or(topic, |(parent, _)| parent)
 }
 
+/// The topic under which a list of holdings counts a name.
+pub(crate) fn listed_as(topic: &str) -> &str {
+    Some(owner(topic))
+        .filter(|it| !light::is_light(it))
+        .unwrap_or(system::LMQ_PREFIX)
+}
+
 /// Lets `topic` name the lite topic that a request gives in its field `liteTopic`.
 #[inline]
 pub(crate) fn descend(topic: &mut Cow<'_, str>, lite: Option<&str>) {

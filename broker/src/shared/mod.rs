@@ -23,6 +23,7 @@ mod new_messages;
 mod optional_table;
 mod own_fields;
 mod pulse;
+pub(crate) mod readers;
 pub(crate) mod registrar;
 mod replicated;
 mod request;
@@ -33,6 +34,7 @@ mod scheduler;
 pub(crate) mod session;
 mod subsystem;
 mod tables;
+mod tally;
 mod work;
 
 use std::sync::{Arc, OnceLock, Weak};
@@ -74,6 +76,7 @@ pub(crate) use role::{Needs, Replication, RoleState};
 pub(crate) use scheduler::Scheduler;
 pub(crate) use subsystem::{Promotion, Registry, Subsystem};
 pub(crate) use tables::Tables;
+pub(crate) use tally::Tally;
 pub(crate) use work::Workers;
 
 /// How a handler reaches a client.
@@ -174,26 +177,37 @@ impl Shared {
 
     /// Puts topics and tells the NameServers; waits for both. Not on an io thread.
     pub(crate) fn put_topics(&self, topics: Vec<TopicConfig>) -> Result<(), PersistError> {
-        self.change_topics(|| self.tables.topics().put(topics, self.now()))
+        self.change_topics(|| {
+            let adds_queues = self.start_new_queues(&topics)?;
+            Ok((self.tables.topics().put(topics, self.now())?, adds_queues))
+        })
     }
 
     /// As [`Shared::put_topics`], of a topic that nobody gave settings: one of its name stays as it is.
     pub(crate) fn add_topic(&self, topic: TopicConfig) -> Result<(), Failure> {
         self.role.check_tables_complete()?;
-        Ok(self.change_topics(|| self.tables.topics().put_if_absent(topic, self.now()))?)
+        let topics = self.tables.topics();
+        Ok(self.change_topics(|| {
+            let adds_queues = !topics.contains(&topic.topic_name)
+                && self.start_new_queues(std::slice::from_ref(&topic))?;
+            Ok((topics.put_if_absent(topic, self.now())?, adds_queues))
+        })?)
     }
 
     fn change_topics(
         &self,
-        change: impl FnOnce() -> Result<Option<Changed>, PersistError>,
+        change: impl FnOnce() -> Result<(Option<Changed>, bool), PersistError>,
     ) -> Result<(), PersistError> {
         // One that is being deleted is made anew only when its messages are gone.
         let writing = self.tables.writing();
-        let Some(changed) = change()? else {
+        let (Some(changed), adds_queues) = change()? else {
             return Ok(());
         };
         // Before any message of these topics.
         change_log::replicate(self);
+        if adds_queues {
+            self.report_new_queues();
+        }
         let announcement = self.registrar.announce(changed.names, changed.version);
         drop(writing);
         announcement.wait();

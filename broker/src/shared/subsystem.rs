@@ -52,6 +52,9 @@ pub(crate) trait Subsystem: Send + Sync {
     /// Makes the last writes to the log, at a hand-over and again at the stop.
     fn close(&self) {}
 
+    /// A topic has got queues that consumers did not see before.
+    fn queues_added(&self) {}
+
     /// A topic was deleted on this master.
     fn topic_deleted(&self, _topic: &str) {}
 

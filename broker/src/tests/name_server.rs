@@ -17,7 +17,7 @@ use crate::{config::Settings, in_force};
 /// Registers seldom: what arrives does so because of a change.
 const SLOW: &str = "registerNameServerPeriod=60000";
 
-fn name_server(io: &IoThreads, folder: &Path, port: u16) -> NameServer {
+pub(super) fn name_server(io: &IoThreads, folder: &Path, port: u16) -> NameServer {
     let mut options = NamesrvOptions::new(folder);
     options.bind_address = [127, 0, 0, 1].into();
     options.listen_port = port;

@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use rmq_protocol::{
-    body::{PendingTimer, PendingTimers, TimerBucket},
+    body::{HoldingKind, PendingTimer, PendingTimers, TimerBucket},
     header::{LIST_TIMERS_MAX, ListTimers},
     message::{
         OffsetId, Record,
@@ -19,7 +19,7 @@ use rmq_types::{CommitLogOffset, system::TIMER_TOPIC};
 use super::{State, Timers, log, record::TimerRecord, request::recall_handle};
 use crate::{
     metrics::{Page, counter, gauge},
-    shared::{Answer, Call, Failure, Shared, success},
+    shared::{Answer, Call, Failure, Shared, Tally, success},
 };
 
 /// Overdue messages, and then Java's bounds.
@@ -65,6 +65,24 @@ impl State {
         self.timers
             .first_due()
             .map_or(0, |due| now.saturating_sub(due).max(0))
+    }
+}
+
+impl Timers {
+    pub(crate) fn add_holdings(&self, tally: &mut Tally<'_>) {
+        let Some(mut state) = self.state.try_lock_for(LOCK_WAIT) else {
+            return tally.unknown(HoldingKind::Timer, "their index is busy");
+        };
+        let acknowledged = log::bounds(&self.shared, 0).max;
+        // The timer thread reports failures.
+        let _ = self.step(&mut state);
+        self.scheduler.wake();
+        if state.position(&self.shared) < acknowledged {
+            tally.unknown(HoldingKind::Timer, "some are not indexed yet");
+        }
+        for (topic, count) in state.by_topic(&self.shared) {
+            tally.add(HoldingKind::Timer, &topic, None, count as i64);
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Listing open and abandoned transactions, and resuming an abandoned one (code 323).
 
 use rmq_protocol::{
-    body::{TransactionInfo, TransactionList},
+    body::{HoldingKind, TransactionInfo, TransactionList},
     header::{ListTransactions, ResumeTransaction},
     message::{
         OffsetId,
@@ -15,13 +15,41 @@ use rmq_types::{
 };
 
 use super::{Transactions, check, half::HalfRecord, metrics};
-use crate::shared::{Answer, Call, Failure, commit, copy, success};
+use crate::shared::{Answer, Call, Failure, Tally, commit, copy, success};
 
 const LISTED_MAX: usize = 1000;
 /// Abandoned transactions that one request searches for those of a topic.
 const SEARCHED_MAX: usize = 100_000;
 /// Ids and keys are shortened to this, so that a list always fits into a response.
 const TEXT_CHARS_MAX: usize = 256;
+
+impl Transactions {
+    /// Adds the open transactions, and the abandoned ones as dead letters, because a person can resume them.
+    pub(crate) fn add_holdings(&self, tally: &mut Tally<'_>) {
+        let shared = &*self.shared;
+        for (topic, count) in self.open_by_topic() {
+            if topic.is_empty() {
+                tally.unknown(HoldingKind::Transaction, "some have not been read yet");
+            } else if shared.tables.topics().contains(&topic) {
+                tally.add(HoldingKind::Transaction, &topic, None, count as i64);
+            }
+        }
+        let bounds = shared.volume_bounds(TRANS_CHECK_MAX_TIME_TOPIC, 0);
+        let abandoned = (TRANS_CHECK_MAX_TIME_TOPIC, 0, bounds.min..bounds.max);
+        tally.read(
+            shared,
+            HoldingKind::DeadLetter,
+            abandoned,
+            |tally, record| {
+                if let Some(topic) = properties::get_str(record.properties, names::REAL_TOPIC)
+                    && copy::target_queue(shared, record, topic, 0).is_some()
+                {
+                    tally.add(HoldingKind::DeadLetter, topic, None, 1);
+                }
+            },
+        );
+    }
+}
 
 /// The oldest open transactions, or the newest abandoned ones.
 pub(crate) fn list(transactions: &Transactions, call: &Call<'_>) -> Answer {

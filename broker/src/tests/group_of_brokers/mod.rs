@@ -6,6 +6,7 @@ mod durability;
 mod evidence;
 mod failover;
 mod forwarding;
+mod holdings;
 mod late_replica;
 mod light;
 mod lite;

@@ -1,0 +1,110 @@
+//! What this master still holds for some queues, a topic, a consumer group or itself.
+//!
+//! **Invariant:** places are counted in the order in which a message moves through them, so one that moves meanwhile
+//! counts twice rather than not at all.
+
+mod queues;
+
+use std::sync::Arc;
+
+use rmq_protocol::{
+    body::{HoldingKind, OtherReaders},
+    header::GetHoldings,
+};
+
+use crate::{
+    features::Features,
+    shared::{Answer, Call, Failure, Needs, Tally, success},
+};
+use queues::Stage;
+
+pub(super) use queues::hidden;
+
+/// `GET_HOLDINGS`.
+pub(crate) fn list(features: &Arc<Features>, call: &Call<'_>) -> Answer {
+    let header: GetHoldings<'_> = call.decode()?;
+    let group = header.group.as_deref().filter(|it| !it.is_empty());
+    // The right to a group must not reveal a topic that the sender merely says it reads.
+    let others = if call.body.is_empty() || group.is_some() {
+        OtherReaders::default()
+    } else {
+        OtherReaders::from_json(call.body)?
+    };
+    let from = header.from_queue.map_or(Ok(0), u32::try_from);
+    let below = header.below_queue.map_or(Ok(u32::MAX), u32::try_from);
+    let (Ok(from), Ok(below)) = (from, below) else {
+        return Err(Failure::parameter(
+            "fromQueue and belowQueue must not be negative",
+        ));
+    };
+    // Only a master knows what is in flight, and it forgets that when it is demoted. A sealed one still responds.
+    let role = &features.shared.role;
+    role.check_role(Needs::Progress)?;
+    role.check_tables_complete()?;
+    let mut tally = Tally::new(
+        header.topic.as_deref().filter(|it| !it.is_empty()),
+        from..below,
+    );
+    count(features, &others, &mut tally);
+    role.check_role(Needs::Progress)?;
+    let mut holdings = tally.finish();
+    if group.is_some() {
+        holdings
+            .items
+            .retain(|it| it.messages.is_none() || it.group.as_deref() == group);
+        holdings.newest_at = None;
+    }
+    Ok(success().with_body(holdings.to_json()))
+}
+
+fn count(features: &Features, others: &OtherReaders, tally: &mut Tally<'_>) {
+    // Without `..`, so that a new feature does not compile until it says here what it holds.
+    let Features {
+        shared,
+        pops,
+        lite,
+        delays,
+        timers,
+        transactions,
+        // Their messages are in the queues of topics, whose bounds and offsets `queues` reads.
+        pulls: _,
+        retentions: _,
+        archive: _,
+        // These hold requests that are not acknowledged yet.
+        sends: _,
+        quotas: _,
+        forwarding: _,
+        // The request is refused during a migration.
+        follower: _,
+        cut_overs: _,
+        // It reports through `shared.damage`.
+        integrity: _,
+        // These hold no messages.
+        registry: _,
+        users: _,
+        routes: _,
+        pulse: _,
+    } = features;
+    if shared.damage.is_short() {
+        tally.unknown(
+            HoldingKind::Other,
+            "the start of the log has yet to be copied from another member",
+        );
+    }
+    if !tally.is_of_whole_topics() {
+        for stage in [Stage::Sent, Stage::Retried, Stage::Dead] {
+            queues::add(features, stage, others, tally);
+        }
+        return;
+    }
+    // A retry goes from its queue back into a delay level, so those are read from before to after the queues.
+    let delivered = delays.table.snapshot();
+    transactions.add_holdings(tally);
+    timers.add_holdings(tally);
+    queues::add(features, Stage::Sent, others, tally);
+    lite.add_holdings(tally);
+    pops.add_light_holdings(tally);
+    queues::add(features, Stage::Retried, others, tally);
+    delays.add_holdings(&delivered, tally);
+    queues::add(features, Stage::Dead, others, tally);
+}

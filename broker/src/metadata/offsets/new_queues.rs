@@ -1,0 +1,45 @@
+//! The offsets with which groups begin new queues.
+
+use super::OffsetTable;
+
+/// Has an offset in each new queue until the other broker groups have named the topic's readers. As a row of the
+/// offset table, that fact is stored, replicated, restored, and deleted with its topic.
+pub(crate) const UNKNOWN_READERS: &str = "CID_RMQ_SYS_UNKNOWN_READERS";
+
+impl OffsetTable {
+    /// Gives a group offset 0 where it has none. Returns whether that changed anything.
+    pub(crate) fn start_at_0(
+        &self,
+        topic: &str,
+        group: &str,
+        queues: impl Iterator<Item = i32>,
+    ) -> bool {
+        let (mut state, mut has_changed) = (self.lock(), false);
+        for queue in queues {
+            let progress = state.progress(topic, group, queue);
+            if progress.offset().is_none() {
+                progress.committed = Some(0);
+                has_changed = true;
+            }
+        }
+        if has_changed {
+            state.note(topic, group);
+            state.step();
+        }
+        has_changed
+    }
+
+    /// Removes [`UNKNOWN_READERS`] from a topic.
+    pub(crate) fn note_readers_known(&self, topic: &str) {
+        let mut state = self.lock();
+        if let Some(groups) = state.topics.get_mut(topic)
+            && groups.remove(UNKNOWN_READERS).is_some()
+        {
+            if groups.is_empty() {
+                state.topics.remove(topic);
+            }
+            state.note(topic, UNKNOWN_READERS);
+            state.step();
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! Asks the other broker groups who reads a topic, so that those readers begin its new queues here at the first message.
+//!
+//! A queue is also new to a reader that began while this broker group was away, so a master that has just started asks
+//! about all its topics.
+//!
+//! **Invariant:** [`UNKNOWN_READERS`] leaves a queue only when every expected group of the cluster has responded.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use rmq_protocol::{
+    body::{ClusterInfo, GroupList, Roster},
+    header::{GET_ROSTER, READERS_ONLY},
+    remoting::{Command, request_code, response_code},
+};
+use rmq_types::GroupName;
+use tokio::sync::Notify;
+
+use crate::{
+    config::parse_addresses,
+    files::LoadError,
+    metadata::UNKNOWN_READERS,
+    shared::{Promotion, Scheduler, Shared, Subsystem, readers::readable_queues},
+};
+
+const RETRY: Duration = Duration::from_secs(1);
+/// Keeps the requests in proportion while a group is away.
+const RETRY_PER_TOPIC: Duration = Duration::from_millis(10);
+const RESPONSE_MAX: Duration = Duration::from_secs(2);
+
+/// The other broker groups by name, each with its master if it has one.
+type Masters = BTreeMap<String, Option<String>>;
+
+pub(crate) struct NewQueues {
+    shared: Arc<Shared>,
+    /// The groups that were asked about all topics since the start; `None` when no more need to be.
+    asked_since_start: Mutex<Option<BTreeSet<String>>>,
+    scheduler: Scheduler,
+    stopped: Notify,
+}
+
+impl NewQueues {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+        Self {
+            shared,
+            asked_since_start: Mutex::new(Some(BTreeSet::new())),
+            scheduler: Scheduler::default(),
+            stopped: Notify::new(),
+        }
+    }
+
+    /// Returns whether every group has responded.
+    async fn ask_all(&self, topics: &[String]) -> bool {
+        let Some(masters) = self.masters().await else {
+            return false;
+        };
+        let asked = masters.iter().map(|(name, master)| async move {
+            self.ask_group(name, master.as_deref()?, topics).await
+        });
+        join_all(asked).await.iter().all(Option::is_some)
+    }
+
+    async fn ask_group(&self, name: &str, master: &str, topics: &[String]) -> Option<()> {
+        let (tables, offsets) = (&self.shared.tables, self.shared.tables.offsets());
+        for topic in topics {
+            for group in self.readers_at(master, topic).await? {
+                let added = offsets.of_group(topic, UNKNOWN_READERS).into_keys();
+                offsets.start_at_0(topic, &group, added);
+            }
+        }
+        if (self.asked_since_start.lock().as_ref()).is_none_or(|it| it.contains(name)) {
+            return Some(());
+        }
+        let (_, all) = tables.topics().snapshot();
+        for config in all.iter().filter(|it| readable_queues(it) > 0) {
+            let topic = config.topic_name.as_str();
+            for group in self.readers_at(master, topic).await? {
+                if offsets.of_group(topic, &group).is_empty() && tables.topics().contains(topic) {
+                    offsets.start_at_0(topic, &group, 0..readable_queues(config));
+                }
+            }
+        }
+        self.asked_since_start
+            .lock()
+            .as_mut()?
+            .insert(name.to_owned());
+        Some(())
+    }
+
+    async fn readers_at(&self, master: &str, topic: &str) -> Option<BTreeSet<String>> {
+        let request = Command::request(request_code::QUERY_TOPIC_CONSUME_BY_WHO)
+            .with_ext("topic", topic.to_owned())
+            .with_ext(READERS_ONLY, "true");
+        let response = self.call(master, request).await?;
+        // A refusal lasts, and to wait for its end would make every new group begin at the first message.
+        if response.code == response_code::NO_PERMISSION {
+            tracing::warn!(
+                master,
+                topic,
+                "another broker group refuses to name a topic's readers, which may skip the start of its \
+                 new queues; set peerTlsMode or innerClientAuthenticationCredentials"
+            );
+            return Some(BTreeSet::new());
+        }
+        let mut groups = GroupList::from_json(&response.body).ok()?.group_list;
+        groups.retain(|it| GroupName::check(it).is_ok() && self.shared.is_reader(topic, it));
+        self.shared.role.leads().then_some(groups)
+    }
+
+    /// `None` if no NameServer responds.
+    async fn masters(&self) -> Option<Masters> {
+        let servers = parse_addresses(&self.shared.settings.get().namesrv_addr).unwrap_or_default();
+        let lists = join_all(servers.iter().map(|server| self.masters_at(server))).await;
+        let is_known = servers.is_empty() || lists.iter().any(Option::is_some);
+        let mut all = Masters::new();
+        for (name, master) in lists.into_iter().flatten().flatten() {
+            let known = all.entry(name).or_default();
+            *known = known.take().or(master);
+        }
+        all.remove(self.shared.identity.name.as_str());
+        is_known.then_some(all)
+    }
+
+    async fn masters_at(&self, server: &str) -> Option<Masters> {
+        let cluster = self.shared.identity.cluster.as_str();
+        let ask = |code| self.call(server, Command::request(code));
+        let (info, roster) =
+            tokio::join!(ask(request_code::GET_BROKER_CLUSTER_INFO), ask(GET_ROSTER));
+        // Java's NameServers keep no roster.
+        let roster = roster.and_then(|it| Roster::from_json(&it.body).ok());
+        let expected = (roster.unwrap_or_default().groups.into_iter())
+            .filter(|(_, it)| it.entry.cluster == cluster)
+            .map(|(name, _)| (name, None));
+        let mut masters: Masters = expected.collect();
+        for (name, mut group) in ClusterInfo::from_json(&info?.body).ok()?.broker_addr_table {
+            if group.cluster == cluster {
+                masters.insert(name, group.broker_addrs.remove(&0));
+            }
+        }
+        Some(masters)
+    }
+
+    async fn call(&self, address: &str, request: Command) -> Option<Command> {
+        self.shared
+            .peers
+            .call(address, request, RESPONSE_MAX)
+            .await
+            .ok()
+    }
+
+    /// Returns whether all readers of these topics have their offsets now.
+    fn settle(&self, topics: &[String]) -> bool {
+        let (shared, offsets) = (&self.shared, self.shared.tables.offsets());
+        let added = |topic: &String| offsets.of_group(topic, UNKNOWN_READERS);
+        let before: Vec<_> = topics.iter().map(added).collect();
+        let is_complete = shared.workers.handle().block_on(async {
+            tokio::select! {
+                is_complete = self.ask_all(topics) => is_complete,
+                () = self.stopped.notified() => false,
+            }
+        });
+        if !is_complete || !shared.role.leads() {
+            return false;
+        }
+        *self.asked_since_start.lock() = None;
+        // A topic that has grown again meanwhile has also asked for another round.
+        let _no_queue_is_added = shared.tables.writing();
+        for (topic, before) in topics.iter().zip(before) {
+            if added(topic) == before {
+                offsets.note_readers_known(topic);
+            }
+        }
+        true
+    }
+}
+
+impl Subsystem for NewQueues {
+    fn thread_name(&self) -> Option<&'static str> {
+        Some("new-queues")
+    }
+
+    fn run(&self) {
+        while self.scheduler.wait() {
+            let topics = self.shared.tables.offsets().topics_of(UNKNOWN_READERS);
+            if topics.is_empty() && self.asked_since_start.lock().is_none() {
+                continue;
+            }
+            if !self.shared.role.leads() || !self.settle(&topics) {
+                self.scheduler
+                    .wake_in(RETRY + RETRY_PER_TOPIC * topics.len() as u32);
+            }
+        }
+    }
+
+    fn promote(&self, _promotion: &Promotion) -> Result<(), LoadError> {
+        self.scheduler.wake();
+        Ok(())
+    }
+
+    /// The group has a master, which has asked.
+    fn follow(&self) {
+        *self.asked_since_start.lock() = None;
+    }
+
+    fn wake(&self) {
+        self.scheduler.wake();
+    }
+
+    fn queues_added(&self) {
+        self.scheduler.wake();
+    }
+
+    fn stop(&self) {
+        self.scheduler.stop();
+        self.stopped.notify_one();
+    }
+}

@@ -112,13 +112,22 @@ impl Counter {
     fn sample(&self, now: Timestamp) {
         let sample = self.now(now);
         let mut windows = self.windows.lock();
-        let ticks = windows.ticks;
         windows.ticks += 1;
+        if windows.ticks == 1 {
+            // The counter was made within the last interval, and its windows must include that one.
+            let origin = Sample {
+                at: sample.at.saturating_sub(SAMPLE_SECONDS as i64 * 1000),
+                ..Sample::default()
+            };
+            windows.short.push_back(origin);
+            windows.hour.push_back(origin);
+            windows.day.push_back(origin);
+        }
         push(&mut windows.short, sample, LONG_SAMPLES);
-        if ticks.is_multiple_of(HOUR_STEP) {
+        if windows.ticks.is_multiple_of(HOUR_STEP) {
             push(&mut windows.hour, sample, 6);
         }
-        if ticks.is_multiple_of(DAY_STEP) {
+        if windows.ticks.is_multiple_of(DAY_STEP) {
             push(&mut windows.day, sample, 24);
         }
     }
@@ -478,7 +487,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_minute_counts_what_came_since_its_first_sample() {
+    fn a_minute_counts_what_came_before_the_first_sample_too() {
         let stats = Stats::new("c");
         let at = Timestamp::from_millis;
         stats.add(Stat::TopicPutNums, "t", 5);
@@ -488,8 +497,8 @@ mod tests {
             .view(at(10_000), "TOPIC_PUT_NUMS", "t")
             .unwrap()
             .stats_minute;
-        assert_eq!(minute.sum, 20);
-        assert!((minute.tps - 2.0).abs() < 1e-9);
+        assert_eq!(minute.sum, 25);
+        assert!((minute.tps - 1.25).abs() < 1e-9);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use rmq_protocol::{
     body::{LockBatchRequest, LockBatchResponse},
     remoting::Command,
 };
-use rmq_types::{GroupName, TopicName};
+use rmq_types::{GroupName, TopicName, light};
 
 use super::heartbeat::check_client_id;
 use crate::{
@@ -43,10 +43,25 @@ fn read(shared: &Shared, call: &Call<'_>) -> Result<(LockBatchRequest, Vec<Queue
     Ok((body, queues))
 }
 
+/// Whether a queue exists or still holds messages. A light queue is an empty one before its first message.
+fn is_lockable(shared: &Shared, (topic, id): &QueueKey) -> bool {
+    let Ok(number) = u32::try_from(*id) else {
+        return false;
+    };
+    let config = shared.tables.topics().get(topic);
+    config.is_some_and(|it| *id < it.read_queue_nums.max(it.write_queue_nums))
+        || (number == 0 && light::is_light(topic))
+        || shared.store.next_queue_offset(topic, number) > Some(0)
+}
+
 /// Code 41. `None`: the response is sent when the replicas have the grant, so that no later master gives the
 /// queue to another consumer.
 pub(crate) fn lock_batch(shared: &Shared, call: &Call<'_>) -> Result<Option<Command>, Failure> {
     let (body, queues) = read(shared, call)?;
+    let asked = body.mq_set.into_iter().zip(queues);
+    let (named, queues): (Vec<_>, Vec<_>) = asked
+        .filter(|(_, queue)| is_lockable(shared, queue))
+        .unzip();
     let settings = shared.settings.get();
     no_room(shared, &settings).map_or(Ok(()), Err)?;
     if shared.role.migration().withholds_locks(shared.now()) {
@@ -70,7 +85,7 @@ pub(crate) fn lock_batch(shared: &Shared, call: &Call<'_>) -> Result<Option<Comm
     let end = locks.granted_until;
     drop(locks);
     let answer = LockBatchResponse {
-        lock_ok_mq_set: those_won(body.mq_set, &won),
+        lock_ok_mq_set: those_won(named, &won),
     };
     let answer = success().with_body(answer.to_json());
     if call.header.is_oneway() || !shared.role.awaits(end) {

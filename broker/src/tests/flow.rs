@@ -68,6 +68,7 @@ async fn under_sync_flush_a_message_is_handed_back_only_when_its_copy_is_flushed
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_queue_is_locked_for_one_client_at_a_time() {
     let broker = TestBroker::start().await;
+    broker.topic("T", 1).await;
     let ask = async |code, client: &str| {
         let body = format!(
             r#"{{"clientId":"{client}","consumerGroup":"G",

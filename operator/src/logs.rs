@@ -16,6 +16,8 @@ pub(crate) trait Remedies {
     fn elect(&self, id: i64) -> String;
     /// How to give it an empty volume.
     fn replace(&self, id: i64) -> String;
+    /// Where its log ends, as far as the controllers know.
+    fn log_end(&self, id: i64) -> Option<i64>;
 }
 
 /// What a broker reports of damage and of its volume. Java brokers report none of it.
@@ -109,11 +111,7 @@ pub(crate) fn problem(
                 remedies.elect(id)
             )
         }
-        Fault::Foreign => format!(
-            "holds a log from another history, so it cannot rejoin the group and its log is \
-                 left untouched. Restore its original volume, or discard this one: {}",
-            remedies.replace(id)
-        ),
+        Fault::Foreign => foreign(log, id, master, remedies),
         Fault::Storage(why) => format!(
             "cannot use its volume ({why}). Free space on it, repair it, or discard it: {}",
             remedies.replace(id)
@@ -123,6 +121,26 @@ pub(crate) fn problem(
              lists them"
         ),
     })
+}
+
+/// Either side may be the stranger: an empty broker that reaches empty controllers first begins a new history.
+fn foreign(log: &LogStatus, id: i64, master: Option<i64>, remedies: &dyn Remedies) -> String {
+    const WHAT: &str =
+        "holds a log from another history, which is left untouched and is not served";
+    let elect = remedies.elect(id);
+    let masters_end = master.and_then(|master| remedies.log_end(master));
+    if masters_end.is_some() && log.end > masters_end {
+        return format!(
+            "{WHAT}. It is longer than the master's, so this member probably has the group's messages: \
+             keep its volume. To serve them in place of the master's, elect the member with the longest \
+             such log; for this one: {elect}"
+        );
+    }
+    format!(
+        "{WHAT}. If it has the group's messages, serve them in place of the master's: {elect}. Otherwise \
+         restore its original volume, or discard this one: {}",
+        remedies.replace(id)
+    )
 }
 
 /// Why the controllers elect no master.
@@ -176,6 +194,9 @@ mod tests {
     fn a_short_log_is_named_but_is_no_fault() {
         struct Unused;
         impl Remedies for Unused {
+            fn log_end(&self, _: i64) -> Option<i64> {
+                None
+            }
             fn name(&self, _: i64) -> String {
                 String::new()
             }

@@ -623,11 +623,10 @@ impl GroupSeen {
     }
 
     /// Whether a forced election of member `ordinal` settles a divergence: it keeps the present master,
-    /// or prefers a diverged member.
+    /// or prefers a member that stays out.
     #[must_use]
     pub fn settles_divergence(&self, ordinal: i32) -> bool {
-        self.diverged.contains(&ordinal)
-            || (!self.diverged.is_empty() && self.master() == Some(ordinal))
+        self.stays_out(ordinal) || (!self.diverged.is_empty() && self.master() == Some(ordinal))
     }
 
     /// Members besides `ordinal` that have everything; none where nobody can say who has.

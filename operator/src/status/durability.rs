@@ -46,6 +46,10 @@ impl Remedies for Plugin<'_> {
         format!("{command} --group {group} --to {pod} --acknowledge-data-loss")
     }
 
+    fn log_end(&self, id: i64) -> Option<i64> {
+        Some(self.seen.sync.as_ref()?.members.get(&id)?.log?.end)
+    }
+
     fn replace(&self, id: i64) -> String {
         format!("{} --pod {}", self.command("replace"), self.name(id))
     }

@@ -1,7 +1,7 @@
 //! `admin status`: the whole cluster on one screen.
 //!
 //! **Invariant:** what does not answer stays on the screen. A silent NameServer or broker,
-//! controllers without a leader, and a group that is missing or takes no sends make the exit code 1.
+//! controllers without a leader, a group that is missing or takes no sends, and a log that is not served make the exit code 1.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,9 @@ use anyhow::bail;
 use futures::future::join_all;
 use jiff::Timestamp;
 use rmq_admin::{
-    AdminClient, Answers, ArchiveView, Availability, ClusterView, ControllerOutage, GroupArchive,
-    GroupLag, GroupLags, GroupSight, GroupView, MemberView, Presence, Problem, Report, Scope,
-    Survey, TOOLS_GROUP, split_addresses,
+    AdminClient, Answers, ArchiveView, Availability, ClusterView, ControllerOutage, Fault,
+    GroupArchive, GroupLag, GroupLags, GroupSight, GroupView, MemberView, Presence, Problem,
+    Report, Scope, Survey, TOOLS_GROUP, split_addresses,
 };
 use rmq_operator::local::{Columns, group_columns, group_status};
 use rmq_operator_api::{BrokerGroupStatus, LogStatus, WaitingStatus};
@@ -268,7 +268,23 @@ fn failures(survey: &Survey) -> Vec<String> {
         // The survey itself fails without a NameServer. The tables and warnings show the others.
         Problem::NoNameServer | Problem::SilentController(_) | Problem::MembersMissing(..) => None,
     };
-    problems.into_iter().filter_map(failure).collect()
+    let unserved = cluster.groups.iter().filter_map(unserved_log);
+    problems
+        .into_iter()
+        .filter_map(failure)
+        .chain(unserved)
+        .collect()
+}
+
+/// Acknowledged messages may be out of the consumers' reach although the group accepts sends.
+fn unserved_log(group: &GroupView) -> Option<String> {
+    let (member, fault) = group.fault()?;
+    matches!(fault, Fault::Diverged | Fault::Foreign).then(|| {
+        format!(
+            "broker {} (id {}) holds messages that are not served: {fault}; choose a log as its warning says",
+            group.name, member.id
+        )
+    })
 }
 
 fn status_of(group: &GroupSight) -> BrokerGroupStatus {

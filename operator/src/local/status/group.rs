@@ -42,6 +42,12 @@ impl Remedies for Admin<'_> {
         format!("rocketmq admin elect --group {group} --to {id} --acknowledge-data-loss")
     }
 
+    fn log_end(&self, id: i64) -> Option<i64> {
+        let mut members = self.group.replicas().into_iter();
+        let (member, _) = members.find(|(member, _)| member.broker_id == id)?;
+        Some(member.log?.end)
+    }
+
     fn replace(&self, _: i64) -> String {
         "stop the broker, move its data directory aside and restart it".to_owned()
     }

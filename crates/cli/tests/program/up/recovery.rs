@@ -115,7 +115,8 @@ fn a_group_that_waits_keeps_running_and_the_command_in_its_status_ends_the_wait(
         "the group takes sends, and names the foreign member",
         || {
             let (ok, status) = ask(&report, &["status"]);
-            ok && status["warnings"].to_string().contains("another history")
+            !ok && status["brokerGroups"][0]["writable"] == true
+                && status["warnings"].to_string().contains("another history")
         },
     );
     assert!(!body_at(&report, &place).is_empty());

@@ -7,6 +7,7 @@
 mod archive;
 mod ask;
 mod controllers;
+mod members;
 mod migration;
 mod objects;
 mod users;
@@ -82,6 +83,17 @@ pub enum StartError {
     /// The controllers refuse what the manifest says of them or of failover.
     #[error("{0}")]
     Controllers(#[from] rmq_admin::ControllerError),
+    /// A group cannot do without the members that the manifest no longer has.
+    #[error(
+        "cannot remove members from {group}: {why}. Start it with its former number of members, and \
+         remove them when `rocketmq admin status` shows all in sync"
+    )]
+    Shrink {
+        /// Which.
+        group: String,
+        /// What it last waited for.
+        why: String,
+    },
     /// A process of an earlier run did not end.
     #[error("{name} from an earlier run is still using {path}: stop it first")]
     Leftover {
@@ -120,6 +132,8 @@ pub struct LocalCluster {
     /// Controllers of an earlier manifest, until the others have let them go.
     former_controllers: Crew,
     brokers: Crew,
+    /// Members of an earlier manifest, until they have handed over.
+    former_brokers: Crew,
     proxies: Crew,
     /// Who was registered with which id when it was last asked.
     seats: Seats,
@@ -151,6 +165,7 @@ impl LocalCluster {
             controllers: Crew::new(),
             former_controllers: Crew::new(),
             brokers: Crew::new(),
+            former_brokers: Crew::new(),
             proxies: Crew::new(),
             seats: Seats::new(),
             security: ClientSecurity::default(),
@@ -199,6 +214,10 @@ impl LocalCluster {
         others.controllers = self.start_controllers(&others, waiting).await?;
         self.others = others;
         self.start_brokers();
+        for plan in self.former_members() {
+            self.former_brokers
+                .start(&self.hiring, plan, self.others.clone());
+        }
         Ok(())
     }
 
@@ -212,6 +231,7 @@ impl LocalCluster {
     /// After [`Self::start`] and any restore: starts the rest and returns when all is ready, but for brokers that
     /// wait for a person.
     pub async fn bring_up(&mut self, waiting: &mut dyn FnMut(&str)) -> Result<(), StartError> {
+        Box::pin(self.dismiss_former_members(waiting)).await?;
         self.await_routes(waiting).await?;
         self.archive.reach(Stage::AllGroups)?;
         for plan in self.plan.proxies.clone() {
@@ -341,9 +361,10 @@ impl LocalCluster {
         }
     }
 
-    fn crews_from_last(&mut self) -> [&mut Crew; 5] {
+    fn crews_from_last(&mut self) -> [&mut Crew; 6] {
         [
             &mut self.proxies,
+            &mut self.former_brokers,
             &mut self.brokers,
             &mut self.former_controllers,
             &mut self.controllers,
@@ -357,6 +378,7 @@ impl LocalCluster {
             .chain(&self.controllers.members)
             .chain(&self.former_controllers.members)
             .chain(&self.brokers.members)
+            .chain(&self.former_brokers.members)
             .chain(&self.proxies.members)
     }
 
@@ -405,7 +427,8 @@ impl LocalCluster {
     /// After a crash of an earlier `up`, its processes are still stopping.
     async fn await_leftovers(&self, waiting: &mut dyn FnMut(&str)) -> Result<(), StartError> {
         let deadline = Instant::now() + LEFTOVER_PATIENCE;
-        let former = &self.plan.former_controllers;
+        let members = self.former_members();
+        let former = self.plan.former_controllers.iter().chain(&members);
         for process in self.plan.processes().chain(former) {
             let mut said = false;
             while folder::is_held(process) {

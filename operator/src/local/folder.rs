@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 
 const RUN_LOCK: &str = "up.lock";
 const PROCESS_LOCK: &str = "process.lock";
+/// Marks the folder of a broker that has left its group, until it runs again.
+const LEFT: &str = "left";
 /// A log beyond this is set aside when its process starts.
 const LOG_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
@@ -122,7 +124,19 @@ pub(crate) fn prepare(process: &ProcessPlan) -> Result<File, ClaimError> {
 
 fn write(process: &ProcessPlan, path: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(&process.dir)?;
+    if has_left(process) {
+        std::fs::remove_file(process.dir.join(LEFT))?;
+    }
     std::fs::write(path, &process.config)
+}
+
+pub(crate) fn has_left(broker: &ProcessPlan) -> bool {
+    broker.dir.join(LEFT).exists()
+}
+
+pub(crate) fn mark_left(broker: &ProcessPlan) -> Result<(), ClaimError> {
+    let path = broker.dir.join(LEFT);
+    std::fs::write(&path, "").map_err(|source| ClaimError::Unusable { path, source })
 }
 
 pub(crate) fn open_log(path: &Path) -> std::io::Result<File> {

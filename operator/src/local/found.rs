@@ -65,6 +65,11 @@ pub(crate) fn look(dir: &Path) -> Vec<Found> {
     found
 }
 
+/// Whether `dir` is the folder of a broker to which the controllers of `cluster` gave an id.
+pub(crate) fn is_member(dir: &Path, cluster: &str) -> bool {
+    one(dir).is_some_and(|it| it.is_member && it.cluster.as_deref() == Some(cluster))
+}
+
 fn one(dir: &Path) -> Option<Found> {
     let data = dir.join("data");
     let roles = [Role::NameServer, Role::Controller, Role::Broker];

@@ -31,7 +31,7 @@ const BROKER_PORT: u16 = 10911;
 const BROKER_HEALTH_PORT: u16 = 10910;
 const BROKER_PORT_STEP: u16 = 10;
 /// A master, 8 replicas and 8 learners.
-const MEMBERS_MAX: i32 = 17;
+pub(super) const MEMBERS_MAX: i32 = 17;
 
 /// How ports are chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,6 +139,22 @@ impl ProcessPlan {
         self.dir
             .join("log")
             .join(format!("{}.log", self.role.as_str()))
+    }
+
+    /// For the first member of a group: another one with its settings, on free ports.
+    pub(super) fn sibling(&self, ordinal: usize) -> Option<Self> {
+        let name = format!("{}-{ordinal}", self.name.strip_suffix("-0")?);
+        let priority = |ordinal| format!("\nbrokerElectionPriority={ordinal}\n");
+        let config = self.config.replacen(&head(&self.name), &head(&name), 1);
+        let anywhere = SocketAddr::new(self.listen.ip(), 0);
+        Some(Self {
+            dir: self.dir.with_file_name(&name),
+            name,
+            listen: anywhere,
+            health: anywhere,
+            config: config.replacen(&priority(0), &priority(ordinal), 1),
+            ..self.clone()
+        })
     }
 
     /// The arguments of its command.

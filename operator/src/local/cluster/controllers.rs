@@ -122,7 +122,7 @@ impl LocalCluster {
     }
 
     /// Asks until it is done: controllers that have just started refuse what they do a moment later.
-    async fn insist(
+    pub(super) async fn insist(
         &mut self,
         waiting: &mut dyn FnMut(&str),
         ask: impl AsyncFn() -> Result<(), ControllerError>,

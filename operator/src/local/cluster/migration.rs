@@ -47,7 +47,7 @@ impl LocalCluster {
         }
         self.until(&mut |_| {}, |_| true).await?;
         let addresses = |name: &String| -> Vec<String> {
-            let members = self.brokers.members.iter();
+            let members = self.members();
             let own = members.filter(|it| it.plan.group.as_ref() == Some(name));
             own.filter_map(|it| Some(it.state.borrow().address?.to_string()))
                 .collect()

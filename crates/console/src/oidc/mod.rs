@@ -27,6 +27,8 @@ use provider::Provider;
 use token::Claims;
 
 const NAME_CHARS_MAX: usize = 256;
+/// Most groups or claims that a refusal lists.
+const LISTED_MAX: usize = 30;
 
 /// Somebody for whom the provider vouches.
 pub(crate) struct Person {
@@ -34,8 +36,8 @@ pub(crate) struct Person {
     pub(crate) name: String,
     /// The provider's permanent ID of them.
     pub(crate) id: String,
-    /// `None` if the provider sent no such claim.
-    groups: Option<Vec<String>>,
+    /// Their groups, or why the claim cannot be used.
+    groups: Result<Vec<String>>,
     /// Where their session at the provider can be ended.
     pub(crate) logout_url: Option<String>,
 }
@@ -93,10 +95,28 @@ impl Oidc {
         let mut claims = token::verify(&tokens.id, &keys, options, &attempt.nonce)?;
         // Many providers keep the ID token small, and have the other claims fetched.
         let lacks = |name: &str| claims.get(name).is_none();
-        if (lacks(&options.groups_claim) || lacks(&options.name_claim))
-            && let Some(more) = self.provider.user_info(&tokens.access).await?
-        {
-            claims.add(more)?;
+        let groups = options.groups_claim.as_str();
+        let needs_groups = lacks(groups) && !claims.is_elsewhere(groups);
+        let lacks_proof = groups == "email" && lacks("email_verified");
+        if needs_groups || lacks_proof || lacks(&options.name_claim) {
+            match self.provider.user_info(&tokens.access).await {
+                Ok(Some(more)) => claims.add(more)?,
+                Ok(None) => {}
+                Err(error) if needs_groups || lacks_proof => {
+                    let claim = if needs_groups {
+                        groups
+                    } else {
+                        "email_verified"
+                    };
+                    return Err(Error::unavailable(format!(
+                        "{error}; if this lasts, have it put the claim {claim:?} into the ID token, which has {}",
+                        listed(claims.names())
+                    )));
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "a login goes on with another claim as the name")
+                }
+            }
         }
         let logout_url = self.provider.logout_url(&tokens.id).await;
         Ok(Person::of(&claims, options, logout_url))
@@ -105,17 +125,14 @@ impl Oidc {
     /// The first of the listed groups that the person is in.
     pub(crate) fn user_of(&self, person: &Person) -> Result<&GroupUser> {
         let name = &person.name;
-        let Some(groups) = &person.groups else {
-            return Err(Error::forbidden(format!(
-                "the identity provider sent no claim {:?} for {name}; they are in no group, or the \
-                 console's scopes or groups claim do not fit the provider",
-                self.options.groups_claim
-            )));
-        };
-        let mut listed = self.options.groups.iter();
-        listed.find(|it| groups.contains(&it.group)).ok_or_else(|| {
+        let groups = person.groups.as_ref().map_err(Error::clone)?;
+        let mut mapped = self.options.groups.iter();
+        mapped.find(|it| groups.contains(&it.group)).ok_or_else(|| {
             Error::forbidden(format!(
-                "{name} is in no group that may use this console; ask the cluster's administrator"
+                "{name} is in no group that may use this console; ask the cluster's administrator. \
+                 The identity provider's claim {:?} has {}",
+                self.options.groups_claim,
+                listed(groups.iter())
             ))
         })
     }
@@ -128,18 +145,49 @@ impl Person {
             Some(text.chars().take(NAME_CHARS_MAX).collect::<String>())
         };
         let names = [options.name_claim.as_str(), "email", "name", "sub"];
-        let groups = claims.get(&options.groups_claim).map(|claim| {
-            let list = claim
-                .as_array()
-                .map_or(std::slice::from_ref(claim), Vec::as_slice);
-            let texts = list.iter().filter_map(Value::as_str);
-            texts.map(str::to_owned).collect()
-        });
+        let name = names.into_iter().find_map(text).unwrap_or_default();
         Self {
-            name: names.into_iter().find_map(text).unwrap_or_default(),
+            groups: groups_of(claims, &options.groups_claim, &name),
+            name,
             id: text("sub").unwrap_or_default(),
-            groups,
             logout_url,
         }
+    }
+}
+
+fn groups_of(claims: &Claims, claim: &str, person: &str) -> Result<Vec<String>> {
+    let why = match claims.get(claim) {
+        Some(_) if claims.is_unverified(claim) => {
+            format!(
+                "has not verified the claim {claim:?} of {person}; verify it there and log in again"
+            )
+        }
+        Some(value) => {
+            let list = value
+                .as_array()
+                .map_or(std::slice::from_ref(value), Vec::as_slice);
+            let texts = list.iter().filter_map(Value::as_str);
+            return Ok(texts.map(str::to_owned).collect());
+        }
+        None if claims.is_elsewhere(claim) => format!(
+            "left out the claim {claim:?} because {person} is in too many groups; have it send app \
+             roles, or only the groups that are assigned to the application"
+        ),
+        None => format!(
+            "sent no claim {claim:?} for {person}; they are in no group, or the console's scopes or \
+             groups claim do not fit the provider. It sent {}",
+            listed(claims.names())
+        ),
+    };
+    Err(Error::forbidden(format!("the identity provider {why}")))
+}
+
+/// Names from the provider, escaped and bounded for a page and a log line.
+fn listed<'a>(mut names: impl Iterator<Item = &'a String>) -> String {
+    let short = |name: &String| name.chars().take(NAME_CHARS_MAX).collect();
+    let shown: Vec<String> = names.by_ref().take(LISTED_MAX).map(short).collect();
+    match names.count() {
+        0 => format!("{shown:?}"),
+        more => format!("{shown:?} and {more} more"),
     }
 }

@@ -17,8 +17,8 @@ use oauth2::{
     PkceCodeVerifier, RedirectUrl, RequestTokenError, Scope, StandardRevocableToken,
     StandardTokenResponse, TokenResponse as _, TokenUrl,
     basic::{
-        BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse,
-        BasicTokenType,
+        BasicErrorResponse, BasicErrorResponseType, BasicRevocationErrorResponse,
+        BasicTokenIntrospectionResponse, BasicTokenType,
     },
     url::Url,
 };
@@ -38,6 +38,8 @@ const RESPONSE_BYTES_MAX: usize = 256 * 1024;
 const REDISCOVER_AFTER: Duration = Duration::from_mins(5);
 /// A longer token would not fit in a URL.
 const HINT_BYTES_MAX: usize = 6000;
+const BASIC: &str = "client_secret_basic";
+const POST: &str = "client_secret_post";
 
 type Client<HasUrls = EndpointSet> = oauth2::Client<
     BasicErrorResponse,
@@ -119,16 +121,41 @@ impl Provider {
         callback: Url,
     ) -> Result<Tokens> {
         let client = self.client(callback).await?;
-        let response = client
-            .exchange_code(AuthorizationCode::new(code.to_owned()))
-            .set_pkce_verifier(PkceCodeVerifier::new(attempt.verifier.clone()))
-            .request_async(&self.http)
-            .await;
+        let exchange = |method: AuthType| {
+            let client = client.clone().set_auth_type(method);
+            async move {
+                client
+                    .exchange_code(AuthorizationCode::new(code.to_owned()))
+                    .set_pkce_verifier(PkceCodeVerifier::new(attempt.verifier.clone()))
+                    .request_async(&self.http)
+                    .await
+            }
+        };
+        let metadata = self.metadata().await?;
+        let has_secret = self.options.client_secret.is_some();
+        let may_post = has_secret && metadata.offers(POST);
+        let (mut tried, method) = if may_post && !metadata.offers(BASIC) {
+            (vec![POST], AuthType::RequestBody)
+        } else {
+            (
+                vec![if has_secret { BASIC } else { "none" }],
+                AuthType::BasicAuth,
+            )
+        };
+        let mut response = exchange(method).await;
+        // Discovery lists the provider's methods, but a client may be registered for only one of them.
+        let is_unknown = matches!(&response, Err(RequestTokenError::ServerResponse(refusal))
+            if *refusal.error() == BasicErrorResponseType::InvalidClient);
+        if is_unknown && may_post && !tried.contains(&POST) {
+            tried.push(POST);
+            response = exchange(AuthType::RequestBody).await;
+        }
         let response = response.map_err(|error| match error {
             RequestTokenError::Request(error) => error,
             RequestTokenError::ServerResponse(refusal) => Error::forbidden(format!(
                 "the identity provider refused to complete the login: {refusal}; if this happens \
-                 again, check the console's client ID and secret"
+                 again, check the console's client ID and secret, and that the client's authentication \
+                 method is {}", tried.join(" or ")
             )),
             // The cause of a parse error may quote a token.
             RequestTokenError::Parse(..) => unusable("its token response is malformed"),
@@ -169,18 +196,10 @@ impl Provider {
 
     async fn client(&self, callback: Url) -> Result<Client> {
         let metadata = self.metadata().await?;
-        let methods = &metadata.token_endpoint_auth_methods_supported;
-        let offers = |name: &str| methods.iter().any(|method| method == name);
-        let auth_type = if offers("client_secret_post") && !offers("client_secret_basic") {
-            AuthType::RequestBody
-        } else {
-            AuthType::BasicAuth
-        };
         let client = Client::<EndpointNotSet>::new(ClientId::new(self.options.client_id.clone()))
             .set_auth_uri(AuthUrl::from_url(metadata.authorization_endpoint.clone()))
             .set_token_uri(TokenUrl::from_url(metadata.token_endpoint.clone()))
-            .set_redirect_uri(RedirectUrl::from_url(callback))
-            .set_auth_type(auth_type);
+            .set_redirect_uri(RedirectUrl::from_url(callback));
         Ok(match &self.options.client_secret {
             Some(secret) => client.set_client_secret(ClientSecret::new(secret.clone())),
             None => client,
@@ -205,6 +224,11 @@ impl Provider {
 }
 
 impl Metadata {
+    fn offers(&self, method: &str) -> bool {
+        let mut methods = self.token_endpoint_auth_methods_supported.iter();
+        methods.any(|it| it == method)
+    }
+
     fn check(&self, issuer: &str) -> Result<()> {
         if self.issuer != issuer {
             return Err(unusable(&format!(
@@ -290,8 +314,17 @@ impl<'c> AsyncHttpClient<'c> for Http {
     type Future = BoxFuture<'c, Result<HttpResponse>>;
 
     fn call(&'c self, request: HttpRequest) -> Self::Future {
-        Box::pin(self.send(request.try_into()))
+        Box::pin(async move { Ok(self.send(request.try_into()).await?.map(without_unused)) })
     }
+}
+
+/// Drops the members of a token response that the console does not use, since providers disagree on their types.
+fn without_unused(body: Vec<u8>) -> Vec<u8> {
+    let Ok(mut members) = serde_json::from_slice::<Map<String, Value>>(&body) else {
+        return body;
+    };
+    members.retain(|name, _| !matches!(name.as_str(), "expires_in" | "refresh_token" | "scope"));
+    Value::Object(members).to_string().into_bytes()
 }
 
 /// The innermost cause says most: a refused connection, an unknown name or certificate.

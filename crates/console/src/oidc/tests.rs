@@ -39,7 +39,7 @@ fn published(seed: u8) -> Jwk {
 /// A token that is valid but for `changes`, in which null removes a claim.
 fn signed(seed: u8, algorithm: &str, changes: &Value) -> String {
     let mut claims = json!({
-        "iss": ISSUER, "aud": "console", "sub": "7", "nonce": "once", "exp": 99_999_999_999_u64,
+        "iss": ISSUER, "aud": "console", "sub": "7", "nonce": "once", "iat": 1, "exp": 99_999_999_999_u64,
     });
     let all = claims.as_object_mut().unwrap();
     all.extend(changes.as_object().unwrap().clone());

@@ -28,6 +28,23 @@ impl Claims {
         self.0.get(name).or_else(nested).filter(|it| !it.is_null())
     }
 
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+        self.0.keys()
+    }
+
+    /// Whether a pointer stands in for a claim, as Entra ID sends for a person in too many groups.
+    pub(super) fn is_elsewhere(&self, name: &str) -> bool {
+        self.get("_claim_names")
+            .is_some_and(|it| it.get(name).is_some())
+            || (name == "groups" && self.get("hasgroups").is_some())
+    }
+
+    /// Whether the provider says that it has not checked a claim, as in `email_verified`. Some say so in a string.
+    pub(super) fn is_unverified(&self, name: &str) -> bool {
+        let verified = self.get(&format!("{name}_verified"));
+        verified.is_some_and(|it| it.as_bool() != Some(true) && it.as_str() != Some("true"))
+    }
+
     /// Adds what the provider's UserInfo endpoint says about the same person. The token's claims win.
     pub(super) fn add(&mut self, more: Map<String, Value>) -> Result<()> {
         if more.get("sub") != self.0.get("sub") {
@@ -86,6 +103,17 @@ fn for_this_login(claims: Claims, options: &OidcOptions, nonce: &str) -> Result<
     let party = claims.get("azp");
     if party.is_some_and(|party| party.as_str() != Some(&options.client_id)) {
         return Err(refused("it was issued to another client"));
+    }
+    let mut audiences = claims
+        .get("aud")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
+    if party.is_none() && audiences.any(|it| it.as_str() != Some(&options.client_id)) {
+        return Err(refused("it has several audiences and lacks the claim azp"));
+    }
+    if !claims.get("iat").is_some_and(Value::is_number) {
+        return Err(refused("it lacks the claim iat"));
     }
     if claims.get("nonce").and_then(Value::as_str) != Some(nonce) {
         return Err(refused("it belongs to another login"));

@@ -65,9 +65,10 @@ pub use mmap::RecordSlice;
 pub use name_map::NameMap;
 pub use options::{
     Arrival, FlushMode, NoListener, ReadLimits, RecoveryProgress, StoreListener, StoreOptions,
-    TagsCodeOf, container_memory,
+    TagsCodeOf,
 };
 pub use part::{LogBounds, LogPart};
+pub use platform::cgroup::container_memory;
 pub use read::{Boundary, Patience, ReadOutcome, ReadRequest, ReadStatus, RecordFilter};
 pub use recover::RecoveryReport;
 pub use saved::SavedTail;

@@ -155,28 +155,9 @@ impl StoreOptions {
     }
 }
 
-/// Where the kernel says how much memory a container may use.
-const CONTAINER_LIMITS: [&str; 2] = [
-    "/sys/fs/cgroup/memory.max",
-    "/sys/fs/cgroup/memory/memory.limit_in_bytes",
-];
-
 /// Memory of the computer, or of the container if that may use less.
 fn physical_memory() -> u64 {
-    crate::platform::installed_memory().min(container_memory())
-}
-
-/// Bytes of memory that this process's container may use; `u64::MAX` without a limit.
-#[must_use]
-pub fn container_memory() -> u64 {
-    let limits = CONTAINER_LIMITS.iter().map(std::fs::read_to_string);
-    least(u64::MAX, limits.flatten())
-}
-
-/// The smallest of `most` and the limits that are numbers; no limit is the word `max`.
-fn least(most: u64, limits: impl Iterator<Item = String>) -> u64 {
-    let numbers = limits.filter_map(|text| text.trim().parse().ok());
-    numbers.fold(most, u64::min)
+    crate::platform::installed_memory().min(crate::container_memory())
 }
 
 impl fmt::Debug for StoreOptions {
@@ -234,18 +215,4 @@ impl StoreListener for NoListener {
     fn arrived(&self, _topic: &str, _queue_id: u32, _arrivals: &[Arrival]) {}
     fn durable(&self, _upto: CommitLogOffset) {}
     fn poisoned(&self, _reason: &str) {}
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_container_has_the_memory_of_its_limit_and_never_more_than_the_computer() {
-        let memory = |limit: &str| least(4096, [limit.to_owned()].into_iter());
-        assert_eq!(memory("1024\n"), 1024);
-        assert_eq!(memory("max\n"), 4096);
-        assert_eq!(memory("9223372036854771712\n"), 4096);
-        assert_eq!(least(4096, std::iter::empty()), 4096);
-    }
 }

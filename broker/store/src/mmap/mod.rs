@@ -14,6 +14,7 @@
 
 #[cfg(target_os = "linux")]
 mod hole;
+pub(crate) mod resident;
 
 use std::{
     fmt,
@@ -234,11 +235,10 @@ impl Region {
     /// Whether the page cache has the page of a position: a reader of it then waits for no disk. True
     /// as well where the system cannot say.
     pub(crate) fn is_cached(&self, at: usize) -> bool {
-        platform::is_cached(&self.file, at as u64)
+        platform::probe(&self.file, at as u64).unwrap_or_else(|| resident::in_map(&self.map, at))
     }
 
-    /// Reads a range into the page cache, and waits for it. Without the advice (old kernels) the next
-    /// reader does. An error means that touching the range would kill the process.
+    /// Reads a range into the page cache, and waits for it. An error means that touching the range would kill the process.
     pub(crate) fn fetch(&self, start: usize, len: usize) -> io::Result<()> {
         let first = start / PAGE * PAGE;
         let end = (start + len).min(self.map.len());

@@ -3,6 +3,7 @@
 //! **Invariant:** a fallback may be slower, but it never weakens durability. A debug build for Linux
 //! uses the file fallbacks when `ROCKETMQ_TEST_PORTABLE` is set, so that the store's tests cover them.
 
+pub(crate) mod cgroup;
 mod locks;
 mod portable;
 
@@ -13,10 +14,12 @@ use memmap2::MmapRaw;
 use rustix::fs::FallocateFlags;
 use rustix::{fs::FlockOperation, io::Errno};
 
+use crate::mmap::resident;
+
 pub(crate) use portable::fill_holes;
 
 /// Whether to use the calls of Linux.
-fn is_native() -> bool {
+pub(crate) fn is_native() -> bool {
     static FORCED_PORTABLE: LazyLock<bool> =
         LazyLock::new(|| std::env::var_os("ROCKETMQ_TEST_PORTABLE").is_some());
     cfg!(target_os = "linux") && !(cfg!(debug_assertions) && *FORCED_PORTABLE)
@@ -87,16 +90,33 @@ pub(crate) fn evict(file: &File, start: usize, len: usize) {
 
 /// Whether a byte of a file can be read without waiting for the disk; true where the system cannot say.
 pub(crate) fn is_cached(file: &File, at: u64) -> bool {
+    probe(file, at).unwrap_or_else(|| resident::in_file(file, at, 1))
+}
+
+/// The same by one read; `None` where a mapping has to be asked instead.
+pub(crate) fn probe(file: &File, at: u64) -> Option<bool> {
     #[cfg(target_os = "linux")]
     if is_native() {
         let mut byte = [0];
         let mut buffers = [io::IoSliceMut::new(&mut byte)];
         let read = rustix::io::preadv2(file, &mut buffers, at, rustix::io::ReadWriteFlags::NOWAIT);
-        return read != Err(Errno::AGAIN);
+        return match read {
+            Ok(1) => Some(true),
+            Err(Errno::AGAIN) => Some(false),
+            // The end of the file, or a miss on Linux 5.9 and 5.10.
+            Ok(_) => None,
+            Err(error) => {
+                static LOGGED: std::sync::Once = std::sync::Once::new();
+                LOGGED.call_once(|| {
+                    tracing::info!(%error, "the file system cannot read without waiting; using mincore to find cold reads");
+                });
+                None
+            }
+        };
     }
     #[cfg(not(target_os = "linux"))]
     let _ = (file, at);
-    true
+    Some(true)
 }
 
 /// Fills `bytes` from a file, or fails with [`io::ErrorKind::WouldBlock`] if that would wait for the disk. Waits
@@ -108,8 +128,8 @@ pub(crate) fn read_cached(file: &File, bytes: &mut [u8], at: u64) -> io::Result<
         let mut buffers = [io::IoSliceMut::new(bytes)];
         match rustix::io::preadv2(file, &mut buffers, at, rustix::io::ReadWriteFlags::NOWAIT) {
             Ok(read) if read == len => return Ok(()),
-            Ok(_) | Err(Errno::AGAIN) => return Err(io::ErrorKind::WouldBlock.into()),
-            Err(_) => {}
+            Err(error) if error != Errno::AGAIN && resident::in_file(file, at, len) => {}
+            _ => return Err(io::ErrorKind::WouldBlock.into()),
         }
     }
     std::os::unix::fs::FileExt::read_exact_at(file, bytes, at)
@@ -131,14 +151,20 @@ pub(crate) fn fetch(map: &MmapRaw, file: &File, start: usize, len: usize) -> io:
     #[cfg(target_os = "linux")]
     if is_native() {
         let read = map.advise_range(memmap2::Advice::PopulateRead, start, len);
-        return match read.as_ref().err().and_then(Errno::from_io_error) {
-            Some(Errno::FAULT | Errno::IO | Errno::HWPOISON) => Err(Errno::IO.into()),
-            _ => Ok(()),
-        };
+        return after_advice(read, file, start, len);
     }
     #[cfg(not(target_os = "linux"))]
     let _ = map;
     portable::read_through(file, start as u64, len as u64)
+}
+
+/// Kernels before 5.14 refuse the advice to read a range, which says nothing about the range.
+#[cfg(target_os = "linux")]
+fn after_advice(advised: io::Result<()>, file: &File, start: usize, len: usize) -> io::Result<()> {
+    advised.or_else(|error| match Errno::from_io_error(&error) {
+        Some(Errno::FAULT | Errno::IO | Errno::HWPOISON) => Err(Errno::IO.into()),
+        _ => portable::read_through(file, start as u64, len as u64),
+    })
 }
 
 /// Locks a file against other stores, which use `flock`, and against Java, which uses `fcntl`.

@@ -412,7 +412,10 @@ async fn tables(cluster: &LocalCluster) -> String {
             routing.candidates.len()
         ))
     }));
-    let mut parts = vec![text_table::of_columns(&views.cluster), groups.join("\n")];
+    let mut parts = vec![
+        text_table::of_columns(&cluster.columns(&views)),
+        groups.join("\n"),
+    ];
     parts.extend(members::table(views.statuses.values()));
     parts.push(processes);
     parts.extend(

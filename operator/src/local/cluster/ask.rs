@@ -10,7 +10,7 @@ use crate::local::state::Phase;
 use crate::local::status::{self, Facts};
 use k8s_openapi::jiff::Timestamp;
 use rmq_admin::{AdminClient, AdminOptions, ArchiveView, ConfigMap, Survey, TargetError};
-use rmq_operator_api::BrokerGroupStatus;
+use rmq_operator_api::{BrokerGroupStatus, RocketMQClusterStatus};
 use rmq_types::{BrokerName, Clock as _, ClusterName, SystemClock};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Views {
     /// Of the `RocketMQCluster`.
-    pub cluster: Columns,
+    status: Box<RocketMQClusterStatus>,
     /// Of each `BrokerGroup`.
     pub groups: Columns,
     /// The whole status of each, by its broker name.
@@ -170,9 +170,15 @@ impl LocalCluster {
         Ok(Views {
             archive,
             statuses: statuses.collect(),
-            cluster: status::cluster_columns(&self.plan.object, self.since.elapsed(), &status),
+            status: Box::new(status),
             groups: status::group_columns(&survey.groups, facts.now, &called),
         })
+    }
+
+    /// The columns of the `RocketMQCluster`. They are made only when shown, because they need its whole definition.
+    #[must_use]
+    pub fn columns(&self, views: &Views) -> Columns {
+        status::cluster_columns(&self.plan.object, self.since.elapsed(), &views.status)
     }
 
     async fn survey(&self) -> Result<Survey, TargetError> {

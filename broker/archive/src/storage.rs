@@ -34,6 +34,23 @@ pub trait Storage: Send + Sync {
         limit: usize,
     ) -> impl Future<Output = Result<Vec<String>, StorageError>> + Send;
 
+    /// Like [`Self::list`], with the size of each object. A store whose listings have sizes replaces this default,
+    /// which reads every object.
+    fn sizes(
+        &self,
+        folder: &str,
+        limit: usize,
+    ) -> impl Future<Output = Result<Vec<(String, u64)>, StorageError>> + Send {
+        async move {
+            let mut found = Vec::new();
+            for name in self.list(folder, limit).await? {
+                let object = self.get(&format!("{folder}/{name}")).await?;
+                found.extend(object.map(|it| (name, it.len() as u64)));
+            }
+            Ok(found)
+        }
+    }
+
     /// The names of a folder's subfolders, in ascending order. The empty string names the root.
     fn folders(
         &self,

@@ -10,7 +10,7 @@ use rmq_archive::{StorageError, StorageFault};
 use crate::{Location, Scheme, client::Credentials};
 
 /// The longest part of a store's own words in an error.
-const DETAIL_CHARS_MAX: usize = 300;
+const DETAIL_CHARS_MAX: usize = 400;
 /// Error codes of the three clouds, and words of the library and of the file system. The first match counts.
 const SIGNS: &[(StorageFault, &[&str])] = &[
     (
@@ -30,6 +30,7 @@ const SIGNS: &[(StorageFault, &[&str])] = &[
             "AuthenticationFailed",
             "invalid_grant",
             "401 Unauthorized",
+            "code: 401",
             "/latest/api/token",
             "token request",
         ],
@@ -38,6 +39,7 @@ const SIGNS: &[(StorageFault, &[&str])] = &[
         StorageFault::AccessDenied,
         &[
             "403 Forbidden",
+            "code: 403",
             "AccessDenied",
             "Permission denied",
             "Read-only file system",
@@ -51,8 +53,41 @@ const SIGNS: &[(StorageFault, &[&str])] = &[
         StorageFault::Unreachable,
         &["code: 408", "code: 429", "code: 5"],
     ),
-    (StorageFault::Refused, &["status code: ", "redirect"]),
+    (StorageFault::Refused, &["code: ", "redirect"]),
 ];
+/// The library's words for a whole object in response to a range.
+const WHOLE_OBJECT: &str = "non-partial response";
+/// S3's words for a write without a checksum to a locked bucket.
+pub(crate) const LOCKED: &str = "with Object Lock";
+/// Causes whose status suggests another remedy. They outrank the [`SIGNS`].
+const CAUSES: &[(&str, StorageFault, &str)] = {
+    use StorageFault::{AccessDenied, BadSettings, Refused};
+    const CLOCK: &str = "this host's clock differs too much from the store's; correct it";
+    const FROZEN: &str = "the object is in a storage class that cannot be read at once; restore it, and remove the lifecycle rule that moved it";
+    const KMS: &str = "the KMS key cannot be used; enable it, and allow these credentials kms:GenerateDataKey and kms:Decrypt on it";
+    const HOST: &str = "the store needs the bucket in the host name; set virtualHosted, and an endpoint like https://BUCKET.HOST";
+    const PUBLIC: &str = "the public endpoint is closed to this account; use the internal endpoint or a custom domain";
+    const UNIFORM: &str =
+        "this identity needs uniform bucket-level access; turn that on for the bucket";
+    const CA: &str = "the store's own certificate is marked as a CA; issue it again with basicConstraints=critical,CA:FALSE";
+    const RANGES: &str = "the store ignores ranges, which consumers of retained messages need; check any proxy in front of it";
+    const CHECKSUM: &str = "Object Lock needs a checksum; set AWS_CHECKSUM_ALGORITHM=sha256";
+    &[
+        ("RequestTimeTooSkewed", Refused, CLOCK),
+        ("Request date header too old", Refused, CLOCK),
+        ("InvalidObjectState", Refused, FROZEN),
+        ("BlobArchived", Refused, FROZEN),
+        ("perform: kms:", AccessDenied, KMS),
+        ("KMS.DisabledException", Refused, KMS),
+        ("PathStyleDomainForbidden", BadSettings, HOST),
+        ("SecondLevelDomainForbidden", BadSettings, HOST),
+        ("PublicEndpointForbidden", BadSettings, PUBLIC),
+        ("Uniform Bucket Level Access", AccessDenied, UNIFORM),
+        ("CaUsedAsEndEntity", BadSettings, CA),
+        (WHOLE_OBJECT, Refused, RANGES),
+        (LOCKED, Refused, CHECKSUM),
+    ]
+};
 
 /// Words the failures of one store.
 pub(crate) struct Failures {
@@ -98,6 +133,8 @@ impl Failures {
             }
             _ => "the store refuses the request; check the region, the encryption and the quota",
         };
+        let cause = CAUSES.iter().find(|(words, ..)| text.contains(words));
+        let (fault, remedy) = cause.map_or((fault, remedy), |it| (it.1, it.2));
         let message = format!(
             "cannot {action} {}: {remedy} ({})",
             self.location,
@@ -110,7 +147,12 @@ impl Failures {
     pub(crate) fn detail(&self, text: &str) -> String {
         let between = |open: &str, close: &str| Some(text.split_once(open)?.1.split_once(close)?.0);
         let cause = text.split_once(" - ").map_or(text, |(_, cause)| cause);
-        let cause = between("<Code>", "</Code>").unwrap_or(cause);
+        // Azure's further lines differ with each request.
+        let message = between("<Message>", "</Message>").and_then(|it| it.lines().next());
+        let cause = match (between("<Code>", "</Code>"), message) {
+            (Some(code), Some(message)) => format!("{code}: {message}"),
+            (code, _) => code.unwrap_or(cause).to_owned(),
+        };
         let words = cause
             .split_whitespace()
             .filter(|word| !word.contains(['?', '&']));
@@ -190,6 +232,10 @@ mod tests {
             (
                 "status code: 400 Bad Request: <Code>QuotaExceeded</Code>",
                 StorageFault::Refused,
+            ),
+            (
+                "invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))",
+                StorageFault::BadSettings,
             ),
             (
                 "HTTP error: error sending request",

@@ -6,16 +6,24 @@
 #![warn(missing_docs)]
 
 mod client;
+mod environment;
 mod failure;
 mod location;
+mod transport;
 
-use std::{ops::Range, sync::Arc};
+use std::{
+    ops::Range,
+    sync::{Arc, OnceLock},
+};
 
 use bytes::Bytes;
-use futures::{StreamExt as _, TryStreamExt as _};
-use object_store::{ObjectStore, ObjectStoreExt as _, path::Path};
+use futures::TryStreamExt as _;
+use object_store::{
+    ObjectMeta, ObjectStoreExt as _, PutPayload, list::PaginatedListOptions, path::Path,
+};
 use rmq_archive::{Storage, StorageError, StorageFault};
 
+use client::{Client, Credentials};
 use failure::Failures;
 
 pub use client::{BucketSettings, CREDENTIAL_NAMES};
@@ -23,11 +31,16 @@ pub use location::{Location, Scheme};
 
 /// No object that an archive writes is larger.
 const OBJECT_BYTES_MAX: u64 = 2 * rmq_archive::OBJECT_LOG_BYTES_MAX as u64;
+/// The most keys that S3 lists at once.
+const PAGE_KEYS: usize = 1000;
 
 /// A connection to a store. Clones share it.
 #[derive(Clone)]
 pub struct Bucket {
-    store: Arc<dyn ObjectStore>,
+    client: Client,
+    /// Writes instead of `client`, once the store has asked for checksums.
+    with_checksums: Arc<OnceLock<Client>>,
+    opened_with: Arc<(BucketSettings, Credentials)>,
     location: Location,
     failures: Arc<Failures>,
 }
@@ -44,12 +57,41 @@ impl Bucket {
         let location = Location::parse(&settings.url).map_err(failure::bad_settings)?;
         let credentials = client::credentials(settings.credentials_folder.as_deref())?;
         let failures = Arc::new(Failures::new(&location, &credentials));
-        let store = client::connect(&location, settings, &credentials, &failures)?;
+
         Ok(Self {
-            store,
+            client: client::connect(&location, settings, &credentials, false)?,
+            with_checksums: Arc::default(),
+            opened_with: Arc::new((settings.clone(), credentials)),
             location,
             failures,
         })
+    }
+
+    /// Asks for no more than `limit` keys: with versioning, the deleted ones behind them make a listing slow.
+    async fn first_objects(
+        &self,
+        folder: &Path,
+        limit: usize,
+    ) -> object_store::Result<Vec<ObjectMeta>> {
+        let Some(pages) = &self.client.pages else {
+            // A file system lists in no order.
+            return self.client.objects.list(Some(folder)).try_collect().await;
+        };
+        let (prefix, mut found, mut page_token) = (format!("{folder}/"), Vec::new(), None);
+        while found.len() < limit {
+            let options = PaginatedListOptions {
+                max_keys: Some(PAGE_KEYS.min(limit - found.len())),
+                page_token,
+                ..PaginatedListOptions::default()
+            };
+            let page = pages.list_paginated(Some(&prefix), options).await?;
+            found.extend(page.result.objects);
+            page_token = page.page_token.filter(|it| !it.is_empty());
+            if page_token.is_none() {
+                break;
+            }
+        }
+        Ok(found)
     }
 
     fn path(&self, key: &str) -> Result<Path, StorageError> {
@@ -63,7 +105,19 @@ impl Bucket {
 
 impl Storage for Bucket {
     async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StorageError> {
-        let written = self.store.put(&self.path(key)?, bytes.into()).await;
+        let (path, pieces) = (self.path(key)?, bytes.chunks(transport::PIECE_BYTES));
+        let payload: PutPayload = pieces.map(|it| bytes.slice_ref(it)).collect();
+        let client = self.with_checksums.get().unwrap_or(&self.client);
+        let mut written = client.objects.put(&path, payload.clone()).await;
+        if written
+            .as_ref()
+            .is_err_and(|it| it.to_string().contains(failure::LOCKED))
+        {
+            let (settings, credentials) = &*self.opened_with;
+            let client = client::connect(&self.location, settings, credentials, true)?;
+            let client = self.with_checksums.get_or_init(|| client);
+            written = client.objects.put(&path, payload).await;
+        }
         written
             .map(drop)
             .map_err(|error| self.failures.of("write to", &error))
@@ -71,7 +125,7 @@ impl Storage for Bucket {
 
     async fn get(&self, key: &str) -> Result<Option<Bytes>, StorageError> {
         let failed = |error| self.failures.of("read from", &error);
-        match self.store.get(&self.path(key)?).await {
+        match self.client.objects.get(&self.path(key)?).await {
             // Not read at all: to its reader it is an object that fails its checksum.
             Ok(found) if found.meta.size > OBJECT_BYTES_MAX => Ok(Some(Bytes::new())),
             Ok(found) => found.bytes().await.map(Some).map_err(failed),
@@ -81,40 +135,47 @@ impl Storage for Bucket {
     }
 
     async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>, StorageError> {
-        let (path, start) = (self.path(key)?, range.start);
+        let (path, Range { start, end }) = (self.path(key)?, range.clone());
         let is_empty = range.is_empty();
-        let failure = match self.store.get_range(&path, range).await {
+        let failure = match self.client.objects.get_range(&path, range).await {
             Ok(bytes) => return Ok(Some(bytes)),
             Err(error) if failure::is_missing_object(&error) => return Ok(None),
             Err(error) => self.failures.of("read from", &error),
         };
-        // Stores refuse a range that has no byte in the object. That is a truncated object, which no retry mends.
+        // Stores refuse a range that has no byte in the object, and OSS ignores one that ends beyond it. That is a
+        // truncated object, which no retry mends.
         if (is_empty || failure.fault == StorageFault::Refused)
-            && let Ok(found) = self.store.head(&path).await
-            && (is_empty || found.size <= start)
+            && let Ok(found) = self.client.objects.head(&path).await
+            && (is_empty || found.size < end)
         {
-            return Ok(Some(Bytes::new()));
+            if is_empty || found.size <= start {
+                return Ok(Some(Bytes::new()));
+            }
+            let whole = self.get(key).await?;
+            return Ok(whole.map(|it| it.slice(it.len().min(start as usize)..)));
         }
         Err(failure)
     }
 
     async fn list(&self, folder: &str, limit: usize) -> Result<Vec<String>, StorageError> {
-        // A file system lists in no order.
-        let read = if self.location.scheme == Scheme::File {
-            usize::MAX
-        } else {
-            limit
-        };
-        let objects = self.store.list(Some(&self.path(folder)?)).take(read);
-        let paths: Result<Vec<_>, _> = objects.map_ok(|it| it.location).try_collect().await;
-        let mut names = sorted_names(&paths.map_err(|error| self.failures.of("list", &error))?);
-        names.truncate(limit);
-        Ok(names)
+        let found = self.sizes(folder, limit).await?;
+        Ok(found.into_iter().map(|(name, _)| name).collect())
+    }
+
+    async fn sizes(&self, folder: &str, limit: usize) -> Result<Vec<(String, u64)>, StorageError> {
+        let found = self.first_objects(&self.path(folder)?, limit).await;
+        let found = found.map_err(|error| self.failures.of("list", &error))?;
+        let named = |it: &ObjectMeta| Some((it.location.filename()?.to_owned(), it.size));
+        let mut sizes: Vec<_> = found.iter().filter_map(named).collect();
+        sizes.sort();
+        sizes.truncate(limit);
+        Ok(sizes)
     }
 
     async fn folders(&self, folder: &str) -> Result<Vec<String>, StorageError> {
         let listed = self
-            .store
+            .client
+            .objects
             .list_with_delimiter(Some(&self.path(folder)?))
             .await;
         let listed = listed.map_err(|error| self.failures.of("list", &error))?;
@@ -122,7 +183,7 @@ impl Storage for Bucket {
     }
 
     async fn delete(&self, key: &str) -> Result<(), StorageError> {
-        match self.store.delete(&self.path(key)?).await {
+        match self.client.objects.delete(&self.path(key)?).await {
             Err(error) if !failure::is_missing_object(&error) => {
                 Err(self.failures.of("delete from", &error))
             }

@@ -1,0 +1,138 @@
+//! HTTP for a store's client. The library's own limits a whole request, which fails large objects on a slow link.
+//!
+//! **Invariant:** a request fails only after a time without progress, and one for the host's identity never goes
+//! to a proxy.
+
+use std::{io, sync::Arc, time::Duration};
+
+use futures::{future::BoxFuture, stream};
+use http_body_util::{BodyExt as _, StreamBody};
+use object_store::{
+    ClientConfigKey, ClientOptions,
+    client::{
+        HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
+        HttpResponseBody, HttpService,
+    },
+};
+use reqwest::{Body, Certificate};
+use tokio::{sync::Notify, time::timeout};
+
+/// An upload shows progress with each piece of this size.
+pub(crate) const PIECE_BYTES: usize = 64 << 10;
+/// Long enough for a slow link to drain the socket's buffer.
+const STALL_MAX: Duration = Duration::from_mins(3);
+const CONNECT_MAX: Duration = Duration::from_secs(5);
+/// A host that is in no cloud should learn soon that it has no identity.
+const IDENTITY_CONNECT_MAX: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(crate) struct Connector {
+    pub(crate) roots: Vec<Certificate>,
+    pub(crate) allows_http: bool,
+}
+
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let builder = reqwest::Client::builder()
+            .user_agent(concat!("rocketmq/", env!("CARGO_PKG_VERSION")))
+            .tls_certs_merge(self.roots.clone())
+            .http1_only();
+        // The library turns this option on exactly for the identity services of the host.
+        let allows_http = options.get_config_value(&ClientConfigKey::AllowHttp);
+        let builder = if allows_http.as_deref() == Some("true") {
+            builder.no_proxy().connect_timeout(IDENTITY_CONNECT_MAX)
+        } else {
+            builder
+                .https_only(!self.allows_http)
+                .connect_timeout(CONNECT_MAX)
+        };
+        let client = builder
+            .build()
+            .map_err(|error| object_store::Error::Generic {
+                store: "HTTP client",
+                source: error.into(),
+            })?;
+        Ok(HttpClient::new(Transport(client)))
+    }
+}
+
+#[derive(Debug)]
+struct Transport(reqwest::Client);
+
+impl HttpService for Transport {
+    fn call<'a, 'call>(
+        &'a self,
+        request: HttpRequest,
+    ) -> BoxFuture<'call, Result<HttpResponse, HttpError>>
+    where
+        'a: 'call,
+        Self: 'call,
+    {
+        Box::pin(async move {
+            let progress = Arc::new(Notify::new());
+            let sent = progress.clone();
+            let request = request.map(|body| match body.as_bytes() {
+                Some(bytes) => Body::from(bytes.clone()),
+                None => Body::wrap(body.map_frame(move |piece| {
+                    sent.notify_one();
+                    piece
+                })),
+            });
+            let response = self.0.execute(request.try_into().map_err(failed)?);
+            let response = unless_stalled(response, &progress).await?.map_err(failed)?;
+            Ok(http::Response::<Body>::from(response).map(download))
+        })
+    }
+}
+
+async fn unless_stalled<T>(
+    work: impl Future<Output = T>,
+    progress: &Notify,
+) -> Result<T, HttpError> {
+    tokio::select! {
+        outcome = work => Ok(outcome),
+        () = async { while timeout(STALL_MAX, progress.notified()).await.is_ok() {} } => Err(stalled()),
+    }
+}
+
+fn download(body: Body) -> HttpResponseBody {
+    let pieces = stream::try_unfold(body, |mut body| async move {
+        let piece = timeout(STALL_MAX, body.frame())
+            .await
+            .map_err(|_| stalled())?;
+        Ok(piece.transpose().map_err(failed)?.map(|it| (it, body)))
+    });
+    HttpResponseBody::new(StreamBody::new(pieces))
+}
+
+fn stalled() -> HttpError {
+    HttpError::new(
+        HttpErrorKind::Timeout,
+        io::Error::from(io::ErrorKind::TimedOut),
+    )
+}
+
+/// Every request of an archive may be repeated, and this kind tells the library so. A URL can hold a signature.
+fn failed(error: reqwest::Error) -> HttpError {
+    HttpError::new(HttpErrorKind::Request, error.without_url())
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::StreamExt as _;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_transfer_may_take_any_time_while_it_makes_progress() {
+        for (pause, succeeds) in [(STALL_MAX / 2, true), (STALL_MAX * 2, false)] {
+            let pieces = || stream::iter(0..10).then(move |_| sleep(pause));
+            let progress = Notify::new();
+            let upload = pieces().map(|()| progress.notify_one()).count();
+            assert_eq!(unless_stalled(upload, &progress).await.is_ok(), succeeds);
+            let body = Body::wrap_stream(pieces().map(|()| io::Result::Ok("piece")));
+            assert_eq!(download(body).bytes().await.is_ok(), succeeds);
+        }
+    }
+}

@@ -13,6 +13,8 @@ use crate::{
 pub const IDLE_MILLIS: i64 = 600_000;
 /// Heads that are listed at once. A writer leaves only a few.
 pub(crate) const HEADS_LISTED: usize = 64;
+/// Heads that are listed first. With versioning, a listing that reaches the end walks over every deleted head.
+pub(crate) const HEADS_PEEKED: usize = 2;
 /// How often the heads are listed again when a writer deletes them under a reader.
 const LISTINGS_MAX: usize = 4;
 
@@ -36,6 +38,9 @@ pub struct Head {
     pub began_at: i64,
     /// When this head was written.
     pub written_at: i64,
+    /// When the last complete check of its objects began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checked_at: Option<i64>,
     /// The incarnation from which this one was restored.
     pub restored_from: Option<String>,
     /// The writer's settings.
@@ -148,7 +153,14 @@ pub(crate) async fn read_heads(
     let mut listings = 0;
     'listing: loop {
         listings += 1;
-        let names = list_heads(storage, place).await?;
+        let limit = if listings == 1 {
+            HEADS_PEEKED
+        } else {
+            HEADS_LISTED
+        };
+        let mut names = storage.list(&place.heads(), limit).await?;
+        let may_have_more = listings == 1 && names.len() == limit;
+        names.retain(|name| Rank::of(name).is_some());
         let rank = names
             .first()
             .and_then(|name| Rank::of(name))
@@ -179,6 +191,8 @@ pub(crate) async fn read_heads(
                 }
             }
         }
-        return Ok(heads);
+        if heads.head.is_some() || !may_have_more {
+            return Ok(heads);
+        }
     }
 }

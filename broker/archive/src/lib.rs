@@ -3,11 +3,12 @@
 //! Layer 1, pure: time and randomness are arguments, and every request goes through [`Storage`], so the broker
 //! and the simulator run the same code. FORMAT.md describes the bytes.
 //!
-//! **Invariant:** no key is written twice, and nothing depends on conditional writes. Two writers can leave
+//! **Invariant:** no key gets two contents, and nothing depends on conditional writes. Two writers can leave
 //! orphans, but each catalogue describes one log.
 #![warn(missing_docs)]
 
 mod catalogue;
+mod check;
 mod compacted;
 mod compactor;
 mod document;
@@ -28,6 +29,7 @@ mod tests;
 mod writer;
 
 pub use catalogue::{Catalogue, Head, IDLE_MILLIS, Policy};
+pub use check::{Checker, Losses, RoundTrip};
 pub use compacted::{Compacted, Origin};
 pub use compactor::{Next, Retention, Sizes, Step};
 pub use error::{ArchiveError, Damage, format_time};

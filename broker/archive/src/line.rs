@@ -8,7 +8,9 @@ use std::ops::Range;
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 use serde::{Deserialize, Serialize};
 
-use crate::{ArchiveError, Compacted, Lineage, Place, Storage, document, error::Damage, keys};
+use crate::{
+    ArchiveError, Compacted, Lineage, Losses, Place, Storage, document, error::Damage, keys,
+};
 
 /// Snapshots that a line lists.
 const BASES_MAX: usize = 256;
@@ -150,6 +152,9 @@ pub struct Line {
     /// What it keeps for the topics' retention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compacted: Option<Compacted>,
+    /// What it lists and the store lacked at the last check.
+    #[serde(default, skip_serializing_if = "Losses::is_empty")]
+    pub losses: Losses,
     pub(crate) bases: Vec<Base>,
     pub(crate) pages: Vec<Page>,
     pub(crate) entries: Vec<Entry>,

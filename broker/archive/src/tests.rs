@@ -1,5 +1,6 @@
 //! The archive over a store in memory. The simulation adds faults and interleavings.
 
+mod checks;
 mod compaction;
 mod fixture;
 mod objects;

@@ -9,7 +9,8 @@ use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 
 use crate::{
     ArchiveError, Base, DeletedTopic, Entry, Head, Line, Lineage, Place, Policy, Storage,
-    catalogue::{list_heads, read_heads},
+    catalogue::{HEADS_LISTED, HEADS_PEEKED, list_heads, read_heads},
+    check::not_listed,
     compactor::Compactor,
     document,
     keys::{self, Rank},
@@ -21,13 +22,15 @@ use crate::{
 /// The longest manifest that a head takes.
 pub const MANIFEST_BYTES_MAX: usize = 256 * 1024;
 /// Entries in a page.
-const PAGE_ENTRIES: usize = if cfg!(test) { 4 } else { 256 };
+pub(crate) const PAGE_ENTRIES: usize = if cfg!(test) { 4 } else { 256 };
 /// Heads that stay, in case the newest is damaged.
 const HEADS_KEPT: usize = 4;
 /// Replaced logs that a head keeps.
 const EARLIER_MAX: usize = 16;
 /// Objects that one sweep deletes.
 const SWEEP_MAX: usize = 256;
+/// Folders with nothing to delete that one sweep lists. Azure's hierarchical namespace keeps emptied ones.
+const EMPTY_FOLDERS_MAX: usize = 16;
 
 /// The log of the broker that opens an archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +61,11 @@ pub struct Writer {
     continues: Option<String>,
     /// The newest published head needs no folder before this one. `None` until a head is known to be the newest.
     first_needed: Option<u32>,
+    /// The heads in the store, newest first; empty if they must be listed.
+    known_heads: Vec<String>,
+    /// The folders before this hour have nothing left to delete.
+    swept_to: u32,
+    is_sweep_unfinished: bool,
 }
 
 impl Writer {
@@ -121,6 +129,9 @@ impl Writer {
             attempt: random,
             continues: heads.name,
             first_needed: None,
+            known_heads: Vec::new(),
+            swept_to: 0,
+            is_sweep_unfinished: false,
         })
     }
 
@@ -255,14 +266,19 @@ impl Writer {
 
         let names = self.heads_if_unchanged(storage, &name).await?;
         self.continues = Some(name);
+        self.known_heads.clear();
         self.compactor.end_publishing();
         let needed = self.head.lines().filter_map(Line::first_hour);
         self.first_needed = Some(needed.fold(keys::hour(horizon), u32::min));
         for old in names.iter().skip(HEADS_KEPT) {
             // The upload has succeeded. A sweep reports a store that refuses deletions.
             if storage.delete(&format!("{folder}/{old}")).await.is_err() {
-                break;
+                return Ok(());
             }
+        }
+        // A whole listing now and then finds the heads that a deposed master has left.
+        if names.len() < HEADS_LISTED && !self.rank.sequence.is_multiple_of(HEADS_LISTED as u64) {
+            self.known_heads = names.into_iter().take(HEADS_KEPT).collect();
         }
         Ok(())
     }
@@ -282,6 +298,14 @@ impl Writer {
         storage: &impl Storage,
         newest: &str,
     ) -> Result<Vec<String>, ArchiveError> {
+        if !self.known_heads.is_empty() {
+            let mut expected = [&[newest.to_owned()], &self.known_heads[..]].concat();
+            expected.dedup();
+            let first = storage.list(&self.place.heads(), HEADS_PEEKED).await?;
+            if first.iter().eq(expected.iter().take(HEADS_PEEKED)) {
+                return Ok(expected);
+            }
+        }
         let (names, folder) = (list_heads(storage, &self.place).await?, self.place.folder());
         let is_unconfirmed = |name: &&String| {
             let age = keys::attempt_of(name).map(|it| self.attempt.wrapping_sub(it));
@@ -293,6 +317,9 @@ impl Writer {
             return Err(ArchiveError::Superseded { folder });
         }
         if others.is_empty() == self.continues.is_none() {
+            if !names.iter().any(|it| it == newest) {
+                return Err(not_listed(&format!("{}/{newest}", self.place.heads())).into());
+            }
             return Ok(names);
         }
         // These heads list objects that are gone, or hide a catalogue that could not be seen before.
@@ -309,32 +336,44 @@ impl Writer {
     }
 
     /// Deletes some objects that the published catalogue no longer needs, orphans included, and returns how
-    /// many. Call it again until that is 0.
+    /// many. Call it again until that is 0, and [`Self::is_sweep_unfinished`] is false.
     ///
     /// The caller must have confirmed in its log, after its last [`Self::publish`], that it is still master: a
     /// successor that read an earlier head may need these objects.
-    pub async fn sweep(&self, storage: &impl Storage) -> Result<usize, ArchiveError> {
+    pub async fn sweep(&mut self, storage: &impl Storage) -> Result<usize, ArchiveError> {
+        self.is_sweep_unfinished = false;
         let Some(first_needed) = self.first_needed else {
             return Ok(0);
         };
         let is_ours =
             |name: &String| keys::generation_of(name).is_some_and(|it| it <= self.rank.generation);
-        let mut deleted = 0;
+        let (mut deleted, mut empty) = (0, 0);
         for hour in storage.folders(&self.place.objects()).await? {
-            if keys::hour_of(&hour).is_none_or(|hour| hour >= first_needed) {
+            let expired = self.swept_to..first_needed;
+            let Some(number) = keys::hour_of(&hour).filter(|it| expired.contains(it)) else {
                 continue;
-            }
+            };
             let folder = self.place.object(&hour);
             let names = storage.list(&folder, SWEEP_MAX - deleted).await?;
             let names = names.into_iter().filter(is_ours);
             let keys: Vec<_> = names.map(|name| format!("{folder}/{name}")).collect();
             delete_all(storage, &keys).await?;
             deleted += keys.len();
-            if deleted >= SWEEP_MAX {
+            empty += usize::from(keys.is_empty());
+            if deleted == 0 {
+                self.swept_to = number + 1;
+            }
+            if deleted >= SWEEP_MAX || empty >= EMPTY_FOLDERS_MAX {
+                self.is_sweep_unfinished = true;
                 break;
             }
         }
         Ok(deleted)
+    }
+
+    /// Whether the last [`Self::sweep`] stopped at a limit.
+    pub const fn is_sweep_unfinished(&self) -> bool {
+        self.is_sweep_unfinished
     }
 
     /// Moves the older entries into a page. The last one stays, because the next object names its checksum.
@@ -355,7 +394,7 @@ impl Writer {
         Ok(())
     }
 
-    fn name(&mut self, from: u64, kind: &str, now: i64) -> String {
+    pub(crate) fn name(&mut self, from: u64, kind: &str, now: i64) -> String {
         let attempt = self.next_attempt();
         keys::object_name(now, self.rank, self.head.line.history, from, attempt, kind)
     }

@@ -6,6 +6,7 @@
 //! | `upload` | when objects and heads are written, and old ones deleted |
 //! | `compaction` | what the compactor keeps, its rate, and the copy from the source of a restore |
 //! | `reprieve` | the grace period before a shorter retention reaches the compactor |
+//! | `checking` | checks of the bucket, uploads of what it has lost, and what checks and readers have found |
 //! | `watched` | the bucket, with each request counted and timed |
 //! | `rotation` | noticing new credentials or a new CA |
 //! | `branches` | the lineage of a broker without replicas |
@@ -18,6 +19,7 @@
 //! no hold and no record in the log.
 
 mod branches;
+mod checking;
 mod compaction;
 mod read;
 mod report;
@@ -48,6 +50,7 @@ use crate::{
     shared::{Promotion, Shared, Subsystem},
 };
 use branches::Branches;
+use checking::Findings;
 use report::Reports;
 use seal::Sealing;
 use table::Table;
@@ -68,6 +71,7 @@ pub(crate) struct Archive {
     /// Held throughout a change of the seal.
     sealing: Mutex<Sealing>,
     reports: Reports,
+    findings: Mutex<Findings>,
     is_stopped: AtomicBool,
 }
 
@@ -79,6 +83,7 @@ impl Archive {
             branches: Branches::begin(&shared, folder),
             sealing: Mutex::default(),
             reports: Reports::default(),
+            findings: Mutex::default(),
             is_stopped: AtomicBool::new(false),
             shared,
         })
@@ -105,6 +110,7 @@ impl Archive {
                 () = Box::pin(Uploader::new(self, &tenure).run()) => {}
             }
             self.reports.end_tenure();
+            *self.findings.lock() = Findings::default();
         }
     }
 }

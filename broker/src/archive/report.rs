@@ -61,6 +61,9 @@ struct OfTenure {
     usages: Option<Arc<Usages>>,
     /// Why the store refused the last deletion of an old head.
     deletion_problem: Option<ArchiveProblem>,
+    has_deletion_failed: bool,
+    /// Why the read or the deletion of the last round trip failed.
+    round_trip_problem: Option<ArchiveProblem>,
     /// When the request that is under way began.
     request_since: Option<i64>,
     /// An archived offset, and the store time of the record after it.
@@ -147,7 +150,7 @@ impl Reports {
             source: source_of(head),
             compacted_bytes,
             stored_bytes: plain_bytes + compacted_bytes,
-            window: head.window(),
+            window: head.recoverable(),
             ..ArchiveStatus::default()
         };
         let mut state = self.state.lock();
@@ -209,8 +212,10 @@ impl Reports {
     pub(super) fn note_head_deletion(&self, error: Option<StorageError>, now: i64) {
         let mut state = self.state.lock();
         let since = state.tenure.deletion_problem.take().map(|it| it.since);
-        // The next write reports an outage, and also its end.
-        if let Some(error) = error.filter(|it| it.fault != StorageFault::Unreachable) {
+        // The next write reports an outage. A second failure comes after a write that has succeeded.
+        let is_repeated = std::mem::replace(&mut state.tenure.has_deletion_failed, error.is_some());
+        if let Some(error) = error.filter(|it| is_repeated || it.fault != StorageFault::Unreachable)
+        {
             let error = ArchiveError::from(error);
             if since.is_none() {
                 tracing::warn!(%error, "cannot delete old catalogues of the archive; will retry");
@@ -218,6 +223,15 @@ impl Reports {
             *state.failures.entry(error.reason()).or_default() += 1;
             state.tenure.deletion_problem = Some(error.problem(since.unwrap_or(now)));
         }
+    }
+
+    pub(super) fn note_round_trip(&self, error: Option<ArchiveError>, now: i64) {
+        let problem = &mut self.state.lock().tenure.round_trip_problem;
+        let since = problem.take().map(|it| it.since);
+        if let (Some(error), None) = (&error, since) {
+            tracing::warn!(%error, "the archive's store fails the round trip; will retry");
+        }
+        *problem = error.map(|it| it.problem(since.unwrap_or(now)));
     }
 
     pub(super) fn note_sweep(&self, error: Option<ArchiveError>, now: i64) {
@@ -255,6 +269,7 @@ impl OfTenure {
             since: self.problem.as_ref().map_or(since, |it| it.since),
         });
         let problem = hang.or_else(|| self.problem.clone());
+        let problem = problem.or_else(|| self.round_trip_problem.clone());
         let problem = problem.or_else(|| self.sweep_problem.clone());
         let problem = problem.or_else(|| self.compaction_problem.clone());
         problem.or_else(|| self.deletion_problem.clone())
@@ -280,6 +295,9 @@ impl Archive {
             },
             None => self.status_of_master(&url),
         };
+        self.findings
+            .lock()
+            .add_to(&mut status, shared.now().millis());
         status.url = url.to_string();
         status.incarnation.clone_from(&settings.archive_incarnation);
         status.interval_millis = settings.archive_interval_millis.get().unsigned_abs();
@@ -381,6 +399,7 @@ pub(super) fn metrics(archive: &Archive, page: &mut Page) {
             compacted_to.map_or(0, |to| volume_start.saturating_sub(to)),
         );
         metrics_of_master(&status, gaps, page);
+        super::checking::metrics(&status, archive.shared.now().millis(), page);
     }
 }
 

@@ -21,6 +21,7 @@ pub(crate) fn status(archive: &Arc<Archive>, _call: &Call<'_>) -> Answer {
 }
 
 pub(crate) fn flush(archive: &Arc<Archive>, _call: &Call<'_>) -> Answer {
+    archive.findings.lock().note_flush();
     upload_after(archive, || Ok(()))
 }
 

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rmq_archive::{ArchiveError, IDLE_MILLIS, Next, Writer, survey};
+use rmq_archive::{ArchiveError, IDLE_MILLIS, Next, RoundTrip, Writer, survey};
 use rmq_bucket::Bucket;
 use rmq_protocol::message::record;
 use rmq_store::LogCopy;
@@ -20,6 +20,7 @@ use tokio::{task::yield_now, time::sleep};
 
 use super::{
     Archive, TICK,
+    checking::{Checked, Checking},
     compaction::{Compaction, retains_any, share_of},
     rotation::Rotation,
     seal::log_changes,
@@ -73,10 +74,22 @@ struct Round {
     ticket: u64,
 }
 
+/// How far the round trip with the current credentials has come.
+enum Trial {
+    Due,
+    /// It ends after the first head, because a local folder is removed with its last object.
+    Begun(RoundTrip),
+    /// It is repeated with each head.
+    Failed,
+    Passed,
+}
+
 pub(super) struct Uploader<'a> {
     archive: &'a Archive,
     tenure: &'a Tenure<'a>,
     compaction: Compaction<'a>,
+    checking: Checking,
+    trial: Trial,
     buffer: Vec<u8>,
     round: Option<Round>,
     round_began: Option<Instant>,
@@ -113,6 +126,8 @@ impl<'a> Uploader<'a> {
             archive,
             tenure,
             compaction: Compaction::new(archive),
+            checking: Checking::default(),
+            trial: Trial::Due,
             buffer: Vec::new(),
             round: None,
             round_began: None,
@@ -139,6 +154,7 @@ impl<'a> Uploader<'a> {
                 tracing::info!("the archive's credentials or CA have changed; trying the new ones");
                 // A head is written at once, so a mistake shows while the old key can still be put back.
                 (bucket, self.is_changed, self.round_began) = (None, true, None);
+                self.trial = Trial::Due;
             }
             let ticket = reports.asked();
             match self.attempt(&mut bucket, &mut writer, ticket).await {
@@ -183,7 +199,11 @@ impl<'a> Uploader<'a> {
             is_dry_run: false,
         };
         if let Some(writer) = writer {
-            let has_advanced = self.step(&storage, writer, ticket).await?;
+            if matches!(self.trial, Trial::Due) {
+                self.trial = Trial::Begun(self.begin_round_trip(&storage).await?);
+            }
+            let mut has_advanced = self.step(&storage, writer, ticket).await?;
+            has_advanced |= Box::pin(self.check_objects(&storage, writer)).await?;
             return Ok(self.compact(&storage, writer).await? || has_advanced);
         }
         *writer = self.open(&storage).await?;
@@ -202,6 +222,7 @@ impl<'a> Uploader<'a> {
             return Ok(None);
         }
         self.published_end = None;
+        self.checking = Checking::default();
         self.compaction = Compaction::new(self.archive);
         let (shared, from) = (&self.archive.shared, writer.next());
         let has_archived = self.archive.table.get().archived_offset > 0;
@@ -215,6 +236,7 @@ impl<'a> Uploader<'a> {
         if has_archived || !writer.is_new() {
             self.archive.table.note_archived(from);
         }
+        self.archive.findings.lock().note_head(writer.head(), now);
         self.archive.reports.note_head(writer.head());
         (self.is_changed, self.round, self.round_began) = (true, None, None);
         tracing::info!(from = writer.next(), "archiving the log");
@@ -298,6 +320,56 @@ impl<'a> Uploader<'a> {
         Ok(true)
     }
 
+    /// One step of checking follows each of the upload. Returns whether another may follow at once.
+    async fn check_objects(
+        &mut self,
+        storage: &Watched<'_>,
+        writer: &mut Writer,
+    ) -> Result<bool, ArchiveError> {
+        let (settings, began) = (self.archive.shared.settings.get(), Instant::now());
+        if writer.is_new()
+            || self.archive.is_stopped()
+            || !self.tenure.leads()
+            || self.is_rate_used_up(&settings)
+        {
+            return Ok(false);
+        }
+        let bytes = object_bytes(&settings) as usize;
+        match self
+            .checking
+            .step(storage, self.tenure, writer, bytes)
+            .await?
+        {
+            Checked::Idle => return Ok(false),
+            Checked::Same => {}
+            Checked::Changed(bytes) => {
+                self.last_object = (began, bytes);
+                self.publish(storage, writer).await?;
+            }
+        }
+        Ok(true)
+    }
+
+    async fn begin_round_trip(&self, storage: &Watched<'_>) -> Result<RoundTrip, ArchiveError> {
+        let place = self.archive.shared.settings.get().archive_place();
+        Ok(RoundTrip::begin(storage, &place).await?)
+    }
+
+    async fn end_round_trip(&mut self, storage: &Watched<'_>) {
+        let trip = match std::mem::replace(&mut self.trial, Trial::Passed) {
+            Trial::Passed => return,
+            Trial::Begun(trip) => Ok(trip),
+            Trial::Due | Trial::Failed => self.begin_round_trip(storage).await,
+        };
+        let outcome: Result<(), ArchiveError> = async { Ok(trip?.end(storage).await?) }.await;
+        if outcome.is_err() {
+            self.trial = Trial::Failed;
+        }
+        self.archive
+            .reports
+            .note_round_trip(outcome.err(), self.now());
+    }
+
     async fn check_if_due(
         &mut self,
         storage: &Watched<'_>,
@@ -354,7 +426,9 @@ impl<'a> Uploader<'a> {
             writer.note_complete(time);
         }
         let silence = self.now().abs_diff(writer.head().written_at);
-        let publishes = self.is_changed || silence >= IDLE_MILLIS.unsigned_abs();
+        let publishes = self.is_changed
+            || matches!(self.trial, Trial::Failed)
+            || silence >= IDLE_MILLIS.unsigned_abs();
         if publishes {
             self.publish(storage, writer).await?;
         }
@@ -438,12 +512,17 @@ impl<'a> Uploader<'a> {
         writer.note_sealed(is_marked);
         let policy = shared.settings.get().archive_policy();
         writer.publish(storage, policy, self.now()).await?;
+        Box::pin(self.end_round_trip(storage)).await;
 
         (self.is_changed, self.unpublished_objects) = (false, 0);
         (self.published_at, self.pause) = (Instant::now(), PAUSE_MIN);
         self.published_end = Some(writer.next());
         self.move_hold();
         reports.note_head(writer.head());
+        self.archive
+            .findings
+            .lock()
+            .note_head(writer.head(), self.now());
         reports.succeed();
         if self.tenure.leads() {
             self.compaction.note_published(writer);
@@ -463,7 +542,7 @@ impl<'a> Uploader<'a> {
     }
 
     /// A failure does not hold up the uploads.
-    async fn sweep_if_due(&mut self, storage: &Watched<'_>, writer: &Writer) {
+    async fn sweep_if_due(&mut self, storage: &Watched<'_>, writer: &mut Writer) {
         let window = writer.head().policy.window_millis.unsigned_abs();
         let period = Duration::from_millis((window / 8).clamp(1000, 3_600_000));
         if self.archive.is_stopped() || self.swept_at.is_some_and(|at| at.elapsed() < period) {
@@ -475,7 +554,11 @@ impl<'a> Uploader<'a> {
     }
 
     /// Deletes one batch, and returns whether there may be more.
-    async fn sweep(&self, storage: &Watched<'_>, writer: &Writer) -> Result<bool, ArchiveError> {
+    async fn sweep(
+        &self,
+        storage: &Watched<'_>,
+        writer: &mut Writer,
+    ) -> Result<bool, ArchiveError> {
         let shared = &self.archive.shared;
         if shared.role.is_member() {
             let dry_run = Watched {
@@ -484,13 +567,13 @@ impl<'a> Uploader<'a> {
             };
             // An idle group must not write a record, and so an object, for nothing.
             if writer.sweep(&dry_run).await? == 0 {
-                return Ok(false);
+                return Ok(writer.is_sweep_unfinished());
             }
             if !self.confirm_mastership().await {
                 return Ok(true);
             }
         }
-        Ok(writer.sweep(storage).await? > 0)
+        Ok(writer.sweep(storage).await? > 0 || writer.is_sweep_unfinished())
     }
 
     /// Logs a record and waits until it is settled. Every successor then reads the head that was published before.

@@ -48,6 +48,10 @@ impl Storage for Watched<'_> {
         self.watch("list", self.bucket.list(folder, limit)).await
     }
 
+    async fn sizes(&self, folder: &str, limit: usize) -> Result<Vec<(String, u64)>, StorageError> {
+        self.watch("list", self.bucket.sizes(folder, limit)).await
+    }
+
     async fn folders(&self, folder: &str) -> Result<Vec<String>, StorageError> {
         self.watch("list", self.bucket.folders(folder)).await
     }

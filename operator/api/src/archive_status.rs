@@ -19,6 +19,9 @@ pub struct ClusterArchiveStatus {
     /// Last such moment. An idle group advances it only every ten minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recoverable_to: Option<Time>,
+    /// When the objects in the bucket were last checked, in the group where that is longest ago.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checked_at: Option<Time>,
     /// The two moments and the number of gaps, for `kubectl get`.
     pub summary: String,
     /// How long the oldest message that is not archived has waited.

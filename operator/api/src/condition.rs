@@ -246,6 +246,8 @@ words! {
         OtherWriter,
         /// Archived: the catalogue was deleted from the bucket, and the log on the volumes is archived again.
         ArchiveDeleted,
+        /// Archived: the bucket has lost objects that the catalogue lists.
+        ObjectsMissing,
         /// Restored: the archive cannot give that moment.
         OutsideWindow,
         /// Restored: that moment has not come yet.
@@ -466,6 +468,7 @@ const ARCHIVED: &[R] = &[
     R::DamagedObject,
     R::OtherWriter,
     R::ArchiveDeleted,
+    R::ObjectsMissing,
     R::Behind,
     R::Gap,
     R::NoResponse,

@@ -235,6 +235,13 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 28] = [
         "a broker group's archive lacks a part of its log, which no restore can bring back",
     ),
     (
+        "RocketMQArchiveCheckFailing",
+        While("max by (rocketmq_rs_group) (rocketmq_archive_check_failing{SELF}) == 1"),
+        "5m",
+        "critical",
+        "a broker group has lost objects of its archive or cannot check it: rocketmq admin archive status shows the cause",
+    ),
+    (
         "RocketMQArchiveReadsFailing",
         While(
             "sum by (rocketmq_rs_group, reason) (rate(rocketmq_archive_read_failures_total{SELF}[5m])) > 0",

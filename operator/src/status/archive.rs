@@ -23,6 +23,7 @@ pub(super) fn status(facts: &Facts<'_>) -> Option<Box<ClusterArchiveStatus>> {
     let before = facts.previous.and_then(|status| status.archive.as_deref());
     let mut fresh = ClusterArchiveStatus {
         incarnation: facts.desired.incarnation.clone()?,
+        checked_at: view.checked_at().map(at),
         behind_seconds: whole(view.behind_millis() / 1000),
         behind_bytes: rounded(whole(view.behind_bytes())),
         stored_bytes: rounded(whole(view.stored_bytes())),
@@ -62,7 +63,12 @@ fn is_current(before: &ClusterArchiveStatus, fresh: &ClusterArchiveStatus, now: 
     };
     let figures = |it: &ClusterArchiveStatus| {
         let bytes = (it.behind_bytes, it.stored_bytes);
-        (it.summary.clone(), it.behind_seconds, bytes)
+        (
+            it.summary.clone(),
+            it.behind_seconds,
+            bytes,
+            it.checked_at.clone(),
+        )
     };
     let is_recent = is_within(before.updated_at.as_ref(), FIGURES_MILLIS, now);
     state(before) == state(fresh) && (is_recent || figures(before) == figures(fresh))
@@ -97,7 +103,9 @@ fn judge(facts: &Facts<'_>, status: &ClusterArchiveStatus) -> (Truth, R, String)
     let troubles = seen.uploads.troubles();
     if let Some((_, worst)) = troubles.first() {
         let (truth, reason) = match worst {
-            ArchiveTrouble::Failing(problem) => (Truth::False, reason_of(T::Archived, problem)),
+            ArchiveTrouble::Failing(problem) | ArchiveTrouble::Unreadable(problem) => {
+                (Truth::False, reason_of(T::Archived, problem))
+            }
             ArchiveTrouble::Gaps(_) => (Truth::False, R::Gap),
             ArchiveTrouble::Behind(_) => (Truth::False, R::Behind),
             ArchiveTrouble::Silent(_) => (Truth::Unknown, R::NoResponse),
@@ -123,7 +131,7 @@ fn judge(facts: &Facts<'_>, status: &ClusterArchiveStatus) -> (Truth, R, String)
 
 fn describe(trouble: ArchiveTrouble<'_>) -> String {
     match trouble {
-        ArchiveTrouble::Failing(problem) => problem.message.clone(),
+        ArchiveTrouble::Failing(problem) | ArchiveTrouble::Unreadable(problem) => problem.message.clone(),
         ArchiveTrouble::Gaps(_) => {
             "a part of the log was deleted before it was archived; see status.archive.gaps".to_owned()
         }

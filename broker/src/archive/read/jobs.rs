@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use rmq_archive::{ArchiveError, Archived, Extent, IndexCache, Storage as _};
+use rmq_protocol::body::ArchiveProblem;
 use rmq_store::RecordSlice;
 use tokio::{
     sync::{Semaphore, watch},
@@ -180,22 +181,37 @@ impl<'a> Jobs<'a> {
         match outcome {
             Ok(answer) => {
                 self.questions.succeed();
+                self.archive.findings.lock().note_read(None);
                 Some(answer)
             }
             Err(error) => {
-                self.fail(error).await;
+                self.fail(error, None).await;
                 None
             }
         }
     }
 
-    async fn fail(&self, error: ReadError) {
+    /// `key` is that of a block, and `None` for a lookup.
+    async fn fail(&self, error: ReadError, key: Option<&str>) {
+        let is_damaged = is_damage(&error);
         let error = match error {
             ReadError::Archive(it @ ArchiveError::Damaged { .. }) => ReadError::Damaged(it),
             other => other,
         };
         self.forget_view();
         self.questions.fail(error.reason(), error.to_string());
+        let problem = ArchiveProblem {
+            message: format!("consumers wait for retained messages: {error}"),
+            reason: error.reason().to_owned(),
+            since: self.shared.now().millis(),
+        };
+        // The status already shows an upload that is behind.
+        if !matches!(error, ReadError::Behind) {
+            self.archive
+                .findings
+                .lock()
+                .note_failed_read(key, problem, is_damaged);
+        }
         sleep(PAUSE).await;
     }
 
@@ -337,6 +353,10 @@ impl<'a> Jobs<'a> {
         let (chunk, bytes) = match self.open(stored, &block).await {
             Ok(opened) => {
                 self.questions.succeed();
+                self.archive
+                    .findings
+                    .lock()
+                    .note_read(Some(&block.extent.key));
                 opened
             }
             Err(error) if is_damage(&error) && !self.is_suspect(&block.extent) => {
@@ -348,7 +368,7 @@ impl<'a> Jobs<'a> {
                 chunk_of(Vec::new(), block.offsets.clone(), 0)
             }
             Err(error) => {
-                self.fail(error).await;
+                self.fail(error, Some(&block.extent.key)).await;
                 return cache.lock().release(key, &block.offsets);
             }
         };

@@ -1,5 +1,6 @@
 //! A single broker that archives its log to a folder.
 
+mod checks;
 pub(super) mod reads;
 pub(super) mod rig;
 mod seal;

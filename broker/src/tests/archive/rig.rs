@@ -124,13 +124,19 @@ impl TestArchive {
 
     /// The number of its files with this extension.
     pub(in crate::tests) fn count(&self, extension: &str) -> usize {
-        let (mut left, mut count) = (vec![self.path()], 0);
+        self.files(extension).len()
+    }
+
+    pub(in crate::tests) fn files(&self, extension: &str) -> Vec<PathBuf> {
+        let (mut left, mut found) = (vec![self.path()], Vec::new());
         while let Some(path) = left.pop() {
             let inside = fs::read_dir(&path).into_iter().flatten().flatten();
             left.extend(inside.map(|it| it.path()));
-            count += usize::from(path.extension().is_some_and(|it| it == extension));
+            if path.extension().is_some_and(|it| it == extension) {
+                found.push(path);
+            }
         }
-        count
+        found
     }
 
     pub(in crate::tests) async fn contains(&self, text: &str) -> bool {

@@ -12,6 +12,7 @@ use super::{ArchiveView, GroupArchive};
 struct Summary<'a> {
     enabled: bool,
     window: Option<ArchiveWindow>,
+    checked_at: Option<i64>,
     seal: SealState,
     behind_millis: u64,
     behind_bytes: u64,
@@ -43,6 +44,7 @@ impl Serialize for ArchiveView {
         let summary = Summary {
             enabled: self.is_on(),
             window: self.window(),
+            checked_at: self.checked_at(),
             seal: self.seal(),
             behind_millis: self.behind_millis(),
             behind_bytes: self.behind_bytes(),

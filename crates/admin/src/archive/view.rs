@@ -32,6 +32,8 @@ pub struct GroupArchive {
 pub enum ArchiveTrouble<'a> {
     /// Its master cannot write to the bucket.
     Failing(&'a ArchiveProblem),
+    /// Objects are missing, or a check or a consumer cannot read them.
+    Unreadable(&'a ArchiveProblem),
     /// These ranges of its log cannot be restored.
     Gaps(&'a [ArchiveGap]),
     /// Its oldest byte outside the archive has waited for this many milliseconds.
@@ -49,7 +51,7 @@ impl ArchiveTrouble<'_> {
     #[must_use]
     pub fn reason(&self) -> &str {
         match self {
-            Self::Failing(problem) => &problem.reason,
+            Self::Failing(problem) | Self::Unreadable(problem) => &problem.reason,
             Self::Gaps(_) => "Gap",
             Self::Behind(_) => "Behind",
             Self::Silent(_) => "NoResponse",
@@ -61,7 +63,7 @@ impl ArchiveTrouble<'_> {
     const fn rank(self) -> u8 {
         match self {
             Self::Failing(_) => 0,
-            Self::Gaps(_) => 1,
+            Self::Unreadable(_) | Self::Gaps(_) => 1,
             Self::Behind(_) => 2,
             Self::Silent(_) => 3,
             Self::NotArchiving => 4,
@@ -86,6 +88,8 @@ impl GroupArchive {
             Report::Silent(why) => return vec![ArchiveTrouble::Silent(why)],
         };
         let mut all = Vec::from_iter(status.problem.as_ref().map(ArchiveTrouble::Failing));
+        let found = status.check_problem.iter().chain(&status.read_problem);
+        all.extend(found.map(ArchiveTrouble::Unreadable));
         if !status.gaps.is_empty() {
             all.push(ArchiveTrouble::Gaps(&status.gaps));
         }
@@ -95,7 +99,7 @@ impl GroupArchive {
         }
         if !status.is_uploading {
             all.push(ArchiveTrouble::NotArchiving);
-        } else if status.window.is_none() {
+        } else if status.window.is_none() && status.check_problem.is_none() {
             all.push(ArchiveTrouble::NoWindow);
         }
         all
@@ -154,6 +158,12 @@ impl ArchiveView {
         let from = windows.iter().map(|window| window.from).max()?;
         let to = windows.iter().map(|window| window.to).min()?.max(from);
         Some(ArchiveWindow { from, to })
+    }
+
+    /// The oldest of the groups' last complete checks; `None` unless every group reports one.
+    #[must_use]
+    pub fn checked_at(&self) -> Option<i64> {
+        self.groups.iter().map(|it| it.status()?.checked_at).min()?
     }
 
     /// `Sealed` if every group is, `Open` if none that responds has stopped its writes.

@@ -64,6 +64,7 @@ impl GroupView {
         let mut gaps = Vec::new();
         let compacted = head.line.compacted.as_ref();
         let older = compacted.iter().flat_map(|it| &it.gaps);
+        let older = older.chain(head.losses());
         for gap in older.chain(head.lines().flat_map(|line| &line.gaps)) {
             // A replaced log shares the gaps before its fork.
             if !gaps.contains(gap) {
@@ -77,7 +78,7 @@ impl GroupView {
         let damaged = catalogue.damaged_heads.iter();
         Self {
             group: catalogue.place.group.clone(),
-            window: head.window(),
+            window: head.recoverable(),
             written_at: head.written_at,
             stored_bytes: walk::stored_bytes(head),
             compacted_bytes: walk::compacted_bytes(head),
@@ -117,7 +118,7 @@ impl GroupView {
         });
         let damaged = self.damaged_heads.iter();
         let damaged = damaged.map(move |error| format!("{group} lacks its last uploads: {error}"));
-        let early = self.window.is_none();
+        let early = self.window.is_none() && self.gaps.is_empty();
         let early = early.then(|| format!("{group} has not completed its first upload"));
         let retained = (self.compacted_bytes > 0).then(|| {
             let size = words::size(self.compacted_bytes);
@@ -151,7 +152,9 @@ impl View {
             cluster,
             incarnation: incarnation.id.clone(),
             restored_from: incarnation.restored_from().map(str::to_owned),
-            window: incarnation.window().filter(|_| missing_groups.is_empty()),
+            window: incarnation
+                .recoverable()
+                .filter(|_| missing_groups.is_empty()),
             stored_bytes: sum(groups.iter().map(|it| it.stored_bytes)),
             has_manifest: incarnation.manifest().is_some(),
             missing_groups,

@@ -51,6 +51,9 @@ struct View {
     expired: usize,
     damaged: Vec<Damaged>,
     gaps: Vec<ArchiveGap>,
+    /// The folder that holds retained messages which the group has not copied yet.
+    #[serde(rename = "dependsOn", skip_serializing_if = "Option::is_none")]
+    depends_on: Option<String>,
 }
 
 #[derive(Default, Serialize)]
@@ -98,7 +101,13 @@ impl<S: Storage> Check<'_, S> {
         for (line, own_start) in walk::lines(&catalogue.head) {
             self.line(line, own_start).await?;
         }
-        self.compacted(&catalogue.head.line).await?;
+        // A replaced log can hold the only copy of a retained message.
+        let mut lines: Vec<&Line> = catalogue.head.lines().rev().collect();
+        lines.dedup_by(|a, b| a.compacted == b.compacted);
+        for line in lines {
+            self.compacted(line).await?;
+        }
+        self.origin(&catalogue.head.line).await?;
         if self.view.damaged.is_empty() {
             return Ok(());
         }
@@ -113,6 +122,31 @@ impl<S: Storage> Check<'_, S> {
             damaged.retain(|it| later.head == *before || it.stretch.as_ref().is_none_or(is_listed));
             self.view.expired = count - damaged.len();
         }
+        Ok(())
+    }
+
+    /// A source under another URL cannot be verified from here, so it does not pass either.
+    async fn origin(&mut self, line: &Line) -> anyhow::Result<()> {
+        let Some(origin) = line.compacted.as_ref().and_then(|it| it.origin.as_ref()) else {
+            return Ok(());
+        };
+        let folder = origin.place.folder();
+        let source = match patiently(|| Catalogue::open(self.storage, &origin.place)).await {
+            Err(ArchiveError::Damaged { .. }) => None,
+            source => source?,
+        };
+        let own = Reader::new(
+            self.place.clone(),
+            line.clone(),
+            Arc::new(IndexCache::new(0)),
+        );
+        if source.and_then(|it| own.of(origin, &it)).is_none() {
+            self.view.damaged.push(Damaged {
+                error: format!("its source {folder} is not readable under this URL; put it back, or verify it where it is"),
+                ..Damaged::default()
+            });
+        }
+        self.view.depends_on = Some(folder);
         Ok(())
     }
 
@@ -133,7 +167,8 @@ impl<S: Storage> Check<'_, S> {
                 next = piece.range().end;
                 match piece {
                     Piece::Object(entry) => {
-                        let before = previous.replace(entry.checksum);
+                        let before = previous;
+                        previous = (!entry.is_replacement()).then_some(entry.checksum);
                         entries.extend((next > own_start).then_some((entry, before)));
                     }
                     Piece::Gap(gap) => {
@@ -179,13 +214,17 @@ impl<S: Storage> Check<'_, S> {
                 Ok(segment) => segment.as_ref().is_none_or(|it| it.lost.is_empty()),
                 Err(error) => !matches!(error, ArchiveError::Damaged { .. }),
             };
-            if !is_sound
-                && let Some(later) = patiently(|| Catalogue::open(storage, place)).await?
-                && later.head.line.compacted != line.compacted
-            {
-                line = later.head.line;
-                reader = Reader::new(place.clone(), line.clone(), cache.clone());
-                continue;
+            if !is_sound && let Some(later) = patiently(|| Catalogue::open(storage, place)).await? {
+                let same = later
+                    .head
+                    .lines()
+                    .find(|it| it.replaced_at == line.replaced_at);
+                let Some(same) = same else { return Ok(()) };
+                if same.compacted != line.compacted {
+                    line.clone_from(same);
+                    reader = Reader::new(place.clone(), line.clone(), cache.clone());
+                    continue;
+                }
             }
             let segment = match found {
                 Ok(Some(segment)) => segment,
@@ -280,6 +319,7 @@ fn text(views: &[View]) -> String {
     ];
     let row = |view: &View| {
         let result = match (view.damaged.len(), view.gaps.len()) {
+            (0, 0) if view.depends_on.is_some() => "needs its source",
             (0, 0) => "intact",
             (0, _) => "gaps",
             _ => "damaged",
@@ -304,7 +344,13 @@ fn text(views: &[View]) -> String {
             ),
             None => format!("{group}: {}", it.error),
         });
-        for line in damaged.chain(view.gaps.iter().map(|gap| words::gap(&group, gap))) {
+        let sources = view.depends_on.iter().map(|it| {
+            format!("{group}: older retained messages have not been copied from {it} yet")
+        });
+        for line in sources
+            .chain(damaged)
+            .chain(view.gaps.iter().map(|gap| words::gap(&group, gap)))
+        {
             let _ = write!(text, "\n{}", visible(&line));
         }
     }
@@ -393,9 +439,7 @@ mod tests {
             .unwrap();
     }
 
-    #[tokio::test]
-    async fn an_object_that_expires_during_the_check_is_not_damage() {
-        let storage = MemoryStorage::default();
+    async fn open(storage: &MemoryStorage) -> (Place, Writer) {
         let place = Place {
             cluster: "c".to_owned(),
             incarnation: "i".to_owned(),
@@ -413,22 +457,51 @@ mod tests {
             file_bytes: 8,
             restored_from: None,
         };
-        let opened = Writer::open(&storage, place.clone(), source, 0, DAY).await;
-        let mut writer = opened.unwrap();
-        upload(&mut writer, &storage, DAY).await;
-        let catalogue = Catalogue::open(&storage, &place).await.unwrap().unwrap();
-        upload(&mut writer, &storage, 2 * DAY).await;
-        assert_eq!(writer.sweep(&storage).await, Ok(1));
+        let opened = Writer::open(storage, place.clone(), source, 0, DAY).await;
+        (place, opened.unwrap())
+    }
 
+    async fn verify(storage: &MemoryStorage, catalogue: &Catalogue) -> View {
         let mut view = View::default();
         let check = Check {
-            storage: &storage,
-            place: &place,
+            storage,
+            place: &catalogue.place,
             parallel: 1,
             meter: &mut Meter::new(0),
             view: &mut view,
         };
-        check.catalogue(&catalogue).await.unwrap();
+        check.catalogue(catalogue).await.unwrap();
+        view
+    }
+
+    #[tokio::test]
+    async fn a_source_that_is_gone_before_it_was_copied_is_named() {
+        let storage = MemoryStorage::default();
+        let (place, mut writer) = open(&storage).await;
+        upload(&mut writer, &storage, DAY).await;
+        let mut catalogue = Catalogue::open(&storage, &place).await.unwrap().unwrap();
+        let plan = rmq_archive::RestorePlan::new(&storage, &catalogue, None).await;
+        let mut origin = plan.unwrap().origin();
+        for (incarnation, result) in [("i", "needs its source"), ("gone", "damaged")] {
+            origin.place.incarnation = incarnation.to_owned();
+            catalogue.head.line.compacted.get_or_insert_default().origin = Some(origin.clone());
+            let shown = text(&[verify(&storage, &catalogue).await]);
+            assert!(
+                shown.contains(result) && shown.contains(&origin.place.folder()),
+                "{shown}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn an_object_that_expires_during_the_check_is_not_damage() {
+        let storage = MemoryStorage::default();
+        let (place, mut writer) = open(&storage).await;
+        upload(&mut writer, &storage, DAY).await;
+        let catalogue = Catalogue::open(&storage, &place).await.unwrap().unwrap();
+        upload(&mut writer, &storage, 2 * DAY).await;
+        assert_eq!(writer.sweep(&storage).await, Ok(1));
+        let view = verify(&storage, &catalogue).await;
         assert_eq!((view.expired, view.damaged.len()), (1, 0));
     }
 }

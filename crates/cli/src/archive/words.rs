@@ -31,6 +31,10 @@ pub(super) fn span(window: ArchiveWindow) -> String {
 
 /// One line, whatever the bucket gives as the reason.
 pub(super) fn gap(group: &str, gap: &ArchiveGap) -> String {
+    // A check does not read the times of a segment.
+    if gap.stored.to == 0 {
+        return visible(&format!("{group} lacks messages: {}", gap.reason));
+    }
     visible(&format!(
         "{group} lacks messages stored from {}: {}",
         span(gap.stored),

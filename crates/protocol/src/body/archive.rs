@@ -16,6 +16,10 @@ pub struct ArchiveStatus {
     pub behind_bytes: u64,
     /// How long the oldest of those bytes has waited; 0 if there are none.
     pub behind_millis: u64,
+    /// What the check of the objects has found missing, or why it fails.
+    pub check_problem: Option<ArchiveProblem>,
+    /// When the last complete check began.
+    pub checked_at: Option<i64>,
     /// The part of `stored_bytes` that holds only retained topics, because no restore needs it any more.
     pub compacted_bytes: u64,
     /// The newest ranges of the log that the archive lacks.
@@ -30,6 +34,10 @@ pub struct ArchiveStatus {
     pub manifest_checksum: Option<u32>,
     /// Why the last attempt to write failed; gone after the next success.
     pub problem: Option<ArchiveProblem>,
+    /// Why this member has failed to read for a consumer within the last minute.
+    pub read_problem: Option<ArchiveProblem>,
+    /// When this master last uploaded objects again that the bucket had lost.
+    pub repaired_at: Option<i64>,
     /// Whether the group has stopped its writes for a planned promotion.
     pub seal: SealState,
     /// The archive from which the group was restored, if it was.

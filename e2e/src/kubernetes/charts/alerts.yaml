@@ -310,6 +310,16 @@ RocketMQArchiveGap:
     rocketmq_archive_gaps{$replica}: _x9 1x9
   quiet: [4]
   fires: [5, 8, 15]
+RocketMQArchiveCheckFailing:
+- name: objects are missing until they are put back
+  series:
+    rocketmq_archive_check_failing{$master}: 0x4 1x9 0x4
+  quiet: [9, 16]
+  fires: [10, 14]
+- name: a short outage during a check
+  series:
+    rocketmq_archive_check_failing{$master}: 0x4 1x2 0x9
+  quiet: [7, 11]
 RocketMQArchiveReadsFailing:
 - name: the bucket is away for twenty minutes
   series:

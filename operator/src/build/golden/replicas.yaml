@@ -499,6 +499,18 @@ spec:
         namespace: mq
         rocketmq_rs_cluster: shop
         severity: warning
+    - alert: RocketMQArchiveCheckFailing
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqarchivecheckfailing
+        summary: "shop: a broker group has lost objects of its archive or cannot check it: rocketmq admin archive status shows the cause"
+      expr: >-
+        max by (rocketmq_rs_group)
+        (rocketmq_archive_check_failing{namespace="mq",rocketmq_rs_cluster="shop"}) == 1
+      for: 5m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: critical
     - alert: RocketMQArchiveReadsFailing
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqarchivereadsfailing

@@ -143,8 +143,11 @@ impl Pursuit {
 fn waits_for(group: &GroupArchive) -> String {
     let mut troubles = group.troubles().into_iter();
     let obstacle = troubles.find(|trouble| {
-        use ArchiveTrouble::{Failing, NotArchiving, Silent};
-        matches!(trouble, Failing(_) | Silent(_) | NotArchiving)
+        use ArchiveTrouble::{Failing, NotArchiving, Silent, Unreadable};
+        matches!(
+            trouble,
+            Failing(_) | Unreadable(_) | Silent(_) | NotArchiving
+        )
     });
     if let Some(obstacle) = obstacle {
         return text::trouble(&group.name, obstacle);

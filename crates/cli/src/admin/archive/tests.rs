@@ -16,6 +16,7 @@ fn sound() -> ArchiveStatus {
         archived_offset: 4096,
         behind_bytes: 2048,
         behind_millis: 12_000,
+        checked_at: Some(NOON),
         incarnation: "20300130T090000Z-1a2b3c4d".to_owned(),
         interval_millis: 30_000,
         is_uploading: true,
@@ -104,6 +105,19 @@ fn the_status_fails_with_the_worst_trouble_and_not_during_the_first_upload() {
         ..sound()
     };
     assert!(require_sound(&view([Report::Given(first)])).is_ok());
+}
+
+#[test]
+fn the_status_fails_on_what_a_check_or_a_reader_has_found() {
+    let (mut checked, mut read) = (sound(), sound());
+    (checked.check_problem, read.read_problem) = (troubled().problem, troubled().problem);
+    for status in [checked, read] {
+        let error = require_sound(&view([Report::Given(status)])).unwrap_err();
+        assert!(
+            error.to_string().starts_with("broker-0: the bucket"),
+            "{error}"
+        );
+    }
 }
 
 #[test]

@@ -78,7 +78,13 @@ pub(crate) fn summary(view: &ArchiveView) -> String {
     if view.is_on() {
         parts.push(format!("{} behind", duration(view.behind_millis())));
         parts.push(format!("{} stored", size(view.stored_bytes())));
+        parts.push(match view.checked_at() {
+            Some(at) => format!("checked at {}", moment(at)),
+            None => "not checked yet".to_owned(),
+        });
     }
+    let repaired_at = view.statuses().filter_map(|it| it.repaired_at).max();
+    parts.extend(repaired_at.map(|at| format!("lost objects uploaded again at {}", moment(at))));
     parts.extend(view.source_may_be_deleted().map(|may| {
         let state = if may {
             "may be deleted"
@@ -109,6 +115,7 @@ pub(crate) fn trouble(group: &str, trouble: ArchiveTrouble<'_>) -> String {
             moment(problem.since),
             problem.message
         ),
+        ArchiveTrouble::Unreadable(problem) => format!("{group}: {}", problem.message),
         ArchiveTrouble::Gaps(all) => format!("the archive of {group} lacks {}", gaps(all)),
         ArchiveTrouble::Behind(millis) => format!(
             "the archive of {group} is {} behind, and a disaster would lose that much",

@@ -1,0 +1,211 @@
+//! Counts the requests that checking adds to a busy archive at default settings, and with ten times the history.
+//!
+//! The broker's writer, compactor and checker run over a store in memory with a simulated clock, so every run gives
+//! the same counts. It fails if checking adds more than a tenth.
+
+use std::{
+    error::Error,
+    io::Write as _,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+};
+
+use bytes::Bytes;
+use rmq_archive::{
+    Base, Branch, Checker, Lineage, MemoryStorage, Next, Place, Policy, Retention, Sizes, Source,
+    Storage, StorageError, Writer, at_once,
+};
+use rmq_protocol::message::{Record, body_crc};
+
+const HOUR: i64 = 3_600_000;
+const DAY: i64 = 24 * HOUR;
+const INTERVAL: i64 = 30_000;
+/// Each interval stores one record, which stands for a log object. A segment holds those of an hour.
+const RECORD_BYTES: u64 = 100;
+const HOUR_BYTES: u64 = RECORD_BYTES * (HOUR / INTERVAL) as u64;
+const VOLUME_BYTES: u64 = 72 * HOUR_BYTES;
+
+type Outcome<T = ()> = Result<T, Box<dyn Error>>;
+
+struct Counted<'a>(&'a MemoryStorage, AtomicU64);
+
+impl Counted<'_> {
+    fn request(&self) -> &MemoryStorage {
+        self.1.fetch_add(1, Relaxed);
+        self.0
+    }
+}
+
+impl Storage for Counted<'_> {
+    async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StorageError> {
+        self.request().put(key, bytes).await
+    }
+
+    async fn get(&self, key: &str) -> Result<Option<Bytes>, StorageError> {
+        self.request().get(key).await
+    }
+
+    async fn list(&self, folder: &str, limit: usize) -> Result<Vec<String>, StorageError> {
+        self.request().list(folder, limit).await
+    }
+
+    async fn sizes(&self, folder: &str, limit: usize) -> Result<Vec<(String, u64)>, StorageError> {
+        let found = self.request().sizes(folder, limit).await?;
+        // S3 lists a thousand keys at a time.
+        self.1.fetch_add(found.len() as u64 / 1000, Relaxed);
+        Ok(found)
+    }
+
+    async fn folders(&self, folder: &str) -> Result<Vec<String>, StorageError> {
+        self.request().folders(folder).await
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), StorageError> {
+        self.request().delete(key).await
+    }
+}
+
+struct Group<'a> {
+    storage: Counted<'a>,
+    writer: Writer,
+    policy: Policy,
+    retention: Retention,
+    now: i64,
+}
+
+impl Group<'_> {
+    async fn upload(&mut self) -> Outcome {
+        self.now += INTERVAL;
+        let (from, at, host) = (self.writer.next(), self.now, "127.0.0.1:1".parse()?);
+        let (body, mut log) = (b"12345678", [0; RECORD_BYTES as usize]);
+        let record = Record {
+            body_crc: body_crc(body),
+            queue_id: 0,
+            flag: 0,
+            queue_offset: (from / RECORD_BYTES) as i64,
+            physical_offset: from as i64,
+            sys_flag: 0,
+            born_at: at,
+            born_host: host,
+            stored_at: at,
+            store_host: host,
+            reconsume_times: 0,
+            prepared_transaction_offset: 0,
+            body,
+            topic: "t",
+            properties: b"",
+        };
+        record.encode_into(&mut log)?;
+        self.writer.append(&self.storage, &log, at).await?;
+        if at % (3 * HOUR) == INTERVAL {
+            let (log_start, to) = (from.saturating_sub(VOLUME_BYTES), self.writer.next());
+            self.writer.note_base(Base {
+                at,
+                log_start,
+                from,
+                to,
+            });
+            self.retention.volume_start = log_start;
+            self.writer.note_retention(self.retention.clone());
+        }
+        Ok(())
+    }
+
+    async fn publish(&mut self) -> Outcome {
+        let (storage, writer, now) = (&self.storage, &mut self.writer, self.now);
+        writer.publish(storage, self.policy, now).await?;
+        while now % HOUR == 0 && writer.sweep(storage).await? > 0 {}
+        loop {
+            match writer.compact(storage, now).await?.next {
+                Next::Idle => return Ok(()),
+                Next::Publish => writer.publish(storage, self.policy, now).await?,
+                Next::Delete => writer.delete_garbage(storage).await.map(drop)?,
+                Next::Continue | Next::Copy => {}
+            }
+        }
+    }
+}
+
+/// Builds the history, and counts from the start of one pass to the start of the next.
+async fn measure(days: i64, is_retained: bool) -> Outcome {
+    let memory = MemoryStorage::default();
+    let place = Place {
+        cluster: "c".into(),
+        incarnation: "i".into(),
+        group: "g".into(),
+    };
+    let source = Source {
+        history: 1,
+        lineage: Lineage(vec![Branch {
+            epoch: 1,
+            name: 1,
+            start: 0,
+        }]),
+        log: 0..0,
+        file_bytes: HOUR_BYTES,
+        restored_from: None,
+    };
+    // The log objects also cover the volume's three days and a day of grace.
+    let window_days = if is_retained { 7 } else { days - 4 };
+    let mut group = Group {
+        storage: Counted(&memory, AtomicU64::new(0)),
+        writer: Writer::open(&memory, place, source, 0, 0).await?,
+        policy: Policy {
+            interval_millis: INTERVAL,
+            window_millis: window_days * DAY,
+            grace_millis: DAY,
+        },
+        retention: Retention {
+            topics: is_retained
+                .then(|| ("t".into(), days * DAY))
+                .into_iter()
+                .collect(),
+            may_compact: true,
+            sizes: Sizes {
+                segment_bytes: HOUR_BYTES as usize,
+                ..Sizes::default()
+            },
+            ..Retention::default()
+        },
+        now: 0,
+    };
+    while group.now < days * DAY {
+        group.upload().await?;
+        if group.now % (10 * DAY) == 0 || group.now == days * DAY {
+            group.publish().await?;
+        }
+    }
+    let (began, objects) = (group.now, memory.objects().len());
+    let (mut checker, checks, mut added) =
+        (Checker::default(), Counted(&memory, AtomicU64::new(0)), 0);
+    group.storage.1.store(0, Relaxed);
+    loop {
+        while checker.is_due(&group.writer, group.now) {
+            checker.step(&checks, &mut group.writer, group.now).await?;
+        }
+        if group.writer.head().checked_at > Some(began) {
+            break;
+        }
+        added = checks.1.load(Relaxed);
+        group.upload().await?;
+        group.publish().await?;
+    }
+    let others = group.storage.1.load(Relaxed);
+    writeln!(
+        std::io::stdout(),
+        "{days} days, {window_days} of them in the window, {objects} objects: a pass every {:.1} h; \
+         checking adds {added} to {others} requests ({:.1}%)",
+        (group.now - began) as f64 / HOUR as f64,
+        100.0 * added as f64 / others as f64
+    )?;
+    if 10 * added > others || group.writer.head().losses().next().is_some() {
+        return Err("checking adds more than a tenth, or reports a loss".into());
+    }
+    Ok(())
+}
+
+fn main() -> Outcome {
+    for (days, is_retained) in [(11, false), (110, false), (110, true)] {
+        at_once(Box::pin(measure(days, is_retained))).ok_or("a request has waited")??;
+    }
+    Ok(())
+}

@@ -16,6 +16,8 @@ use std::collections::BTreeMap;
 pub const LIVE: [&str; 2] = ["archiveIntervalMillis", "archiveRecoveryWindowMillis"];
 /// The live key for topics without a retention of their own.
 pub const RETENTION: &str = "archiveRetentionMillis";
+/// The live key that lists the URLs of archives which were given up.
+pub const GIVE_UP: &str = "archiveGiveUp";
 /// The key that says what a restoring broker does.
 pub const RESTORE_MODE: &str = "restoreMode";
 /// The mode of a broker that never restores, and reads older messages from the source.

@@ -62,7 +62,6 @@ mod topic_delete;
 mod trace;
 mod transaction;
 mod truncated;
-mod undelivered;
 mod verify;
 mod view;
 
@@ -132,7 +131,6 @@ pub use topic_delete::{NameServerAnswer, TopicDeletion};
 pub use trace::{Trace, TraceEvent};
 pub use transaction::TransactionQuery;
 pub use truncated::{ResendError, ResendOutcome, ResendTail, Resent};
-pub use undelivered::Undelivered;
 pub use verify::{Verified, VerifyError, VerifyOptions};
 pub use view::{
     Availability, ClusterView, ControllerOutage, GroupView, Health, MemberView, Presence,

@@ -10,7 +10,7 @@ use rmq_protocol::{
     body::{PERM_WRITE, SubscriptionGroupConfig, TopicConfig, TopicConfigWrapper},
     remoting::{Command, request_code},
 };
-use rmq_types::{Timestamp, TopicName, system};
+use rmq_types::system;
 
 use crate::{AdminClient, AskError, client::request, topic::create_header};
 
@@ -91,24 +91,6 @@ impl AdminClient {
         let mut groups = self.groups_at(addr).await?;
         groups.retain(|name, _| !system::is_system_group(name));
         Ok(Metadata { topics, groups })
-    }
-
-    /// When the newest message of the broker at `addr` was stored, over all topics but the
-    /// system's own; none without messages (codes 21 and 202).
-    pub async fn newest_message_at(&self, addr: &str) -> Result<Option<Timestamp>, AskError> {
-        let mut newest = None;
-        let topics = self.topic_configs_at(addr).await?;
-        for name in topics.keys() {
-            if system::is_system_topic(name) && name != system::SCHEDULE_TOPIC {
-                continue;
-            }
-            let Ok(topic) = TopicName::parse(name) else {
-                continue;
-            };
-            let queues = self.topic_status_at(addr, &topic).await?;
-            newest = newest.max(queues.iter().filter_map(|queue| queue.last_stored_at).max());
-        }
-        Ok(newest)
     }
 
     /// Gives the broker at `addr` what `from` has and `has` lacks or has otherwise; says how many

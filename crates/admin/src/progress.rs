@@ -176,36 +176,6 @@ impl AdminClient {
         Ok(body(addr, code, &answer, GroupList::from_json)?.group_list)
     }
 
-    /// Messages of a topic on the broker at `addr` that are still stored and that a group has not consumed,
-    /// whatever its members subscribe to just now; 0 where the topic is not (codes 208 and 202).
-    pub async fn unread_at(
-        &self,
-        addr: &str,
-        group: &GroupName,
-        topic: &TopicName,
-    ) -> Result<i64, AskError> {
-        let code = request_code::GET_CONSUME_STATS;
-        let header = GetConsumeStats {
-            consumer_group: group.as_str().into(),
-            topic: None,
-            topic_list: Some(topic.as_str().into()),
-        };
-        let answer = self.ask(addr, request(code, &header)).await?;
-        let mut queues = body(addr, code, &answer, ConsumeStats::from_json)?.offset_table;
-        queues.retain(|queue, _| queue.topic == topic.as_str());
-        if queues.is_empty() {
-            return Ok(0);
-        }
-        let stored = self.topic_status_at(addr, topic).await?;
-        let unread = queues.iter().map(|(queue, offsets)| {
-            let id = u32::try_from(queue.queue_id).ok();
-            let bounds = stored.iter().find(|bounds| Some(bounds.queue.id) == id);
-            let next = offsets.consumer_offset.max(bounds.map_or(0, |it| it.min));
-            offsets.broker_offset.saturating_sub(next).max(0)
-        });
-        Ok(unread.fold(0, i64::saturating_add))
-    }
-
     /// Who of a group is connected to a broker (code 203).
     pub async fn members(&self, addr: &str, group: &GroupName) -> Result<Members, AskError> {
         let code = request_code::GET_CONSUMER_CONNECTION_LIST;

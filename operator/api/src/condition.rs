@@ -162,6 +162,8 @@ words! {
         NotReady,
         /// Degraded: draining takes longer than `scaleIn.timeout`.
         DrainLate,
+        /// Degraded: a kept volume of a group that the manifest omits was never drained.
+        VolumeNotDrained,
         /// Degraded: a group has no master until members return or one is elected by force.
         GroupWaiting,
         /// Degraded: a member holds confirmed messages that its master lacks.
@@ -427,6 +429,7 @@ const DEGRADED: &[R] = &[
     R::NodeLost,
     R::NotReady,
     R::DrainLate,
+    R::VolumeNotDrained,
     R::GroupWaiting,
     R::MemberDiverged,
     R::ForeignLog,

@@ -482,11 +482,14 @@ pub struct DrainStatus {
     /// When the routes stopped offering the group for sends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed_at: Option<Time>,
-    /// Unconsumed messages, rounded up to two significant digits. Never 0 while producers may still
-    /// send.
+    /// Messages that are waited for, once for each reason, rounded up to two significant digits.
+    /// Never 0 while producers may still send, or something cannot be counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining_messages: Option<i64>,
     /// The consumer group with the most unconsumed messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slowest_group: Option<String>,
+    /// What the group still holds, and how to give it up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_for: Option<String>,
 }

@@ -25,6 +25,8 @@ pub const ANNOTATION_PAUSE: &str = "rocketmq.rs/pause";
 pub const ANNOTATION_RESUME_ROLLOUT: &str = "rocketmq.rs/resume-rollout";
 /// Annotation of the cluster: names a group whose draining is not waited for.
 pub const ANNOTATION_SKIP_DRAIN_CHECK: &str = "rocketmq.rs/skip-drain-check";
+/// Annotation of a broker's PVC: `true` says that its messages were drained or given up.
+pub const ANNOTATION_DRAINED: &str = "rocketmq.rs/drained";
 /// Annotation of a lost member's Service, written by the operator: the pod that answers in its place.
 pub const ANNOTATION_STAND_IN: &str = "rocketmq.rs/stand-in";
 /// Annotation of a BrokerGroup: `true` lets clients send to it no more.
@@ -48,6 +50,8 @@ pub const ANNOTATION_RESTART_POD: &str = "rocketmq.rs/restart-pod";
 pub const ANNOTATION_ALLOW_DELETION: &str = "rocketmq.rs/allow-deletion";
 /// Annotation of a Topic, a ConsumerGroup or the cluster: confirms a shorter retention by repeating it.
 pub const ANNOTATION_ALLOW_RETENTION: &str = "rocketmq.rs/allow-retention";
+/// Annotation of the cluster: the URLs of archives whose retained history may become unreadable.
+pub const ANNOTATION_GIVE_UP_ARCHIVE: &str = "rocketmq.rs/give-up-archive";
 /// Annotation of a Topic: confirms a shorter expiry of its lite topics by repeating it.
 pub const ANNOTATION_ALLOW_LITE_TOPIC_EXPIRY: &str = "rocketmq.rs/allow-lite-topic-expiry";
 /// Annotation of a Topic or ConsumerGroup: `true` lets it go although brokers still have what it means.

@@ -85,7 +85,7 @@ pub use cluster::pod::{
     ResourceAmounts, ResourcesSpec,
 };
 pub use cluster::policy::{
-    CanarySpec, DeletionPolicySpec, MaintenanceWindow, MasterUpdate, MonitoringSpec,
+    CanarySpec, DeletionPolicySpec, Expendable, MaintenanceWindow, MasterUpdate, MonitoringSpec,
     NetworkPolicySpec, OperationModeSpec, PdbSpec, PeerSpec, RetainPolicy, ScaleInPolicy,
     ScaleInSpec, UpdateStrategySpec, UpdateType, Weekday,
 };

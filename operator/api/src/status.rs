@@ -45,6 +45,11 @@ pub struct RocketMQClusterStatus {
     /// Numbers of desired, ready, readable and writable broker groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<GroupCounts>,
+    /// Topics with messages beyond their read queues, such as `orders on broker-0`. Consumers get
+    /// those only if the number of read queues is raised again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 20))]
+    pub hidden_messages: Vec<String>,
     /// Security settings in effect, and the state of the certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security: Option<SecurityStatus>,

@@ -81,7 +81,7 @@ pub struct TopicSpec {
     #[serde(default = "defaults::topic_queues")]
     #[schemars(range(min = 1, max = 1024))]
     pub write_queues: i32,
-    /// Number of read queues on each broker group.
+    /// Number of read queues on each broker group. Surplus queues stay readable until they are drained.
     #[serde(default = "defaults::topic_queues")]
     #[schemars(range(min = 1, max = 1024))]
     pub read_queues: i32,
@@ -212,6 +212,10 @@ pub struct TopicStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     pub leaving: Vec<LeavingGroup>,
+    /// Broker groups that keep more than `spec.readQueues` queues readable until those are drained.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128))]
+    pub shrinking: Vec<LeavingGroup>,
     /// What the brokers hold. Present if the topic or the cluster's `archive` has a `retention`, and
     /// every broker group reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -258,16 +262,19 @@ pub enum ManagedSetting {
     Lite,
 }
 
-/// A broker group that a topic is leaving.
+/// A broker group that a topic, or some of its queues, is leaving.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LeavingGroup {
     /// Broker name of the group.
     pub broker: String,
-    /// When the topic was closed for sends on this group.
+    /// When the topic or the queues were closed for sends on this group.
     pub closed_at: Time,
-    /// Unconsumed messages on this group, rounded.
+    /// Messages that are waited for on this group, once for each reason, rounded.
     pub remaining_messages: i64,
+    /// What those are, and how to give them up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_for: Option<String>,
 }
 
 impl Topic {

@@ -9,6 +9,8 @@ use super::pod::{attach, secret_volume};
 use crate::archive_keys::{self, BucketFiles};
 use crate::ha_keys::Key;
 use k8s_openapi::api::core::v1::{ConfigMapVolumeSource, KeyToPath, PodSpec, Volume};
+use kube::ResourceExt as _;
+use rmq_operator_api::keys::ANNOTATION_GIVE_UP_ARCHIVE;
 use rmq_operator_api::{
     BucketRef, CaBundleRef, ClusterRestoreStatus, ExtraVolume, Field, GroupRestoreStatus, Problem,
     Promotion, Reason, RestoreFromSpec, RocketMQCluster,
@@ -46,8 +48,29 @@ impl<'a> Build<'a> {
 
     pub(super) fn archive_keys(&self) -> Vec<Key> {
         let spec = self.cluster.spec.archive.as_deref();
-        spec.map_or_else(Vec::new, |spec| {
+        let mut keys = spec.map_or_else(Vec::new, |spec| {
             archive_keys::archive(spec, &incarnation(self.cluster), &files(spec.bucket()))
+        });
+        let given_up = self.cluster.annotations().get(ANNOTATION_GIVE_UP_ARCHIVE);
+        keys.extend(given_up.map(|urls| (archive_keys::GIVE_UP, urls.clone())));
+        keys
+    }
+
+    /// Whether brokers keep the credentials, the CAs and the folder with which the pod `before` reached `url`.
+    pub(crate) fn keeps_access(&self, url: &str, before: &PodSpec) -> bool {
+        let spec = &self.cluster.spec;
+        let Some(bucket) = spec.archive.as_ref().map(|it| it.bucket()) else {
+            return false;
+        };
+        if let Some(folder) = url.strip_prefix("file://") {
+            let mut volumes = spec.brokers.pod_template.iter().flat_map(|it| &it.volumes);
+            return volumes.any(|volume| holds(volume, folder, false));
+        }
+        let mut after = PodSpec::default();
+        mount(bucket, &mut after);
+        ["credentials", "ca"].into_iter().all(|what| {
+            let name = volume_name(bucket, what);
+            source(before, &name).is_none_or(|old| source(&after, &name) == Some(old))
         })
     }
 
@@ -112,6 +135,16 @@ impl<'a> Build<'a> {
         };
         unmounted.map(problem).collect()
     }
+}
+
+/// The Secret or the ConfigMap behind a pod's volume.
+fn source<'a>(pod: &'a PodSpec, volume: &str) -> Option<&'a String> {
+    let volume = pod.volumes.iter().flatten().find(|it| it.name == volume)?;
+    let secret = volume
+        .secret
+        .as_ref()
+        .and_then(|it| it.secret_name.as_ref());
+    secret.or(volume.config_map.as_ref().map(|it| &it.name))
 }
 
 fn holds(volume: &ExtraVolume, folder: &str, writes: bool) -> bool {

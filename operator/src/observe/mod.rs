@@ -5,17 +5,19 @@
 
 pub mod model;
 mod model_archive;
+mod model_backlog;
 mod model_migration;
 pub mod model_pod;
 mod model_security;
 pub mod model_volume;
 
 pub use model::{
-    Answer, Backlog, BrokerSeen, ClusterSeen, ControllersSeen, DISK_FULL_PERMILLE, ElectionSeen,
-    GroupSeen, MemberKnown, NO_ID, NameServerView, NameServersSeen, ObjectsState, Observed,
-    ProxiesSeen, SetSeen, SyncStateSeen,
+    Answer, BrokerSeen, ClusterSeen, ControllersSeen, DISK_FULL_PERMILLE, ElectionSeen, GroupSeen,
+    MemberKnown, NO_ID, NameServerView, NameServersSeen, ObjectsState, Observed, ProxiesSeen,
+    SetSeen, SyncStateSeen,
 };
 pub use model_archive::ArchiveSeen;
+pub use model_backlog::Backlog;
 pub use model_migration::{GroupMigrationSeen, MigrationSeen};
 pub use model_pod::{LostNode, PodSeen, RoleLabels, Stuck, StuckReason};
 pub use model_security::{Obstacle, SecuritySeen};

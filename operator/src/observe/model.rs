@@ -3,7 +3,7 @@
 //! **Invariant:** an absent fact is told apart from an empty one. A plan made from an [`Observed`]
 //! whose `fresh` is false takes no disruptive step.
 
-use super::{PodSeen, VolumeSeen};
+use super::{Backlog, PodSeen, VolumeSeen};
 use rmq_admin::{ReplicaLag, Risk};
 use rmq_operator_api::{DrainPhase, LogStatus, OutsideEndpoints};
 use rmq_protocol::body::{LogTrust, MemberLog, WaitCause, Waiting};
@@ -66,6 +66,8 @@ pub struct ClusterSeen {
     pub has_finalizer: bool,
     /// Disks of controllers and NameServers.
     pub volumes: Vec<VolumeSeen>,
+    /// PVCs that were never drained and that no group serves, each after the index of its group.
+    pub undrained_volumes: BTreeSet<(i32, String)>,
     /// Kinds that the manifest needs and this Kubernetes does not have.
     pub missing_kinds: Vec<String>,
     /// Services whose load balancers have no address, each after its group if it has one.
@@ -253,7 +255,7 @@ pub struct GroupSeen {
     pub volumes: BTreeMap<i32, VolumeSeen>,
     /// What its brokers say by the pod's ordinal.
     pub brokers: BTreeMap<i32, Answer<BrokerSeen>>,
-    /// What consumers have left.
+    /// What it still holds, while it is drained.
     pub backlog: Option<Answer<Backlog>>,
     /// What the controllers say; none without controllers.
     pub sync: Option<SyncStateSeen>,
@@ -303,6 +305,8 @@ pub struct BrokerSeen {
     /// Its topics and consumer groups without the system's own, as [`rmq_admin::Metadata::hashes`] gives
     /// them; none when they could not be read.
     pub metadata: Option<BTreeMap<u64, Option<u64>>>,
+    /// Topics of which a master holds messages beyond their read queues.
+    pub hidden_topics: Vec<String>,
     /// Live keys that it refused, with the values.
     pub rejected: BTreeMap<String, String>,
     /// End of its log, bytes.
@@ -321,21 +325,6 @@ pub struct BrokerSeen {
     pub replicas: BTreeMap<i64, ReplicaLag>,
     /// Why it should not be restarted now.
     pub risks: Vec<Risk>,
-}
-
-/// What consumers of a group have left.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Backlog {
-    /// Messages, those to be delivered later and again included.
-    pub remaining: i64,
-    /// Those among them that no consumer can read yet.
-    pub undelivered: rmq_admin::Undelivered,
-    /// The consumer group with the most.
-    pub slowest_group: Option<String>,
-    /// When the newest message was stored; none without messages, and while some remain that decide alone.
-    pub newest_at: Option<Timestamp>,
-    /// Hours messages are kept (`fileReservedTime`).
-    pub retention_hours: i64,
 }
 
 /// What the controllers say of a group.

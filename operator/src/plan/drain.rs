@@ -5,11 +5,8 @@
 //! status was lost, the group is made anew and drained again.
 
 use super::{Component, Draft, Step, Wait, WaitKind};
-use crate::observe::{Answer, Backlog, GroupSeen};
+use crate::observe::{Answer, GroupSeen};
 use rmq_operator_api::ScaleInPolicy;
-use rmq_types::Timestamp;
-
-const HOUR_MILLIS: i64 = 3_600_000;
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
     let Some(seen) = draft.observed.groups.get(&index) else {
@@ -115,46 +112,21 @@ fn drained(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> Result<(), String
         }
         None => return Err("the remaining messages have not been counted yet".to_owned()),
     };
-    if let Some(reason) = backlog.undelivered.reason() {
-        return Err(reason.to_owned());
+    if draft.desired.scale_in.policy == ScaleInPolicy::WaitRetention
+        && !backlog.has_log_expired(draft.now)
+    {
+        let hours = backlog.retention_hours;
+        return Err(format!(
+            "the newest message is still within the retention period of {hours} hours"
+        ));
     }
-    match draft.desired.scale_in.policy {
-        ScaleInPolicy::WaitRetention => expired(backlog, draft.now)?,
-        ScaleInPolicy::WaitConsumed | ScaleInPolicy::Force => consumed(backlog)?,
+    if let Some(reason) = &backlog.waiting_for {
+        return Err(reason.clone());
     }
     if seen.may_get_sends(draft.now, draft.desired.scale_in.quiet_millis) {
         return Err("producers may still have the old route (scaleIn.quietPeriod)".to_owned());
     }
     Ok(())
-}
-
-fn consumed(backlog: &Backlog) -> Result<(), String> {
-    if backlog.remaining <= 0 {
-        return Ok(());
-    }
-    let most = backlog
-        .slowest_group
-        .as_ref()
-        .map(|group| format!(", most of them by {group}"))
-        .unwrap_or_default();
-    Err(format!(
-        "{} messages are not consumed{most}",
-        crate::status::rounded(backlog.remaining)
-    ))
-}
-
-fn expired(backlog: &Backlog, now: Timestamp) -> Result<(), String> {
-    let Some(newest) = backlog.newest_at else {
-        return Ok(());
-    };
-    let kept = backlog.retention_hours.saturating_mul(HOUR_MILLIS);
-    if now.since(newest) > kept {
-        return Ok(());
-    }
-    let hours = backlog.retention_hours;
-    Err(format!(
-        "the newest message is still within the retention period of {hours} hours"
-    ))
 }
 
 /// Its set is gone or going: registration, disks, objects.

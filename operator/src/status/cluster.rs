@@ -15,8 +15,8 @@ use rmq_operator_api::{
     RocketMQClusterStatus, RolloutStatus, VersionStatus, WaitingOn, is_downgrade,
 };
 
-/// Most names in `groups.degraded`.
-const DEGRADED_MAX: usize = 20;
+/// Most names in `groups.degraded` and `hiddenMessages`.
+const NAMED_MAX: usize = 20;
 
 /// The status of the cluster; `members` are those of its groups.
 #[must_use]
@@ -48,6 +48,7 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
         controllers: controllers(facts, previous, members),
         proxies: proxies(facts),
         groups: Some(groups(facts)),
+        hidden_messages: hidden_messages(facts),
         // An older CRD refuses a status with this field, so it appears only once it has something to say.
         security: Some(facts.observed.security.status.clone()).filter(|now| {
             previous.security.is_some() || *now != rmq_operator_api::SecurityStatus::default()
@@ -337,13 +338,23 @@ fn groups(facts: &Facts<'_>) -> GroupCounts {
     group_counts(&view, degraded.map(|(group, _)| group))
 }
 
+/// No condition reports these: nobody can tell whether they were given up on purpose.
+fn hidden_messages(facts: &Facts<'_>) -> Vec<String> {
+    let named = facts.observed.groups.values().flat_map(|group| {
+        let master = group.master().and_then(|ordinal| group.broker(ordinal));
+        let topics = master.into_iter().flat_map(|it| &it.hidden_topics);
+        topics.map(|topic| format!("{topic} on {}", group.broker_name))
+    });
+    named.take(NAMED_MAX).collect()
+}
+
 /// Renders the groups of a view; `degraded` are those to name.
 pub(crate) fn group_counts<'a>(
     view: &ClusterView,
     degraded: impl Iterator<Item = &'a GroupView>,
 ) -> GroupCounts {
     let (ready, desired) = (view.count(GroupView::is_ready), view.groups.len());
-    let degraded = degraded.take(DEGRADED_MAX);
+    let degraded = degraded.take(NAMED_MAX);
     GroupCounts {
         desired: count(desired),
         ready: count(ready),

@@ -8,7 +8,7 @@ use super::conditions::{Conditions, Truth, find};
 use super::health::{missing_on, name_server_name};
 use super::history::{EVICTION, history};
 use super::replication::{is_writable, lacking, read_routing, said};
-use super::texts::{rounded, rounded_bytes, rounded_millis, shortened, sized};
+use super::texts::{rounded_bytes, rounded_millis, shortened, sized};
 use super::{Facts, durability, time, view};
 use crate::observe::{Answer, GroupSeen, NO_ID, PodSeen};
 use crate::plan::{Component, GroupWanted, Step, WaitKind, held, member_role, unsafe_to_restart};
@@ -395,6 +395,8 @@ fn drain(
         _ => None,
     };
     let quiet_millis = facts.desired.scale_in.quiet_millis;
+    let waiting_for = backlog.and_then(|backlog| backlog.waiting_for.clone());
+    let is_empty = waiting_for.is_none() && !seen.may_get_sends(facts.now, quiet_millis);
     Some(DrainStatus {
         phase,
         since: before.map_or_else(|| time(facts.now), |before| before.since.clone()),
@@ -403,8 +405,9 @@ fn drain(
             told.unwrap_or_else(|| time(facts.now))
         }),
         remaining_messages: backlog
-            .map(|backlog| rounded(backlog.remaining))
-            .filter(|left| *left > 0 || marked || !seen.may_get_sends(facts.now, quiet_millis)),
+            .map(|backlog| backlog.remaining)
+            .filter(|left| *left > 0 || marked || is_empty),
+        waiting_for,
         slowest_group: backlog.and_then(|backlog| backlog.slowest_group.clone()),
     })
 }

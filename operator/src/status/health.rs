@@ -10,6 +10,7 @@ use crate::observe::{
 };
 use crate::plan::{WaitKind, held, roll};
 use rmq_admin::Problem;
+use rmq_operator_api::keys::ANNOTATION_DRAINED;
 use rmq_operator_api::{ConditionReason as R, ConditionType as T};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -426,7 +427,23 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     if let Some(wait) = late {
         return set(Truth::True, R::DrainLate, &wait.reason);
     }
+    if let Some(message) = undrained_volumes(facts) {
+        return set(Truth::True, R::VolumeNotDrained, &message);
+    }
     set(Truth::False, R::AllHealthy, "no faults detected");
+}
+
+/// The names come last, because a long message is truncated.
+fn undrained_volumes(facts: &Facts<'_>) -> Option<String> {
+    let volumes = &facts.observed.cluster.undrained_volumes;
+    let groups = volumes.last()?.0.saturating_add(1);
+    let names: Vec<&str> = volumes.iter().map(|(_, name)| name.as_str()).collect();
+    Some(format!(
+        "no broker serves the messages on volumes that were never drained; set brokers.groups to \
+         {groups} to serve them, and lower it afterwards to drain them; to give them up, delete these \
+         PVCs or annotate them with {ANNOTATION_DRAINED}=true: {}",
+        names.join(", ")
+    ))
 }
 
 /// A disk that somebody deleted and that its pod still has: one with the only copy first. What the operator

@@ -30,14 +30,44 @@ pub(super) async fn exec(
     context: Option<&str>,
     args: &AdminArgs,
 ) -> anyhow::Result<String> {
-    let cluster = server.cluster(&args.cluster).await?;
+    let has_input = !std::io::stdin().is_terminal();
+    let mut command = command(server, context, &args.cluster, has_input).await?;
+    Err(command.args(&args.arguments).exec()).context("cannot run kubectl")
+}
+
+/// What `rocketmq admin` prints with these arguments, followed by its errors.
+pub(super) async fn output(
+    server: &Server,
+    context: Option<&str>,
+    cluster: &str,
+    arguments: &[&str],
+) -> anyhow::Result<String> {
+    let mut command =
+        tokio::process::Command::from(command(server, context, cluster, false).await?);
+    let output = command
+        .args(arguments)
+        .output()
+        .await
+        .context("cannot run kubectl")?;
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    anyhow::ensure!(output.status.success(), "{}", text.trim_end());
+    Ok(text)
+}
+
+async fn command(
+    server: &Server,
+    context: Option<&str>,
+    name: &str,
+    has_input: bool,
+) -> anyhow::Result<Command> {
+    let cluster = server.cluster(name).await?;
     // The command shares the pod's memory limit, and a NameServer is the cheapest to lose.
     let role = if cluster.spec.own_name_servers() > 0 {
         "namesrv"
     } else {
         "broker"
     };
-    let selector = format!("{LABEL_CLUSTER}={},{LABEL_COMPONENT}={role}", args.cluster);
+    let selector = format!("{LABEL_CLUSTER}={name},{LABEL_COMPONENT}={role}");
     let params = ListParams::default()
         .labels(&selector)
         .fields("status.phase=Running");
@@ -46,13 +76,12 @@ pub(super) async fn exec(
         .iter()
         .find(|pod| pod.metadata.deletion_timestamp.is_none());
     let pod = pod.with_context(|| format!("no running pod matches {selector}"))?;
-    let error = Command::new("kubectl")
+    let mut command = Command::new("kubectl");
+    command
         .args(context.map(|name| format!("--context={name}")))
         .args(["exec", "-n", &server.namespace, "-c", role, &pod.name_any()])
-        .args((!std::io::stdin().is_terminal()).then_some("--stdin"))
+        .args(has_input.then_some("--stdin"))
         .args(["--", "rocketmq", "admin", "--namesrv"])
-        .arg(Names::of(&cluster).name_server_list())
-        .args(&args.arguments)
-        .exec();
-    Err(error).context("cannot run kubectl")
+        .arg(Names::of(&cluster).name_server_list());
+    Ok(command)
 }

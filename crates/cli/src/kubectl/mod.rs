@@ -146,7 +146,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         let server = Server::find(cli.place).await?;
         let text = match cli.command {
             Command::Status { cluster } => status::show(&server, cluster.as_deref()).await?,
-            Command::Plan(args) => Box::pin(plan::show(&server, &args)).await?,
+            Command::Plan(args) => Box::pin(plan::show(&server, context.as_deref(), &args)).await?,
             Command::Restart(args) => act::restart(&server, &args).await?,
             Command::Switchover(args) => act::switchover(&server, &args).await?,
             Command::Elect(args) => act::elect(&server, &args).await?,

@@ -2,11 +2,13 @@
 //!
 //! **Invariant:** nothing is written.
 
-use super::Server;
+use super::{Server, admin};
 use crate::operator;
 use crate::say::say;
 use rmq_operator::run::{ObjectChange, Preview, preview};
 use rmq_operator_api::RocketMQCluster;
+use rmq_operator_api::keys::ANNOTATION_GIVE_UP_ARCHIVE;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// `kubectl rmq plan`
@@ -20,7 +22,11 @@ pub(super) struct PlanArgs {
     file: Option<PathBuf>,
 }
 
-pub(super) async fn show(server: &Server, args: &PlanArgs) -> anyhow::Result<String> {
+pub(super) async fn show(
+    server: &Server,
+    context: Option<&str>,
+    args: &PlanArgs,
+) -> anyhow::Result<String> {
     let manifest = match &args.file {
         None => None,
         Some(path) => {
@@ -44,7 +50,27 @@ pub(super) async fn show(server: &Server, args: &PlanArgs) -> anyhow::Result<Str
     let place = (namespace.as_str(), name.as_str());
     let options = operator::for_preview(&namespace);
     let found = Box::pin(preview(server.client.clone(), options, place, manifest)).await?;
-    Ok(text(&found))
+    let server = Server {
+        client: server.client.clone(),
+        namespace,
+        is_named: server.is_named,
+    };
+    let mut sections = vec![text(&found)];
+    let affected: BTreeSet<_> = found
+        .removed
+        .iter()
+        .chain(found.abandoned_archives.keys())
+        .collect();
+    for broker in affected {
+        let arguments = ["holdings", "--broker", broker];
+        sections.push(
+            match admin::output(&server, context, &name, &arguments).await {
+                Ok(list) => format!("{broker} holds now:\n{}", list.trim_end()),
+                Err(error) => format!("cannot list all that {broker} holds: {error:#}"),
+            },
+        );
+    }
+    Ok(sections.join("\n\n"))
 }
 
 /// Where `kubectl apply` would put a manifest: its own namespace wins over that of the context, and must be the
@@ -95,6 +121,12 @@ fn text(preview: &Preview) -> String {
     lines.extend(preview.restarts.iter().map(|pod| format!("restart {pod}")));
     let removed = preview.removed.iter();
     lines.extend(removed.map(|group| format!("remove  {group}, once it is empty")));
+    lines.extend(preview.abandoned_archives.iter().map(|(broker, url)| {
+        format!(
+            "wait    nothing is applied while {broker} retains history, unless the cluster has the \
+             annotation {ANNOTATION_GIVE_UP_ARCHIVE}={url}"
+        )
+    }));
     if lines.is_empty() {
         return "no changes".to_owned();
     }

@@ -181,6 +181,9 @@ fn told(status: &RocketMQClusterStatus, groups: &[&BrokerGroup]) -> Vec<String> 
     );
     lines.extend(status.waiting_on.as_ref().map(waits));
     lines.dedup();
+    lines.extend(status.hidden_messages.iter().map(|topic| {
+        format!("topic {topic} has messages beyond its read queues: raise them to serve those")
+    }));
     if let Some(last) = &status.last_failover {
         let pause = last.rto_millis.map(|millis| format!(" after {millis} ms"));
         lines.push(format!(

@@ -87,9 +87,15 @@ pub enum MasterUpdate {
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ScaleInSpec {
     /// What to wait for. `WaitConsumed`: every consumer group has consumed every message, including
-    /// delayed and retried ones. `WaitRetention`: the newest message is older than
-    /// `fileReservedTime`. `Force`: nothing, so unconsumed messages are not delivered.
+    /// delayed and retried ones, and the rest is in `giveUp`. `WaitRetention`: every message is older
+    /// than its retention. `Force`: nothing, so unconsumed messages are not delivered.
     pub policy: ScaleInPolicy,
+    /// What a removed group, a moved topic and removed queues may lose instead of waiting for it to
+    /// expire. `DeadLetters`: dead letters. `History`: consumed messages of topics whose retention is
+    /// longer than the log's. `TopicsWithoutReader`: messages that no consumer group reads.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 3))]
+    pub give_up: Vec<Expendable>,
     /// After this time the status reports that draining is overdue. The timeout never causes a
     /// group to be removed.
     pub timeout: DurationText,
@@ -103,6 +109,7 @@ impl Default for ScaleInSpec {
     fn default() -> Self {
         Self {
             policy: ScaleInPolicy::WaitConsumed,
+            give_up: Vec::new(),
             quiet_period: DurationText::seconds(defaults::SCALE_IN_QUIET_SECONDS),
             timeout: DurationText::parse(defaults::SCALE_IN_TIMEOUT)
                 .expect("the default is a length of time: tested in defaults"),
@@ -120,6 +127,17 @@ pub enum ScaleInPolicy {
     WaitRetention,
     /// Nothing: what was not consumed stays on the kept disk and reaches nobody.
     Force,
+}
+
+/// Retained messages that no consumer is waiting for.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub enum Expendable {
+    /// Dead letters.
+    DeadLetters,
+    /// Consumed messages of topics whose retention is longer than the log's.
+    History,
+    /// Messages that no consumer group reads.
+    TopicsWithoutReader,
 }
 
 /// Settings for the PodDisruptionBudgets.

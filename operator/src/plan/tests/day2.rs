@@ -219,7 +219,7 @@ fn a_group_with_messages_left_is_closed_and_stays() {
     assert!(last.steps.is_empty());
     assert_eq!(
         waits(&last, WaitKind::Drain),
-        ["1300 messages are not consumed"]
+        ["it still holds 1300 unread messages of orders"]
     );
     assert!(world.observed.groups[&1].has_set());
     world.backlog.insert(1, 0);

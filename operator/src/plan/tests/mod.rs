@@ -80,3 +80,14 @@ fn restarts(steps: &[Step]) -> Vec<&str> {
         })
         .collect()
 }
+
+/// The backlog of a group with so many unread messages.
+pub(crate) fn unread(count: i64) -> crate::observe::Backlog {
+    use rmq_protocol::body::{Holding, HoldingKind, Holdings};
+    let item = Holding::counted(HoldingKind::Unread, "orders", None, count.unsigned_abs());
+    let holdings = Holdings {
+        items: vec![item],
+        newest_at: None,
+    };
+    crate::observe::Backlog::of(&holdings, &[])
+}

@@ -136,7 +136,10 @@ fn a_group_whose_broker_group_is_deleted_while_it_drains_is_drained_again_before
     assert_eq!(refusal.invariant, guard::Invariant::I18, "{refusal}");
     let (steps, last) = pass(&mut world, &one, 8);
     assert_eq!(texts(&steps), ["apply objects of group 1"]);
-    assert_eq!(last.waits[0].reason, "5 messages are not consumed");
+    assert_eq!(
+        last.waits[0].reason,
+        "it still holds 5 unread messages of orders"
+    );
     world.backlog.insert(1, 0);
     assert_eq!(
         texts(&run(&mut world, &one)),

@@ -407,9 +407,8 @@ impl World {
             })
             .collect();
         group.backlog = Some(Answer::Known(Backlog {
-            remaining: self.backlog.get(&index).copied().unwrap_or_default(),
             retention_hours: 72,
-            ..Backlog::default()
+            ..super::unread(self.backlog.get(&index).copied().unwrap_or_default())
         }));
         let wanted = desired.groups.contains_key(&index);
         let open = group

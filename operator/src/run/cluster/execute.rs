@@ -5,8 +5,8 @@
 //! it counts. A step that cannot be taken is told; the next look decides again.
 
 use super::addresses::broker_address;
-use super::finalize;
 use super::objects::Parts;
+use super::{finalize, kept_volumes};
 use crate::build::Kind;
 use crate::build::config::{READ_ONLY, READ_WRITE, SHUT};
 use crate::observe::Observed;
@@ -309,6 +309,7 @@ impl<'a> Hands<'a> {
                 .write_status(&object, object.status.as_ref(), &status)
                 .await?;
         }
+        Box::pin(kept_volumes::mark(self.parts, group, false)).await?;
         self.permit(group, ordinal, READ_WRITE).await
     }
 
@@ -446,6 +447,7 @@ impl<'a> Hands<'a> {
             closed_at: status.drain.and_then(|drain| drain.closed_at),
             remaining_messages: Some(0),
             slowest_group: None,
+            waiting_for: None,
         });
         self.context()
             .write_status(&object, object.status.as_ref(), &status)
@@ -471,6 +473,7 @@ impl<'a> Hands<'a> {
                 controllers.forget(&name, &[]).await?;
             }
         }
+        Box::pin(kept_volumes::mark(self.parts, group, true)).await?;
         let uid = object.uid().unwrap_or_default();
         self.delete(Kind::BrokerGroup, &object.name_any(), &uid)
             .await

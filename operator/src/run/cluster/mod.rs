@@ -7,11 +7,13 @@
 
 pub(super) mod address_map;
 pub(super) mod addresses;
+mod archive_change;
 mod catalog;
 mod default_quota;
 mod default_retention;
 mod execute;
 mod finalize;
+pub(super) mod kept_volumes;
 mod layout;
 mod manifest;
 mod mastership;
@@ -84,6 +86,7 @@ impl Reconcile for RocketMQCluster {
         let mut problems = problems(&named, context);
         problems.extend(missing);
         problems.extend(Box::pin(default_retention::problem(parts)).await);
+        problems.extend(Box::pin(archive_change::problem(parts)).await);
         // Boxed, like the calls below, to keep the future of a reconcile small.
         let mut desired = Box::new(desired(parts));
         desired.controllers.target = controllers;
@@ -183,7 +186,9 @@ fn told_of((step, error): &(Step, StepError)) -> Option<Wait> {
 fn again(plan: &Plan, observed: &Observed, now: Timestamp, quiet_millis: i64) -> Duration {
     let drains = observed.groups.values().any(|group| {
         group.backlog.as_ref().is_some_and(|backlog| {
-            backlog.known().is_none_or(|left| left.remaining > 0)
+            backlog
+                .known()
+                .is_none_or(|left| left.waiting_for.is_some())
                 || group.may_get_sends(now, quiet_millis)
         })
     });
@@ -381,7 +386,8 @@ fn too_few_node_ports(build: Build<'_>) -> Option<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::{Answer, Backlog};
+    use crate::observe::Answer;
+    use crate::plan::tests::unread;
 
     #[test]
     fn a_broker_that_gave_no_answer_is_asked_again_soon() {
@@ -396,10 +402,7 @@ mod tests {
     fn a_cordoned_group_is_asked_again_soon_until_nothing_is_left() {
         for (remaining, wait) in [(1, WAITING), (0, AT_REST)] {
             let mut observed = Observed::default();
-            observed.groups.entry(0).or_default().backlog = Some(Answer::Known(Backlog {
-                remaining,
-                ..Backlog::default()
-            }));
+            observed.groups.entry(0).or_default().backlog = Some(Answer::Known(unread(remaining)));
             let now = Timestamp::from_millis(1_000);
             assert_eq!(again(&Plan::default(), &observed, now, 0), wait);
         }

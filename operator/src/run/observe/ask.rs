@@ -247,6 +247,7 @@ async fn broker(
         version: runtime.rmq_version,
         commit: runtime.rmq_commit,
         metadata: Some(metadata.hashes(placed)),
+        hidden_topics: runtime.hidden.into_keys().collect(),
         max_offset: runtime.log_end.unwrap_or_default(),
         disk_used_permille: runtime
             .disk_ratio

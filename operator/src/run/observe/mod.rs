@@ -24,6 +24,7 @@ use crate::observe::{
 };
 use crate::plan::Component;
 use crate::run::cluster::addresses::{broker_address, named};
+use crate::run::cluster::kept_volumes;
 use crate::run::cluster::objects::{Made, Parts};
 use crate::run::resources::topic;
 use crate::run::runtime::nodes;
@@ -150,6 +151,7 @@ fn shared(parts: Parts<'_>, sight: &Sight) -> ClusterSeen {
         uid: cluster.uid().unwrap_or_default(),
         has_finalizer: cluster.finalizers().iter().any(|f| f == FINALIZER_CLUSTER),
         volumes: own_volumes(sight),
+        undrained_volumes: kept_volumes::undrained(parts),
         missing_kinds: parts.missing_kinds(),
         pending_balancers: outside::pending(parts),
         tells_balancers: build.is_balanced() && build.advertised_from() == AdvertisedFrom::Service,

@@ -53,21 +53,17 @@ async fn mark(
 
 fn standing(broker: &str, drain: Option<&DrainStatus>) -> Standing {
     let left = drain.filter(|drain| drain.phase >= DrainPhase::Draining);
-    match left.and_then(|drain| drain.remaining_messages) {
-        None => Standing::Running(format!(
-            "{broker} is being closed for sends; producers will notice at their next route \
-                 refresh"
-        )),
-        Some(0) => Standing::Succeeded(format!(
-            "{broker} is drained; it accepts no sends until you run `kubectl rmq uncordon`"
-        )),
-        Some(left) => {
-            let slowest = drain.and_then(|drain| drain.slowest_group.as_ref());
-            let most =
-                slowest.map_or_else(String::new, |group| format!(", most of them by {group}"));
-            Standing::Running(format!("{left} messages are not consumed{most}"))
-        }
+    if let Some(what) = left.and_then(|drain| drain.waiting_for.as_ref()) {
+        return Standing::Running(format!("{broker} is draining: {what}"));
     }
+    if left.is_some_and(|drain| drain.remaining_messages == Some(0)) {
+        return Standing::Succeeded(format!(
+            "{broker} is drained; it accepts no sends until you run `kubectl rmq uncordon`"
+        ));
+    }
+    Standing::Running(format!(
+        "{broker} is being closed for sends; producers will notice at their next route refresh"
+    ))
 }
 
 #[cfg(test)]
@@ -81,7 +77,8 @@ mod tests {
             since: crate::status::time(rmq_types::Timestamp::default()),
             closed_at: None,
             remaining_messages: left,
-            slowest_group: Some("billing".to_owned()),
+            slowest_group: None,
+            waiting_for: left.and_then(|left| crate::plan::tests::unread(left).waiting_for),
         };
         let of = |drain: DrainStatus| standing("broker-1", Some(&drain));
         for open in [
@@ -92,9 +89,7 @@ mod tests {
             assert!(matches!(&open, Standing::Running(text) if text.contains("being closed")));
         }
         let busy = of(drain(DrainPhase::Draining, Some(40)));
-        assert!(
-            matches!(&busy, Standing::Running(text) if text.contains("most of them by billing"))
-        );
+        assert!(matches!(&busy, Standing::Running(text) if text.contains("40 unread messages")));
         let done = of(drain(DrainPhase::Draining, Some(0)));
         assert!(matches!(done, Standing::Succeeded(_)));
     }

@@ -87,7 +87,7 @@ fn master(parts: Parts<'_>, index: i32) -> Master {
 }
 
 /// Groups that have a `BrokerGroup` and may have messages.
-fn undrained(parts: Parts<'_>) -> BTreeSet<i32> {
+pub(crate) fn undrained(parts: Parts<'_>) -> BTreeSet<i32> {
     let (stores, name) = (&parts.context.stores, parts.cluster.name_any());
     let groups = stores.groups.of_cluster(parts.namespace(), &name);
     let undrained = groups.iter().filter_map(|group| {
@@ -99,7 +99,8 @@ fn undrained(parts: Parts<'_>) -> BTreeSet<i32> {
     undrained.collect()
 }
 
-fn master_address(parts: Parts<'_>, index: i32) -> Result<String, String> {
+/// Where the master that a group's status names listens.
+pub(crate) fn master_address(parts: Parts<'_>, index: i32) -> Result<String, String> {
     let status = parts.group(index).and_then(|group| group.status);
     let master = status.and_then(|status| status.current_master);
     let pod = master.ok_or("it has no master")?.pod;
@@ -119,7 +120,7 @@ pub(crate) struct Outcome {
     pub(crate) held: Vec<String>,
     /// A broker refused it.
     pub(crate) refused: bool,
-    /// What is still to come on groups that it shall leave.
+    /// What is still to come on groups that it, or a part of it, shall leave.
     pub(crate) pending: Vec<String>,
 }
 

@@ -2,6 +2,7 @@
 
 use super::brokers::Scene;
 use super::*;
+use rmq_protocol::body::HoldingKind;
 use rmq_protocol::header::GET_ARCHIVE_STATUS;
 use std::sync::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -273,4 +274,47 @@ async fn a_missing_secret_or_key_is_named_while_brokers_run_and_get_the_manifest
         .insert(GET_ARCHIVE_STATUS, report.to_string());
     scene.settle().await;
     assert_eq!(scene.brokers[0].manifest, None);
+}
+
+#[tokio::test]
+async fn an_edit_that_cuts_brokers_off_from_their_history_waits_for_a_confirmation() {
+    let mut start = Scene::new("Internal").await;
+    (start.world).edit(&json!({"archive": {"url": "s3://old", "credentialsSecret": "keys"}}));
+    start.settle().await;
+    let is_old = |scene: &Scene| {
+        scene.brokers[0]
+            .config
+            .get("archiveUrl")
+            .is_some_and(|it| it == "s3://old")
+    };
+    for (archive, kind, is_held) in [
+        (Value::Null, HoldingKind::History, true),
+        (Value::Null, HoldingKind::Unread, false),
+        (
+            json!({"url": "s3://new", "credentialsSecret": "other"}),
+            HoldingKind::History,
+            true,
+        ),
+        (json!({"url": "s3://new"}), HoldingKind::History, false),
+    ] {
+        let mut scene = start.clone();
+        scene.brokers[1].hold(kind, 60);
+        scene.world.edit(&json!({"archive": archive}));
+        scene.settle().await;
+        assert_eq!(is_old(&scene), is_held, "{archive}: {}", scene.status());
+        if is_held {
+            let why = message(&scene, "Ready");
+            assert!(
+                why.contains("of orders") && why.contains("give-up-archive=s3://old"),
+                "{why}"
+            );
+            assert_eq!(scene.starts(), start.starts());
+            let word =
+                json!({"metadata": {"annotations": {"rocketmq.rs/give-up-archive": "s3://old"}}});
+            scene.world.put(&path(Kind::RocketMQCluster, "shop"), word);
+            scene.settle().await;
+            assert!(!is_old(&scene));
+            assert_eq!(scene.brokers[0].config["archiveGiveUp"], "s3://old");
+        }
+    }
 }

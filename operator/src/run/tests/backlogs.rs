@@ -2,15 +2,9 @@
 
 use super::brokers::Scene;
 use super::*;
-use rmq_protocol::body::TopicConfig;
+use rmq_protocol::body::{Holding, HoldingKind, Holdings, TopicConfig};
 use rmq_protocol::remoting::request_code as code;
 use rmq_types::{Clock as _, SystemClock};
-
-/// An answer about one queue of `orders`.
-fn of_queue(id: i32, offsets: &Value) -> String {
-    let queue = json!({"brokerName": "broker-1", "queueId": id, "topic": "orders"});
-    format!(r#"{{"offsetTable":{{{queue}:{offsets}}}}}"#)
-}
 
 async fn running() -> Scene {
     let mut scene = Scene::new("Internal").await;
@@ -31,59 +25,146 @@ async fn assert_goes(scene: &mut Scene) {
     assert!(!scene.brokers[1].runs, "{}", scene.group_status(1));
 }
 
+/// No consumer group has an offset anywhere.
+async fn without_readers() -> Scene {
+    let mut scene = running().await;
+    for broker in &mut scene.brokers {
+        broker.says = [(code::GET_BROKER_CONSUME_STATS, "{}".to_owned())].into();
+    }
+    scene
+}
+
+fn give_up(scene: &mut Scene, values: &[&str]) {
+    scene.world.edit(&json!({"scaleIn": {"giveUp": values}}));
+}
+
+const EXPENDABLE: [&str; 3] = ["DeadLetters", "History", "TopicsWithoutReader"];
+
 #[tokio::test]
-async fn pending_timers_and_open_transactions_are_waited_for_and_named() {
-    for (policy, key, reason) in [
+async fn what_a_consumer_will_get_is_waited_for_and_named_whatever_is_given_up() {
+    let start = running().await;
+    for (policy, kind, words) in [
         (
             "WaitConsumed",
-            "pendingTimers_orders",
-            "timer messages are pending",
+            HoldingKind::Timer,
+            "3 pending timer messages",
         ),
         (
+            "WaitConsumed",
+            HoldingKind::Light,
+            "of orders in light queues",
+        ),
+        ("WaitRetention", HoldingKind::Delayed, "3 delayed messages"),
+        (
             "WaitRetention",
-            "openTransactions_orders",
-            "transactions are open",
+            HoldingKind::Transaction,
+            "3 open transactions",
         ),
     ] {
-        let mut scene = running().await;
+        let mut scene = start.clone();
         scene.world.edit(&json!({"scaleIn": {"policy": policy}}));
-        let runtime = json!({"table": {key: "3"}}).to_string();
-        scene.brokers[1]
-            .says
-            .insert(code::GET_BROKER_RUNTIME_INFO, runtime);
+        give_up(&mut scene, &EXPENDABLE);
+        scene.brokers[1].hold(kind, 3);
         let status = kept(&mut scene).await;
         assert_eq!(status["drain"]["remainingMessages"], 3);
         assert!(
-            status["transition"]["reason"].to_string().contains(reason),
+            status["transition"]["reason"].to_string().contains(words),
             "{status}"
         );
-        scene.brokers[1].says.clear();
+        scene.brokers[1].hold(HoldingKind::Consumed, 3);
         assert_goes(&mut scene).await;
     }
 }
 
 #[tokio::test]
-async fn messages_in_a_queue_that_is_read_and_no_longer_written_are_waited_for() {
+async fn what_no_consumer_waits_for_goes_only_with_the_value_that_the_status_names() {
+    let start = without_readers().await;
+    for (kind, value) in [
+        (HoldingKind::DeadLetter, "DeadLetters"),
+        (HoldingKind::History, "History"),
+        (HoldingKind::NoReader, "TopicsWithoutReader"),
+        (HoldingKind::LightNoReader, "TopicsWithoutReader"),
+    ] {
+        let mut scene = start.clone();
+        scene.brokers[1].hold(kind, 5);
+        let others: Vec<_> = EXPENDABLE.into_iter().filter(|it| *it != value).collect();
+        give_up(&mut scene, &others);
+        kept(&mut scene).await;
+        let why = scene.status()["waitingOn"]["reason"].to_string();
+        let remedy = format!("add {value} to the cluster's spec.scaleIn.giveUp");
+        assert!(why.contains("of orders") && why.contains(&remedy), "{why}");
+        give_up(&mut scene, &[value]);
+        assert_goes(&mut scene).await;
+    }
+}
+
+#[tokio::test]
+async fn what_cannot_be_counted_is_waited_for_and_never_reported_as_zero() {
     let mut scene = running().await;
-    let left = of_queue(7, &json!({"brokerOffset": 9, "consumerOffset": 4}));
-    scene.brokers[1].says.insert(code::GET_CONSUME_STATS, left);
-    assert_eq!(kept(&mut scene).await["drain"]["remainingMessages"], 5);
-    scene.brokers[1].says.clear();
+    scene.brokers[1].holds.items = vec![Holding::unknown(HoldingKind::Timer, "not indexed yet")];
+    let drain = &kept(&mut scene).await["drain"];
+    assert_eq!(drain["remainingMessages"], Value::Null);
+    assert!(drain["waitingFor"].to_string().contains("not indexed yet"));
+}
+
+#[tokio::test]
+async fn unread_messages_of_a_long_retention_do_not_expire_with_the_log() {
+    let mut scene = running().await;
+    (scene.world).edit(&json!({"scaleIn": {"policy": "WaitRetention", "giveUp": ["History"]}}));
+    scene.brokers[1].hold(HoldingKind::Unread, 4);
+    let history = Holding::counted(HoldingKind::History, "orders", None, 9);
+    scene.brokers[1].holds.items.push(history);
+    assert_eq!(kept(&mut scene).await["drain"]["remainingMessages"], 4);
+    scene.brokers[1].hold(HoldingKind::Unread, 4);
     assert_goes(&mut scene).await;
 }
 
 #[tokio::test]
 async fn a_consumer_group_that_has_read_a_topic_on_another_broker_only_is_waited_for() {
     let mut scene = running().await;
-    let nobody = (code::GET_BROKER_CONSUME_STATS, "{}".to_owned());
-    let stored = of_queue(0, &json!({"minOffset": 2, "maxOffset": 9}));
-    scene.brokers[1].says = [nobody.clone(), (code::GET_TOPIC_STATS_INFO, stored)].into();
+    store_unread_orders(&mut scene);
     let drain = &kept(&mut scene).await["drain"];
     assert_eq!(drain["remainingMessages"], 7);
     assert_eq!(drain["slowestGroup"], "billing");
-    // What nobody reads anywhere is not.
-    scene.brokers[0].says = [nobody].into();
+}
+
+#[tokio::test]
+async fn a_kept_volume_is_named_unless_its_group_was_drained_since_it_was_last_open() {
+    let mut scene = running().await;
+    scene.world.edit(&json!({"brokers": {"groups": 1}}));
     assert_goes(&mut scene).await;
+    scene.assert_stable();
+    scene.world.edit(&json!({"brokers": {"groups": 2}}));
+    scene.settle().await;
+    // As after a deletion of the cluster, which takes everything of the group but its volume.
+    let claim = path(Kind::PersistentVolumeClaim, "data-shop-broker-1-0");
+    (scene.world.objects).retain(|at, _| *at == claim || !at.contains("shop-broker-1"));
+    scene.world.edit(&json!({"brokers": {"groups": 1}}));
+    scene.settle().await;
+    let degraded = scene.condition("Degraded");
+    assert_eq!(degraded["reason"], "VolumeNotDrained");
+    for words in ["data-shop-broker-1-0", "brokers.groups to 2"] {
+        assert!(
+            degraded["message"].to_string().contains(words),
+            "{degraded}"
+        );
+    }
+    let given_up = json!({"metadata": {"annotations": {"rocketmq.rs/drained": "true"}}});
+    scene.world.put(&claim, given_up);
+    scene.settle().await;
+    assert_eq!(scene.condition("Degraded")["status"], "False");
+}
+
+#[tokio::test]
+async fn the_status_names_a_topic_with_messages_beyond_its_read_queues() {
+    let mut scene = running().await;
+    let runtime = json!({"table": {"hiddenMessages_orders": "3"}}).to_string();
+    scene.brokers[1].says = [(code::GET_BROKER_RUNTIME_INFO, runtime)].into();
+    scene.settle().await;
+    assert_eq!(
+        scene.status()["hiddenMessages"],
+        json!(["orders on broker-1"])
+    );
 }
 
 fn silence_first_group(scene: &mut Scene) {
@@ -91,13 +172,13 @@ fn silence_first_group(scene: &mut Scene) {
     scene.world.put(&pod, json!({"status": {"podIP": null}}));
 }
 
-/// The second group holds seven old messages of `orders`, and no consumer has been there.
+/// The second group holds seven old messages of `orders`, and no consumer has been there. They may go if none reads it.
 fn store_unread_orders(scene: &mut Scene) {
-    let offsets = json!({"minOffset": 2, "maxOffset": 9, "lastUpdateTimestamp": 1});
+    give_up(scene, &["TopicsWithoutReader"]);
+    scene.brokers[1].hold(HoldingKind::NoReader, 7);
     scene.brokers[1].says = [
         (code::GET_BROKER_CONSUME_STATS, "{}".to_owned()),
         (code::GET_ALL_TOPIC_CONFIG, with_queues(1)),
-        (code::GET_TOPIC_STATS_INFO, of_queue(0, &offsets)),
     ]
     .into();
 }
@@ -173,20 +254,6 @@ async fn a_group_that_got_a_topic_of_a_silent_group_later_waits_for_that_group()
 }
 
 #[tokio::test]
-async fn what_a_tool_has_not_read_after_a_look_at_a_topic_is_not_waited_for() {
-    let mut scene = running().await;
-    let left = of_queue(0, &json!({"brokerOffset": 9, "consumerOffset": 4}));
-    let of = |group: &str| {
-        let stats = format!(r#"{{"consumeStatsList":[{{"{group}":[{left}]}}]}}"#);
-        [(code::GET_BROKER_CONSUME_STATS, stats)].into()
-    };
-    scene.brokers[1].says = of("billing");
-    assert_eq!(kept(&mut scene).await["drain"]["remainingMessages"], 5);
-    scene.brokers[1].says = of(rmq_admin::TOOLS_GROUP);
-    assert_goes(&mut scene).await;
-}
-
-#[tokio::test]
 async fn an_empty_group_stays_while_producers_may_send_to_it_by_an_old_route() {
     let mut scene = running().await;
     scene.world.edit(&json!({"scaleIn": {"quietPeriod": "1h"}}));
@@ -199,15 +266,9 @@ async fn an_empty_group_stays_while_producers_may_send_to_it_by_an_old_route() {
     let long_ago = json!({"status": {"drain": {"closedAt": "2020-01-01T00:00:00Z"}}});
     let group = path(Kind::BrokerGroup, "shop-broker-1");
     scene.world.put(&group, long_ago);
-    let now = SystemClock.now().millis();
-    let sent = of_queue(0, &json!({"maxOffset": 1, "lastUpdateTimestamp": now}));
-    scene.brokers[1].says = [
-        (code::GET_ALL_TOPIC_CONFIG, with_queues(1)),
-        (code::GET_TOPIC_STATS_INFO, sent),
-    ]
-    .into();
+    scene.brokers[1].holds.newest_at = Some(SystemClock.now().millis());
     assert_waits(kept(&mut scene).await);
-    scene.brokers[1].says.clear();
+    scene.brokers[1].holds = Holdings::default();
     assert_goes(&mut scene).await;
 }
 

@@ -7,6 +7,7 @@
 use super::*;
 use bytes::{Buf as _, BytesMut};
 use rmq_net::tls::Transport;
+use rmq_protocol::body::{Holding, HoldingKind, Holdings, OtherReaders};
 use rmq_protocol::java_properties;
 use rmq_protocol::remoting::{Command, Serializer, Split, request_code as code, split_frame};
 use std::sync::Mutex;
@@ -27,6 +28,8 @@ pub(super) struct Broker {
     pub(super) registered: bool,
     /// Messages that are not consumed: one less with each pass in which it runs and takes no sends.
     pub(super) left: u32,
+    /// What it lists besides those.
+    pub(super) holds: Holdings,
     /// What it answers instead of the usual, by request code.
     pub(super) says: BTreeMap<i32, String>,
     /// The manifest that it was given last for its archive.
@@ -52,6 +55,34 @@ impl Broker {
         self.starts += 1;
     }
 
+    /// From now on it lists so many old messages of `orders`.
+    pub(super) fn hold(&mut self, kind: HoldingKind, count: u64) {
+        self.holds = Holdings {
+            items: vec![Holding::counted(kind, "orders", None, count)],
+            newest_at: Some(1),
+        };
+    }
+
+    /// As on a real broker, a topic has a reader if the request names one.
+    fn holdings(&self, request: &Command) -> Holdings {
+        let others = OtherReaders::from_json(&request.body).unwrap().readers;
+        let mut all = self.holds.clone();
+        for item in &mut all.items {
+            let reader = others.get(&item.topic).and_then(|groups| groups.first());
+            if item.kind == HoldingKind::NoReader && reader.is_some() {
+                (item.kind, item.group) = (HoldingKind::Unread, reader.cloned());
+            }
+        }
+        let left = Holding::counted(
+            HoldingKind::Unread,
+            "orders",
+            Some("billing"),
+            self.left.into(),
+        );
+        all.items.extend((self.left > 0).then_some(left));
+        all
+    }
+
     pub(super) fn answer(&mut self, request: &Command) -> String {
         match request.code {
             asked if let Some(body) = self.says.get(&asked) => body.clone(),
@@ -65,6 +96,7 @@ impl Broker {
                 self.manifest = String::from_utf8(request.body.to_vec()).ok();
                 String::new()
             }
+            rmq_protocol::header::GET_HOLDINGS => json!(self.holdings(request)).to_string(),
             code::GET_BROKER_CONSUME_STATS => {
                 let queue = json!({"brokerName": "b", "queueId": 0, "topic": "orders"});
                 let offsets = json!({"brokerOffset": self.left});

@@ -1,7 +1,7 @@
 //! Figures that are others at every look. Time is made to pass.
 
 use super::*;
-use crate::observe::{Answer, Backlog, BrokerSeen, Observed, PodSeen};
+use crate::observe::{Answer, BrokerSeen, Observed, PodSeen};
 use crate::plan::Plan;
 use crate::run::cluster::objects::Parts;
 use crate::run::cluster::{Pass, desired, told};
@@ -46,7 +46,8 @@ async fn what_a_drain_has_left_is_told_at_a_pace_and_that_nothing_is_at_once() {
     let mut world = World::new();
     add_group(&mut world);
     let since = "2026-01-01T00:00:00Z";
-    let drain = json!({"phase": "Draining", "since": since, "remainingMessages": 90});
+    let drain =
+        json!({"phase": "Draining", "since": since, "remainingMessages": 90, "waitingFor": "90"});
     let group = path(Kind::BrokerGroup, "shop-broker-0");
     world.put(&group, json!({"status": {"drain": drain}}));
     let (client, _server) = mock::pair();
@@ -54,10 +55,8 @@ async fn what_a_drain_has_left_is_told_at_a_pace_and_that_nothing_is_at_once() {
     let cluster = &context.stores.cluster("mq", "shop").unwrap();
     let told = |remaining: i64| {
         let mut observed = Observed::default();
-        observed.groups.entry(0).or_default().backlog = Some(Answer::Known(Backlog {
-            remaining,
-            ..Backlog::default()
-        }));
+        observed.groups.entry(0).or_default().backlog =
+            Some(Answer::Known(crate::plan::tests::unread(remaining)));
         steady(Parts { context, cluster }, &mut observed);
         let backlog = observed.groups[&0].backlog.as_ref().unwrap();
         backlog.known().unwrap().remaining

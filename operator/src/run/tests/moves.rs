@@ -1,8 +1,8 @@
-//! A topic that goes from one broker group to another.
+//! A topic that goes from one broker group to another, or loses queues.
 
 use super::brokers::{Reply, Scene, listen};
 use super::*;
-use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
+use rmq_protocol::body::{HoldingKind, SubscriptionGroupConfig, TopicConfig};
 use rmq_protocol::header::GET_ROSTER;
 use rmq_protocol::remoting::{Command, request_code as code, response_code};
 
@@ -31,7 +31,8 @@ impl Orders {
             code::QUERY_CONSUMER_OFFSET => return with(response_code::QUERY_NOT_FOUND),
             code::UPDATE_AND_CREATE_TOPIC => {
                 let mut config = TopicConfig::named("orders");
-                (config.read_queue_nums, config.write_queue_nums) = (1, 1);
+                config.read_queue_nums = field("readQueueNums").parse().unwrap();
+                config.write_queue_nums = field("writeQueueNums").parse().unwrap();
                 config.perm = field("perm").parse().unwrap();
                 if request.ext.get("attributes").is_some() {
                     config.attributes = [("message.type".into(), "NORMAL".into())].into();
@@ -82,15 +83,13 @@ async fn on_first(deletion: &str) -> Scene {
     assert_eq!(scene.brokers[1].orders, Orders::default());
     let billing = SubscriptionGroupConfig::named("billing");
     let groups = json!({"subscriptionGroupTable": {"billing": billing}});
-    let queue = json!({"brokerName": "broker-0", "queueId": 0, "topic": "orders"});
-    let left = format!(r#"{{"offsetTable":{{{queue}:{{"brokerOffset":100}}}}}}"#);
+    scene.brokers[0].hold(HoldingKind::NoReader, 100);
     scene.brokers[0].says = [
         (code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, groups.to_string()),
         (
             code::QUERY_TOPIC_CONSUME_BY_WHO,
             json!({"groupList": ["billing"]}).to_string(),
         ),
-        (code::GET_CONSUME_STATS, left),
     ]
     .into();
     scene.brokers[0].orders.changes.clear();
@@ -100,7 +99,7 @@ async fn on_first(deletion: &str) -> Scene {
 fn closed_long_ago(scene: &mut Scene) {
     let first =
         json!({"broker": "broker-0", "closedAt": "2020-01-01T00:00:00Z", "remainingMessages": 0});
-    let status = json!({"status": {"leaving": [first]}});
+    let status = json!({"status": {"leaving": [first], "shrinking": [first]}});
     scene.world.put(&path(Kind::Topic, "second"), status);
 }
 
@@ -126,8 +125,11 @@ async fn a_topic_is_opened_at_its_new_place_and_leaves_the_old_one_when_it_is_co
         assert_eq!(scene.brokers[1].orders.changes, arrival);
         assert_eq!(told["leaving"][0]["remainingMessages"], 100);
         closed_long_ago(&mut scene);
-        assert_waits(&status(&mut scene).await, "billing has not consumed");
-        scene.brokers[0].says.remove(&code::GET_CONSUME_STATS);
+        assert_waits(
+            &status(&mut scene).await,
+            "100 unread messages of orders for billing",
+        );
+        scene.brokers[0].hold(HoldingKind::Consumed, 100);
         let ready = &status(&mut scene).await["conditions"][0];
         assert_eq!(ready["status"], "True", "{ready}");
         assert_eq!(
@@ -141,7 +143,7 @@ async fn a_topic_is_opened_at_its_new_place_and_leaves_the_old_one_when_it_is_co
 #[tokio::test]
 async fn a_topic_that_somebody_opens_again_is_closed_and_its_producers_are_waited_for_anew() {
     let mut scene = on_first("Delete").await;
-    scene.brokers[0].says.remove(&code::GET_CONSUME_STATS);
+    scene.brokers[0].hold(HoldingKind::Consumed, 100);
     place(&mut scene, &json!({"groups": [1]}));
     closed_long_ago(&mut scene);
     assert_waits(&status(&mut scene).await, "producers may still have");
@@ -195,18 +197,71 @@ async fn a_topic_is_not_opened_and_its_time_not_forgotten_while_its_readers_are_
 }
 
 #[tokio::test]
-async fn messages_that_have_expired_are_not_waited_for() {
-    let mut scene = on_first("Delete").await;
+async fn a_move_deletes_lite_topics_and_history_only_when_they_are_given_up() {
+    let start = on_first("Delete").await;
+    for (kind, value) in [
+        (HoldingKind::LightNoReader, "TopicsWithoutReader"),
+        (HoldingKind::History, "History"),
+    ] {
+        let mut scene = start.clone();
+        scene.brokers[0].hold(kind, 20);
+        place(&mut scene, &json!({"groups": [1]}));
+        scene.look_at_topic().await;
+        closed_long_ago(&mut scene);
+        assert_waits(&status(&mut scene).await, value);
+        assert!(scene.brokers[0].orders.config.is_some());
+        scene.world.edit(&json!({"scaleIn": {"giveUp": [value]}}));
+        scene.look_at_topic().await;
+        assert_eq!(scene.brokers[0].orders.config, None);
+    }
+}
+
+#[tokio::test]
+async fn a_move_that_deletes_nothing_does_not_wait_for_history() {
+    let mut scene = on_first("Retain").await;
+    scene.brokers[0].hold(HoldingKind::History, 20);
     place(&mut scene, &json!({"groups": [1]}));
-    let queue = json!({"brokerName": "broker-0", "queueId": 0, "topic": "orders"});
-    let stored = format!(r#"{{"offsetTable":{{{queue}:{{"minOffset":93,"maxOffset":100}}}}}}"#);
-    scene.brokers[0]
-        .says
-        .insert(code::GET_TOPIC_STATS_INFO, stored);
+    scene.look_at_topic().await;
+    closed_long_ago(&mut scene);
+    assert_eq!(status(&mut scene).await["conditions"][0]["status"], "True");
+}
+
+#[tokio::test]
+async fn surplus_queues_are_closed_to_sends_then_drained_and_then_closed_to_reads() {
+    let mut scene = on_first("Retain").await;
+    let queues = |scene: &Scene| {
+        let config = scene.brokers[0].orders.config.as_ref().unwrap();
+        (config.write_queue_nums, config.read_queue_nums)
+    };
+    place(&mut scene, &json!({"readQueues": 16, "writeQueues": 16}));
+    scene.look_at_topic().await;
+    place(&mut scene, &json!({"readQueues": 8, "writeQueues": 8}));
     assert_eq!(
-        status(&mut scene).await["leaving"][0]["remainingMessages"],
-        7
+        status(&mut scene).await["shrinking"][0]["remainingMessages"],
+        100
     );
+    closed_long_ago(&mut scene);
+    assert_waits(&status(&mut scene).await, "100 unread messages");
+    assert_eq!(queues(&scene), (8, 16));
+
+    scene.brokers[0].hold(HoldingKind::Consumed, 100);
+    place(&mut scene, &json!({"readQueues": 4, "writeQueues": 4}));
+    assert_waits(&status(&mut scene).await, "producers may still have");
+    assert_eq!(queues(&scene), (4, 16));
+    closed_long_ago(&mut scene);
+    assert_eq!(status(&mut scene).await["conditions"][0]["status"], "True");
+    assert_eq!(queues(&scene), (4, 4));
+}
+
+#[tokio::test]
+async fn an_adopted_parent_keeps_its_type_while_its_lite_topics_hold_messages() {
+    let mut scene = on_first("Retain").await;
+    let config = scene.brokers[0].orders.config.as_mut().unwrap();
+    config.attributes = [("message.type".into(), "LITE".into())].into();
+    scene.brokers[0].hold(HoldingKind::Light, 20);
+    closed_long_ago(&mut scene);
+    assert_waits(&status(&mut scene).await, "in light queues");
+    assert_eq!(scene.brokers[0].orders.changes, Vec::<String>::new());
 }
 
 #[tokio::test]

@@ -19,7 +19,9 @@ use crate::run::runtime::scope::Stores;
 use crate::run::security::final_stage;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Client, Resource as _, ResourceExt as _};
-use rmq_operator_api::keys::{ANNOTATION_RESTART, LABEL_GROUP};
+use rmq_operator_api::keys::{
+    ANNOTATION_ALLOW_RETENTION, ANNOTATION_GIVE_UP_ARCHIVE, ANNOTATION_RESTART, LABEL_GROUP,
+};
 use rmq_operator_api::{BrokerGroupStatus, MemberRole, Problem, RocketMQCluster, validate_change};
 use rmq_types::Timestamp;
 use std::collections::BTreeMap;
@@ -61,6 +63,8 @@ pub struct Preview {
     pub restarts: Vec<String>,
     /// Groups that would be emptied and removed.
     pub removed: Vec<String>,
+    /// The archives that groups would lose access to, by broker name. Nothing is applied while those retain history.
+    pub abandoned_archives: BTreeMap<String, String>,
 }
 
 /// An object that would be written.
@@ -90,12 +94,16 @@ pub async fn preview(
         cluster.metadata.uid.clone_from(&old.metadata.uid);
         cluster.metadata.creation_timestamp = old.creation_timestamp();
         cluster.status.clone_from(&old.status);
-        // No manifest has it, so an apply leaves it; pods would be restarted without it.
-        if let Some(token) = old.annotations().get(ANNOTATION_RESTART) {
-            let kept = cluster
-                .annotations_mut()
-                .entry(ANNOTATION_RESTART.to_owned());
-            kept.or_insert_with(|| token.clone());
+        // An apply leaves what `kubectl annotate` has set: confirmations, and the last restart.
+        for key in [
+            ANNOTATION_RESTART,
+            ANNOTATION_ALLOW_RETENTION,
+            ANNOTATION_GIVE_UP_ARCHIVE,
+        ] {
+            if let Some(value) = old.annotations().get(key) {
+                let kept = cluster.annotations_mut().entry(key.to_owned());
+                kept.or_insert_with(|| value.clone());
+            }
         }
         learn(&mut options, &stores, old);
     }
@@ -259,6 +267,9 @@ fn look(parts: Parts<'_>, old: Option<&RocketMQCluster>) -> Preview {
         let names = parts.build().names();
         let gone = parts.cluster.spec.brokers.groups..old.spec.brokers.groups;
         preview.removed = gone.map(|index| names.broker_name(index)).collect();
+        let abandoned = super::archive_change::abandoned(parts).into_iter();
+        let named = abandoned.map(|(index, url)| (names.broker_name(index), url));
+        preview.abandoned_archives = named.collect();
     }
     preview
 }

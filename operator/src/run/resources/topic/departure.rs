@@ -1,160 +1,163 @@
-//! When a topic that was closed on a broker group has left it.
+//! A topic, or some of its queues, leaves a broker group: closed to sends, drained, closed to reads.
 //!
-//! **Invariant:** pure. It has not while anything of it there is unconsumed, or may still come: brokers,
-//! like Java's, take sends to a closed topic from a producer with an old route, and delayed messages that they
-//! accepted before.
+//! **Invariant:** nothing is closed to reads while the broker lists something that was not given up, or while more may
+//! come: brokers, like Java's, accept sends from a producer with an old route.
 
-use rmq_admin::{BrokerRuntime, Undelivered};
-use rmq_operator_api::DurationText;
-use std::collections::BTreeMap;
-use std::fmt;
+use super::placement::{Found, Placement, Readers};
+use super::{MESSAGE_TYPE, wanted};
+use crate::observe::Backlog;
+use crate::status::{time, timestamp};
+use rmq_admin::{AskError, Part};
+use rmq_operator_api::{Expendable, LeavingGroup, ManagedMode, ObjectDeletionPolicy};
+use rmq_protocol::body::{Holdings, OtherReaders, PERM_WRITE, TopicConfig};
+use rmq_protocol::lite::is_parent;
+use rmq_types::{Clock as _, SystemClock};
 use std::time::Duration;
 
-const DAY: Duration = Duration::from_hours(24);
+/// What is still waited for, if anything.
+type Wait = Result<Option<String>, AskError>;
 
-/// What a group has of a topic that it takes no more sends for.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Remains {
-    /// Messages that are not consumed, by consumer group; empty where nobody reads the topic.
-    pub(super) unread: BTreeMap<String, i64>,
-    /// Messages that are stored.
-    pub(super) stored: i64,
-    /// Time since it was closed, or since its newest message came if that is less.
-    pub(super) quiet_for: Duration,
-    /// The longest delay of any message that waits on that broker; nobody can say of which topic it is.
-    pub(super) longest_delay: Duration,
-    /// Its timer messages and open transactions.
-    pub(super) undelivered: Undelivered,
-}
-
-/// What a topic waits for before it has left.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Wait {
-    Consumers { group: String },
-    Retention,
-    Producers,
-    DelayedMessages,
-    Undelivered(&'static str),
-}
-
-impl fmt::Display for Wait {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Consumers { group } => write!(f, "{group} has not consumed all messages"),
-            Self::Retention => {
-                f.write_str("no consumer group reads the topic, so its messages must expire first")
-            }
-            Self::Undelivered(reason) => f.write_str(reason),
-            Self::Producers => f.write_str("producers may still have the old route"),
-            Self::DelayedMessages => {
-                f.write_str("delayed messages for the topic may still be pending")
+impl Placement<'_> {
+    /// The topic as it is written, except for what would hide messages of the topic that a broker `has`.
+    pub(super) fn harmless(self, has: Option<&TopicConfig>) -> TopicConfig {
+        let mut config = wanted(self.topic, has);
+        if let Some(has) = has.filter(|_| self.topic.spec.managed == ManagedMode::Full) {
+            let queues = has.read_queue_nums.max(has.write_queue_nums);
+            config.read_queue_nums = config.read_queue_nums.max(queues);
+            if is_parent(&has.attributes)
+                && let Some(kind) = has.attributes.get(MESSAGE_TYPE)
+            {
+                config
+                    .attributes
+                    .insert(MESSAGE_TYPE.to_owned(), kind.clone());
             }
         }
-    }
-}
-
-impl Remains {
-    /// Messages that somebody has still to read.
-    pub(super) fn messages(&self) -> i64 {
-        let unread = self.unread.values().copied().max().unwrap_or(self.stored);
-        unread.saturating_add(self.undelivered.total())
+        config
     }
 
-    /// None when it has left; producers send by an old route for `quiet_period` at most.
-    pub(super) fn wait(&self, quiet_period: Duration) -> Option<Wait> {
-        if let Some(reason) = self.undelivered.reason() {
-            return Some(Wait::Undelivered(reason));
-        }
-        // The first by name, so that the words do not change while two of them race.
-        if let Some((group, _)) = self.unread.iter().find(|(_, left)| **left > 0) {
-            let group = group.clone();
-            Some(Wait::Consumers { group })
-        } else if self.unread.is_empty() && self.stored > 0 {
-            Some(Wait::Retention)
-        } else if self.quiet_for < quiet_period {
-            Some(Wait::Producers)
-        } else if self.quiet_for < quiet_period.saturating_add(self.longest_delay) {
-            Some(Wait::DelayedMessages)
-        } else {
-            None
-        }
-    }
-}
-
-/// The longest of the `levels` (`messageDelayLevel`) at which messages wait, by a broker's runtime figures. One
-/// that cannot be read is endless.
-pub(super) fn longest_delay(levels: &str, runtime: &BrokerRuntime) -> Duration {
-    let levels: Vec<&str> = levels.split_whitespace().collect();
-    let waiting = runtime.delayed.iter().filter(|(_, left)| **left != Some(0));
-    let delay = |level: usize| {
-        let text = levels.get(level.checked_sub(1)?)?;
-        match text.strip_suffix('d') {
-            Some(days) => DAY.checked_mul(days.parse().ok()?),
-            None => Some(DurationText::parse(text).ok()?.get()),
-        }
-    };
-    let delays = waiting.map(|(level, _)| delay(*level).unwrap_or(Duration::MAX));
-    delays.max().unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const ROUTES_KEPT: Duration = Duration::from_secs(40);
-
-    fn consumed() -> Remains {
-        Remains {
-            unread: [("billing".to_owned(), 0)].into(),
-            stored: 100,
-            quiet_for: ROUTES_KEPT,
-            longest_delay: Duration::ZERO,
-            undelivered: Undelivered::default(),
-        }
+    /// Whether [`Self::harmless`] holds a part of the spec back on this group.
+    pub(super) fn shrinks(self, home: &Found) -> bool {
+        let has = home.config.as_ref();
+        self.harmless(has) != wanted(self.topic, has)
     }
 
-    #[test]
-    fn a_topic_has_left_when_it_is_consumed_and_nothing_more_can_come() {
-        assert_eq!(consumed().wait(ROUTES_KEPT), None);
-        let with = |change: fn(&mut Remains)| {
-            let mut remains = consumed();
-            change(&mut remains);
-            remains.wait(ROUTES_KEPT)
+    /// Applies the rest of the spec once that hides nothing. The group has [`Self::harmless`] by now.
+    pub(super) async fn shrink(
+        self,
+        (broker, home): (&str, &Found),
+        readers: &Readers,
+        told: &mut Option<LeavingGroup>,
+    ) -> Wait {
+        let (admin, at) = (self.admin, &home.address);
+        // Read again, because this reconcile may have changed its attributes.
+        let Some(has) = admin.topic_config(at, self.name).await? else {
+            return Ok(Some("the topic was deleted meanwhile".to_owned()));
         };
-        let group = "audit".to_owned();
-        assert_eq!(
-            with(|it| it.unread.extend([("audit".to_owned(), 1)])),
-            Some(Wait::Consumers { group })
-        );
-        assert_eq!(
-            with(|it| it.undelivered.timers = 1),
-            Some(Wait::Undelivered("timer messages are pending"))
-        );
-        assert_eq!(with(|it| it.unread.clear()), Some(Wait::Retention));
-        assert_eq!(with(|it| it.quiet_for /= 2), Some(Wait::Producers));
-        assert_eq!(
-            with(|it| it.longest_delay = DAY),
-            Some(Wait::DelayedMessages)
-        );
-        assert_eq!(
-            with(|it| (it.unread, it.stored) = (BTreeMap::new(), 0)),
-            None
-        );
+        let group = told.get_or_insert_with(|| closed_now(broker));
+        if readers.doubt.is_some() {
+            return Ok(readers.doubt.clone());
+        }
+        let (wanted, others) = (wanted(self.topic, Some(&has)), self.others(readers));
+        let hidden = admin
+            .hidden_at(at, self.name, (&has, &wanted), &others)
+            .await?;
+        let wait = self.wait(group, &hidden, &self.scale_in.give_up);
+        if wait.is_none() {
+            admin.put_topic_config(at, &wanted).await?;
+            *told = None;
+        }
+        Ok(wait)
     }
 
-    #[test]
-    fn only_delay_levels_at_which_messages_wait_are_waited_for() {
-        let of = |figures: &[(u8, &str)]| {
-            let figure = |(level, offsets): &(u8, &str)| {
-                let key = format!("scheduleMessageOffset_{level}");
-                (key, (*offsets).to_owned())
-            };
-            let table = figures.iter().map(figure).collect();
-            longest_delay("1s 2m 3d", &(&rmq_protocol::body::KvTable { table }).into())
+    /// The next step away from a broker; keeps what is `told` of it true.
+    pub(super) async fn leave(
+        self,
+        (broker, Found { address, config }): (&str, Found),
+        may_close: bool,
+        readers: &Readers,
+        told: &mut Option<LeavingGroup>,
+    ) -> Wait {
+        let waits = |why: &str| Ok(Some(why.to_owned()));
+        let Some(mut config) = config else {
+            *told = None;
+            return Ok(None);
         };
-        assert_eq!(of(&[]), Duration::ZERO);
-        assert_eq!(of(&[(1, "0,4"), (2, "3,4"), (3, "9,9")]).as_secs(), 120);
-        assert_eq!(of(&[(3, "8,9")]), DAY * 3);
-        assert_eq!(of(&[(4, "8,9")]), Duration::MAX);
+        if config.perm & PERM_WRITE != 0 {
+            *told = None;
+        }
+        if self.topic.spec.managed == ManagedMode::AdoptOnly {
+            return waits("the group still has the topic (managed: AdoptOnly)");
+        }
+        if !may_close {
+            return waits("the target groups do not accept sends yet");
+        }
+        let closed = self.topic.spec.permission.bits() & !PERM_WRITE;
+        if config.perm != closed {
+            config.perm = closed;
+            self.admin.put_topic_config(&address, &config).await?;
+        }
+        let group = told.get_or_insert_with(|| closed_now(broker));
+        if let Some(doubt) = &readers.doubt {
+            return waits(doubt);
+        }
+        let (part, others) = (Part::Topic(self.name), self.others(readers));
+        let holdings = self.admin.holdings_at(&address, part, &others).await?;
+        let deletes = self.topic.spec.deletion_policy == ObjectDeletionPolicy::Delete;
+        let mut give_up = self.scale_in.give_up.clone();
+        if !deletes {
+            // The group goes on serving it.
+            give_up.push(Expendable::History);
+        }
+        let wait = self.wait(group, &holdings, &give_up);
+        if wait.is_none() && deletes {
+            self.admin.delete_topic_of(&address, self.name).await?;
+            tracing::info!(
+                topic = self.name.as_str(),
+                broker,
+                "deleted the topic from a group that it has left"
+            );
+            *told = None;
+        }
+        Ok(wait)
+    }
+
+    fn others(self, readers: &Readers) -> OtherReaders {
+        let groups = readers.groups.keys().cloned().collect();
+        OtherReaders {
+            readers: [(self.name.as_str().to_owned(), groups)].into(),
+        }
+    }
+
+    /// Notes in `group` what is left, and says what is waited for. Old figures stay until new ones are due.
+    fn wait(
+        self,
+        group: &mut LeavingGroup,
+        holdings: &Holdings,
+        give_up: &[Expendable],
+    ) -> Option<String> {
+        let left = Backlog::of(holdings, give_up);
+        let still_waits = group.waiting_for.is_some() && left.waiting_for.is_some();
+        let moved =
+            (group.remaining_messages, &group.waiting_for) != (left.remaining, &left.waiting_for);
+        if moved && (!still_waits || (self.are_figures_due)()) {
+            (group.remaining_messages, group.waiting_for) = (left.remaining, left.waiting_for);
+        }
+        let closed_at = timestamp(&group.closed_at);
+        let last = left
+            .newest_at
+            .map_or(closed_at, |newest| newest.max(closed_at));
+        let quiet = Duration::from_millis(SystemClock.now().since(last).max(0).unsigned_abs());
+        let may_get_sends = quiet < self.scale_in.quiet_period.get();
+        let producers = may_get_sends.then(|| "producers may still have the old route".to_owned());
+        group.waiting_for.clone().or(producers)
+    }
+}
+
+fn closed_now(broker: &str) -> LeavingGroup {
+    LeavingGroup {
+        broker: broker.to_owned(),
+        closed_at: time(SystemClock.now()),
+        remaining_messages: 0,
+        waiting_for: None,
     }
 }

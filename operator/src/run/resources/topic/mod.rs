@@ -23,6 +23,7 @@ use rmq_protocol::body::TopicConfig;
 use rmq_protocol::retention::ATTRIBUTE;
 use rmq_types::{ClusterName, TopicName};
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 /// Attribute of a topic that says what its messages are.
 const MESSAGE_TYPE: &str = "message.type";
@@ -55,6 +56,7 @@ impl BrokerResource for Topic {
 
     async fn apply(&self, name: &TopicName, target: &Target<'_>) -> Result<Looked, NotApplied> {
         let quota = QuotaWish::of_topic(self).map_err(invalid)?;
+        let is_due = LazyLock::new(|| target.context.figures.are_due(self));
         let placement = placement::Placement {
             quota: quota.as_ref(),
             retention: RetentionWish::of_topic(self).map_err(invalid)?,
@@ -62,7 +64,8 @@ impl BrokerResource for Topic {
             topic: self,
             name,
             admin: &target.admin,
-            quiet_period: target.cluster.spec.scale_in.quiet_period.get(),
+            scale_in: &target.cluster.spec.scale_in,
+            are_figures_due: &|| *is_due,
         };
         Ok(Box::pin(placement.look(target.context, target.cluster)).await)
     }
@@ -101,6 +104,7 @@ impl BrokerResource for Topic {
         ];
         let details = report.details.unwrap_or_else(|| Details {
             leaving: old.leaving.clone(),
+            shrinking: old.shrinking.clone(),
             stored: None,
             lite_topics: None,
         });
@@ -111,6 +115,7 @@ impl BrokerResource for Topic {
             summary: report.outcome.summary(),
             applied: report.outcome.applied,
             leaving: details.leaving,
+            shrinking: details.shrinking,
             stored: details.stored,
             lite_topics: details.lite_topics,
             conditions: vec![report.ready],
@@ -168,6 +173,7 @@ fn of_placed(
 /// What the status shows besides the [`Outcome`].
 pub(crate) struct Details {
     leaving: Vec<LeavingGroup>,
+    shrinking: Vec<LeavingGroup>,
     stored: Option<StoredStatus>,
     lite_topics: Option<i64>,
 }

@@ -4,26 +4,20 @@
 //! topic's consumer groups have a place at its beginning there. Every step is read off the brokers, so that an
 //! operator may end between any two.
 
-use super::departure::{Remains, longest_delay};
-use super::{Details, Looked, wanted};
+use super::{Details, Looked};
 use crate::run::cluster::objects::Parts;
-use crate::run::observe::backlog::sum;
 use crate::run::resources::broker_object::{self, Master, Outcome};
 use crate::run::resources::lite::{self, ExpiryWish};
 use crate::run::resources::quota::{QuotaTables, QuotaWish};
 use crate::run::resources::retention::{self, Applied, RetentionWish};
 use crate::run::runtime::context::Context;
-use crate::status::{rounded, time, timestamp};
 use rmq_admin::{AdminClient, AskError, Groups};
 use rmq_operator_api::{
-    LeavingGroup, ManagedMode, ObjectDeletionPolicy, RocketMQCluster, StoredStatus, Topic,
-    TopicType,
+    LeavingGroup, ManagedMode, RocketMQCluster, ScaleInSpec, StoredStatus, Topic, TopicType,
 };
 use rmq_protocol::body::{PERM_WRITE, TopicConfig};
 use rmq_protocol::lite::Binding;
-use rmq_types::pop::PopTopic;
-use rmq_types::{Clock as _, GroupName, QueueOffset, SystemClock, Timestamp, TopicName, system};
-use std::time::Duration;
+use rmq_types::{GroupName, QueueOffset, TopicName, system};
 
 /// One topic, and who asks its brokers.
 #[derive(Clone, Copy)]
@@ -34,8 +28,9 @@ pub(super) struct Placement<'a> {
     pub(super) quota: Option<&'a QuotaWish>,
     pub(super) retention: Option<RetentionWish>,
     pub(super) expiry: Option<ExpiryWish>,
-    /// The cluster's `scaleIn.quietPeriod`.
-    pub(super) quiet_period: Duration,
+    pub(super) scale_in: &'a ScaleInSpec,
+    /// Whether the status may change for new figures alone; the same throughout one reconcile.
+    pub(super) are_figures_due: &'a (dyn Fn() -> bool + Sync),
 }
 
 /// A broker group, and what its master has of the topic; the error is why nobody knows.
@@ -44,17 +39,17 @@ struct Place {
     found: Result<Found, String>,
 }
 
-struct Found {
-    address: String,
-    config: Option<TopicConfig>,
+pub(super) struct Found {
+    pub(super) address: String,
+    pub(super) config: Option<TopicConfig>,
 }
 
 /// The consumer groups that read the topic anywhere.
 #[derive(Default)]
-struct Readers {
-    groups: Groups,
+pub(super) struct Readers {
+    pub(super) groups: Groups,
     /// Why there may be more.
-    doubt: Option<String>,
+    pub(super) doubt: Option<String>,
 }
 
 impl Placement<'_> {
@@ -77,7 +72,7 @@ impl Placement<'_> {
             }
         }
         let mut readers = Readers::default();
-        if found(&homes).any(|home| self.is_new(home))
+        if found(&homes).any(|home| self.is_new(home) || self.shrinks(home))
             || found(&others).any(|other| other.config.is_some())
         {
             for place in homes.iter().chain(&others) {
@@ -98,10 +93,11 @@ impl Placement<'_> {
             None => None,
         };
         let may_close = takes_sends && outcome.verdict().0;
+        let shrinking = Box::pin(self.shrink_all(&homes, &readers, &mut outcome)).await;
         let mut leaving = Vec::new();
         for Place { broker, found } in others {
             // It stays as it is told through a look that fails: its time is not counted anew.
-            let mut told = self.told(&broker).cloned();
+            let mut told = told(self.topic.status.as_ref().map(|it| &it.leaving), &broker);
             let left = match found {
                 Ok(found) => {
                     let left = self.leave((&broker, found), may_close, &readers, &mut told);
@@ -113,13 +109,42 @@ impl Placement<'_> {
             outcome.pending.extend(left);
             leaving.extend(told);
         }
-        self.steady(context, &mut leaving);
         let details = Details {
             leaving,
+            shrinking,
             stored,
             lite_topics,
         };
         (outcome, details)
+    }
+
+    async fn shrink_all(
+        self,
+        homes: &[Place],
+        readers: &Readers,
+        outcome: &mut Outcome,
+    ) -> Vec<LeavingGroup> {
+        let mut shrinking = Vec::new();
+        for Place { broker, found } in homes {
+            let mut told = told(self.topic.status.as_ref().map(|it| &it.shrinking), broker);
+            if let Ok(home) = found {
+                if !self.shrinks(home) {
+                    continue;
+                }
+                // Queues that were open until now get a quiet period of their own.
+                let writes = home.config.as_ref().map(|it| it.write_queue_nums);
+                told.take_if(|_| writes > Some(self.topic.spec.write_queues));
+                if outcome.applied.contains(broker) {
+                    let wait = self.shrink((broker, home), readers, &mut told).await;
+                    let wait = wait.unwrap_or_else(|error| Some(error.to_string()));
+                    outcome.pending.extend(wait.map(|why| {
+                        format!("{broker} keeps serving the queues that the spec removes: {why}")
+                    }));
+                }
+            }
+            shrinking.extend(told);
+        }
+        shrinking
     }
 
     /// Only for those who use retention: an older CRD refuses a status with this field.
@@ -176,7 +201,7 @@ impl Placement<'_> {
     fn is_new(self, home: &Found) -> bool {
         let closed = |has: &TopicConfig| {
             let changes = self.topic.spec.managed == ManagedMode::Full;
-            changes && has.perm & PERM_WRITE == 0 && *has != wanted(self.topic, Some(has))
+            changes && has.perm & PERM_WRITE == 0 && *has != self.harmless(Some(has))
         };
         home.config.as_ref().is_none_or(closed)
     }
@@ -224,10 +249,10 @@ impl Placement<'_> {
         Ok(applied)
     }
 
-    /// Whether the broker has the topic as it is written, afterwards.
+    /// Whether the broker has the topic as [`Self::harmless`] gives it, afterwards.
     async fn make(self, home: &Found, readers: &Groups) -> Result<bool, AskError> {
         let (admin, at) = (self.admin, &home.address);
-        let wanted = wanted(self.topic, home.config.as_ref());
+        let wanted = self.harmless(home.config.as_ref());
         let changes = self.topic.spec.managed == ManagedMode::Full;
         match &home.config {
             Some(has) if *has == wanted => return Ok(true),
@@ -244,7 +269,7 @@ impl Placement<'_> {
         Ok(admin.topic_config(at, self.name).await?.as_ref() == Some(&wanted))
     }
 
-    /// A consumer without an offset may begin at the end of a queue, and miss what was sent before it came.
+    /// Brings the readers along. Brokers before 0.3.0 would let one without an offset begin at the end of a queue.
     async fn seat(self, at: &str, readers: &Groups, queues: i32) -> Result<(), AskError> {
         let (admin, topic) = (self.admin, self.name);
         let known = admin.groups_at(at).await?;
@@ -266,113 +291,11 @@ impl Placement<'_> {
         }
         Ok(())
     }
+}
 
-    /// The next step away from a broker; says what is still waited for, and keeps what is `told` of it true.
-    async fn leave(
-        self,
-        (broker, Found { address, config }): (&str, Found),
-        may_close: bool,
-        readers: &Readers,
-        told: &mut Option<LeavingGroup>,
-    ) -> Result<Option<String>, AskError> {
-        let waits = |why: &str| Ok(Some(why.to_owned()));
-        let Some(mut config) = config else {
-            *told = None;
-            return Ok(None);
-        };
-        if config.perm & PERM_WRITE != 0 {
-            *told = None;
-        }
-        if self.topic.spec.managed == ManagedMode::AdoptOnly {
-            return waits("the group still has the topic (managed: AdoptOnly)");
-        }
-        if !may_close {
-            return waits("the target groups do not accept sends yet");
-        }
-        let closed = self.topic.spec.permission.bits() & !PERM_WRITE;
-        if config.perm != closed {
-            config.perm = closed;
-            self.admin.put_topic_config(&address, &config).await?;
-        }
-        let now = SystemClock.now();
-        let group = told.get_or_insert_with(|| LeavingGroup {
-            broker: broker.to_owned(),
-            closed_at: time(now),
-            remaining_messages: 0,
-        });
-        if let Some(doubt) = &readers.doubt {
-            return waits(doubt);
-        }
-        let times = (timestamp(&group.closed_at), now);
-        let remains = self.remains(&address, &readers.groups, times).await?;
-        group.remaining_messages = rounded(remains.messages());
-        let wait = remains.wait(self.quiet_period);
-        if wait.is_none() && self.topic.spec.deletion_policy == ObjectDeletionPolicy::Delete {
-            self.admin.delete_topic_of(&address, self.name).await?;
-            tracing::info!(
-                topic = self.name.as_str(),
-                broker,
-                "deleted the topic from a group that it has left"
-            );
-            *told = None;
-        }
-        Ok(wait.map(|wait| wait.to_string()))
-    }
-
-    /// Asked in the order in which a message moves: from its delay to its queue, and from there to retries.
-    async fn remains(
-        self,
-        at: &str,
-        readers: &Groups,
-        (closed_at, now): (Timestamp, Timestamp),
-    ) -> Result<Remains, AskError> {
-        let admin = self.admin;
-        let (config, runtime) = tokio::try_join!(admin.broker_config(at), admin.runtime(at))?;
-        let levels = config.get("messageDelayLevel").map_or("", String::as_str);
-        let mut remains = Remains {
-            longest_delay: longest_delay(levels, &runtime),
-            undelivered: runtime.undelivered(Some(self.name)),
-            ..Remains::default()
-        };
-        for group in readers.keys().filter_map(|it| GroupName::parse(it).ok()) {
-            let mut unread = Vec::new();
-            for form in [PopTopic::Normal, PopTopic::RetryV1, PopTopic::RetryV2] {
-                let stored = form.stored_topic(self.name.as_str(), group.as_str());
-                if let Ok(stored) = TopicName::parse(&stored) {
-                    unread.push(admin.unread_at(at, &group, &stored).await?);
-                }
-            }
-            let group = group.as_str().to_owned();
-            remains.unread.insert(group, sum(unread.into_iter()));
-        }
-        // Last: whatever was sent meanwhile shows here.
-        let queues = admin.topic_status_at(at, self.name).await?;
-        let newest = queues.iter().filter_map(|queue| queue.last_stored_at).max();
-        let quiet = now.since(newest.map_or(closed_at, |newest| newest.max(closed_at)));
-        remains.quiet_for = Duration::from_millis(u64::try_from(quiet).unwrap_or_default());
-        remains.stored = sum(queues.iter().map(|it| it.max.saturating_sub(it.min)));
-        Ok(remains)
-    }
-
-    /// What the status says of a broker.
-    fn told(&self, broker: &str) -> Option<&LeavingGroup> {
-        let leaving = &self.topic.status.as_ref()?.leaving;
-        leaving.iter().find(|group| group.broker == broker)
-    }
-
-    /// Keeps the figures that the status has until new ones are due.
-    fn steady(self, context: &Context, leaving: &mut [LeavingGroup]) {
-        let told = |group: &LeavingGroup| {
-            let told = self.told(&group.broker);
-            told.map_or(group.remaining_messages, |told| told.remaining_messages)
-        };
-        let moved = leaving.iter().any(|it| it.remaining_messages != told(it));
-        if moved && !context.figures.are_due(self.topic) {
-            for group in leaving {
-                group.remaining_messages = told(group);
-            }
-        }
-    }
+/// What a list in the status says of a broker.
+fn told(groups: Option<&Vec<LeavingGroup>>, broker: &str) -> Option<LeavingGroup> {
+    groups?.iter().find(|group| group.broker == broker).cloned()
 }
 
 fn found(places: &[Place]) -> impl Iterator<Item = &Found> {

@@ -83,6 +83,12 @@ impl Container {
         )
     }
 
+    /// A line for its node's shell, in a folder of the container.
+    pub(super) fn in_folder(&self, folder: &str, line: &str) -> anyhow::Result<String> {
+        let line = format!("cd /proc/{}/root{folder} && {line}", self.pid);
+        docker(&["exec", &self.node, "sh", "-c", &line])
+    }
+
     fn task(&self, words: &[&str]) -> anyhow::Result<String> {
         docker(&[&["exec", &self.node, "ctr", "-n", "k8s.io", "task"], words].concat())
     }

@@ -181,6 +181,23 @@ spec:
         self.kube.kubectl(&words).map(|_| ())
     }
 
+    /// Deletes the object as the manual says, and waits until its pods are gone. Its volumes stay.
+    pub(super) fn delete(&self) -> anyhow::Result<()> {
+        let (namespace, name) = (self.namespace(), self.name());
+        let word = format!("rocketmq.rs/allow-deletion={name}");
+        self.kube
+            .kubectl(&["-n", namespace, "annotate", "rmq", name, &word])?;
+        self.kube.slow_kubectl(&[
+            "-n",
+            namespace,
+            "delete",
+            "rmq",
+            name,
+            &command::timeout(CHANGE),
+        ])?;
+        command::until(CHANGE, "its pods are gone", || Ok(self.pods()?.is_empty()))
+    }
+
     /// Changes `spec.version`.
     pub(super) fn set_version(&self, version: &str) -> anyhow::Result<()> {
         self.patch(&serde_json::json!({"spec": {"version": version}}).to_string())

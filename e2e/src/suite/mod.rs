@@ -24,7 +24,7 @@ pub use failover::lifecycle::{LifecycleOptions, run_lifecycle};
 pub use failover::unnoticed::{GapsOptions, compare_gaps};
 pub use failover::{ArchiveOptions, compare_archive};
 pub use failover::{CampaignOptions, CostOptions, compare_cost, compare_failover, run_campaign};
-pub(crate) use failover::{Endurance, Said, baseline_binary, lifecycle, takeover, unnoticed};
+pub(crate) use failover::{Endurance, Said, baseline_binary, jobs, lifecycle, takeover, unnoticed};
 pub use failover::{RetentionOptions, compare_retention};
 
 use crate::target::Against;

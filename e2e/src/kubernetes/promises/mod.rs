@@ -18,10 +18,12 @@ mod fence;
 mod first_cluster;
 mod full_disk;
 mod gateway;
+mod history;
 mod image;
 mod install;
 mod isolation;
 mod labels;
+mod lifecycle;
 mod loss;
 mod lost_node;
 mod many_edits;
@@ -285,6 +287,21 @@ pub(super) const TOGETHER: &[Promise] = &[
         "roll-under-load",
         "the official Java client goes on while every pod is rolled from the earlier version to this one",
         under_load::new_version,
+    ),
+    promise(
+        "lifecycle-topics",
+        "topics move and lose queues only when they are drained",
+        lifecycle::topics,
+    ),
+    promise(
+        "lifecycle-groups",
+        "a group takes nothing with it, and brings nothing deleted back",
+        lifecycle::groups,
+    ),
+    promise(
+        "lifecycle-adoptions",
+        "objects that are applied again with less wait, or name what they leave unserved",
+        lifecycle::adoptions,
     ),
     on(
         &stage::PENDING,
@@ -666,6 +683,16 @@ pub(super) const LATE: &[Promise] = &[
         "archive",
         "an archive is turned on under load, restores a deleted namespace, and feeds a standby",
         archive::check,
+    ),
+    promise(
+        "lifecycle-confirmations",
+        "dead letters, history and topics without a reader go only when they are given up",
+        lifecycle::confirmations,
+    ),
+    promise(
+        "lifecycle-history",
+        "the Java client reads a topic from the bucket after new replicas, a failover and a new cluster on the volumes",
+        history::check,
     ),
     promise(
         "migration",

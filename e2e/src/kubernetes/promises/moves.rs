@@ -30,7 +30,7 @@ pub(super) fn topic(group: &Group<'_>) -> Found {
         topic["status"]["leaving"][0]["remainingMessages"] == 100
     })?;
     let told = message(&waits, "Ready");
-    anyhow::ensure!(told.contains("movers has not consumed"), "{told}");
+    anyhow::ensure!(told.contains("of moved for movers"), "{told}");
     let after = ["send", "moved", "after", "--count", "10"];
     cluster.admin(&[&after[..], &["--broker", "broker-1"]].concat())?;
     let read = cluster.read_by("movers", "moved")?;

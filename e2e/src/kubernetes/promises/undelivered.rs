@@ -96,9 +96,9 @@ impl<'a> Undelivered<'a> {
         let until_waiting = |for_timers: bool| {
             crate::poll::until_done(CHANGE, "the status names what is left", || {
                 let reason = reason()?;
-                ensure!(reason.contains("transactions are open"), "{reason}");
+                ensure!(reason.contains("open transaction"), "{reason}");
                 ensure!(
-                    reason.contains("timer messages are pending") == for_timers,
+                    reason.contains("pending timer message") == for_timers,
                     "{reason}"
                 );
                 Ok(())

@@ -135,6 +135,12 @@ pub(super) fn opened(spec: &str, port: u16) -> String {
     spec.replace("brokers:", &listener)
 }
 
+/// Any node leads to the NameServers, at the port before that of the first broker.
+pub(super) fn name_server_outside(kube: &KubeCluster, port: u64) -> Found {
+    let node = kube.nodes().first().context("no node")?;
+    Ok(format!("{}:{}", address(node)?, port - 1))
+}
+
 pub(super) fn tools(kube: &KubeCluster) -> anyhow::Result<&'static JavaTools> {
     kube.own()?;
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -164,9 +170,7 @@ pub(super) fn observe_on(
     let tools = tools(kube)?;
     let port = cluster.object()?["spec"]["listeners"][0]["port"].as_u64();
     let port = port.context("it has no listener")?;
-    // Any node leads to the NameServers, at the port before that of the first broker.
-    let node = kube.nodes().first().context("no node")?;
-    let name_server = format!("{}:{}", address(node)?, port - 1);
+    let name_server = name_server_outside(kube, port)?;
     let folder = tempfile::tempdir().context("no temporary folder")?;
     let mut client = Endurance::start(tools, &name_server, topic, folder.path())?;
     let found = happen()?;

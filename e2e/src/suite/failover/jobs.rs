@@ -31,14 +31,14 @@ use std::process::Command;
 use std::time::Duration;
 
 /// In place of a user and a password.
-pub(super) const UNSIGNED: &str = "- -";
+pub(crate) const UNSIGNED: &str = "- -";
 const START: Duration = Duration::from_mins(2);
 /// Longer than a route refresh followed by the invisible time of a pop whose response was lost.
 const LIMIT: Duration = Duration::from_secs(150);
 const POLL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Library {
+pub(crate) enum Library {
     Java,
     /// Knows the kinds `send`, `push` and `orderly`.
     Go,
@@ -72,9 +72,9 @@ impl Library {
 
 /// What one job has recorded.
 #[derive(Debug, Default)]
-pub(super) struct Progress {
+pub(crate) struct Progress {
     /// A text for each acknowledged send, the label of each consumed message, or the output of mqadmin.
-    pub(super) done: Vec<String>,
+    pub(crate) done: Vec<String>,
     /// The time of each, in milliseconds since 1970.
     pub(super) done_at: Vec<u64>,
     /// The labels of the messages that the consumer has declined.
@@ -100,14 +100,14 @@ struct Worker {
 }
 
 /// One process for each library. They are killed when this is dropped.
-pub(super) struct Jobs {
+pub(crate) struct Jobs {
     workers: Vec<Worker>,
     progress: HashMap<String, Progress>,
 }
 
 impl Jobs {
     /// The clients' logs go to `folder`.
-    pub(super) fn start(libraries: &[Library], folder: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn start(libraries: &[Library], folder: &Path) -> anyhow::Result<Self> {
         let start = |&library: &Library| {
             let name = format!("{library:?}");
             let home = folder.join(&name);
@@ -135,14 +135,14 @@ impl Jobs {
         })
     }
 
-    pub(super) fn order(&mut self, library: Library, line: &str) -> anyhow::Result<()> {
+    pub(crate) fn order(&mut self, library: Library, line: &str) -> anyhow::Result<()> {
         let worker = self.workers.iter_mut().find(|it| it.library == library);
         let worker = worker.with_context(|| format!("no {library:?} client runs"))?;
         writeln!(worker.orders, "{line}").with_context(|| worker.process.log_tail())
     }
 
     /// Lets a library's consumers run up to this offset of each queue, and crawl from there.
-    pub(super) fn gate(&mut self, library: Library, offset: u64) -> anyhow::Result<()> {
+    pub(crate) fn gate(&mut self, library: Library, offset: u64) -> anyhow::Result<()> {
         self.order(library, &format!("gate {offset}"))
     }
 
@@ -178,7 +178,7 @@ impl Jobs {
         .map(drop)
     }
 
-    pub(super) fn await_job(
+    pub(crate) fn await_job(
         &mut self,
         name: &str,
         what: &str,

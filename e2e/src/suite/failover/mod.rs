@@ -16,7 +16,7 @@ mod group;
 mod history;
 mod java;
 mod java_controller;
-mod jobs;
+pub(crate) mod jobs;
 pub(crate) mod lifecycle;
 mod lite;
 mod load;

@@ -18,6 +18,11 @@ pub enum ArchiveError {
         /// What is wrong with it.
         damage: Damage,
     },
+    /// Compaction would drop the records of an object that may yet be put back.
+    #[error(
+        "{0}; put it back from a copy of the bucket, or set skipDamagedRecords=true to give up its messages"
+    )]
+    AwaitsObject(String),
     /// An object is sound, but of a later format.
     #[error("the object {key} has format version {version}; use a newer release to read it")]
     NewerFormat {
@@ -134,7 +139,7 @@ impl ArchiveError {
     pub const fn reason(&self) -> &'static str {
         match self {
             Self::Storage(error) => error.fault.reason(),
-            Self::Damaged { .. } => "DamagedObject",
+            Self::Damaged { .. } | Self::AwaitsObject(_) => "DamagedObject",
             Self::NewerFormat { .. } => "NewerFormat",
             Self::Superseded { .. } => "OtherWriter",
             Self::Emptied { .. } => "ArchiveDeleted",

@@ -9,7 +9,10 @@ use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ArchiveError, Compacted, Lineage, Losses, Place, Storage, document, error::Damage, keys,
+    ArchiveError, Compacted, Lineage, Losses, Place, Storage, document,
+    error::Damage,
+    history::{Ledger, Reach},
+    keys,
 };
 
 /// Snapshots that a line lists.
@@ -155,6 +158,15 @@ pub struct Line {
     /// What it lists and the store lacked at the last check.
     #[serde(default, skip_serializing_if = "Losses::is_empty")]
     pub losses: Losses,
+    /// `None` if an earlier release wrote it last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ledger: Option<Ledger>,
+    /// The branches that it had before its broker gained or lost replicas.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) retired: Vec<Reach>,
+    /// Of a replaced line: what it retains below this offset was taken over or given up.
+    #[serde(default)]
+    pub(crate) released_to: u64,
     pub(crate) bases: Vec<Base>,
     pub(crate) pages: Vec<Page>,
     pub(crate) entries: Vec<Entry>,
@@ -223,6 +235,15 @@ impl Line {
         Ok(pieces)
     }
 
+    /// The offset below which it is the same as a log that ends at `end`, by any branch that it has had.
+    pub(crate) fn common_end(&self, other: &Lineage, end: u64) -> Option<u64> {
+        let retired = self.retired.iter();
+        let retired = retired.filter_map(|it| it.lineage().common_end(it.end, other, end));
+        retired
+            .chain(self.lineage.common_end(self.end, other, end))
+            .max()
+    }
+
     fn summaries(&self) -> impl Iterator<Item = &Entry> {
         self.pages
             .iter()
@@ -266,6 +287,9 @@ impl Line {
         let entries = self.entries.iter_mut().map(|entry| &mut entry.to);
         for to in entries.chain(self.gaps.iter_mut().map(|gap| &mut gap.to)) {
             *to = end.min(*to);
+        }
+        for reach in &mut self.retired {
+            reach.end = end.min(reach.end);
         }
         self.bases.retain(|base| base.to <= end);
         // A deletion at the very end may have been lost with its record. If not, the new master notes it again.

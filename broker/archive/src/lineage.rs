@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::history::Reach;
+
 /// Branches that a catalogue remembers.
 const BRANCHES_MAX: usize = 1024;
 
@@ -44,6 +46,15 @@ impl Lineage {
             let theirs = other.0.iter().rposition(|it| it == branch)?;
             Some(self.end_of(ours, end).min(other.end_of(theirs, other_end)))
         })
+    }
+
+    /// Adds its branches to those of a log that has another lineage from `end` on.
+    pub(crate) fn retire(&self, end: u64, retired: &mut Vec<Reach>) {
+        retired.extend(self.0.iter().enumerate().map(|(index, branch)| Reach {
+            branch: *branch,
+            end: self.end_of(index, end),
+        }));
+        retired.drain(..retired.len().saturating_sub(BRANCHES_MAX));
     }
 
     /// A power cut can make a later branch begin before an earlier one, so every later start counts.

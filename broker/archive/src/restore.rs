@@ -54,10 +54,13 @@ impl RestorePlan {
             window,
         };
         let moment = time.unwrap_or(i64::MAX);
-        if moment < window.from {
-            return Err(outside(moment));
-        }
-        let line = line_at(catalogue, moment).ok_or_else(|| outside(moment))?;
+        // The end of a line that is set aside outlasts the window.
+        let is_kept = |line: &&Line| {
+            moment >= window.from
+                || (line.is_set_aside(head.written_at) && line.replaced_at >= time)
+        };
+        let line = line_at(catalogue, moment).filter(is_kept);
+        let line = line.ok_or_else(|| outside(moment))?;
         let (end, lost) = end_at(storage, place, line, moment).await?;
         let base = *line
             .bases_until(end)
@@ -100,7 +103,7 @@ impl RestorePlan {
             reaches,
             gaps,
             notes: notes.collect(),
-            deadline: reaches.saturating_add(kept),
+            deadline: reaches.max(window.from).saturating_add(kept),
             is_sealed: head.is_sealed && end == line.end && line.replaced_at.is_none(),
         })
     }
@@ -112,22 +115,25 @@ impl RestorePlan {
 
     /// Where the restored cluster finds the messages that are older than its log.
     pub fn origin(&self) -> Origin {
-        let branches = &self.line.lineage.0;
-        let branch = branches.iter().rfind(|it| it.start < self.start());
-        Origin {
-            place: self.place.clone(),
-            branch: branch.or(branches.first()).copied(),
-            end: self.start(),
-        }
+        self.origin_at(self.end)
+    }
+
+    /// The same for a restored log that ends at `end`, as after a forced promotion.
+    pub fn origin_at(&self, end: u64) -> Origin {
+        Origin::new(
+            self.place.clone(),
+            &self.line,
+            self.start(),
+            end.min(self.end),
+        )
     }
 
     /// For a standby that holds the log of `followed` up to `held`: the offset at which it goes on with this
     /// later plan. It truncates there first. An offset below [`Self::start`] means that it begins again.
     pub fn resume_after(&self, followed: &Self, held: u64) -> Result<u64, ArchiveError> {
-        let common = followed
+        let common = self
             .line
-            .lineage
-            .common_end(held, &self.line.lineage, self.end);
+            .common_end(&followed.line.lineage, held.min(self.end));
         common.ok_or_else(|| ArchiveError::Replaced {
             folder: self.place.folder(),
         })

@@ -3,6 +3,7 @@
 mod checks;
 mod compaction;
 mod fixture;
+mod history;
 mod objects;
 mod readers;
 mod restores;

@@ -8,11 +8,12 @@ use std::ops::Range;
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 
 use crate::{
-    ArchiveError, Base, DeletedTopic, Entry, Head, Line, Lineage, Place, Policy, Storage,
+    ArchiveError, Base, DeletedTopic, Entry, Head, Line, Lineage, Place, Policy, Storage, Volume,
     catalogue::{HEADS_LISTED, HEADS_PEEKED, list_heads, read_heads},
     check::not_listed,
     compactor::Compactor,
     document,
+    history::{Unread, Witness},
     keys::{self, Rank},
     line::Page,
     object,
@@ -25,8 +26,6 @@ pub const MANIFEST_BYTES_MAX: usize = 256 * 1024;
 pub(crate) const PAGE_ENTRIES: usize = if cfg!(test) { 4 } else { 256 };
 /// Heads that stay, in case the newest is damaged.
 const HEADS_KEPT: usize = 4;
-/// Replaced logs that a head keeps.
-const EARLIER_MAX: usize = 16;
 /// Objects that one sweep deletes.
 const SWEEP_MAX: usize = 256;
 /// Folders with nothing to delete that one sweep lists. Azure's hierarchical namespace keeps emptied ones.
@@ -69,14 +68,25 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Reads the catalogue and moves it back to where `source` forks from it. Writes nothing.
-    ///
-    /// The caller must check *after* this call that it is still master, because the first head of this writer
-    /// outranks every head that it has seen. `random` must differ at every call.
+    /// Like [`Self::open_on`], for a log that is known only by its lineage.
     pub async fn open(
         storage: &impl Storage,
         place: Place,
         source: Source,
+        random: u64,
+        now: i64,
+    ) -> Result<Self, ArchiveError> {
+        Self::open_on(storage, place, (source, &Unread), random, now).await
+    }
+
+    /// Reads the catalogue and moves it back to where `source` forks from it. Writes nothing.
+    ///
+    /// The caller must check *after* this call that it is still master, because the first head of this writer
+    /// outranks every head that it has seen. `random` must differ at every call.
+    pub async fn open_on(
+        storage: &impl Storage,
+        place: Place,
+        (source, volume): (Source, &impl Volume),
         random: u64,
         now: i64,
     ) -> Result<Self, ArchiveError> {
@@ -92,23 +102,37 @@ impl Writer {
                 folder: place.folder(),
             });
         }
-        let common = line
+        let by_lineage = line
             .lineage
             .common_end(line.end, &source.lineage, source.log.end);
+        let mut common = by_lineage;
+        if common.is_none() {
+            let witness = Witness {
+                volume,
+                log: source.log.clone(),
+                archived: None,
+            };
+            common = Box::pin(witness.common_end(storage, &place, line)).await?;
+        }
         let fork = common.filter(|fork| *fork > line.start && line.file_bytes == source.file_bytes);
         // A failover may drop a tail. Any other loss is a disaster, whose earlier moments must stay restorable.
-        let continues = fork.is_some_and(|fork| epoch > 0 || fork == line.end);
-        if !continues && line.bases_until(line.end).next().is_some() {
-            let replaced = Line {
-                replaced_at: Some(now),
-                ..line.clone()
-            };
-            keep_replaced(&mut head.earlier, replaced);
+        let is_failover = epoch > 0 && by_lineage.is_some();
+        let is_upgrade = line.ledger.is_none() && head.mark.is_some();
+        if !fork.is_some_and(|fork| is_failover || fork == line.end) {
+            let carried = common.filter(|it| fork.is_some() || *it <= line.start);
+            head.keep_replaced(carried.unwrap_or(0), now);
         }
         if let Some(fork) = fork {
             head.line.truncate(storage, &place, fork).await?;
+            if by_lineage.is_none() {
+                head.line.lineage.retire(fork, &mut head.line.retired);
+            }
         } else {
             head.line = begin_line(head.line, &source, common);
+        }
+        let ledger = head.line.ledger.get_or_insert_default();
+        if is_upgrade {
+            ledger.unknown_until = Some(now);
         }
         (head.line.history, head.line.lineage) = (source.history, source.lineage);
         head.line.lineage.bound();
@@ -220,8 +244,13 @@ impl Writer {
     /// Notes deletions of topics, which must be known before the records that follow them are uploaded.
     pub fn note_deleted(&mut self, topics: impl IntoIterator<Item = DeletedTopic>) {
         let line = &mut self.head.line;
-        let new = topics.into_iter().filter(|it| it.offset > line.start);
-        line.deleted_topics.extend(new);
+        for deleted in topics {
+            if deleted.offset > line.start {
+                line.deleted_topics.push(deleted);
+            } else if let Some(copying) = line.compacted.as_mut().filter(|it| it.origin.is_some()) {
+                copying.forget(&deleted);
+            }
+        }
         line.deleted_topics
             .sort_by(|a, b| (a.offset, &a.topic).cmp(&(b.offset, &b.topic)));
         line.deleted_topics.dedup();
@@ -250,10 +279,15 @@ impl Writer {
         now: i64,
     ) -> Result<(), ArchiveError> {
         let horizon = now - policy.window_millis - policy.grace_millis;
+        self.update_ledger(now);
+        let awaits_copy = self.origin().is_some();
         let head = &mut self.head;
-        head.earlier.retain(|line| line.replaced_at > Some(horizon));
+        if let Some(ledger) = &mut head.line.ledger {
+            ledger.expire(horizon);
+        }
+        head.expire_replaced(horizon);
         for line in head.earlier.iter_mut().chain([&mut head.line]) {
-            line.expire(horizon, self.compactor.retains());
+            line.expire(horizon, awaits_copy || line.retains_until().is_some());
         }
         self.compactor.begin_publishing(head, now);
         (head.policy, head.written_at) = (policy, now);
@@ -421,15 +455,7 @@ fn begin_line(old: Line, source: &Source, common: Option<u64>) -> Line {
         end: start,
         file_bytes: source.file_bytes,
         compacted,
+        ledger: common.and(old.ledger),
         ..Line::default()
-    }
-}
-
-fn keep_replaced(earlier: &mut Vec<Line>, replaced: Line) {
-    earlier.push(replaced);
-    if earlier.len() > EARLIER_MAX {
-        // A broker that loses its volume again and again must not push out the log that held the data.
-        let shortest = (0..earlier.len()).min_by_key(|at| earlier[*at].end - earlier[*at].start);
-        earlier.remove(shortest.unwrap_or(0));
     }
 }

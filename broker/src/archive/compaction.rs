@@ -9,18 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rmq_archive::{
-    ArchiveError, Compacted, Damage, IndexCache, Next, Reader, Retention, Sizes, Step,
-    StorageError, StorageFault, Writer,
-};
-use rmq_bucket::Bucket;
-use rmq_protocol::body::DataVersion;
+use rmq_archive::{ArchiveError, Compacted, Next, Retention, Sizes, Step, Writer};
+use rmq_protocol::body::{ArchiveProblem, DataVersion};
 
-use super::{Archive, reprieve::Reprieves, watched::Watched};
-use crate::{
-    config::Settings,
-    shared::{Capability, Shared, retention},
+use super::{
+    Archive, memory::retained_topics, takeover::Takeover, tenure::Tenure, watched::Watched,
 };
+use crate::shared::{Capability, Shared, retention};
 
 /// The pause after a failure doubles between these.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
@@ -52,11 +47,9 @@ pub(super) struct Compaction<'a> {
     archive: &'a Archive,
     /// Of the policy that the writer has.
     basis: Option<Basis>,
-    /// The compacted part and the number of deleted topics by which `usages` was read.
+    /// The compacted part and the number of deleted topics by which the usages were read.
     measured: Option<(Option<Compacted>, usize)>,
-    usages: Arc<Usages>,
-    reprieves: Reprieves,
-    source: Option<Bucket>,
+    pub(super) takeover: Takeover<'a>,
     /// When the last step began, and its bytes.
     last_step: (Instant, u64),
     /// When the last failure happened, and the pause after it.
@@ -74,14 +67,12 @@ fn may_compact(shared: &Shared) -> bool {
 }
 
 impl<'a> Compaction<'a> {
-    pub(super) fn new(archive: &'a Archive) -> Self {
+    pub(super) fn new(archive: &'a Archive, tenure: &'a Tenure<'a>) -> Self {
         Self {
             archive,
             basis: None,
             measured: None,
-            usages: Arc::default(),
-            reprieves: Reprieves::default(),
-            source: None,
+            takeover: Takeover::new(archive, tenure),
             last_step: (Instant::now(), 0),
             failure: None,
         }
@@ -97,8 +88,9 @@ impl<'a> Compaction<'a> {
         if shared.role.check_tables_complete().is_err() {
             return false;
         }
-        let (settings, now) = (shared.settings.get(), self.now());
-        let grace = settings.archive_grace_millis.get();
+        let settings = shared.settings.get();
+        writer.accept_damage(settings.skip_damaged_records);
+        writer.give_up(|name| settings.gives_up(name));
         let basis = Basis {
             topics: shared.tables.topics().version(),
             default_millis: settings.archive_retention_millis.get(),
@@ -107,14 +99,11 @@ impl<'a> Compaction<'a> {
             may_compact: may_compact(shared),
             has_origin: origin.is_some(),
         };
-        if self.basis.replace(basis) == Some(basis) && !self.reprieves.is_due(now, grace) {
+        if self.basis.replace(basis) == Some(basis) {
             return true;
         }
-        let mut topics = retained_topics(shared, &settings);
-        self.reprieves
-            .apply(&mut topics, self.usages.keys(), (now, grace));
         writer.note_retention(Retention {
-            topics,
+            topics: retained_topics(shared, &settings),
             volume_start: basis.volume_start,
             may_compact: basis.may_compact,
             origin,
@@ -124,7 +113,8 @@ impl<'a> Compaction<'a> {
     }
 
     /// After a head was published while no other member could be master.
-    pub(super) fn note_published(&self, writer: &Writer) {
+    pub(super) fn note_published(&mut self, writer: &Writer) {
+        self.takeover.note_published(writer);
         if self.basis.is_some() && writer.origin().is_none() && writer.head().window().is_some() {
             self.archive.table.release_origin();
         }
@@ -146,11 +136,16 @@ impl<'a> Compaction<'a> {
             return Ok(Next::Idle);
         }
         let began = Instant::now();
-        let (outcome, is_copying) = match self.compact(storage, writer).await {
+        let outcome = match self.compact(storage, writer).await {
             Ok(step) if step.next == Next::Copy => {
-                (self.copy(storage, writer, &settings).await, true)
+                Box::pin(self.takeover.copy(storage, writer)).await
             }
-            outcome => (outcome, false),
+            Ok(step) => Ok(step),
+            Err(error) if error.ends_writer() => return Err(error),
+            Err(error) => Err((
+                error.reason(),
+                format!("cannot compact the archive: {error}"),
+            )),
         };
         match outcome {
             Ok(step) => {
@@ -158,22 +153,17 @@ impl<'a> Compaction<'a> {
                 self.archive.reports.note_compaction(None);
                 Ok(step.next)
             }
-            Err(error) if error.ends_writer() && !is_copying => Err(error),
-            Err(error) => {
+            Err((reason, message)) => {
                 let pause = self.failure.map_or(PAUSE_MIN, |(_, pause)| pause * 2);
-                // Opening the source again reads its credentials again.
-                (self.failure, self.source) = (Some((Instant::now(), pause.min(PAUSE_MAX))), None);
-                let mut problem = error.problem(self.now());
-                problem.message = if is_copying {
-                    format!(
-                        "cannot copy the retained messages from the source of the restore: {error}. If the \
-                         source is gone for good, restoreAcceptGaps=true gives them up"
-                    )
-                } else {
-                    format!("cannot compact the archive: {error}")
+                self.failure = Some((Instant::now(), pause.min(PAUSE_MAX)));
+                let problem = ArchiveProblem {
+                    message,
+                    reason: reason.to_owned(),
+                    since: self.now(),
                 };
-                let failure = Some((error.reason(), problem));
-                self.archive.reports.note_compaction(failure);
+                self.archive
+                    .reports
+                    .note_compaction(Some((reason, problem)));
                 Ok(Next::Idle)
             }
         }
@@ -188,6 +178,7 @@ impl<'a> Compaction<'a> {
         if !self.brief(writer) {
             return Ok(Next::Idle.into());
         }
+        Box::pin(self.takeover.search_if_due(storage, writer)).await;
         writer.compact(storage, self.now()).await
     }
 
@@ -202,15 +193,9 @@ impl<'a> Compaction<'a> {
         if (self.measured.as_ref()).is_some_and(|it| it.0 == line.compacted && it.1 == deletions) {
             return Ok(());
         }
-        let mut measured = line.clone();
-        // What a copy from the source has written so far counts too.
-        if let Some(compacted) = &mut measured.compacted {
-            compacted.origin = None;
-        }
         let place = self.archive.shared.settings.get().archive_place();
-        let reader = Reader::new(place, measured, Arc::new(IndexCache::new(0)));
         let mut usages = Usages::new();
-        for queue in reader.queues(storage).await? {
+        for queue in line.queues(storage, &place).await? {
             let usage = usages.entry(queue.topic.to_string()).or_insert(Usage {
                 bytes: 0,
                 oldest_at: i64::MAX,
@@ -220,64 +205,10 @@ impl<'a> Compaction<'a> {
             usage.oldest_at = usage.oldest_at.min(queue.stored.from);
             usage.newest_at = usage.newest_at.max(queue.stored.to);
         }
-        self.usages = Arc::new(usages);
-        self.archive.reports.note_usages(self.usages.clone());
-        (self.measured, self.basis) = (Some((line.compacted.clone(), deletions)), None);
+        self.archive.reports.note_usages(Arc::new(usages));
+        self.measured = Some((line.compacted.clone(), deletions));
         Ok(())
     }
-
-    async fn copy(
-        &mut self,
-        storage: &Watched<'_>,
-        writer: &mut Writer,
-        settings: &Settings,
-    ) -> Result<Step, ArchiveError> {
-        let now = self.now();
-        let (outcome, is_gone) = if let Some(keys) = settings.restore_bucket() {
-            let source = match self.source.take() {
-                Some(open) => open,
-                None => Bucket::open(&keys)?,
-            };
-            let outcome = writer.copy_origin(storage, &source, now).await;
-            self.source = Some(source);
-            let is_gone = matches!(
-                outcome,
-                Err(ArchiveError::Damaged {
-                    damage: Damage::Missing,
-                    ..
-                })
-            );
-            (outcome, is_gone)
-        } else {
-            let error = StorageError {
-                fault: StorageFault::BadSettings,
-                message: "restoreUrl is not set; set it on all members, with restoreMode=Completed"
-                    .to_owned(),
-            };
-            (Err(error.into()), true)
-        };
-        if is_gone && settings.restore_accept_gaps {
-            tracing::error!(
-                "giving up the retained messages that only the source of the restore had"
-            );
-            writer.abandon_origin(now);
-            return Ok(Next::Publish.into());
-        }
-        outcome
-    }
-}
-
-pub(super) fn retains_any(shared: &Shared) -> bool {
-    !retained_topics(shared, &shared.settings.get()).is_empty()
-}
-
-fn retained_topics(shared: &Shared, settings: &Settings) -> BTreeMap<String, i64> {
-    let (_, all) = shared.tables.topics().snapshot();
-    let retained = all.iter().filter_map(|topic| {
-        let retention = retention::in_force(&topic.topic_name, &topic.attributes, settings)?;
-        Some((topic.topic_name.clone(), retention.millis()))
-    });
-    retained.collect()
 }
 
 /// The time that so many bytes take at `rate` bytes per second; 0 stands for no limit.

@@ -4,8 +4,9 @@
 //! |---|---|
 //! | `tenure` | one period as master: what may be uploaded, and the snapshots of the tables |
 //! | `upload` | when objects and heads are written, and old ones deleted |
-//! | `compaction` | what the compactor keeps, its rate, and the copy from the source of a restore |
-//! | `reprieve` | the grace period before a shorter retention reaches the compactor |
+//! | `compaction` | what the compactor keeps, and its rate |
+//! | `memory` | the archives that this folder has used, and the start without one |
+//! | `takeover` | finding and copying the history that another archive, incarnation or line holds |
 //! | `checking` | checks of the bucket, uploads of what it has lost, and what checks and readers have found |
 //! | `watched` | the bucket, with each request counted and timed |
 //! | `rotation` | noticing new credentials or a new CA |
@@ -16,18 +17,19 @@
 //! | `report`, `requests` | the status and the metrics; what tools ask |
 //!
 //! **Invariant:** only this feature's own threads wait for the bucket. Without `archiveUrl` there is no thread,
-//! no hold and no record in the log.
+//! and a folder that never had an archive has no hold.
 
 mod branches;
 mod checking;
 mod compaction;
+mod memory;
 mod read;
 mod report;
-mod reprieve;
 pub(crate) mod requests;
 mod rotation;
 mod seal;
 mod table;
+mod takeover;
 mod tenure;
 mod upload;
 mod watched;
@@ -45,6 +47,7 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::{
+    error::StartError,
     files::{LoadError, PersistError},
     metrics::Page,
     shared::{Promotion, Shared, Subsystem},
@@ -77,7 +80,7 @@ pub(crate) struct Archive {
 
 impl Archive {
     /// Must be called before this process appends to the log. `folder` is that of the tables.
-    pub(crate) fn open(shared: Arc<Shared>, folder: &Path) -> Result<Self, LoadError> {
+    pub(crate) fn open(shared: Arc<Shared>, folder: &Path) -> Result<Self, StartError> {
         Ok(Self {
             table: Table::open(shared.clone(), folder)?,
             branches: Branches::begin(&shared, folder),
@@ -149,7 +152,7 @@ impl Subsystem for Archive {
     }
 
     fn settings_changed(&self) {
-        self.table.update(|_| {});
+        self.table.follow_settings();
     }
 
     fn metrics(&self, page: &mut Page) {

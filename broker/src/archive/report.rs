@@ -136,7 +136,11 @@ impl Reports {
         let (line, compacted) = (&head.line, head.line.compacted.as_ref());
         let older = compacted.iter().flat_map(|it| &it.gaps);
         let older = older.filter(|gap| line.gaps.iter().all(|it| it.from != gap.from));
-        let gaps: Vec<_> = older.chain(&line.gaps).cloned().collect();
+        let gaps: Vec<_> = older
+            .chain(&line.gaps)
+            .cloned()
+            .chain(head.set_aside())
+            .collect();
         let compacted_bytes = compacted.map_or(0, rmq_archive::Compacted::stored_bytes);
         let plain_bytes: u64 = head.lines().map(rmq_archive::Line::stored_bytes).sum();
         let summary = ArchiveStatus {
@@ -248,7 +252,7 @@ impl Reports {
 /// As far as the head can tell. The table may still name a source that the head does not.
 fn source_of(head: &Head) -> Option<RestoreSource> {
     let compacted = head.line.compacted.as_ref();
-    let copy = compacted.and_then(|it| Some((it.origin.as_ref()?, it.to)));
+    let copy = compacted.and_then(|it| Some((it.origin.as_ref()?, it.copied_to())));
     let copied_from = copy.map(|(origin, _)| &origin.place.incarnation);
     Some(RestoreSource {
         incarnation: copied_from.or(head.restored_from.as_ref())?.clone(),

@@ -4,8 +4,8 @@
 //! The progress is a cache of the catalogue. A master logs it only when it reaches another log file or moves back,
 //! so logging it does not keep the uploader busy.
 //!
-//! **Invariant:** the hold on the log and the refusal of writes always follow this table. State of another
-//! incarnation is ignored, so a restored cluster is not sealed and holds its whole log.
+//! **Invariant:** the hold on the log and the refusal of writes always follow this table. Another incarnation's
+//! changes in the log are ignored, so a restored cluster is not sealed. The folder's own file always counts.
 
 use std::{
     path::{Path, PathBuf},
@@ -23,10 +23,11 @@ use rmq_store::{Hold, MessageStore};
 use rmq_types::{CommitLogOffset, MasterEpoch};
 use serde::{Deserialize, Serialize};
 
-use super::Archive;
+use super::{Archive, memory::Memory};
 use crate::{
     config::{Settings, WhenFull},
-    files::{LoadError, PersistError, read_json, write_json},
+    error::StartError,
+    files::{PersistError, read_json, write_json},
     metadata::{Changes, TakeOverError},
     restore,
     shared::{ReplicatedTable, Shared},
@@ -44,25 +45,30 @@ pub(super) struct Progress {
 }
 
 /// The file, and each change in the log.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Stored {
     incarnation: String,
     progress: Progress,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     origin: Option<Origin>,
+    #[serde(default)]
+    memory: Memory,
 }
 
 #[derive(Debug, Default)]
 struct State {
     progress: Progress,
     origin: Option<Origin>,
+    memory: Memory,
+    /// Without its archive, the volume is all that keeps the retained messages.
+    holds_all: bool,
     is_unsaved: bool,
     is_unsent: bool,
 }
 
 pub(super) struct Table {
     shared: Arc<Shared>,
-    /// Empty without an archive.
+    /// That of the last archive, if there is none now. Empty if there never was one.
     incarnation: String,
     state: Mutex<State>,
     /// Locked while the file is written.
@@ -80,27 +86,73 @@ pub(crate) fn hold_log(store: &MessageStore, settings: &Settings, from: u64) {
 }
 
 impl Table {
-    pub(super) fn open(shared: Arc<Shared>, folder: &Path) -> Result<Self, LoadError> {
+    pub(super) fn open(shared: Arc<Shared>, folder: &Path) -> Result<Self, StartError> {
         let (path, settings) = (folder.join(FILE), shared.settings.get());
         let stored: Option<Stored> = read_json(&path, |text| serde_json::from_slice(text))?;
-        let incarnation = Some(&settings.archive_incarnation).filter(|_| settings.has_archive());
-        let table = Self {
-            incarnation: incarnation.cloned().unwrap_or_default(),
-            state: Mutex::default(),
-            path: Mutex::new(path),
-            shared,
-        };
+        let Stored {
+            mut incarnation,
+            mut progress,
+            mut origin,
+            mut memory,
+        } = stored.unwrap_or_default();
+        if incarnation.is_empty() {
+            origin = restore::origin(&settings)?.or(origin);
+        }
+        let mut holds_all = false;
         if settings.has_archive() {
-            // Counts only until the table itself says something.
-            table.state.lock().origin = restore::origin(&settings)?;
+            if memory.arrive(&settings, &incarnation, progress.archived_offset > 0) {
+                progress.archived_offset = 0;
+            }
+            incarnation.clone_from(&settings.archive_incarnation);
+        } else if !incarnation.is_empty() {
+            holds_all = memory
+                .leave(&shared, progress)
+                .map_err(StartError::Setting)?;
         }
-        if let Some(stored) = stored {
-            // Replaced, so that an old seal does not come back with an old incarnation.
-            table.state.lock().is_unsaved = stored.incarnation != table.incarnation;
-            table.take_over(&stored);
-        }
+        let state = State {
+            origin,
+            memory,
+            holds_all,
+            is_unsaved: !incarnation.is_empty(),
+            ..State::default()
+        };
+        let table = Self {
+            shared,
+            incarnation,
+            state: Mutex::new(state),
+            path: Mutex::new(path),
+        };
+        table.update(|own| *own = progress);
         table.truncate();
+        // A full volume must start and upload, because that is what frees it.
+        if let Err(error) = table.save() {
+            tracing::warn!(%error, "cannot save which archive this folder uses; will retry");
+        }
         Ok(table)
+    }
+
+    pub(super) fn memory(&self) -> Memory {
+        self.state.lock().memory.clone()
+    }
+
+    /// On a master: changes what the group remembers.
+    pub(super) fn remember(&self, change: impl FnOnce(&mut Memory)) {
+        let mut state = self.state.lock();
+        let before = state.memory.clone();
+        change(&mut state.memory);
+        if state.memory != before {
+            (state.is_unsaved, state.is_unsent) = (true, self.is_replicated(&state));
+        }
+    }
+
+    pub(super) fn follow_settings(&self) {
+        if !self.incarnation.is_empty() {
+            let mut state = self.state.lock();
+            state.memory.follow(&self.shared.settings.get());
+            state.holds_all &= !state.memory.is_given_up;
+            state.is_unsaved = true;
+        }
+        self.update(|_| {});
     }
 
     pub(super) fn get(&self) -> Progress {
@@ -116,7 +168,7 @@ impl Table {
     pub(super) fn release_origin(&self) {
         let mut state = self.state.lock();
         if let Some(origin) = state.origin.take() {
-            (state.is_unsaved, state.is_unsent) = (true, self.is_replicated());
+            (state.is_unsaved, state.is_unsent) = (true, self.is_replicated(&state));
             let incarnation = origin.place.incarnation;
             tracing::info!(
                 incarnation,
@@ -132,7 +184,12 @@ impl Table {
         change(&mut state.progress);
         let after = state.progress;
         state.is_unsaved |= after != before;
-        hold_log(&shared.store, &shared.settings.get(), after.archived_offset);
+        if state.holds_all {
+            let start = Some(CommitLogOffset::new(0));
+            shared.store.hold_log("archive", Hold::UntilForced, start);
+        } else {
+            hold_log(&shared.store, &shared.settings.get(), after.archived_offset);
+        }
         if after.is_sealed != before.is_sealed {
             shared.role.set_sealed(after.is_sealed);
             shared.store.seal_appends(after.is_sealed);
@@ -151,7 +208,8 @@ impl Table {
 
     /// Has the table logged with the next changes.
     pub(super) fn announce(&self) {
-        self.state.lock().is_unsent = self.is_replicated();
+        let mut state = self.state.lock();
+        state.is_unsent = self.is_replicated(&state);
     }
 
     pub(super) fn save(&self) -> Result<(), PersistError> {
@@ -171,21 +229,32 @@ impl Table {
             incarnation: self.incarnation.clone(),
             progress: state.progress,
             origin: state.origin.clone(),
+            memory: state.memory.clone(),
         };
         serde_json::to_vec(&stored).unwrap_or_default()
     }
 
-    fn is_replicated(&self) -> bool {
-        !self.incarnation.is_empty() && self.shared.role.is_member()
+    /// Every member must know the source of a restore, in case the group gets an archive later.
+    fn is_replicated(&self, state: &State) -> bool {
+        let awaits_archive = self.incarnation.is_empty() && state.origin.is_some();
+        self.shared.role.is_member() && (self.shared.settings.get().has_archive() || awaits_archive)
     }
 
     fn take_over(&self, stored: &Stored) {
-        if !self.incarnation.is_empty() && stored.incarnation == self.incarnation {
-            self.update(|progress| *progress = stored.progress);
-            let mut state = self.state.lock();
-            state.is_unsaved |= state.origin != stored.origin;
-            state.origin.clone_from(&stored.origin);
+        if stored.incarnation != self.incarnation || !self.shared.role.is_member() {
+            return;
         }
+        let mut state = self.state.lock();
+        state.is_unsaved = true;
+        state.origin.clone_from(&stored.origin);
+        let is_same_store = state.memory.take_over(&stored.memory);
+        drop(state);
+        self.update(|progress| {
+            progress.is_sealed = stored.progress.is_sealed;
+            if is_same_store {
+                progress.archived_offset = stored.progress.archived_offset;
+            }
+        });
     }
 
     fn truncate(&self) {
@@ -212,8 +281,8 @@ impl ReplicatedTable for Archive {
     }
 
     fn snapshot(&self, out: &Changes) {
-        if self.table.is_replicated() {
-            let state = self.table.state.lock();
+        let state = self.table.state.lock();
+        if self.table.is_replicated(&state) {
             out.push(FILE, self.table.text_of(&state));
         }
     }
@@ -233,6 +302,7 @@ impl ReplicatedTable for Archive {
             self.table.take_over(&Stored {
                 origin: self.table.origin().filter(|_| !is_released),
                 incarnation: status.incarnation,
+                memory: Memory::default(),
                 progress: Progress {
                     archived_offset: status.archived_offset,
                     is_sealed: status.seal != SealState::Open,

@@ -21,9 +21,10 @@ use tokio::{task::yield_now, time::sleep};
 use super::{
     Archive, TICK,
     checking::{Checked, Checking},
-    compaction::{Compaction, retains_any, share_of},
+    compaction::{Compaction, share_of},
     rotation::Rotation,
     seal::log_changes,
+    takeover::OwnVolume,
     tenure::{self, Tenure},
     watched::Watched,
 };
@@ -125,7 +126,7 @@ impl<'a> Uploader<'a> {
         Self {
             archive,
             tenure,
-            compaction: Compaction::new(archive),
+            compaction: Compaction::new(archive, tenure),
             checking: Checking::default(),
             trial: Trial::Due,
             buffer: Vec::new(),
@@ -216,25 +217,19 @@ impl<'a> Uploader<'a> {
         }
         let place = self.archive.shared.settings.get().archive_place();
         let (source, now) = (self.tenure.source(), self.now());
-        let mut writer = Writer::open(storage, place, source, random_id(), now).await?;
+        let log = (source, &OwnVolume(&self.archive.shared));
+        let mut writer = Writer::open_on(storage, place, log, random_id(), now).await?;
+        self.compaction = Compaction::new(self.archive, self.tenure);
+        self.compaction.brief(&mut writer);
+        Box::pin(self.compaction.takeover.begin(storage, &mut writer)).await?;
         // Its first head outranks all that it has read, which may include a successor's.
         if !self.tenure.leads() {
             return Ok(None);
         }
         self.published_end = None;
         self.checking = Checking::default();
-        self.compaction = Compaction::new(self.archive);
-        let (shared, from) = (&self.archive.shared, writer.next());
-        let has_archived = self.archive.table.get().archived_offset > 0;
-        if writer.is_new() && has_archived && from > 0 && retains_any(shared) {
-            tracing::error!(
-                "the archive's catalogue is missing, so consumers skip the retained messages that have left the \
-                 volume; put the old folder back if it still exists"
-            );
-            writer.note_lost_catalogue(tenure::stored_at(&shared.store, from).unwrap_or(now));
-        }
-        if has_archived || !writer.is_new() {
-            self.archive.table.note_archived(from);
+        if self.archive.table.get().archived_offset > 0 || !writer.is_new() {
+            self.archive.table.note_archived(writer.next());
         }
         self.archive.findings.lock().note_head(writer.head(), now);
         self.archive.reports.note_head(writer.head());

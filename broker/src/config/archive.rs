@@ -31,6 +31,13 @@ impl Settings {
         })
     }
 
+    /// Whether `archiveGiveUp` lists this URL, incarnation or replaced log.
+    pub(crate) fn gives_up(&self, name: &str) -> bool {
+        let name = name.trim_end_matches('/');
+        let mut listed = self.archive_give_up.split(',');
+        !name.is_empty() && listed.any(|it| it.trim().trim_end_matches('/') == name)
+    }
+
     /// The folder of this broker's group in the archive.
     #[must_use]
     pub fn archive_place(&self) -> Place {

@@ -25,6 +25,7 @@ pub(super) static TABLE: Table<Settings> = Table {
         "archiveCredentialsDir",
         "archiveEncryption",
         "archiveEndpoint",
+        "archiveGiveUp",
         "archiveGraceMillis",
         "archiveIncarnation",
         "archiveIntervalMillis",
@@ -180,7 +181,7 @@ settings! {
     Restart check_crc_on_recover: bool = true, "checkCRCOnRecover", "Whether recovery verifies the CRC of message bodies.";
     Live scrub_bytes_per_second: Int<0, { 1 << 40 }> = int(4_194_304), "scrubBytesPerSecond", "Bytes of the log that the background scrub verifies per second; 0 turns it off.";
     Live scrub_interval_seconds: Int<0, 31_536_000> = int(86_400), "scrubIntervalSeconds", "Seconds between the end of one scrub pass and the start of the next.";
-    Live skip_damaged_records: bool = false, "skipDamagedRecords", "Whether consumers skip a damaged message even though an unreachable member may have a good copy.";
+    Live skip_damaged_records: bool = false, "skipDamagedRecords", "Whether consumers skip a damaged message even though an unreachable member may have a good copy, and whether the archive gives up a damaged object.";
     Restart archive_url: String = String::new(), "archiveUrl", "Where the log is archived: s3://, gs:// or az:// with a bucket and a prefix, or file:// with a folder. Empty turns the archive off.";
     Restart archive_incarnation: String = String::new(), "archiveIncarnation", "Id under which this cluster writes to the archive. Required with archiveUrl, the same on all its brokers, and new for each new or restored cluster.";
     Restart archive_endpoint: String = String::new(), "archiveEndpoint", "Server of an S3-compatible or other private store for archiveUrl, such as https://minio:9000.";
@@ -193,6 +194,7 @@ settings! {
     Live archive_interval_millis: Int<100, 3_600_000> = int(30_000), "archiveIntervalMillis", "Milliseconds between uploads, which is the most that a disaster loses while the bucket responds.";
     Live archive_recovery_window_millis: Int<1000, 3_153_600_000_000> = int(604_800_000), "archiveRecoveryWindowMillis", "Milliseconds that a restore can go back.";
     Live archive_grace_millis: Int<0, 31_536_000_000> = int(86_400_000), "archiveGraceMillis", "Milliseconds for which objects stay after they leave the recovery window, so that a running restore can finish.";
+    Live archive_give_up: String = String::new(), "archiveGiveUp", "Confirms the loss of retained messages. A comma-separated list of what an error or the archive's status names: the URL of a former archive, an incarnation or a replaced log.";
     Live archive_max_bytes_per_second: Int<0, { 1 << 40 }> = int(67_108_864), "archiveMaxBytesPerSecond", "Bytes of the log that are uploaded per second at most; 0 means no limit.";
     Live archive_retention_millis: Int<0, 3_153_600_000_000> = int(0), "archiveRetentionMillis", "Milliseconds for which topics without a retention of their own keep their messages, if there is an archive; 0 means as long as the log.";
     Live archive_compaction_bytes_per_second: Int<0, { 1 << 40 }> = int(67_108_864), "archiveCompactionBytesPerSecond", "Bytes that compaction reads from and writes to the archive per second at most; 0 means no limit.";

@@ -325,7 +325,7 @@ impl Job {
         let finished = self.folder.run(move |folder| {
             folder.keep(file_bytes, &filling.held)?;
             folder.clear_derived()?;
-            save_origin(&folder.root, &filling.plan.origin())?;
+            save_origin(&folder.root, &filling.plan.origin_at(filling.held.end))?;
             let notes = rebuild(&settings, &base).map_err(RestoreError::Rebuild)?;
             status.notes.extend(notes);
             status.notes.extend(crowding(folder, &settings));

@@ -299,6 +299,14 @@ impl TestBroker {
         self.start_again().await;
     }
 
+    /// The error of a start with more lines, which later starts do not get.
+    pub(super) async fn refuses_to_start_with(&self, lines: &str) -> String {
+        let mut loaded = Loaded::default();
+        parse_properties(&mut loaded, &format!("{}\n{lines}", self.settings)).unwrap();
+        let start = Broker::start(loaded.settings, self.clock.clone(), Arc::default());
+        Box::pin(start).await.err().unwrap().to_string()
+    }
+
     /// The client that the other calls use.
     pub(super) fn client(&self) -> Client {
         self.client.clone()

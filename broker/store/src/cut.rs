@@ -318,7 +318,7 @@ fn begin_file(core: &Core, checkpoint: &mut Checkpoint, start: u64) -> io::Resul
         segment
     };
     integrity::truncate(core, 0)?;
-    core.tombstones.lock().cut(start)?;
+    core.tombstones.lock().clear()?;
     checkpoint.queues_below = Some(start);
     checkpoint.index_below = Some(start);
     checkpoint.confirm = checkpoint.confirm.min(start as i64);

@@ -85,13 +85,18 @@ impl Folder {
 pub(crate) struct Tombstones {
     path: PathBuf,
     below: FxHashMap<String, u64>,
+    /// The last deletions before the start of the log, because an archive may still hold their records.
+    expired: FxHashMap<String, u64>,
     /// Deletions since the store was opened.
     pub(crate) added: u64,
 }
 
 const CHECKSUM_LINE: &str = "crc ";
+/// Precedes the offset of an expired deletion, so older releases skip its line.
+const EXPIRED_MARK: char = '~';
+const EXPIRED_MAX: usize = 1024;
 
-fn tombstone_lines(topic: &str, offset: u64) -> String {
+fn tombstone_lines(topic: &str, offset: impl std::fmt::Display) -> String {
     let line = format!("{offset} {topic}");
     format!(
         "{line}\n{CHECKSUM_LINE}{}\n",
@@ -108,7 +113,8 @@ impl Tombstones {
         let following = text.lines().skip(1).chain([""]);
         let entries = text.lines().zip(following).filter_map(|(line, next)| {
             let (offset, topic) = line.split_once(' ')?;
-            let offset = offset.parse().ok()?;
+            let is_expired = offset.starts_with(EXPIRED_MARK);
+            let offset: u64 = offset.trim_start_matches(EXPIRED_MARK).parse().ok()?;
             let crc = next.strip_prefix(CHECKSUM_LINE);
             if crc.is_some_and(|crc| crc.parse() != Ok(crc32fast::hash(line.as_bytes()))) {
                 tracing::error!(
@@ -117,10 +123,12 @@ impl Tombstones {
                 );
                 return None;
             }
-            Some((topic.to_string(), offset))
+            Some((is_expired, (topic.to_string(), offset)))
         });
+        let (expired, below): (Vec<_>, Vec<_>) = entries.partition(|it| it.0);
         Self {
-            below: entries.collect(),
+            below: below.into_iter().map(|it| it.1).collect(),
+            expired: expired.into_iter().map(|it| it.1).collect(),
             path,
             added: 0,
         }
@@ -136,7 +144,34 @@ impl Tombstones {
 
     /// Every topic with its offset, in no order.
     pub(crate) fn all(&self) -> impl Iterator<Item = (&str, u64)> {
-        self.below.iter().map(|(topic, at)| (topic.as_str(), *at))
+        let expired = self.expired.iter();
+        let expired = expired.filter(|(topic, _)| !self.below.contains_key(*topic));
+        expired
+            .chain(&self.below)
+            .map(|(topic, at)| (topic.as_str(), *at))
+    }
+
+    /// Notes deletions before the start of the log.
+    pub(crate) fn add_expired(&mut self, mut all: Vec<(String, u64)>) -> io::Result<()> {
+        all.retain(|(topic, offset)| self.expired.get(topic) < Some(offset));
+        if all.is_empty() {
+            return Ok(());
+        }
+        self.expired.extend(all);
+        let mut all: Vec<_> = self.expired.drain().collect();
+        all.sort_unstable_by_key(|(_, offset)| *offset);
+        self.expired.extend(all.into_iter().rev().take(EXPIRED_MAX));
+        self.save()
+    }
+
+    /// The log begins again, and may be another one.
+    pub(crate) fn clear(&mut self) -> io::Result<()> {
+        if self.all().next().is_none() {
+            return Ok(());
+        }
+        self.below.clear();
+        self.expired.clear();
+        self.save()
     }
 
     /// Notes that `topic` was deleted when the log ended at `offset`.
@@ -154,29 +189,32 @@ impl Tombstones {
 
     /// The log was cut to `end`: records that are written from there on are new ones.
     pub(crate) fn cut(&mut self, end: u64) -> io::Result<()> {
-        if self.below.values().all(|offset| *offset <= end) {
+        if self.all().all(|(_, offset)| offset <= end) {
             return Ok(());
         }
+        self.expired.retain(|_, offset| *offset <= end);
         for offset in self.below.values_mut() {
             *offset = end.min(*offset);
         }
         self.save()
     }
 
-    /// Forgets topics whose records the log no longer has.
+    /// Leaves topics whose records the log no longer has to [`Self::all`] alone.
     pub(crate) fn forget_below(&mut self, log_min: u64) -> io::Result<()> {
-        let before = self.below.len();
-        self.below.retain(|_, offset| *offset > log_min);
-        if self.below.len() == before {
-            return Ok(());
-        }
-        self.save()
+        let expired = self
+            .below
+            .extract_if(|_, offset| *offset <= log_min)
+            .collect();
+        self.add_expired(expired)
     }
 
     fn save(&self) -> io::Result<()> {
         let mut text = Vec::new();
         for (topic, offset) in &self.below {
             text.extend(tombstone_lines(topic, *offset).bytes());
+        }
+        for (topic, offset) in &self.expired {
+            text.extend(tombstone_lines(topic, format!("{EXPIRED_MARK}{offset}")).bytes());
         }
         replace(&self.path, &text)
     }
@@ -199,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn tombstones_last_and_are_forgotten_with_the_log() {
+    fn tombstones_last_and_are_only_listed_once_their_log_has_expired() {
         let dir = tempfile::tempdir().unwrap();
         let mut stones = Tombstones::load(dir.path());
         stones.add("T", 10).unwrap();
@@ -213,5 +251,6 @@ mod tests {
         stones.forget_below(5).unwrap();
         let stones = Tombstones::load(dir.path());
         assert_eq!((stones.below("T"), stones.below("U")), (20, 0));
+        assert!(stones.all().any(|it| it == ("U", 5)));
     }
 }

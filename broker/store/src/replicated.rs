@@ -159,7 +159,15 @@ impl MessageStore {
         Ok(())
     }
 
-    /// The topics that were deleted within this log, each with its [`Self::deleted_below`].
+    /// Adds deletions from before the start of this log to [`Self::deleted_topics`].
+    ///
+    /// # Errors
+    /// If they cannot be saved.
+    pub fn note_earlier_deletions(&self, topics: Vec<(String, u64)>) -> std::io::Result<()> {
+        self.core().tombstones.lock().add_expired(topics)
+    }
+
+    /// The topics that were deleted within this log, and the last ones before it, each with the end of the log then.
     pub fn deleted_topics(&self) -> Vec<(String, CommitLogOffset)> {
         let tombstones = self.core().tombstones.lock();
         let each = tombstones.all();

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 use serde::{Deserialize, Serialize};
 
-use crate::{Branch, DeletedTopic, Head, Line, Lineage, Place};
+use crate::{DeletedTopic, Head, Origin};
 use node::{Link, Span};
 
 /// Gaps that are listed one by one.
@@ -28,23 +28,15 @@ pub struct Compacted {
     pub to: u64,
     /// The ranges whose records were lost before or after they were compacted.
     pub gaps: Vec<ArchiveGap>,
-    /// The source of a restore, until its history is copied. The copy has reached [`Self::to`].
+    /// Where the older history is, until it is copied.
     pub origin: Option<Origin>,
+    /// How far that copy is, if the line had compacted its own log before. Otherwise it has reached [`Self::to`].
+    pub(crate) copied_to: Option<u64>,
+    /// The log offset at which the history begins. Earlier releases did not record it.
+    pub(crate) from: Option<u64>,
     pub(crate) root: Option<Link>,
     /// Only for topics of which the tree still holds dead records.
     pub(crate) floors: BTreeMap<String, Floor>,
-}
-
-/// The archive that holds what is older than the log of a restored group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Origin {
-    /// The source of the restore.
-    pub place: Place,
-    /// The branch that wrote the last byte before `end`. It tells the source's logs apart.
-    pub branch: Option<Branch>,
-    /// Where the restored log begins.
-    pub end: u64,
 }
 
 /// A topic's records below this log offset or before this time are gone for good. Otherwise a retention that is
@@ -71,13 +63,18 @@ impl Compacted {
         self.root.as_ref().map_or(0, |root| root.total_bytes)
     }
 
+    /// The log offset that the copy from the origin has reached.
+    pub fn copied_to(&self) -> u64 {
+        self.copied_to.unwrap_or(self.to)
+    }
+
     pub(crate) fn floor(&self, topic: &str) -> Floor {
         self.floors.get(topic).copied().unwrap_or_default()
     }
 
     /// Takes over a deletion that its line forgets.
     pub(crate) fn forget(&mut self, deleted: &DeletedTopic) {
-        if self.root.is_some() {
+        if self.root.is_some() || self.origin.is_some() {
             let floor = self.floors.entry(deleted.topic.clone()).or_default();
             floor.offset = floor.offset.max(deleted.offset);
         }
@@ -106,18 +103,6 @@ impl Compacted {
                 to: first.stored.to.max(second.stored.to),
             };
         }
-    }
-}
-
-impl Origin {
-    /// The source's log, and the offset up to which it is the restored group's history.
-    pub(crate) fn line<'a>(&self, head: &'a Head) -> Option<(&'a Line, u64)> {
-        let own = Lineage(vec![self.branch?]);
-        let shared = head.lines().filter_map(|line| {
-            let end = own.common_end(self.end, &line.lineage, line.end)?;
-            Some((line, end))
-        });
-        shared.max_by_key(|(_, end)| *end)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Collecting the records of the next segment, one object at a time.
 //!
 //! **Invariant:** a batch keeps the rules that it began with, and a failed read adds nothing to it. An object
-//! becomes a gap only if two reads in a row find it damaged.
+//! becomes a gap only if two reads in a row find it damaged, and that loss is accepted.
 
 use std::{collections::BTreeMap, fmt, ops::Range};
 
@@ -44,7 +44,7 @@ impl Rules {
 pub(super) enum Input {
     /// The line's log objects.
     Log { until: u64 },
-    /// The source of a restore.
+    /// The line's origin.
     Origin { until: u64 },
     /// The segments in a range, which the new one replaces. Those with records to keep are listed, last first,
     /// each with the gap that it would leave.
@@ -62,6 +62,7 @@ pub(super) struct Batch {
     pub(super) records: Vec<u8>,
     pub(super) gaps: Vec<ArchiveGap>,
     pub(super) is_complete: bool,
+    pub(super) accepts_damage: bool,
     objects: usize,
     /// What the last read found.
     suspected: Option<String>,
@@ -82,9 +83,15 @@ impl Batch {
             records: Vec::new(),
             gaps: Vec::new(),
             is_complete: false,
+            accepts_damage: false,
             objects: 0,
             suspected: None,
         }
+    }
+
+    /// Whether the last read found damage.
+    pub(super) const fn is_waiting(&self) -> bool {
+        self.suspected.is_some()
     }
 
     /// Adds the next piece of a line below `until`, or completes the batch. Returns the bytes that it read.
@@ -120,7 +127,7 @@ impl Batch {
                     let to = gap.to;
                     if is_listed {
                         self.gaps.push(gap);
-                    } else if !self.accept(vec![gap]) {
+                    } else if !self.accept(vec![gap])? {
                         return Ok(0);
                     }
                     self.range.end = to;
@@ -136,7 +143,7 @@ impl Batch {
             Err(error @ ArchiveError::Damaged { .. }) => vec![entry.lost(&error)],
             outcome => outcome.map(|()| Vec::new())?,
         };
-        self.end_read(before, entry.to, lost);
+        self.end_read(before, entry.to, lost)?;
         Ok(entry.bytes)
     }
 
@@ -166,7 +173,7 @@ impl Batch {
                     reason: error.to_string(),
                     ..whole_gap
                 };
-                return Ok(self.end_read(before, range.end, vec![gap]));
+                return self.end_read(before, range.end, vec![gap]);
             }
             whole => whole?,
         };
@@ -185,7 +192,7 @@ impl Batch {
                 Err(error) => lost.push(segment::lost(&row.span, &error)),
             }
         }
-        Ok(self.end_read(before, range.end, lost))
+        self.end_read(before, range.end, lost)
     }
 
     fn take_block(&mut self, block: &[u8], range: &Range<u64>) {
@@ -220,9 +227,14 @@ impl Batch {
     }
 
     /// Moves on to `to`, unless the read must be repeated. The records then end at `before` again.
-    fn end_read(&mut self, before: usize, to: u64, lost: Vec<ArchiveGap>) -> bool {
+    fn end_read(
+        &mut self,
+        before: usize,
+        to: u64,
+        lost: Vec<ArchiveGap>,
+    ) -> Result<bool, ArchiveError> {
         let is_done = self.accept(lost);
-        if is_done {
+        if is_done == Ok(true) {
             (self.range.end, self.objects) = (to, self.objects + 1);
         } else {
             self.records.truncate(before);
@@ -231,14 +243,17 @@ impl Batch {
     }
 
     /// Records what a read has lost, if the read before it found the same.
-    fn accept(&mut self, lost: Vec<ArchiveGap>) -> bool {
+    fn accept(&mut self, lost: Vec<ArchiveGap>) -> Result<bool, ArchiveError> {
         let reason = lost.first().map(|gap| gap.reason.clone());
         if reason.is_some() && reason != self.suspected {
             self.suspected = reason;
-            return false;
+            return Ok(false);
+        }
+        if let Some(reason) = reason.filter(|_| !self.accepts_damage) {
+            return Err(ArchiveError::AwaitsObject(reason));
         }
         self.suspected = None;
         self.gaps.extend(lost);
-        true
+        Ok(true)
     }
 }

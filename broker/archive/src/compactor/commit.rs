@@ -28,6 +28,7 @@ impl Writer {
         let Some(batch) = self.compactor.batch.as_mut().filter(|it| !it.is_complete) else {
             return self.commit(storage, now).await;
         };
+        batch.accepts_damage = self.compactor.accepts_damage;
         let mut step = Step::from(Next::Continue);
         if let Input::Log { until } = batch.input {
             let line = (&self.place, &self.head.line);
@@ -37,9 +38,13 @@ impl Writer {
         {
             // They were chosen to fit, and all of them are replaced.
             let read = batch.read_segment(storage, (&self.place, &link), gap, usize::MAX);
-            if read.await?
-                && let Input::Segments { unread, .. } = &mut batch.input
-            {
+            let read = read.await;
+            if let Err(error @ ArchiveError::AwaitsObject(_)) = read {
+                // The segments stay as they are until the next search, and the rest of the compaction goes on.
+                self.compactor.batch = None;
+                return Err(error);
+            }
+            if read? && let Input::Segments { unread, .. } = &mut batch.input {
                 unread.pop();
             }
             step.bytes = link.total_bytes;
@@ -133,8 +138,10 @@ fn apply(compacted: &mut Compacted, batch: Batch, root: Option<Child>, now: i64)
         Input::Segments { .. } => {}
         Input::Log { .. } => compacted.to = batch.range.end,
         Input::Origin { until } => {
-            compacted.to = batch.range.end;
-            compacted.origin.take_if(|_| batch.range.end >= until);
+            *compacted.copied_to.as_mut().unwrap_or(&mut compacted.to) = batch.range.end;
+            if batch.range.end >= until {
+                (compacted.origin, compacted.copied_to) = (None, None);
+            }
         }
     }
     let mut floors = BTreeMap::new();
@@ -148,6 +155,15 @@ fn apply(compacted: &mut Compacted, batch: Batch, root: Option<Child>, now: i64)
         if floor.hides_some(&row.span) {
             floors.insert(row.topic.to_string(), floor);
         }
+    }
+    // The origin still holds what these hide.
+    for (topic, floor) in compacted
+        .floors
+        .iter()
+        .filter(|_| compacted.origin.is_some())
+    {
+        let known = floors.entry(topic.clone()).or_insert(*floor);
+        *known = floor.max(*known);
     }
     (compacted.root, compacted.floors) = (root.map(|it| it.link), floors);
     for mut gap in batch.gaps {

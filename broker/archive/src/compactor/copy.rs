@@ -1,7 +1,9 @@
-//! Copying what the source of a restore retains below the restored log.
+//! Copying what a line's origin retains below the line.
 //!
 //! **Invariant:** the source is only read, and its catalogue is opened again for every step, because it may still
 //! be compacting. The line keeps its own log objects until the copy has ended.
+
+use std::collections::BTreeSet;
 
 use rmq_protocol::body::ArchiveGap;
 
@@ -10,59 +12,97 @@ use super::{
     batch::{Batch, Input, Rules},
 };
 use crate::{
-    ArchiveError, Catalogue, Line, Origin, Storage, Writer,
+    Ancestor, ArchiveError, Line, Origin, Storage, Volume, Writer,
     compacted::{Floor, tree::Tree},
     error::Damage,
 };
 
-const NOT_IN_SOURCE: &str = "the source of the restore does not have this range";
+const NOT_IN_SOURCE: &str =
+    "the archive from which the history was copied does not have this range";
 
 impl Writer {
-    /// The source of a restore, for as long as it has records that this group retains and has not copied. It may
-    /// be deleted when this is `None` after a [`Self::publish`].
-    pub fn origin(&self) -> Option<&Origin> {
+    /// The archive that has retained records which this group has not copied. It may be deleted when this is `None`
+    /// after a [`Self::publish`].
+    pub fn origin(&self) -> Option<Origin> {
         let line = &self.head.line;
-        if let Some(compacted) = &line.compacted {
-            return compacted.origin.as_ref();
-        }
-        // Once the line has moved on, older records would not join its own.
-        let origin = self.compactor.retention.as_ref()?.origin.as_ref();
-        origin.filter(|it| self.compactor.retains() && it.end > 0 && line.start == it.end)
+        line.origin().cloned().or_else(|| {
+            let retention = self.compactor.retention.as_ref()?;
+            let origin = retention.origin.as_ref()?.of_line(line)?;
+            (origin.retains || !retention.topics.is_empty()).then_some(origin)
+        })
     }
 
     /// Gives up the copy, and records what is left as a gap.
     pub fn abandon_origin(&mut self, now: i64) {
-        let line = &mut self.head.line;
-        if let Some(compacted) = &mut line.compacted
-            && compacted.origin.take().is_some()
+        if let Some(compacted) = &mut self.head.line.compacted
+            && let Some(origin) = compacted.origin.take()
         {
             let mut gap = ArchiveGap {
-                from: compacted.to,
-                to: line.start,
-                reason: "the copy from the source of the restore was given up".to_owned(),
+                from: origin.branch.map_or(0, |_| compacted.copied_to()),
+                to: origin.end,
+                reason: "the archive that had the retained history is gone, or was given up"
+                    .to_owned(),
                 ..ArchiveGap::default()
             };
             gap.stored.to = now;
             compacted.add_gap(gap);
-            compacted.to = line.start;
-            self.compactor.batch = None;
-            self.compactor.changed();
+            if compacted.copied_to.take().is_none() {
+                compacted.to = self.head.line.start;
+            }
+            self.compactor.begin_again();
         }
     }
 
-    /// Reads one object from the source's store, after [`Next::Copy`].
-    pub async fn copy_origin(
+    /// The topics whose history the origin retains, and which the copy would leave behind because they have no
+    /// retention here.
+    pub async fn unclaimed<S: Storage>(
+        &self,
+        stores: &[&S],
+        volume: &impl Volume,
+    ) -> Result<BTreeSet<String>, ArchiveError> {
+        let (line, mut topics) = (&self.head.line, BTreeSet::new());
+        let (Some(origin), Some(own)) = (line.origin(), &line.ledger) else {
+            return Ok(topics);
+        };
+        let (ancestors, error) = origin.trace(stores).await;
+        if let Some(error) = error.filter(|_| ancestors.is_empty()) {
+            return Err(error);
+        }
+        for Ancestor {
+            store, place, line, ..
+        } in ancestors
+        {
+            for queue in line.queues(stores[store], &place).await? {
+                let topic = &*queue.topic;
+                let is_retained = line
+                    .ledger
+                    .as_ref()
+                    .is_none_or(|it| it.topics.contains_key(topic));
+                if is_retained && !own.lists(topic) && volume.queue_start(topic, queue.id) > 0 {
+                    topics.insert(topic.to_owned());
+                }
+            }
+        }
+        Ok(topics)
+    }
+
+    /// Reads one object from the one of the `stores` that has the origin, after [`Next::Copy`].
+    pub async fn copy_origin<S: Storage>(
         &mut self,
         storage: &impl Storage,
-        source: &impl Storage,
+        stores: &[&S],
         now: i64,
     ) -> Result<Step, ArchiveError> {
         let mut step = Step::from(Next::Continue);
         let compacted = self.head.line.compacted.as_ref();
-        let Some((from, origin)) = compacted.and_then(|it| Some((it.to, it.origin.clone()?)))
+        let Some((from, origin)) =
+            compacted.and_then(|it| Some((it.copied_to(), it.origin.clone()?)))
         else {
             return Ok(step);
         };
+        if origin.branch.is_none() {
+            return Err(Damage::Missing.at(&origin.place.heads()));
+        }
         let until = origin.end.min(self.head.line.start);
         if self.compactor.batch.is_none() {
             let rules = self.rules(storage, now).await?;
@@ -79,20 +119,36 @@ impl Writer {
             }
             return Ok(step);
         }
-        let catalogue = Catalogue::open(source, &origin.place).await?;
-        let catalogue = catalogue.ok_or_else(|| Damage::Missing.at(&origin.place.heads()))?;
-        match origin.line(&catalogue.head) {
-            Some((line, end)) if end > batch.range.end => {
-                let tree = Tree {
-                    storage: source,
-                    place: &origin.place,
-                    cache: &self.compactor.cache,
-                };
-                let read = read_source(batch, &tree, line, end.min(until), bytes_max);
-                step.bytes = Box::pin(read).await?;
+        batch.accepts_damage = self.compactor.accepts_damage;
+        let ((ancestors, error), mut until) = (origin.trace(stores).await, until);
+        for ancestor in &ancestors {
+            if ancestor.end <= batch.range.end {
+                batch.skip(until, NOT_IN_SOURCE);
+                return Ok(step);
             }
-            _ => batch.skip(until, NOT_IN_SOURCE),
+            until = until.min(ancestor.end);
+            raise_floors(&mut batch.rules, &ancestor.line, until);
+            if let Some(older) = ancestor.line.origin().filter(|it| it.end > batch.range.end) {
+                until = until.min(older.end);
+                continue;
+            }
+            let tree = Tree {
+                storage: stores[ancestor.store],
+                place: &ancestor.place,
+                cache: &self.compactor.cache,
+            };
+            let read = read_source(batch, &tree, &ancestor.line, until, bytes_max);
+            step.bytes = Box::pin(read).await?;
+            return Ok(step);
         }
+        // Only the oldest part is gone.
+        let is_accepted = batch.accepts_damage && !ancestors.is_empty();
+        match error {
+            Some(ArchiveError::Damaged { .. }) if is_accepted => {}
+            Some(error) => return Err(error),
+            None => {}
+        }
+        batch.skip(until, NOT_IN_SOURCE);
         Ok(step)
     }
 }
@@ -105,17 +161,13 @@ async fn read_source<S: Storage>(
     until: u64,
     bytes_max: usize,
 ) -> Result<u64, ArchiveError> {
-    raise_floors(&mut batch.rules, line, until);
     let next = batch.range.end;
     let Some(compacted) = line.compacted.as_ref().filter(|it| next < it.to) else {
         if next >= line.start {
             let read = batch.read_log(tree.storage, (tree.place, line), until, bytes_max);
             return read.await;
         }
-        // The source never retained this range, unless it was restored itself and has not copied it yet.
-        if (line.compacted.as_ref()).is_some_and(|it| it.origin.is_some()) {
-            batch.skip(line.start.min(until), NOT_IN_SOURCE);
-        }
+        // The source never retained this range.
         batch.range.end = line.start.min(until);
         return Ok(0);
     };
@@ -149,7 +201,8 @@ fn raise_floors(rules: &mut Rules, line: &Line, until: u64) {
     let floors = line.compacted.iter().flat_map(|it| &it.floors);
     for (topic, floor) in floors.map(|(topic, floor)| (topic, *floor)).chain(deleted) {
         if let Some(own) = rules.0.get_mut(topic) {
-            *own = own.max(floor);
+            let offset = floor.offset.min(until);
+            *own = own.max(Floor { offset, ..floor });
         }
     }
 }

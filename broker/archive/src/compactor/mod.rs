@@ -28,7 +28,7 @@ const CACHE_BYTES: usize = 16 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
     /// How long each topic keeps its messages, in milliseconds. What the compacted part holds of any other topic
-    /// is removed for good, so this must come from the complete table of topics.
+    /// is removed after the recovery window, so this must come from the complete table of topics.
     pub topics: BTreeMap<String, i64>,
     /// The first log offset on the master's volume.
     pub volume_start: u64,
@@ -97,6 +97,9 @@ impl From<Next> for Step {
 pub(crate) struct Compactor {
     /// `None` until the caller has given one.
     retention: Option<Retention>,
+    /// The retentions that the ledger has not been told yet.
+    unnoted: Option<BTreeMap<String, i64>>,
+    accepts_damage: bool,
     /// The store has a head with every change to the compacted part.
     is_published: bool,
     is_mark_new: bool,
@@ -112,6 +115,8 @@ impl Default for Compactor {
     fn default() -> Self {
         Self {
             retention: None,
+            unnoted: None,
+            accepts_damage: false,
             is_published: false,
             is_mark_new: false,
             batch: None,
@@ -124,8 +129,9 @@ impl Default for Compactor {
 }
 
 impl Compactor {
-    pub(crate) fn retains(&self) -> bool {
-        (self.retention.as_ref()).is_some_and(|it| !it.topics.is_empty())
+    /// After a change of the compacted part that the work in progress does not know of.
+    pub(crate) fn begin_again(&mut self) {
+        (self.batch, self.tidied_to, self.is_published) = (None, None, false);
     }
 
     pub(crate) fn begin_publishing(&self, head: &mut Head, now: i64) {
@@ -147,7 +153,7 @@ impl Compactor {
         }
     }
 
-    fn changed(&mut self) -> Step {
+    pub(crate) fn changed(&mut self) -> Step {
         self.is_published = false;
         Next::Publish.into()
     }
@@ -158,10 +164,28 @@ impl Writer {
     /// [`Self::note_deleted`].
     pub fn note_retention(&mut self, retention: Retention) {
         let compactor = &mut self.compactor;
-        if (compactor.retention.as_ref()).is_some_and(|it| it.topics != retention.topics) {
+        if (compactor.retention.as_ref()).is_none_or(|it| it.topics != retention.topics) {
+            compactor.unnoted = Some(retention.topics.clone());
             compactor.tidy_due = i64::MIN;
         }
         compactor.retention = Some(retention);
+    }
+
+    /// Says whether a missing or damaged object becomes a gap. Otherwise compaction waits for it to be put back.
+    pub const fn accept_damage(&mut self, accepts: bool) {
+        self.compactor.accepts_damage = accepts;
+    }
+
+    pub(crate) fn update_ledger(&mut self, now: i64) {
+        let ledger = self.head.line.ledger.get_or_insert_default();
+        let Some(topics) = self.compactor.unnoted.take() else {
+            return;
+        };
+        if ledger.note(&topics, now) {
+            // Its rules may be arbitrarily old.
+            self.compactor.batch.take_if(|batch| batch.is_waiting());
+            self.compactor.changed();
+        }
     }
 
     /// Takes one step. After an error it can be called again. Without work it makes no request.
@@ -170,13 +194,17 @@ impl Writer {
         storage: &impl Storage,
         now: i64,
     ) -> Result<Step, ArchiveError> {
+        self.update_ledger(now);
         let Some(retention) = &self.compactor.retention else {
             return Ok(Next::Idle.into());
         };
         let until = retention.volume_start.min(self.head.line.end);
-        let begins = retention.may_compact && self.compactor.retains();
-        if self.head.line.compacted.is_none() && begins {
-            return Ok(self.begin_compacting(now));
+        if self.head.line.compacted.is_none() && retention.may_compact {
+            let (line, origin) = (&self.head.line, self.origin());
+            if origin.is_some() || line.retains_until().is_some() {
+                let from = if origin.is_some() { 0 } else { line.start };
+                self.begin_compacting(from, origin, now);
+            }
         }
         if self.head.mark.is_none() {
             return Ok(Next::Idle.into());
@@ -196,18 +224,17 @@ impl Writer {
         Box::pin(self.begin_batch(storage, until, now)).await
     }
 
-    fn begin_compacting(&mut self, now: i64) -> Step {
-        let origin = self.origin().cloned();
-        let line = &mut self.head.line;
-        line.compacted = Some(Compacted {
-            to: if origin.is_some() { 0 } else { line.start },
+    pub(crate) fn begin_compacting(&mut self, from: u64, origin: Option<Origin>, now: i64) {
+        self.head.line.compacted = Some(Compacted {
+            to: from,
+            from: Some(from),
             origin,
             ..Compacted::default()
         });
         if self.head.mark.is_none() {
             self.set_mark(now);
         }
-        self.compactor.changed()
+        self.compactor.begin_again();
     }
 
     fn set_mark(&mut self, now: i64) {
@@ -231,6 +258,8 @@ impl Writer {
         };
         let (to, root) = (compacted.to, compacted.root.as_ref());
         let is_tidy_due = self.compactor.tidied_to.is_some() || now >= self.compactor.tidy_due;
+        // A merged segment must not span the range that is still to be copied.
+        let is_tidy_due = is_tidy_due && compacted.copied_to.is_none();
         if root.is_some_and(|root| root.to > to) {
             self.begin_trimming(storage, now).await?;
         } else if root.is_some() && is_tidy_due {
@@ -257,14 +286,22 @@ impl Writer {
     /// What is kept at `now`.
     async fn rules(&self, storage: &impl Storage, now: i64) -> Result<Rules, ArchiveError> {
         let (line, mut rules) = (&self.head.line, Rules::default());
-        let (Some(compacted), Some(retention)) = (&line.compacted, &self.compactor.retention)
-        else {
+        let (Some(compacted), Some(ledger)) = (&line.compacted, &line.ledger) else {
             return Ok(rules);
         };
-        for (topic, millis) in &retention.topics {
-            let time = now.saturating_sub(*millis);
+        for (topic, millis) in ledger.all() {
+            let time = now.saturating_sub(millis);
             let floor = compacted.floor(topic).max(Floor { offset: 0, time });
-            rules.0.insert(topic.clone(), floor);
+            let known = rules.0.entry(topic.clone()).or_insert(floor);
+            known.time = known.time.min(floor.time);
+        }
+        // Any retention may have been shortened just before the upgrade.
+        if let (Some(root), Some(_)) = (&compacted.root, ledger.unknown_until) {
+            for row in self.tree(storage).summary(root).await?.rows.iter() {
+                rules
+                    .0
+                    .insert(row.topic.to_string(), compacted.floor(&row.topic));
+            }
         }
         // A restore can undo a deletion that the line still lists, and then wants the topic's history too.
         if let Some(root) = &compacted.root

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 
 use crate::{
-    ArchiveError, Catalogue, Line, Origin, Place, Storage,
+    Ancestor, ArchiveError, Line, Origin, Place, Storage,
     compacted::{Floor, node::Link, tree::Tree},
 };
 
@@ -81,7 +81,33 @@ pub struct Reader {
     cache: Arc<IndexCache>,
 }
 
+impl Line {
+    /// All queues of its tree, whether or not a copy is under way. Takes one request.
+    pub async fn queues(
+        &self,
+        storage: &impl Storage,
+        place: &Place,
+    ) -> Result<Vec<QueueSummary>, ArchiveError> {
+        let mut line = self.clone();
+        if let Some(compacted) = &mut line.compacted {
+            compacted.origin = None;
+        }
+        let reader = Reader::new(place.clone(), line, Arc::new(IndexCache::new(0)));
+        reader.queues(storage).await
+    }
+}
+
 impl Reader {
+    /// Of every record in a line's log objects, expired and deleted ones included.
+    pub(crate) fn of_objects(place: &Place, line: &Line) -> Self {
+        let line = Line {
+            compacted: None,
+            deleted_topics: Vec::new(),
+            ..line.clone()
+        };
+        Self::new(place.clone(), line, Arc::new(IndexCache::new(4 << 20)))
+    }
+
     /// Makes no request.
     pub fn new(place: Place, line: Line, cache: Arc<IndexCache>) -> Self {
         let end = line.end;
@@ -121,25 +147,21 @@ impl Reader {
 
     /// The archive that has the records before this one's, until they are copied.
     pub fn origin(&self) -> Option<&Origin> {
-        self.line.compacted.as_ref()?.origin.as_ref()
+        self.line.origin()
     }
 
-    /// The reader of the records before this one's, from the catalogue at [`Origin::place`]. `None` if there is no
-    /// origin, or the source no longer has that log.
-    pub fn of_origin(&self, source: &Catalogue) -> Option<Self> {
-        self.of(self.origin()?, source)
-    }
-
-    /// Like [`Self::of_origin`], for an origin that the catalogue does not name yet.
-    pub fn of(&self, origin: &Origin, source: &Catalogue) -> Option<Self> {
-        let (line, end) = origin.line(&source.head)?;
-        let mut line = line.clone();
+    /// The reader of the records before this one's. What this one knows to be deleted stays so.
+    #[must_use]
+    pub fn of_ancestor(&self, ancestor: Ancestor) -> Self {
+        let (mut line, end) = (ancestor.line, ancestor.end.min(self.end));
         line.deleted_topics.retain(|it| it.offset <= end);
-        let mut reader = Self::below(source.place.clone(), line, end, self.cache.clone());
-        for (topic, offset) in &self.deleted {
+        let mut reader = Self::below(ancestor.place, line, end, self.cache.clone());
+        let floors = self.line.compacted.iter().flat_map(|it| &it.floors);
+        let floors = floors.map(|(topic, floor)| (topic, &floor.offset));
+        for (topic, offset) in floors.chain(&self.deleted) {
             raise(&mut reader.deleted, topic, *offset);
         }
-        Some(reader)
+        reader
     }
 
     /// The offset of a queue's first record.
@@ -271,7 +293,8 @@ impl Reader {
     /// While a copy is under way, the origin serves what has been copied too.
     fn root(&self) -> Option<&Link> {
         let compacted = self.line.compacted.as_ref()?;
-        (compacted.root.as_ref()).filter(|_| compacted.origin.is_none())
+        (compacted.root.as_ref())
+            .filter(|_| compacted.origin.is_none() || compacted.copied_to.is_some())
     }
 
     fn compacted_end(&self) -> u64 {

@@ -100,7 +100,7 @@ impl Reader {
     }
 
     /// The first entry that ends after `offset`.
-    async fn entry_from(
+    pub(crate) async fn entry_from(
         &self,
         storage: &impl Storage,
         offset: u64,

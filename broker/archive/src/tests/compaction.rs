@@ -50,6 +50,7 @@ fn each_topic_expires_by_its_own_retention_and_a_longer_one_brings_back_no_holes
     assert!(kept.len() == 46 && group.sent("b", 0).ends_with(&kept));
 
     group.retention.topics.clear();
+    group.run(13);
     group.rest();
     assert_eq!(group.folder_bytes(), 0);
 }
@@ -108,10 +109,7 @@ fn a_deposed_master_that_goes_on_compacting_leaves_only_orphans_which_are_delete
     let mut deposed = group.fail_over(0..group.end());
     group.run(1);
     let before = group.folder_bytes();
-    deposed.note_retention(Retention {
-        topics: [("a".into(), 5 * HOUR)].into(),
-        ..group.retention.clone()
-    });
+    deposed.note_retention(group.retention.clone());
     let earlier = group.now - HOUR;
     while done(deposed.compact(&storage, earlier)).unwrap().next == Next::Continue {}
     assert!(group.folder_bytes() > before);
@@ -158,9 +156,10 @@ fn a_topic_that_is_created_again_has_none_of_its_predecessors_messages() {
 }
 
 #[test]
-fn a_damaged_object_and_a_gap_become_recorded_gaps_and_the_rest_is_compacted() {
+fn accepted_damage_and_a_gap_become_recorded_gaps_and_the_rest_is_compacted() {
     let storage = Metered::default();
     let mut group = Group::new(&storage, &[("a", 1000)]);
+    group.writer.accept_damage(true);
     group.load(3);
     storage.flip(&keys(&storage.memory, ".log")[1], 9);
     assert!(read(&group.reader(), &storage, "a", 0).is_err());
@@ -209,7 +208,7 @@ fn a_restored_group_reads_from_its_source_until_it_has_copied_even_a_topic_that_
     group.fail_over(group.retention.volume_start..group.end());
 
     let own = group.reader();
-    let older = own.of_origin(&catalogue(&storage.memory)).unwrap();
+    let older = own.of_ancestor(done(own.origin().unwrap().trace(&[&storage])).0.remove(0));
     let both = [older, own].map(|it| read(&it, &storage, "a", 0).unwrap());
     assert!(both.concat() == group.sent("a", 0));
     assert!(group.writer.origin().is_some());

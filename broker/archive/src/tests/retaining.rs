@@ -210,7 +210,7 @@ impl<'a> Group<'a> {
             Next::Delete => done(self.writer.delete_garbage(self.storage)).map(drop)?,
             Next::Copy => {
                 let source = &self.storage.memory;
-                done(self.writer.copy_origin(self.storage, source, self.now))?;
+                done(self.writer.copy_origin(self.storage, &[source], self.now))?;
             }
             Next::Idle | Next::Continue => {}
         }

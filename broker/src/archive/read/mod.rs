@@ -99,11 +99,14 @@ impl ArchiveReads {
         let store = &self.shared.store;
         let mut counted_at = Instant::now();
         let mut log_start = store.min_offset();
+        let mut found_at = self.archive.table.memory().found_at;
         while !self.shared.elsewhere.is_closed() {
             sleep(TICK).await;
-            // Another log repeats the queue offsets.
+            // Another log repeats the queue offsets, and history that was found moves the starts of the queues.
             let start_was = std::mem::replace(&mut log_start, store.min_offset());
-            if log_start < start_was {
+            let found_before =
+                std::mem::replace(&mut found_at, self.archive.table.memory().found_at);
+            if log_start < start_was || found_at != found_before {
                 jobs.forget_view();
                 self.questions.cache.lock().clear();
             }

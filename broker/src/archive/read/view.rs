@@ -1,4 +1,4 @@
-//! One catalogue of this group, and that of a restore's source while its history is being copied.
+//! One catalogue of this group, and those of its origins while their history is being copied.
 //!
 //! **Invariant:** a view is asked only about the log that had left the volume before it was opened. That part cannot
 //! fork any more. "Nothing there" is said only if the catalogue reaches the volume.
@@ -8,7 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rmq_archive::{ArchiveError, Archived, Catalogue, Extent, IndexCache, Queue, Reader};
+use rmq_archive::{
+    ArchiveError, Archived, Catalogue, DeletedTopic, Extent, IndexCache, Queue, Reader,
+};
 use rmq_bucket::{Bucket, BucketSettings};
 
 use super::fetcher::{Fetcher, Traffic};
@@ -30,8 +32,8 @@ pub(super) enum ReadError {
     )]
     Behind,
     #[error(
-        "older messages have not been copied from the restore's source yet, and it cannot be read: keep the \
-         restore keys, and the source itself, until the archive's status says that it may be deleted"
+        "older messages have not been copied from the restore's source or the former archive yet, and it cannot be \
+         read: keep it, and any restore keys, until the archive's status no longer needs it"
     )]
     NoSource,
     #[error("the archive's store has not responded in time")]
@@ -74,21 +76,38 @@ impl View {
         let store = connect(&settings.archive_bucket().unwrap_or_default(), traffic)?;
         let catalogue = Catalogue::open(&*store, &settings.archive_place()).await?;
         let catalogue = catalogue.ok_or(ReadError::Behind)?;
-        // A restored group's catalogue names the source only from its first compaction on.
-        let line = &catalogue.head.line;
-        let unnamed = restored_from
-            .filter(|it| line.compacted.is_none() && it.end > 0 && line.start <= it.end);
-        let own = Reader::new(catalogue.place, catalogue.head.line, indexes);
-        let mut readers = Vec::new();
-        if let Some(origin) = own.origin().or(unnamed.as_ref()) {
-            let source = settings.restore_bucket().ok_or(ReadError::NoSource)?;
-            let store = connect(&source, traffic)?;
-            let catalogue = Catalogue::open(&*store, &origin.place).await?;
-            let reader = catalogue.and_then(|it| own.of(origin, &it));
-            readers.push((store, reader.ok_or(ReadError::NoSource)?));
+        let mut line = catalogue.head.line;
+        let is_complete = line.end >= log_start;
+        if !is_complete {
+            // Topics may have been deleted while the archive was off.
+            let deleted = shared.store.deleted_topics().into_iter();
+            line.deleted_topics
+                .extend(deleted.map(|(topic, at)| DeletedTopic {
+                    offset: at.get(),
+                    topic,
+                }));
         }
-        let is_complete = own.end() >= log_start;
-        readers.push((store, own));
+        // A restored group's catalogue names the source only from its first compaction on.
+        let origin = (line.origin().cloned()).or_else(|| restored_from?.of_line(&line));
+        let mut readers = vec![(store.clone(), Reader::new(catalogue.place, line, indexes))];
+        if let Some(origin) = origin {
+            let others = archive.table.memory().other_stores(&settings);
+            let others = others.iter().map(|it| connect(it, traffic));
+            let stores = others.chain([Ok(store)]).collect::<Result<Vec<_>, _>>()?;
+            let searched: Vec<_> = stores.iter().map(|it| &**it).collect();
+            let ancestors = match origin.trace(&searched).await {
+                (ancestors, None) => ancestors,
+                (_, Some(ArchiveError::Damaged { .. })) => return Err(ReadError::NoSource),
+                (_, Some(error)) => return Err(error.into()),
+            };
+            for ancestor in ancestors {
+                let older = (
+                    stores[ancestor.store].clone(),
+                    readers[0].1.of_ancestor(ancestor),
+                );
+                readers.insert(0, older);
+            }
+        }
         Ok(Self {
             readers,
             log_start,

@@ -54,6 +54,11 @@ impl Queues {
     /// Repeats the deletions that this store has not seen.
     pub(crate) fn apply_deletions(&self, shared: &Shared) {
         let store = &shared.store;
+        let all = self.deleted_topics.clone().into_iter();
+        let earlier = all.filter(|(_, at)| *at <= store.min_offset().get());
+        if let Err(error) = store.note_earlier_deletions(earlier.collect()) {
+            tracing::warn!(%error, "cannot save which topics were deleted before this log began");
+        }
         for (topic, at) in &self.deleted_topics {
             let at = CommitLogOffset::new(*at);
             if at > store.deleted_below(topic).max(store.min_offset()) {

@@ -96,12 +96,21 @@ async fn a_seal_that_never_reached_the_bucket_is_lifted_without_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_seal_of_another_incarnation_does_not_count() {
+async fn a_seal_outlasts_a_start_without_the_archive_and_a_new_incarnation() {
     let (archive, mut broker) = start().await;
     seal(&broker).await;
-    broker.restart_with("archiveIncarnation=second").await;
+    broker.stop().await;
+    assert!(
+        broker
+            .refuses_to_start_with("archiveUrl=")
+            .await
+            .contains("sealed")
+    );
+    broker.start_again_with("archiveIncarnation=second").await;
+    assert_refuses_writes(&broker).await;
+    ask(&broker, UNSEAL_ARCHIVE).await;
+    status_when(&broker, |it| it.seal == SealState::Open).await;
     broker.send("T", "a new cluster").await;
-    assert_eq!(flush(&broker).await.seal, SealState::Open);
     assert!(archive.head().await.is_sealed);
 }
 

@@ -8,10 +8,11 @@ use super::{Group, durability::PAIR, popping::buffers_none};
 use crate::tests::{
     archive::{
         reads::{ask, list, move_to_archive, number, numbers, pull_from, retain, send_numbers},
-        rig::TestArchive,
+        rig::{TestArchive, flush, status_when},
     },
     ok,
     pop_client::{ASK, Ask},
+    retention::compaction::{COUNT, is_released, with_history},
 };
 
 /// Broker 1 has joined after messages 0 to 99 of `T` left the volume of broker 0, the master.
@@ -87,4 +88,36 @@ async fn a_successor_continues_pops_from_the_archive_and_brings_back_what_was_in
         successor.ack_all(&popped).await;
     }
     assert_eq!(pull_from(successor, 0).await, Vec::from_iter(all));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn history_outlasts_new_replicas_a_failover_a_new_incarnation_and_the_loss_of_the_replicas() {
+    let archive = TestArchive::new();
+    let mut first = with_history(&archive, "").await;
+    let mut group = Group::start(0, "", &[]).await;
+    let lines = format!("syncBrokerMetadataPeriod=200\n{}", archive.lines());
+    let controller = &group.controller_address;
+    first
+        .restart_with(&format!(
+            "{lines}enableControllerMode=true\ncontrollerAddr={controller}"
+        ))
+        .await;
+    group.brokers.push(first);
+    assert_eq!(group.master().await, 0);
+    flush(&group.brokers[0]).await;
+    assert_eq!(archive.head().await.earlier, []);
+    group.join(&format!("{PAIR}{lines}")).await;
+    group.in_sync(1).await;
+    group.brokers[1].serves_audit(0..COUNT).await;
+    group.brokers[0].stop().await;
+    assert_eq!(group.master().await, 1);
+
+    let last = &mut group.brokers[1];
+    flush(last).await;
+    last.serves_audit(0..COUNT).await;
+    last.send_audit(COUNT..COUNT + 1).await;
+    last.restart_with("archiveIncarnation=second\nenableControllerMode=false")
+        .await;
+    last.serves_audit(0..COUNT + 1).await;
+    assert_eq!(status_when(last, is_released).await.gaps, []);
 }

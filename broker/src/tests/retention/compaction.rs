@@ -15,7 +15,7 @@ use crate::tests::{
     restore::rig::{Volume, numbers, until},
 };
 
-const COUNT: u32 = 40;
+pub(in crate::tests) const COUNT: u32 = 40;
 
 impl TestBroker {
     /// Sends numbered messages of 5 kB to `Audit`, and as much to `T`.
@@ -73,7 +73,7 @@ pub(in crate::tests) async fn compacted(
 }
 
 /// `Audit` is kept for 30 days, and its messages are only in the archive.
-async fn with_history(archive: &TestArchive, lines: &str) -> TestBroker {
+pub(in crate::tests) async fn with_history(archive: &TestArchive, lines: &str) -> TestBroker {
     let broker = TestBroker::start_with(&format!("{}{lines}", archive.lines())).await;
     broker.topic("T", 1).await;
     ok(broker.retain("Audit", "+retention=30d").await);
@@ -99,7 +99,11 @@ async fn an_archive_in_which_no_topic_has_a_retention_keeps_its_format() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_retained_topics_are_compacted_and_a_shorter_retention_frees_their_objects() {
     let archive = TestArchive::new();
-    let broker = with_history(&archive, "archiveGraceMillis=0").await;
+    let broker = with_history(
+        &archive,
+        "archiveGraceMillis=0\narchiveRecoveryWindowMillis=1000",
+    )
+    .await;
     let status = compacted(&broker, &archive).await;
     assert!(status.compacted_bytes > 0 && status.stored_bytes > status.compacted_bytes);
     let audit = broker.retention_of("Audit").await;
@@ -124,7 +128,7 @@ async fn only_retained_topics_are_compacted_and_a_shorter_retention_frees_their_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_topic_that_loses_its_retention_keeps_its_history_for_the_grace_period() {
+async fn a_topic_that_loses_its_retention_keeps_its_history_for_the_recovery_window() {
     let archive = TestArchive::new();
     let broker = with_history(&archive, "").await;
     compacted(&broker, &archive).await;
@@ -139,7 +143,7 @@ async fn a_topic_that_loses_its_retention_keeps_its_history_for_the_grace_period
 
     ok(broker.retain("Audit", "-retention").await);
     let is_removed = async || {
-        broker.let_pass(Duration::from_hours(1));
+        broker.let_pass(Duration::from_hours(24));
         (flush(&broker).await.compacted_bytes == 0).then_some(())
     };
     until(is_removed).await;
@@ -158,11 +162,8 @@ async fn a_rate_limit_holds_up_the_compaction_but_neither_uploads_nor_reads() {
     assert!(compacted(&broker, &archive).await.compacted_bytes > 0);
 }
 
-/// A broker that was restored from `source` into `own`, and has read no more than one object of the history.
-async fn restored(source: &TestArchive, own: &TestArchive, volume: &Volume) -> TestBroker {
-    let mut broker = with_history(source, "").await;
-    compacted(&broker, source).await;
-    // A restore begins where the volume began at its snapshot.
+/// A restore begins where the volume began at its snapshot.
+pub(super) async fn has_base(broker: &TestBroker, source: &TestArchive) {
     let start = broker.shared().store.min_offset().get();
     let has_base = async || {
         let line = source.head().await.line;
@@ -170,6 +171,13 @@ async fn restored(source: &TestArchive, own: &TestArchive, volume: &Volume) -> T
         last.filter(|base| base.log_start == start)
     };
     until(has_base).await;
+}
+
+/// A broker that was restored from `source` into `own`, and has read no more than one object of the history.
+async fn restored(source: &TestArchive, own: &TestArchive, volume: &Volume) -> TestBroker {
+    let mut broker = with_history(source, "").await;
+    compacted(&broker, source).await;
+    has_base(&broker, source).await;
     broker.stop().await;
     let lines = format!(
         "{}archiveIncarnation=second\narchiveCompactionBytesPerSecond=1\nrestoreUrl={}",
@@ -182,7 +190,7 @@ async fn restored(source: &TestArchive, own: &TestArchive, volume: &Volume) -> T
     restored
 }
 
-fn is_released(status: &ArchiveStatus) -> bool {
+pub(in crate::tests) fn is_released(status: &ArchiveStatus) -> bool {
     status.source.as_ref().is_some_and(|it| it.may_be_deleted)
 }
 

@@ -1,6 +1,7 @@
 //! The retention of topics on one broker, and what its tests share.
 
 pub(super) mod compaction;
+mod history;
 
 use std::time::Duration;
 

@@ -64,7 +64,7 @@ pub(crate) async fn manifest_for(asked: &RestoreFromSpec) -> anyhow::Result<Rock
         standby: asked.standby,
         accept_gaps: asked.accept_gaps,
         credentials_secret: None,
-        no_archive: true,
+        no_archive: false,
     };
     Ok(build(&SourceArgs::of(asked).open()?, &args).await?.0)
 }

@@ -137,7 +137,7 @@ pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
     runtime.block_on(Box::pin(async {
         let stop = StopSignal::listen(false)?;
         let cluster = claim(plan, (&manifest, &objects), &options, args)?;
-        archive::keep_manifest(&options.data_dir, chosen.fetched.as_deref())?;
+        archive::keep_manifest(&options.data_dir, chosen.fetched.as_ref())?;
         serve(cluster, stop, &objects, &access, &options, args).await
     }))
 }

@@ -28,7 +28,7 @@ pub enum Bug {
     PlansAgain,
     /// The writer learns of the topics' retention only once the group may compact.
     NoHoldForRetention,
-    /// A new master compacts before it has its table of topics.
+    /// A successor compacts without its table of topics.
     CompactsWithoutTopics,
     /// The writer is not told that a topic was deleted.
     IgnoresDeletion,

@@ -31,6 +31,8 @@ pub(super) struct Topics {
     millis: BTreeMap<&'static str, i64>,
     /// No message before this time is owed.
     owed_from: BTreeMap<&'static str, i64>,
+    /// When a retention last changed.
+    changed_at: i64,
     /// Until then, a member runs an earlier release.
     upgraded_at: i64,
     /// The master's volume is so small that forks reach the compacted part.
@@ -42,6 +44,7 @@ impl Topics {
         Self {
             millis: BTreeMap::from([("a", 4 * HOUR), ("b", HOUR)]),
             owed_from: BTreeMap::new(),
+            changed_at: 0,
             upgraded_at: now + if rng.one_in(3) { 4 * HOUR } else { 0 },
             is_eager: rng.one_in(2),
         }
@@ -57,6 +60,7 @@ impl Topics {
         match rng.between(0, 1500) {
             0..5 => {
                 let hours = [0, 1, 3, 6][rng.between(0, 3) as usize];
+                self.changed_at = now;
                 self.millis.insert("b", hours * HOUR);
                 self.millis.retain(|_, millis| *millis > 0);
                 Some(format!("topic b is retained for {hours} hours"))
@@ -107,8 +111,7 @@ impl Topics {
             origin: None,
             sizes: SIZES,
         };
-        let is_new = (tenure.bases.first()).is_none_or(|it| now - it.at < POLICY.interval_millis);
-        if is_new && bug == Some(Bug::CompactsWithoutTopics) {
+        if tenure.lineage.0.len() > 1 && bug == Some(Bug::CompactsWithoutTopics) {
             retention.topics.clear();
         }
         (retention.may_compact || bug != Some(Bug::NoHoldForRetention)).then_some(retention)
@@ -170,8 +173,10 @@ impl Audit<'_> {
                 }
             }
         }
-        // A deleted topic stays for as long as a restore can bring it back.
-        if is_settled && !self.was_damaged && line.deleted_topics.is_empty() {
+        // A deleted topic or a longer retention stays for as long as a restore can bring it back.
+        let is_final =
+            self.now - self.topics.changed_at > POLICY.window_millis + 2 * POLICY.grace_millis;
+        if is_settled && is_final && !self.was_damaged && line.deleted_topics.is_empty() {
             self.check_room()?;
         }
         Ok(reads)

@@ -7,7 +7,7 @@ use std::{
 
 use rmq_archive::{
     ArchiveError, Catalogue, IDLE_MILLIS, MemoryStorage, Next, Object, Piece, Place, Policy,
-    RestorePlan, Source, Storage, Writer,
+    RestorePlan, Source, Storage, Volume, Writer,
 };
 
 use super::{
@@ -54,15 +54,30 @@ pub(super) struct Uploader {
     pub(super) bucket: Bucket,
 }
 
+impl Volume for Uploader {
+    fn holds(&self, log_offset: u64, record: &[u8]) -> bool {
+        self.tenure.borrow().log[log_offset as usize..].starts_with(record)
+    }
+
+    fn queue_start(&self, topic: &str, id: u32) -> u64 {
+        let tenure = self.tenure.borrow();
+        let left = tenure.created_at(topic, u64::MAX)..tenure.start;
+        let records = tenure.records.iter();
+        records
+            .filter(|it| it.queue == (topic, id) && left.contains(&it.at))
+            .count() as u64
+    }
+}
+
 impl Uploader {
     /// Ends only when it opens the archive and finds that it is deposed. An open writer never learns that.
     pub(super) async fn run(self) {
         loop {
             let random = self.bucket.conditions().rng.next();
-            let opened = Writer::open(
+            let opened = Writer::open_on(
                 &self.bucket,
                 place(),
-                self.source(),
+                (self.source(), &self),
                 random,
                 self.common.now.get(),
             )
@@ -71,6 +86,7 @@ impl Uploader {
                 return;
             }
             let Ok(mut writer) = opened else { continue };
+            writer.accept_damage(random.is_multiple_of(2));
             let to = writer.head().line.compacted.as_ref().map(|it| it.to);
             let is_cut = to.is_some_and(|to| to > 0 && to == writer.next());
             self.common.counts.borrow_mut().compacted_forks += u64::from(is_cut);

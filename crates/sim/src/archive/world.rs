@@ -239,6 +239,7 @@ impl World {
             }
             24..26 => self.idle_until = now + self.rng.between(1, 60) as i64 * 60_000,
             26..34 if self.may_damage => self.damage(),
+            34..37 if self.is_retaining() => self.change_replicas(),
             _ => {}
         }
     }
@@ -295,6 +296,23 @@ impl World {
             },
             1,
         );
+    }
+
+    /// A single broker gains replicas, or a group loses them. Its log shares no branch with the archived one.
+    fn change_replicas(&mut self) {
+        let master = self.master();
+        let mut next = master.borrow().successor(master.borrow().confirmed);
+        // Without a record in common, the old line is set aside instead.
+        if next.hold <= next.start + FILE_BYTES / 4 {
+            return;
+        }
+        self.tell("the number of replicas changes");
+        (next.history, self.is_single) = (self.rng.next(), !self.is_single);
+        next.lineage.0.clear();
+        self.uploaders.clear();
+        // They name their log by its history id.
+        self.promises.clear();
+        self.elect(next, 1);
     }
 
     fn hand_over(&mut self, name: &str, end: u64) {
@@ -541,7 +559,7 @@ impl World {
             topics.retain_nothing();
         }
         let (folder, mut left) = (place().compacted(), None);
-        for now in (from..from + 6 * HOUR).step_by(STEP as usize) {
+        for now in (from..from + 12 * HOUR).step_by(STEP as usize) {
             self.step(now, false)?;
             let objects = self.bucket.memory.objects();
             left = objects.keys().next().cloned();

@@ -10,7 +10,9 @@ mod tests;
 use super::plan::{LocalPlan, line};
 use crate::archive_keys::{self, BucketFiles};
 use crate::security::random_key;
-use rmq_operator_api::{ArchiveSpec, Promotion, RestoreFromSpec, RocketMQCluster};
+use rmq_operator_api::{
+    ArchiveSpec, Promotion, RestoreFromSpec, RocketMQCluster, keys::ANNOTATION_GIVE_UP_ARCHIVE,
+};
 use rmq_types::{Clock as _, SystemClock};
 use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind};
@@ -249,6 +251,16 @@ impl LocalArchive {
             let files = secrets::provide(dir, spec.bucket(), contents, &mut notes)?;
             this.add_archive_keys(plan, spec, &files);
             this.manifest = Some(archive_keys::manifest(cluster).map_err(ArchiveError::Manifest)?);
+        }
+        let annotations = cluster.metadata.annotations.as_ref();
+        if let Some(urls) = annotations.and_then(|it| it.get(ANNOTATION_GIVE_UP_ARCHIVE)) {
+            for broker in &mut plan.brokers {
+                line(
+                    &mut broker.config,
+                    "archiveGiveUp",
+                    &urls.replace(char::is_control, ","),
+                );
+            }
         }
         if this.record != earlier {
             this.record.save(dir)?;

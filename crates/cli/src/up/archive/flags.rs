@@ -10,14 +10,16 @@ use crate::up::manifest;
 use anyhow::{Context as _, bail};
 use rmq_operator::local::Record;
 use rmq_operator_api::{
-    ArchiveSpec, Manifest, Promotion, RestoreFromSpec, RocketMQClusterSpec, read_manifest,
-    write_manifest,
+    ArchiveSpec, LongDurationText, Manifest, Promotion, RestoreFromSpec, RocketMQClusterSpec,
+    read_manifest, write_manifest,
 };
 use rmq_types::{Clock as _, SystemClock};
 use std::path::Path;
 
 /// In the data folder: the manifest that was taken from an archive, which later runs use without a FILE.
 const KEPT_MANIFEST: &str = "restored.yaml";
+/// Beside it: the source's `spec.archive.retention`, for an archive that `--archive` adds then or later.
+const KEPT_RETENTION: &str = "restored-retention.json";
 
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "Archive options")]
@@ -59,8 +61,14 @@ pub(in crate::up) struct Chosen {
     pub(in crate::up) manifest: Manifest,
     /// What errors call it.
     pub(in crate::up) title: String,
-    /// Its text, if it has just been taken from the archive.
-    pub(in crate::up) fetched: Option<String>,
+    /// Set if it has just been taken from the archive.
+    pub(in crate::up) fetched: Option<Fetched>,
+}
+
+/// What the data folder keeps of an archive's manifest.
+pub(in crate::up) struct Fetched {
+    text: String,
+    retention: Option<LongDurationText>,
 }
 
 impl ArchiveFlags {
@@ -102,7 +110,15 @@ impl ArchiveFlags {
             None => chosen(given, &"the quickstart"),
         };
         let held = same.filter(|_| record.unfinished().is_some() || self.names_source());
-        self.apply(&mut chosen.manifest.cluster.spec, asked, held)?;
+        let spec = &mut chosen.manifest.cluster.spec;
+        let states_archive = spec.archive.is_some();
+        self.apply(spec, asked, held)?;
+        if let Some(archive) = spec.archive.as_mut().filter(|_| !states_archive) {
+            archive.retention = match &chosen.fetched {
+                Some(fetched) => fetched.retention.clone(),
+                None => kept_retention(dir)?,
+            };
+        }
         let archive = chosen.manifest.cluster.spec.archive.as_deref();
         if archive.is_some_and(|it| lies_in(&it.url, dir)) {
             say!("note: the archive is inside the data directory, and would be lost with it");
@@ -219,6 +235,7 @@ fn is_same_store(one: &str, other: &str) -> bool {
 async fn fetch(asked: &RestoreFromSpec) -> anyhow::Result<Chosen> {
     let mut cluster = crate::archive::manifest_for(asked).await?;
     let source = cluster.spec.restore_from.take();
+    let retention = cluster.spec.archive.take().and_then(|it| it.retention);
     cluster.spec.name_server.external_ref.clear();
     let text = write_manifest(&cluster)?;
     let mut manifest = read_manifest(text.as_bytes())?;
@@ -226,16 +243,31 @@ async fn fetch(asked: &RestoreFromSpec) -> anyhow::Result<Chosen> {
     Ok(Chosen {
         manifest,
         title: "the archive's manifest".to_owned(),
-        fetched: Some(text),
+        fetched: Some(Fetched { text, retention }),
     })
 }
 
 /// Stores a manifest from the archive in the data folder, which this process must hold.
-pub(in crate::up) fn keep_manifest(dir: &Path, fetched: Option<&str>) -> anyhow::Result<()> {
-    let Some(text) = fetched else { return Ok(()) };
-    let path = dir.join(KEPT_MANIFEST);
-    rmq_files::replace(&path, text.as_bytes())
-        .with_context(|| format!("cannot write {}", path.display()))
+pub(in crate::up) fn keep_manifest(dir: &Path, fetched: Option<&Fetched>) -> anyhow::Result<()> {
+    let Some(fetched) = fetched else {
+        return Ok(());
+    };
+    let retention = serde_json::to_string(&fetched.retention)?;
+    for (name, text) in [(KEPT_RETENTION, &retention), (KEPT_MANIFEST, &fetched.text)] {
+        let path = dir.join(name);
+        rmq_files::replace(&path, text.as_bytes())
+            .with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    Ok(())
+}
+
+fn kept_retention(dir: &Path) -> anyhow::Result<Option<LongDurationText>> {
+    let path = dir.join(KEPT_RETENTION);
+    if !path.exists() {
+        return Ok(None);
+    }
+    let read = std::fs::read(&path).and_then(|text| Ok(serde_json::from_slice(&text)?));
+    read.with_context(|| format!("cannot read {}", path.display()))
 }
 
 #[cfg(test)]
@@ -279,6 +311,20 @@ mod tests {
         let chosen = flags.choose(manifest::load(None).unwrap(), None, dir.path());
         let error = Box::pin(chosen).await.err().unwrap().to_string();
         assert!(error.ends_with("that command, with --promote"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn an_archive_that_is_added_after_a_restore_gets_the_default_retention_of_the_source() {
+        let dir = tempfile::tempdir().unwrap();
+        let fetched = Fetched {
+            text: String::new(),
+            retention: serde_json::from_str("\"400d\"").unwrap(),
+        };
+        keep_manifest(dir.path(), Some(&fetched)).unwrap();
+        let flags = Line::parse_from(["up", "--archive", "/b"]).flags;
+        let chosen = flags.choose(manifest::load(None).unwrap(), None, dir.path());
+        let spec = Box::pin(chosen).await.unwrap().manifest.cluster.spec;
+        assert_eq!(spec.archive.unwrap().retention, fetched.retention);
     }
 
     #[test]

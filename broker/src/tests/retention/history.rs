@@ -1,0 +1,126 @@
+//! Retained history while the archive is turned off, moved or added, and under a new incarnation.
+
+use rmq_protocol::remoting::request_code as code;
+
+use super::compaction::{COUNT, compacted, has_base, is_released, with_history};
+use crate::tests::{
+    TestBroker,
+    archive::rig::{TestArchive, fill, flush, status_when},
+    ok,
+    restore::rig::numbers,
+};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn history_follows_the_archive_to_another_url_and_readers_wait_while_the_old_one_is_away() {
+    let (old, new) = (TestArchive::new(), TestArchive::new());
+    let mut broker = with_history(&old, "").await;
+    broker.stop().await;
+    old.take_away();
+    broker.start_again_with(&new.lines()).await;
+    flush(&broker).await;
+    let problem = status_when(&broker, |it| it.problem.is_some())
+        .await
+        .problem;
+    assert!(
+        problem
+            .unwrap()
+            .message
+            .ends_with(&format!("archiveGiveUp={}", old.url()))
+    );
+    assert!(new.head().await.line.origin().is_some());
+    old.bring_back();
+    broker.serves_audit(0..COUNT).await;
+    status_when(&broker, |it| it.source.is_none() && it.gaps.is_empty()).await;
+    drop(old);
+    broker.restart().await;
+    broker.serves_audit(0..COUNT).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_former_archive_that_is_given_up_leaves_a_gap() {
+    let (old, new) = (TestArchive::new(), TestArchive::new());
+    let mut broker = with_history(&old, "").await;
+    broker
+        .restart_with(&format!("{}archiveGiveUp={}/", new.lines(), old.url()))
+        .await;
+    status_when(&broker, |it| it.gaps.len() == 1 && it.problem.is_none()).await;
+    assert_eq!(numbers(&broker, "Audit").await, [0; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_without_the_archive_must_be_confirmed_and_its_deletions_last() {
+    let archive = TestArchive::new();
+    let mut broker = with_history(&archive, "").await;
+    compacted(&broker, &archive).await;
+    broker.stop().await;
+    let confirmation = format!("archiveGiveUp={}", archive.url());
+    let error = broker
+        .refuses_to_start_with("archiveUrl=\narchiveGiveUp=s3://other")
+        .await;
+    assert!(
+        error.contains("Audit") && error.contains(&confirmation),
+        "{error}"
+    );
+
+    broker
+        .start_again_with(&format!("archiveUrl=\n{confirmation}"))
+        .await;
+    ok(broker
+        .ask_with(code::DELETE_TOPIC_IN_BROKER, &[("topic", "Audit")])
+        .await);
+    broker.send_audit(100..110).await;
+    fill(&broker, 1).await;
+    broker.empty_volume().await;
+    broker.restart_with(&archive.lines()).await;
+    ok(broker.retain("Audit", "+retention=30d").await);
+    broker.send_audit(110..112).await;
+    flush(&broker).await;
+    broker.serves_audit(110..112).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_volume_that_loses_its_archive_keeps_what_topics_retain() {
+    let archive = TestArchive::new();
+    let mut broker = TestBroker::start_with(&archive.lines()).await;
+    ok(broker.retain("Audit", "+retention=30d").await);
+    broker.send_audit(0..COUNT).await;
+    broker.restart_with("archiveUrl=").await;
+    broker.let_pass(std::time::Duration::from_hours(100));
+    assert_eq!(broker.clean().await, 0);
+    let confirmation = format!("archiveGiveUp={}", archive.url());
+    ok(broker
+        .ask_body(code::UPDATE_BROKER_CONFIG, confirmation)
+        .await);
+    broker.empty_volume().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_source_is_needed_until_an_archive_that_was_added_later_has_copied_its_history() {
+    let (source, own) = (TestArchive::new(), TestArchive::new());
+    let default = "archiveRetentionMillis=2592000000";
+    let mut first = with_history(&source, default).await;
+    ok(first.retain("Audit", "-retention").await);
+    compacted(&first, &source).await;
+    has_base(&first, &source).await;
+    first.send_audit(COUNT..COUNT + 10).await;
+    first.stop().await;
+
+    let lines = format!(
+        "{}archiveUrl=\narchiveIncarnation=second\nrestoreUrl={}",
+        own.lines(),
+        source.url()
+    );
+    let mut broker = Box::pin(TestBroker::start_with(&lines)).await;
+    fill(&broker, 1).await;
+    broker.empty_volume().await;
+    broker
+        .restart_with(&format!("archiveUrl={}", own.url()))
+        .await;
+    let status = status_when(&broker, |it| it.problem.is_some()).await;
+    assert!(!is_released(&status));
+    assert_eq!(status.problem.unwrap().reason, "RetentionMissing");
+    broker.restart_with(default).await;
+    status_when(&broker, is_released).await;
+    drop(source);
+    broker.serves_audit(0..COUNT + 10).await;
+}

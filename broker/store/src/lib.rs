@@ -61,7 +61,7 @@ pub use integrity::{
     scan::ScrubStep,
 };
 pub use light::{LightQueue, LightState, fuzz as light_fuzz};
-pub use mmap::RecordSlice;
+pub use mmap::{RecordSlice, name_service::use_built_in_name_services};
 pub use name_map::NameMap;
 pub use options::{
     Arrival, FlushMode, NoListener, ReadLimits, RecoveryProgress, StoreListener, StoreOptions,

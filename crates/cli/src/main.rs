@@ -83,6 +83,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    rmq_broker::use_built_in_name_services();
     // The allocator asks for huge pages, and whoever first touches one waits milliseconds until it is
     // zeroed: an io thread among them. A kernel without them has nothing to refuse.
     #[cfg(target_os = "linux")]

@@ -14,6 +14,7 @@
 
 #[cfg(target_os = "linux")]
 mod hole;
+pub(crate) mod name_service;
 pub(crate) mod resident;
 
 use std::{

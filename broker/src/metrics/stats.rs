@@ -487,18 +487,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_minute_counts_what_came_before_the_first_sample_too() {
-        let stats = Stats::new("c");
-        let at = Timestamp::from_millis;
-        stats.add(Stat::TopicPutNums, "t", 5);
-        stats.sample(at(0));
+    fn the_first_messages_of_a_topic_count_until_they_leave_each_window() {
+        let (stats, at) = (Stats::new("c"), Timestamp::from_millis);
+        let view = |now| stats.view(at(now), "TOPIC_PUT_NUMS", "t").unwrap();
+        let sums = |it: BrokerStatsData| [it.stats_minute.sum, it.stats_hour.sum, it.stats_day.sum];
+        stats.add(Stat::TopicPutNums, "t", 100);
+        stats.sample(at(10_000));
+        stats.sample(at(20_000));
+        assert_eq!(sums(view(25_000)), [100; 3]);
+        assert!((view(25_000).stats_minute.tps - 4.0).abs() < 1e-9);
         stats.add(Stat::TopicPutNums, "t", 20);
-        let minute = stats
-            .view(at(10_000), "TOPIC_PUT_NUMS", "t")
-            .unwrap()
-            .stats_minute;
-        assert_eq!(minute.sum, 25);
-        assert!((minute.tps - 1.25).abs() < 1e-9);
+        (3..=7).for_each(|tick| stats.sample(at(tick * 10_000)));
+        assert_eq!(sums(view(75_000)), [20, 120, 120]);
     }
 
     #[test]

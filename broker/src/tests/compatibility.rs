@@ -63,6 +63,26 @@ async fn a_pop_reports_what_is_left_in_all_queues() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_queues_that_exist_or_hold_messages_are_locked() {
+    let broker = TestBroker::start().await;
+    broker.topic("T", 8).await;
+    ok(broker.send_to(("T", 6), "x", &[]).await);
+    broker.topic("T", 4).await;
+    let queues = [("T", -1), ("T", 3), ("T", 4), ("T", 6), ("T", 99), ("U", 0)]
+        .map(|(topic, id)| format!(r#"{{"topic":"{topic}","brokerName":"b","queueId":{id}}}"#))
+        .join(",");
+    let body = format!(r#"{{"clientId":"c","consumerGroup":"G","mqSet":[{queues}]}}"#);
+    let response = ok(broker.ask_body(code::LOCK_BATCH_MQ, body).await);
+    let granted = LockBatchResponse::from_json(&response.body).unwrap();
+    let ids: Vec<_> = granted
+        .lock_ok_mq_set
+        .iter()
+        .map(|it| it.queue_id)
+        .collect();
+    assert_eq!(ids, [3, 6]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lock_on_a_queue_of_another_broker_does_not_block_the_local_one() {
     let broker = TestBroker::to_pop(1, "").await;
     for (name, granted) in [("other", 0), ("b", 1)] {

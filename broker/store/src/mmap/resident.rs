@@ -45,3 +45,30 @@ pub(crate) fn in_file(file: &File, at: u64, len: usize) -> bool {
     let mut pages = (0..len).step_by(super::PAGE).chain([len - 1]);
     pages.all(|at| in_map(&map, at))
 }
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::{io::ErrorKind, os::unix::fs::FileExt};
+
+    use rustix::fs::{MemfdFlags, memfd_create};
+
+    use super::*;
+    use crate::{mmap::Region, platform};
+
+    /// A file in memory refuses `RWF_NOWAIT` as overlayfs does, and has no pages for its holes.
+    #[test]
+    fn a_missing_page_is_noticed_where_reads_cannot_ask_for_it() {
+        const FAR: u64 = 1 << 30;
+        let file = File::from(memfd_create("log", MemfdFlags::CLOEXEC).unwrap());
+        file.set_len(2 * FAR).unwrap();
+        file.write_all_at(b"cached", 0).unwrap();
+        assert!(in_file(&file, 1, 5) && in_file(&file, 2 * FAR, 1));
+        assert!(!in_file(&file, FAR + 1, 1));
+        if platform::is_native() && platform::probe(&file, 0).is_none() {
+            let read = |at| platform::read_cached(&file, &mut [0], at).map_err(|it| it.kind());
+            assert_eq!([read(0), read(FAR)], [Ok(()), Err(ErrorKind::WouldBlock)]);
+            let region = Region::open(file, 2 * FAR as usize, 0).unwrap();
+            assert!(region.is_cached(5) && !region.is_cached(FAR as usize));
+        }
+    }
+}

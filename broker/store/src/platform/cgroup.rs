@@ -30,3 +30,38 @@ fn least_limit(root: &Path, memberships: &str) -> u64 {
     let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok());
     limits.min().unwrap_or(u64::MAX)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_least_limit_between_the_process_and_the_root_counts() {
+        let root = tempfile::tempdir().unwrap();
+        assert_eq!(least_limit(root.path(), ""), u64::MAX);
+        for (file, limit) in [
+            ("memory.max", "900\n"),
+            ("slice/memory.max", "500\n"),
+            ("slice/free/memory.max", "max\n"),
+            ("slice/a:b/memory.max", "300\n"),
+            ("memory/old/memory.limit_in_bytes", "200\n"),
+        ] {
+            let path = root.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, limit).unwrap();
+        }
+        for (memberships, limit) in [
+            ("", 900),
+            ("0::/not/mounted", 900),
+            ("0::/slice/free", 500),
+            ("0::/slice/a:b", 300),
+            ("5:cpu:/slice\n4:blkio,memory:/old\n0::/", 200),
+        ] {
+            assert_eq!(
+                least_limit(root.path(), memberships),
+                limit,
+                "{memberships}"
+            );
+        }
+    }
+}

@@ -198,3 +198,16 @@ pub(crate) fn installed_memory() -> u64 {
     }
     portable::installed_memory()
 }
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_range_is_an_error_on_a_kernel_that_refuses_the_advice() {
+        let file = tempfile::tempfile().unwrap();
+        file.set_len(100).unwrap();
+        let fetch = |len| after_advice(Err(Errno::INVAL.into()), &file, 0, len);
+        assert!(fetch(100).is_ok() && fetch(101).is_err());
+    }
+}

@@ -90,6 +90,11 @@ fn a_token_counts_only_for_this_provider_client_and_login() {
         (changed(json!({"exp": 1})), "expired"),
         (changed(json!({"nbf": 99_999_999_998_u64})), "not valid yet"),
         (changed(json!({"exp": null})), "lacks the claim exp"),
+        (changed(json!({"iat": null})), "lacks the claim iat"),
+        (
+            changed(json!({"aud": ["console", "other"]})),
+            "lacks the claim azp",
+        ),
         (changed(json!({"sub": null})), "lacks the claim sub"),
     ] {
         let error = verify(&token).err().unwrap().to_string();
@@ -177,4 +182,91 @@ fn an_issuer_needs_https_unless_it_is_on_loopback() {
         assert!(!is_valid(issuer), "{issuer}");
     }
     assert!(!format!("{:?}", options()).contains("hush"));
+}
+
+/// Logs in at a provider that takes the secret only in the body, sends `expires_in` as text and denies UserInfo.
+/// Returns the person's name, or the refusal.
+async fn log_in(mut options: OidcOptions, mut claims: Value) -> String {
+    use axum::http::{StatusCode, Uri};
+
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let issuer = format!("http://{}", listener.local_addr().unwrap());
+    let callback = Url::parse(&issuer).unwrap();
+    options.issuer.clone_from(&issuer);
+    let oidc = Oidc::new(options).unwrap();
+    let (attempt, _) = oidc.attempts.begin("/", Timestamp::default()).unwrap();
+    claims["iss"] = json!(issuer);
+    claims["nonce"] = json!(attempt.nonce);
+    let respond = move |uri: Uri, form: String| {
+        let body = match uri.path() {
+            "/.well-known/openid-configuration" => Some(json!({
+                "issuer": issuer,
+                "authorization_endpoint": issuer,
+                "token_endpoint": format!("{issuer}/token"),
+                "jwks_uri": format!("{issuer}/keys"),
+                "userinfo_endpoint": format!("{issuer}/info"),
+                "token_endpoint_auth_methods_supported": ["client_secret_basic", "client_secret_post"],
+            })),
+            "/keys" => Some(json!({"keys": [published(1)]})),
+            "/token" if form.contains("client_secret=hush") => Some(json!({
+                "access_token": "a", "token_type": "Bearer", "expires_in": "3599",
+                "id_token": signed(1, "EdDSA", &claims),
+            })),
+            _ => None,
+        };
+        let (status, body) = match body {
+            Some(body) => (StatusCode::OK, body),
+            None => (StatusCode::UNAUTHORIZED, json!({"error": "invalid_client"})),
+        };
+        std::future::ready((
+            status,
+            [("content-type", "application/json")],
+            body.to_string(),
+        ))
+    };
+    let mut server = tokio::task::JoinSet::new();
+    server.spawn(axum::serve(listener, axum::Router::new().fallback(respond)).into_future());
+    let person = Box::pin(oidc.finish(&attempt, ("code", None), callback)).await;
+    let name = person.and_then(|person| oidc.user_of(&person).map(|_| person.name));
+    name.unwrap_or_else(|error| error.to_string())
+}
+
+#[tokio::test]
+async fn a_login_needs_neither_basic_authentication_nor_a_numeric_lifetime_nor_user_info() {
+    let claims = json!({"groups": ["platform"], "email": "ada@example.com"});
+    assert_eq!(log_in(options(), claims.clone()).await, "ada@example.com");
+    let wrong = OidcOptions {
+        client_secret: Some("wrong".to_owned()),
+        ..options()
+    };
+    let said = log_in(wrong, claims).await;
+    assert!(
+        said.ends_with("client_secret_basic or client_secret_post"),
+        "{said}"
+    );
+}
+
+#[tokio::test]
+async fn a_refused_login_says_what_the_provider_sent() {
+    for (claims, says) in [
+        (json!({"groups": ["/platform"]}), r#"has ["/platform"]"#),
+        (json!({"groups": vec!["g"; 40]}), "and 10 more"),
+        (json!({"_claim_names": {"groups": "src1"}}), "app roles"),
+        (json!({"roles": ["platform"]}), r#""roles""#),
+    ] {
+        let said = log_in(options(), claims).await;
+        assert!(said.contains(says), "{said}");
+    }
+}
+
+#[test]
+fn an_address_that_the_provider_has_not_verified_is_no_group() {
+    for (verified, counts) in [
+        (json!(true), true),
+        (json!(false), false),
+        (json!("false"), false),
+    ] {
+        let claims = claims(&json!({"email": "ada@example.com", "email_verified": verified}));
+        assert_eq!(groups_of(&claims, "email", "ada").is_ok(), counts);
+    }
 }

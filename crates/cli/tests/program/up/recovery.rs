@@ -122,3 +122,65 @@ fn a_group_that_waits_keeps_running_and_the_command_in_its_status_ends_the_wait(
     assert!(!body_at(&report, &place).is_empty());
     assert_eq!(cluster.terminate().code(), Some(0));
 }
+
+/// One group with so many replicas, under one controller.
+fn with_replicas(dir: &TempDir, replicas: usize) -> Running {
+    let manifest = format!(
+        "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata: {{name: ruled}}\n\
+         spec:\n  version: 0.1.0\n  nameServer: {{replicas: 1}}\n  \
+         controller: {{replicas: 1}}\n  brokers: {{groups: 1, replicasPerGroup: {replicas}}}\n"
+    );
+    let manifest = write(dir.path(), "m.yaml", &manifest);
+    let data = dir.path().join("data");
+    let data = data.to_str().unwrap();
+    Running::start(&["up", &manifest, "--ports=free", "-ojson", "--data", data])
+}
+
+#[test]
+fn members_leave_only_after_one_that_stays_has_their_messages_and_is_master() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = with_replicas(&dir, 2);
+    let place = send(&cluster.json(), "kept");
+    assert_eq!(cluster.terminate().code(), Some(0));
+    std::fs::remove_dir_all(folder(&dir, "broker-0-0").join("commitlog")).unwrap();
+    for replicas in [0, 1] {
+        let mut cluster = with_replicas(&dir, replicas);
+        let report = cluster.json();
+        let (ok, status) = ask(&report, &["status"]);
+        let members = status["brokerGroups"][0]["replicas"].as_array().unwrap();
+        assert!(ok && members.len() == replicas + 1, "{status}");
+        assert_eq!(body_at(&report, &place), b"kept");
+        send(&report, "more");
+        assert_eq!(cluster.terminate().code(), Some(0));
+    }
+}
+
+#[test]
+#[ignore = "takes 40 s, most of it before the first election"]
+fn a_master_that_began_empty_fails_the_status_whose_command_returns_to_the_messages() {
+    let (dir, old) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let body: &str = "kept".repeat(50_000).leak();
+    let place = used(&old, body);
+    let mut cluster = with_replicas(&dir, 0);
+    cluster.json();
+    assert_eq!(cluster.terminate().code(), Some(0));
+    std::fs::create_dir_all(folder(&dir, "broker-0-1")).unwrap();
+    copy(&folder(&old, "broker-0-1"), &folder(&dir, "broker-0-1"));
+
+    let mut cluster = with_replicas(&dir, 1);
+    let report = cluster.json();
+    let (ok, status) = ask(&report, &["status"]);
+    let warnings = status["warnings"].to_string();
+    assert!(!ok && !warnings.contains("discard"), "{status}");
+    let (_, command) = warnings
+        .split_once("for this one: rocketmq admin ")
+        .unwrap();
+    let words: Vec<&str> = command.split('"').next().unwrap().split(' ').collect();
+    assert!(ask(&report, &words).0, "{command}");
+    eventually("the member with the messages is master", || {
+        let group = ask(&report, &["status"]).1["brokerGroups"][0].take();
+        group["writable"] == true && group["master"] == report["brokers"][1]["address"]
+    });
+    assert!(body_at(&report, &place) == body.as_bytes());
+    assert_eq!(cluster.terminate().code(), Some(0));
+}

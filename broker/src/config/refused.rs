@@ -113,7 +113,9 @@ pub(super) const PINNED: &[Pinned] = &[
     pin("transRocksDBEnable", OFF, ROCKS, STAY),
     pin("readOnlyCommitLogStorePaths", EMPTY, "only one commit log folder is supported, so these folders would not be read",
         "move their files into <storePathRootDir>/commitlog and remove the key"),
-    pin("messageStorePlugIn", EMPTY, "store plug-ins are not supported, so the data that the plug-in manages would be missing", STAY),
+    pin("messageStorePlugIn", EMPTY, "store plug-ins are not supported, so the data that the plug-in manages would be missing",
+        "for tiered storage, use the archive (archiveUrl) and a retention for each topic, \
+         which does not read what Java has uploaded; remove the key, or keep this broker on Java"),
     pin("enableConsumeQueueExt", OFF, "queue entries that point into consumequeue_ext cannot be read", STAY),
     pin("fetchNamesrvAddrByAddressServer", OFF, "fetching NameServer addresses from an address server is not supported",
         "list the NameServers in namesrvAddr and remove the key"),

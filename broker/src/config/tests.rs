@@ -23,6 +23,18 @@ fn a_java_file_is_read_and_keys_without_effect_are_named() {
 }
 
 #[test]
+fn javas_keys_of_tiered_storage_lead_to_the_archive() {
+    for key in [
+        "messageStorePlugIn",
+        "tieredStorageLevel",
+        "objectStoreBucket",
+    ] {
+        let error = parse(&format!("{key}=x")).unwrap_err().to_string();
+        assert!(error.contains("the archive (archiveUrl)"), "{error}");
+    }
+}
+
+#[test]
 fn a_misspelt_key_is_refused_with_the_nearest_one() {
     let error = parse("brokerIp1=10.0.0.1").unwrap_err().to_string();
     assert!(error.contains("brokerIP1"), "{error}");

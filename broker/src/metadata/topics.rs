@@ -131,7 +131,7 @@ const RULES: [Rule; 6] = [
         key: retention::ATTRIBUTE,
         expected: retention::EXPECTED,
         changeable: true,
-        allowed: |v| v.parse::<Retention>().is_ok(),
+        allowed: Retention::is_attribute,
     },
     Rule {
         key: lite::EXPIRATION,

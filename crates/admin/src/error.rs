@@ -120,6 +120,12 @@ impl AskError {
         }
     }
 
+    /// True when the server denied the request for lack of a permission.
+    #[must_use]
+    pub fn is_denial(&self) -> bool {
+        self.code() == Some(response_code::NO_PERMISSION)
+    }
+
     /// True when the server does not know the request, because it is Java's or of an earlier release.
     #[must_use]
     pub fn is_unsupported(&self) -> bool {

@@ -1,12 +1,13 @@
 //! Conditions on the fields of a JSON body, such as `customer.id = 7 AND items[*].price > 100`.
 //!
-//! **Invariant:** an expression is bounded when it is parsed. A body is read once for each condition and no tree is
+//! **Invariant:** an expression is bounded when it is parsed. A body is read once for each step of a path and no tree is
 //! built of it, so the memory does not grow with the body. A body that is not JSON meets no condition.
 
-use std::{cmp::Ordering, fmt, str::FromStr};
+use std::{cmp::Ordering, str::FromStr};
 
-use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::{Number, Value};
+use serde::de::IgnoredAny;
+
+use crate::decimal::Decimal;
 
 const BYTES_MAX: usize = 4096;
 const CONDITIONS_MAX: usize = 8;
@@ -63,8 +64,9 @@ enum Operator {
 #[derive(Clone, Debug)]
 struct Literal {
     text: String,
-    /// What the text is in JSON, if it stood without quotes and is a number, a boolean or null.
-    value: Option<Value>,
+    is_quoted: bool,
+    /// Its value, if it is a number without quotes.
+    number: Option<Decimal>,
 }
 
 impl FieldFilter {
@@ -72,14 +74,8 @@ impl FieldFilter {
     #[must_use]
     pub fn matches(&self, body: &[u8]) -> bool {
         let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-        self.0.iter().all(|condition| {
-            let mut json = serde_json::Deserializer::from_slice(body);
-            let walk = Walk {
-                path: &condition.path,
-                test: condition.test.as_ref(),
-            };
-            walk.deserialize(&mut json).unwrap_or(false) && json.end().is_ok()
-        })
+        let is_met = |it: &Condition| it.is_met(&it.path, body.trim_ascii());
+        self.0.iter().all(is_met) && serde_json::from_slice::<IgnoredAny>(body).is_ok()
     }
 }
 
@@ -158,7 +154,11 @@ impl<'a> Parser<'a> {
     fn literal(&mut self) -> Parsed<Literal> {
         self.skip_blanks();
         if let Some(text) = self.quoted()? {
-            return Ok(Literal { text, value: None });
+            return Ok(Literal {
+                text,
+                is_quoted: true,
+                number: None,
+            });
         }
         let word = self.take(|c| !c.is_whitespace() && !"=<>[{".contains(c));
         if word.is_empty() {
@@ -166,7 +166,8 @@ impl<'a> Parser<'a> {
         }
         Ok(Literal {
             text: word.to_owned(),
-            value: serde_json::from_str(word).ok(),
+            is_quoted: false,
+            number: Decimal::parse(word),
         })
     }
 
@@ -206,123 +207,60 @@ impl<'a> Parser<'a> {
 }
 
 impl Literal {
-    /// Producers often write IDs and amounts as strings, so a number is compared with those too.
-    fn compare_text(&self, text: &str) -> Option<Ordering> {
-        match &self.value {
-            _ if text == self.text => Some(Ordering::Equal),
-            Some(Value::Number(_)) => self.compare_number(&text.parse().ok()?),
-            _ => Some(text.cmp(&self.text)),
+    /// Orders a JSON value against it; `None` if they are of different kinds.
+    fn compare(&self, json: &[u8]) -> Option<Ordering> {
+        let string = string_of(json);
+        let text = string.as_deref().or_else(|| str::from_utf8(json).ok())?;
+        match &self.number {
+            // Producers often write IDs and amounts as strings, so a number is compared with those too.
+            Some(own) => Some(Decimal::parse(text)?.compare(own)),
+            None if string.is_some() => Some(text.cmp(&self.text)),
+            None => (!self.is_quoted && text == self.text).then_some(Ordering::Equal),
         }
-    }
-
-    /// Integers are compared exactly, because IDs often have more digits than a double holds.
-    fn compare_number(&self, number: &Number) -> Option<Ordering> {
-        let own = self.value.as_ref()?.as_number()?;
-        match (number.as_i128(), own.as_i128()) {
-            (Some(number), Some(own)) => Some(number.cmp(&own)),
-            _ => number.as_f64()?.partial_cmp(&own.as_f64()?),
-        }
-    }
-
-    fn compare_constant(&self, constant: &Value) -> Option<Ordering> {
-        (self.value.as_ref() == Some(constant)).then_some(Ordering::Equal)
     }
 }
 
-/// Reads one JSON value, and says whether the rest of a path leads from it to a value that passes the test.
-#[derive(Clone, Copy)]
-struct Walk<'a> {
-    path: &'a [Step],
-    test: Option<&'a (Operator, Literal)>,
-}
-
-impl Walk<'_> {
-    /// `compare` orders the value against the literal; `None` if they are of different kinds.
-    fn ends_well(self, compare: impl FnOnce(&Literal) -> Option<Ordering>) -> bool {
-        self.path.is_empty()
-            && self.test.is_none_or(|(operator, literal)| {
-                let order = compare(literal);
+impl Condition {
+    /// Whether the rest of the path leads from a JSON value to one that passes the test.
+    fn is_met(&self, path: &[Step], json: &[u8]) -> bool {
+        let Some((step, rest)) = path.split_first() else {
+            return self.test.as_ref().is_none_or(|(operator, literal)| {
+                let order = literal.compare(json);
                 match operator {
                     Operator::Equal => order == Some(Ordering::Equal),
                     Operator::NotEqual => order != Some(Ordering::Equal),
                     Operator::Order(holds) => order.is_some_and(holds),
                 }
+            });
+        };
+        let (mut parts, leads_on) = (parts_of(json), |part| self.is_met(rest, part));
+        match (step, json.first()) {
+            (Step::AnyIndex, Some(b'[')) => parts.any(leads_on),
+            (Step::Index(index), Some(b'[')) => parts.nth(*index).is_some_and(leads_on),
+            (Step::Member(wanted), Some(b'{')) => std::iter::from_fn(|| {
+                parts.next().zip(parts.next())
             })
-    }
-
-    fn next(self) -> Self {
-        let path = self.path.get(1..).unwrap_or_default();
-        Self { path, ..self }
+            .any(|(name, value)| string_of(name).as_ref() == Some(wanted) && leads_on(value)),
+            _ => false,
+        }
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Walk<'_> {
-    type Value = bool;
-
-    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<bool, D::Error> {
-        json.deserialize_any(self)
-    }
+fn string_of(json: &[u8]) -> Option<String> {
+    serde_json::from_slice(json).ok()
 }
 
-impl<'de> Visitor<'de> for Walk<'_> {
-    type Value = bool;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("any JSON value")
-    }
-
-    fn visit_unit<E>(self) -> Result<bool, E> {
-        Ok(self.ends_well(|it| it.compare_constant(&Value::Null)))
-    }
-
-    fn visit_bool<E>(self, value: bool) -> Result<bool, E> {
-        Ok(self.ends_well(|it| it.compare_constant(&value.into())))
-    }
-
-    fn visit_i64<E>(self, value: i64) -> Result<bool, E> {
-        Ok(self.ends_well(|it| it.compare_number(&value.into())))
-    }
-
-    fn visit_u64<E>(self, value: u64) -> Result<bool, E> {
-        Ok(self.ends_well(|it| it.compare_number(&value.into())))
-    }
-
-    fn visit_f64<E>(self, value: f64) -> Result<bool, E> {
-        Ok(self.ends_well(|it| it.compare_number(&Number::from_f64(value)?)))
-    }
-
-    fn visit_str<E>(self, value: &str) -> Result<bool, E> {
-        Ok(self.ends_well(|it| it.compare_text(value)))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<bool, A::Error> {
-        let (mut found, mut index) = (self.ends_well(|_| None), 0);
-        loop {
-            let step = self.path.first();
-            let item = if step == Some(&Step::AnyIndex) || step == Some(&Step::Index(index)) {
-                items.next_element_seed(self.next())?
-            } else {
-                items.next_element::<IgnoredAny>()?.map(|_| false)
-            };
-            let Some(passes) = item else {
-                return Ok(found);
-            };
-            found |= passes;
-            index += 1;
-        }
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<bool, A::Error> {
-        let mut found = self.ends_well(|_| None);
-        while let Some(name) = members.next_key::<String>()? {
-            if matches!(self.path.first(), Some(Step::Member(wanted)) if *wanted == name) {
-                found |= members.next_value_seed(self.next())?;
-            } else {
-                members.next_value::<IgnoredAny>()?;
-            }
-        }
-        Ok(found)
-    }
+/// The items of a list, or the names and values of an object. They stay text, since `serde_json` rounds long numbers.
+fn parts_of(mut json: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        // A bracket, a comma or a colon comes before each.
+        let rest = json.trim_ascii_start().get(1..)?.trim_ascii_start();
+        let mut values = serde_json::Deserializer::from_slice(rest).into_iter::<IgnoredAny>();
+        values.next()?.ok()?;
+        let (part, left) = rest.split_at_checked(values.byte_offset())?;
+        json = left;
+        Some(part)
+    })
 }
 
 #[cfg(test)]
@@ -400,6 +338,24 @@ mod tests {
         ] {
             let error = expression.parse::<FieldFilter>().unwrap_err().to_string();
             assert!(error.contains(says), "{expression}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_number_of_any_length_selects_only_itself() {
+        for stem in [
+            "202612292200140000000000000",
+            "0.1000000000000000000",
+            &"9".repeat(400),
+        ] {
+            for quote in ["", "\""] {
+                let body = |last| format!("{{\"no\": {quote}{stem}{last}{quote}}}");
+                let selected = |operator| {
+                    [2, 3, 4].map(|last| selects(&format!("no {operator} {stem}3"), &body(last)))
+                };
+                assert_eq!(selected("="), [false, true, false], "{stem}");
+                assert_eq!(selected(">"), [false, false, true], "{stem}");
+            }
         }
     }
 }

@@ -17,8 +17,8 @@ use rmq_types::{GroupName, TopicName, system};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
-    AdminClient, AskError, BrokerRuntime, ConfigMap, NameServerAnswer, NameServerError, Scope,
-    TargetError,
+    AdminClient, AskError, BrokerRuntime, Cause, ConfigMap, NameServerAnswer, NameServerError,
+    Scope, TargetError,
     answers::in_parallel,
     client::{refused, request},
     order::ORDER_NAMESPACE,
@@ -65,7 +65,7 @@ pub struct OldGroup {
     /// Addresses by broker id.
     pub members: BTreeMap<i64, String>,
     /// What the master reports, or why it could not be read.
-    pub master: Result<OldMaster, String>,
+    pub master: Result<OldMaster, Cause>,
 }
 
 /// What a master reports.
@@ -173,7 +173,7 @@ impl AdminClient {
             OldGroup {
                 name: group.broker_name,
                 members: group.broker_addrs,
-                master: master.map_err(|error| error.to_string()),
+                master: master.map_err(Cause::from),
             }
         });
         inventory.groups = asked.await;

@@ -14,14 +14,15 @@ mod address;
 mod answers;
 mod archive;
 mod backlog;
+mod cause;
 mod client;
 mod cluster;
 mod config;
 mod controller;
 mod dead_letter;
 mod decided;
+mod decimal;
 mod delivery;
-mod denial;
 mod endpoints;
 mod error;
 mod field;
@@ -73,6 +74,7 @@ pub use archive::{
     RestoreView, STANDBY_BEHIND_MILLIS, restore_report,
 };
 pub use backlog::{GroupBacklog, OffsetMove, QueueBacklog};
+pub use cause::Cause;
 pub use client::{AdminClient, AdminOptions};
 pub use config::ConfigMap;
 pub use controller::{
@@ -81,7 +83,6 @@ pub use controller::{
 };
 pub use dead_letter::DeadLetterQueue;
 pub use delivery::{ConsumeError, Consumed, Delivery, DeliveryState};
-pub use denial::is_denial;
 pub use endpoints::{Risk, has_certificate};
 pub use error::{
     AskError, FollowError, NameServerError, OffsetError, ReadError, SendError, TargetError,

@@ -107,7 +107,7 @@ impl AdminClient {
                 gaps.push(Gap::no_master(&name));
             } else if !info.broker_addr_table.contains_key(&name) {
                 let reason = format!("it has not registered with NameServer {addr} yet");
-                gaps.push(Gap::new(&name, &reason));
+                gaps.push(Gap::new(&name, reason));
             }
         }
         Ok(gaps)

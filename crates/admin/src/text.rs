@@ -3,6 +3,7 @@
 use std::{borrow::Cow, fmt::Write as _};
 
 use rmq_protocol::remoting::version_name;
+pub use rmq_types::units;
 
 /// Whether a character invisibly changes the order or the lines of the text around it.
 #[must_use]
@@ -117,5 +118,16 @@ mod tests {
             escape_reordering("a\u{202e}b\u{200f}\u{2067}ש"),
             r"a\u202eb\u200f\u2067ש"
         );
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_printed_size_or_duration_is_read_back_to_its_precision(bits: u64, shift in 2..64_u32) {
+            let value = bits >> shift;
+            assert!(units::size(&size(value)).unwrap().abs_diff(value) <= value / 19);
+            let millis = units::millis(&duration(value)).unwrap().unsigned_abs();
+            assert!(value - millis <= value / 10);
+            assert_eq!(duration(millis), duration(value));
+        }
     }
 }

@@ -7,7 +7,7 @@
 
 use rmq_protocol::body::{LogTrust, Waiting};
 
-use crate::{Fault, GroupSight, MemberSight, Survey};
+use crate::{Cause, Fault, GroupSight, MemberSight, Survey};
 
 /// How a group or a cluster is doing, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -113,7 +113,7 @@ pub enum Presence {
     /// It responds, but is shutting down.
     Stopping,
     /// It should respond, but failed with this error.
-    Silent(String),
+    Silent(Cause),
     /// No NameServer lists it.
     Unregistered,
 }
@@ -277,7 +277,7 @@ impl MemberView {
         let sight = group.members.iter().find(|member| member.addr == addr);
         let presence = match sight.map(|sight| (&sight.runtime, sight.is_active())) {
             None => Presence::Unregistered,
-            Some((Err(error), _)) => Presence::Silent(error.to_string()),
+            Some((Err(error), _)) => Presence::Silent(error.into()),
             Some((Ok(_), false)) => Presence::Stopping,
             Some((Ok(_), true)) => Presence::Responding,
         };

@@ -342,17 +342,9 @@ pub struct FloorArgs {
 
 /// `10s`, `500ms`, `2m` or plain seconds.
 fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit = match text.get(digits.len()..).unwrap_or_default() {
-        "ms" => 0.001,
-        "" | "s" => 1.0,
-        "m" => 60.0,
-        other => return Err(format!("unknown unit {other}: use ms, s or m")),
-    };
-    let number: f64 = digits
-        .parse()
-        .map_err(|_| format!("{digits} is not a number"))?;
-    Duration::try_from_secs_f64(number * unit).map_err(|error| error.to_string())
+    let seconds = || Duration::try_from_secs_f64(text.parse().ok()?).ok();
+    let duration = rmq_admin::text::units::duration(text).or_else(seconds);
+    duration.ok_or_else(|| "expected a duration such as 500ms, 10s or 1m30s".to_owned())
 }
 
 #[cfg(test)]
@@ -365,6 +357,6 @@ mod tests {
         assert_eq!(duration("1.5"), Ok(Duration::from_millis(1500)));
         assert_eq!(duration("250ms"), Ok(Duration::from_millis(250)));
         assert_eq!(duration("2m"), Ok(Duration::from_mins(2)));
-        assert!(duration("5h").is_err() && duration("s").is_err() && duration("-1s").is_err());
+        assert!(duration("5x").is_err() && duration("s").is_err() && duration("-1s").is_err());
     }
 }

@@ -30,7 +30,7 @@ pub enum ConfigError {
         first: usize,
     },
     /// Neither this server nor Java has the key.
-    #[error("unknown key \"{key}\"{}", .nearest.as_ref().map_or_else(String::new, |near| format!(": did you mean {near:?}?")))]
+    #[error("unknown key \"{key}\"{}", hint(.key, .nearest.as_deref()))]
     UnknownKey {
         /// The key, escaped.
         key: String,
@@ -47,6 +47,13 @@ pub enum ConfigError {
         /// What is wrong, and what to do.
         problem: String,
     },
+}
+
+fn hint(key: &str, nearest: Option<&str>) -> String {
+    if key.starts_with("tiered") || key.starts_with("objectStore") {
+        return ": the archive (archiveUrl) takes the place of Java's tiered storage".to_owned();
+    }
+    nearest.map_or_else(String::new, |near| format!(": did you mean {near:?}?"))
 }
 
 impl ConfigError {

@@ -16,6 +16,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 mod timer;
+mod typed;
 mod wire;
 
 use Seeds::{Golden, Made, Texts};
@@ -36,6 +37,9 @@ pub const TARGETS: &[Target] = &[
     Target::new("checksummed-files", files::checksummed, Made(files::checksummed_seeds)),
     Target::new("config-files", files::config, Texts(files::CONFIG)),
     Target::new("field-filters", search::fields, Texts(search::FIELDS)),
+    Target::new("times", typed::times, Texts(typed::TIMES)),
+    Target::new("durations", typed::durations, Texts(typed::DURATIONS)),
+    Target::new("sizes", typed::sizes, Texts(typed::SIZES)),
     #[cfg(feature = "broker")]
     Target::new("broker-pop-marks", broker::pop_marks, Made(broker::pop_mark_seeds)),
     #[cfg(feature = "broker")]

@@ -4,6 +4,8 @@
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
+use rmq_types::units;
+
 /// The topic attribute that holds a [`Retention`].
 pub const ATTRIBUTE: &str = "retention";
 /// Java's attribute, in hours. It says how long the archive keeps a topic that lacks [`ATTRIBUTE`].
@@ -46,6 +48,14 @@ impl Retention {
         attributes.get(ATTRIBUTE)?.parse().ok()
     }
 
+    /// Whether a text may be stored in [`ATTRIBUTE`], where members of earlier releases have to read it too.
+    #[must_use]
+    pub fn is_attribute(text: &str) -> bool {
+        text.len() <= TEXT_BYTES_MAX
+            && units::compact(text, &UNITS.map(|(name, _)| name)).is_some()
+            && text.parse::<Self>().is_ok()
+    }
+
     /// What [`JAVA_ATTRIBUTE`] says, if that is positive.
     #[must_use]
     pub fn reserved(attributes: &BTreeMap<String, String>) -> Option<Self> {
@@ -72,30 +82,11 @@ impl FromStr for Retention {
     type Err = RetentionError;
 
     fn from_str(text: &str) -> Result<Self, RetentionError> {
-        parse(text)
+        units::millis(text)
             .filter(|millis| (Self::MILLIS_MIN..=Self::MILLIS_MAX).contains(millis))
             .map(Self)
             .ok_or_else(|| RetentionError(text.chars().take(TEXT_BYTES_MAX).collect()))
     }
-}
-
-/// Numbers with units, as in `1d12h` or `1.5h`.
-fn parse(text: &str) -> Option<i64> {
-    let mut rest = Some(text).filter(|text| text.len() <= TEXT_BYTES_MAX)?;
-    let mut millis = 0_i64;
-    while !rest.is_empty() {
-        let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
-        let unit_end = tail.find(|c: char| c.is_ascii_digit());
-        let (unit, tail) = tail.split_at(unit_end.unwrap_or(tail.len()));
-        let (_, unit) = UNITS.into_iter().find(|(name, _)| *name == unit)?;
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-        let fraction = Some(fraction).filter(|digits| (1..=3).contains(&digits.len()))?;
-        let thousandths: i64 = format!("{fraction:0<3}").parse().ok()?;
-        let whole = whole.parse::<i64>().ok()?.checked_mul(unit)?;
-        millis = millis.checked_add(whole.checked_add(thousandths * unit / 1000)?)?;
-        rest = tail;
-    }
-    Some(millis)
 }
 
 /// In the largest unit that divides it.
@@ -129,8 +120,7 @@ mod tests {
         }
         let long = "9999999999999999999d";
         for text in [
-            "", "7", "d", "0s", "999ms", "-1h", "1w", "1 h", "1.h", ".5h", "1.2.3h", "36501d",
-            "1h日", long,
+            "", "7", "d", "0s", "999ms", "-1h", "1w", "1.h", "1.2.3h", "36501d", "1h日", long,
         ] {
             assert_eq!(shown(text), None, "{text}");
         }
@@ -153,5 +143,12 @@ mod tests {
         let (now, year) = (1_900_000_012_345, Retention(365 * 24 * HOUR_MILLIS));
         assert!((0..60_000).contains(&(now - year.millis() - year.cutoff(now))));
         assert_eq!(Retention(5000).cutoff(now), 1_900_000_007_000);
+    }
+
+    #[test]
+    fn a_printed_duration_is_read_but_stored_only_in_the_compact_spelling() {
+        assert_eq!(shown("1 d 12 h").as_deref(), Some("36h"));
+        let stored = ["1d12h", "1 d 12 h", "90min", ".5h"].map(Retention::is_attribute);
+        assert_eq!(stored, [true, false, false, false]);
     }
 }

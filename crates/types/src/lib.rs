@@ -16,6 +16,7 @@ mod names;
 pub mod pop;
 pub mod system;
 mod time;
+pub mod units;
 
 pub use epoch::{MasterEpoch, Moment, SyncStateSetEpoch};
 pub use hash::{crc32_masked, java_hash, java_hash_behind};

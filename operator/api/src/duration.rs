@@ -3,8 +3,10 @@
 //! **Invariant:** a `DurationText` keeps the user's text and its value, which are always the same.
 //! Up to four numbers, each with its unit; what CEL's `duration()` takes and this does not is refused by pattern.
 
+use rmq_types::units::{self, Term};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::{borrow::Cow, fmt, time::Duration};
 
 /// What a length of time may look like, for the schema.
@@ -18,17 +20,35 @@ const BYTES_MAX: usize = 24;
 /// Why a text is no length of time.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{text}` is not a valid duration: use a number and a unit, such as 500ms, 60s, 1m30s or \
-         24h"
+    "`{text}` is not a valid duration: {}, such as {examples}",
+    remedy(text)
 )]
 pub struct DurationError {
     /// What was written.
     pub text: String,
+    examples: &'static str,
+}
+
+/// What to do about a duration or a size that was refused.
+pub(crate) fn remedy(text: &str) -> &'static str {
+    if units::compact(text, &[""]).is_some() {
+        "add a unit"
+    } else {
+        "use a number and a unit"
+    }
+}
+
+/// A bare number lacks a unit, not quotes, so it has to reach the parser.
+fn text_of(value: Value) -> String {
+    match value {
+        Value::String(text) => text,
+        other => other.to_string(),
+    }
 }
 
 /// A length of time, kept as it was written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "Value", into = "String")]
 pub struct DurationText {
     text: String,
     millis: u64,
@@ -39,10 +59,19 @@ impl DurationText {
     pub fn parse(text: &str) -> Result<Self, DurationError> {
         let millis = parse(text).ok_or_else(|| DurationError {
             text: text.to_owned(),
+            examples: "500ms, 60s, 1m30s or 24h",
         })?;
         Ok(Self {
             text: text.to_owned(),
             millis,
+        })
+    }
+
+    /// Reads any spelling that the tools take, and rewrites it if a manifest could not have it.
+    pub fn normalized(text: &str) -> Result<Self, DurationError> {
+        Self::parse(text).or_else(|error| match units::millis(text) {
+            Some(millis) => Self::parse(&format!("{}.{:03}s", millis / 1000, millis % 1000)),
+            None => Err(error),
         })
     }
 
@@ -80,49 +109,26 @@ impl DurationText {
     }
 }
 
+/// Takes what [`PATTERN`] takes.
 fn parse(text: &str) -> Option<u64> {
-    let mut rest = Some(text).filter(|text| text.len() <= BYTES_MAX)?;
-    let mut millis = 0_u64;
-    for _ in 0..PARTS_MAX {
-        let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
-        let (unit, tail) = tail.split_at(
-            tail.find(|c: char| c.is_ascii_digit())
-                .unwrap_or(tail.len()),
-        );
-        millis = millis.checked_add(part(number, unit)?)?;
-        if tail.is_empty() {
-            return Some(millis);
-        }
-        rest = tail;
-    }
-    None
+    let terms = units::compact(text, &["h", "m", "s", "ms"])?;
+    millis_if_fitting(text, &terms)
 }
 
-/// The milliseconds of one number with its unit.
-fn part(number: &str, unit: &str) -> Option<u64> {
-    let unit: u64 = match unit {
-        "ms" => 1,
-        "s" => 1000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        _ => return None,
+fn millis_if_fitting(text: &str, terms: &[Term<'_>]) -> Option<u64> {
+    let fits = |it: &Term<'_>| {
+        it.whole.len() <= 9 && it.unit != "d" && (it.unit != "ms" || it.fraction.is_empty())
     };
-    let (whole, fraction) = match number.split_once('.') {
-        Some((whole, fraction)) if unit > 1 && (1..=3).contains(&fraction.len()) => {
-            (whole, fraction)
-        }
-        Some(_) => return None,
-        None => (number, "0"),
-    };
-    let whole: u64 = whole.parse().ok().filter(|_| whole.len() <= 9)?;
-    let thousandths: u64 = format!("{fraction:0<3}").parse().ok()?;
-    Some(whole * unit + thousandths * unit / 1000)
+    let is_fitting = text.len() <= BYTES_MAX && terms.len() <= PARTS_MAX && terms.iter().all(fits);
+    units::millis(text)
+        .filter(|_| is_fitting)
+        .map(i64::unsigned_abs)
 }
 
-impl TryFrom<String> for DurationText {
+impl TryFrom<Value> for DurationText {
     type Error = DurationError;
-    fn try_from(text: String) -> Result<Self, DurationError> {
-        Self::parse(&text)
+    fn try_from(value: Value) -> Result<Self, DurationError> {
+        Self::parse(&text_of(value))
     }
 }
 
@@ -154,7 +160,7 @@ impl JsonSchema for DurationText {
 
 /// A length of time that may begin with days: `7d`, `1d12h`, `36h`. CEL cannot read it, so no rule of the schema may.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "Value", into = "String")]
 pub struct LongDurationText(DurationText);
 
 impl LongDurationText {
@@ -174,23 +180,29 @@ impl LongDurationText {
     }
 }
 
+/// Takes what [`LONG_PATTERN`] takes.
 fn parse_long(text: &str) -> Option<u64> {
-    let Some((days, rest)) = text.split_once('d') else {
-        return parse(text);
-    };
-    let is_number = days.len() <= 5 && days.bytes().all(|b| b.is_ascii_digit());
-    let days: u64 = days.parse().ok().filter(|_| is_number)?;
-    let rest = if rest.is_empty() { 0 } else { parse(rest)? };
-    Some(days * DAY_MILLIS + rest).filter(|_| text.len() <= BYTES_MAX)
+    let terms = units::compact(text, &["d", "h", "m", "s", "ms"])?;
+    let (first, rest) = terms.split_first()?;
+    let has_days = first.unit == "d" && first.whole.len() <= 5 && first.fraction.is_empty();
+    millis_if_fitting(text, if has_days { rest } else { &terms })
 }
 
 impl TryFrom<String> for LongDurationText {
     type Error = DurationError;
     fn try_from(text: String) -> Result<Self, DurationError> {
+        let examples = "90m, 36h, 7d or 365d";
         match parse_long(&text) {
             Some(millis) => Ok(Self(DurationText { text, millis })),
-            None => Err(DurationError { text }),
+            None => Err(DurationError { text, examples }),
         }
+    }
+}
+
+impl TryFrom<Value> for LongDurationText {
+    type Error = DurationError;
+    fn try_from(value: Value) -> Result<Self, DurationError> {
+        text_of(value).try_into()
     }
 }
 

@@ -3,8 +3,11 @@
 //! **Invariant:** a `ByteQuantity` keeps the user's text and its value, which are always the same.
 //! Fractions (`1.5Gi`) are taken when they make whole bytes; exponents and milli-bytes are not.
 
+use crate::duration::remedy;
+use rmq_types::units;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::{borrow::Cow, fmt};
 
 /// What a quantity may look like, for the schema.
@@ -12,7 +15,10 @@ pub(crate) const PATTERN: &str = r"^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|
 
 /// Why a text is no size.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a valid size: use a number and a unit, such as 512Mi, 20Gi or 1Ti")]
+#[error(
+    "`{text}` is not a valid size: {}, such as 512Mi, 20Gi or 1Ti",
+    remedy(text)
+)]
 pub struct QuantityError {
     /// What was written.
     pub text: String,
@@ -20,7 +26,7 @@ pub struct QuantityError {
 
 /// A number of bytes, kept as it was written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "Value", into = "String")]
 pub struct ByteQuantity {
     text: String,
     bytes: u64,
@@ -59,50 +65,24 @@ impl ByteQuantity {
     }
 }
 
+/// Takes what [`PATTERN`] takes, which includes a fraction of a byte.
 fn parse(text: &str) -> Option<u64> {
-    let digits = text
-        .find(|c: char| !c.is_ascii_digit() && c != '.')
-        .unwrap_or(text.len());
-    let (number, unit) = text.split_at_checked(digits)?;
-    let unit: u64 = match unit {
-        "" => 1,
-        "k" => 1_000,
-        "M" => 1_000_000,
-        "G" => 1_000_000_000,
-        "T" => 1_000_000_000_000,
-        "P" => 1_000_000_000_000_000,
-        "Ki" => 1 << 10,
-        "Mi" => 1 << 20,
-        "Gi" => 1 << 30,
-        "Ti" => 1 << 40,
-        "Pi" => 1 << 50,
-        _ => return None,
-    };
-    let (whole, fraction) = match number.split_once('.') {
-        Some((whole, fraction)) => (whole, Some(fraction)),
-        None => (number, None),
-    };
-    let whole: u64 = digits_only(whole)?.parse().ok()?;
-    let bytes = whole.checked_mul(unit)?;
-    let Some(fraction) = fraction else {
-        return Some(bytes);
-    };
-    let places = u32::try_from(digits_only(fraction)?.len()).ok()?;
-    if places > 3 {
-        return None;
+    const UNITS: [&str; 11] = ["", "k", "M", "G", "T", "P", "Ki", "Mi", "Gi", "Ti", "Pi"];
+    match units::compact(text, &UNITS)?[..] {
+        [bytes] if bytes.unit.is_empty() => units::size(bytes.whole),
+        _ => units::size(text),
     }
-    let part: u64 = fraction.parse().ok()?;
-    bytes.checked_add(part.checked_mul(unit)? / 10_u64.pow(places))
 }
 
-fn digits_only(text: &str) -> Option<&str> {
-    (!text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())).then_some(text)
-}
-
-impl TryFrom<String> for ByteQuantity {
+impl TryFrom<Value> for ByteQuantity {
     type Error = QuantityError;
-    fn try_from(text: String) -> Result<Self, QuantityError> {
-        Self::parse(&text)
+    fn try_from(value: Value) -> Result<Self, QuantityError> {
+        match value {
+            Value::String(text) => Self::parse(&text),
+            other => Err(QuantityError {
+                text: other.to_string(),
+            }),
+        }
     }
 }
 

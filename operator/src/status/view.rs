@@ -87,7 +87,7 @@ pub(super) fn group(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> GroupVie
         presence: if pod.is_healthy() && seen.broker(pod.ordinal).is_some() {
             Presence::Responding
         } else {
-            Presence::Silent(NOT_SERVING.to_owned())
+            Presence::Silent(NOT_SERVING.into())
         },
         in_sync: None,
         fault: durability::log(facts, index, seen, pod)

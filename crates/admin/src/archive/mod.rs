@@ -24,7 +24,7 @@ pub use self::{
     },
     view::{ArchiveTrouble, ArchiveView, GroupArchive},
 };
-use crate::{AdminClient, AskError, Scope, Target, TargetError, answers::ask_all};
+use crate::{AdminClient, AskError, Cause, Scope, Target, TargetError, answers::ask_all};
 
 /// What came of asking a group about its archive or its restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,16 +34,16 @@ pub enum Report<T> {
     /// It responded, and has none.
     Absent,
     /// It did not respond, for this reason.
-    Silent(String),
+    Silent(Cause),
 }
 
 impl<T> Report<T> {
     /// The report of a call that returns `None` for a broker without a status.
-    pub fn of(outcome: Result<Option<T>, impl std::fmt::Display>) -> Self {
+    pub fn of(outcome: Result<Option<T>, impl Into<Cause>>) -> Self {
         match outcome {
             Ok(Some(status)) => Self::Given(status),
             Ok(None) => Self::Absent,
-            Err(error) => Self::Silent(error.to_string()),
+            Err(error) => Self::Silent(error.into()),
         }
     }
 

@@ -18,8 +18,8 @@ pub fn restore_report(status: u16, body: &str) -> Report<RestoreStatus> {
     match (status, RestoreStatus::from_json(body.as_bytes())) {
         (404, _) => Report::Absent,
         (200, Ok(status)) => Report::Given(status),
-        (200, Err(error)) => Report::Silent(format!("{RESTORE_PATH} is malformed: {error}")),
-        _ => Report::Silent(format!("{RESTORE_PATH} responded with HTTP {status}")),
+        (200, Err(error)) => Report::Silent(format!("{RESTORE_PATH} is malformed: {error}").into()),
+        _ => Report::Silent(format!("{RESTORE_PATH} responded with HTTP {status}").into()),
     }
 }
 

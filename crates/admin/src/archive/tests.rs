@@ -51,7 +51,7 @@ fn restore<const N: usize>(reports: [Report<RestoreStatus>; N]) -> RestoreView {
 }
 
 fn silent<T>() -> Report<T> {
-    Report::Silent("refused".to_owned())
+    Report::Silent("refused".into())
 }
 
 #[test]

@@ -133,8 +133,11 @@ impl ArchiveView {
     /// The same groups, as other partial results name them.
     #[must_use]
     pub fn missing(&self) -> Vec<Gap> {
-        let silent = self.silent();
-        silent.map(|(name, why)| Gap::new(name, &why)).collect()
+        let gaps = self.groups.iter().filter_map(|group| match &group.report {
+            Report::Silent(why) => Some(Gap::new(&group.name, why.clone())),
+            Report::Given(_) | Report::Absent => None,
+        });
+        gaps.collect()
     }
 
     /// What is wrong with which group, given that the cluster should have an archive; the most serious first.

@@ -76,7 +76,7 @@ impl AdminClient {
                 }
             };
             let reason = format!("the queues may have just received messages, {then}");
-            reopened.push(Gap::new(target.label(), &reason));
+            reopened.push(Gap::new(target.label(), reason));
         }
         reopened
     }

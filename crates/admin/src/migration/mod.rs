@@ -24,7 +24,7 @@ pub use self::{
     view::{GroupMigration, MigrationRoute, MigrationView},
 };
 use crate::{
-    AdminClient, AskError, ControllerError, Controllers, Report, answers::in_parallel,
+    AdminClient, AskError, Cause, ControllerError, Controllers, Report, answers::in_parallel,
     split_addresses, switchover::Outcome,
 };
 
@@ -105,7 +105,7 @@ impl AdminClient {
             let config = match config {
                 Ok(config) => config,
                 Err(error) => {
-                    silent.push(GroupMigration::silent(&addr, error.to_string()));
+                    silent.push(GroupMigration::silent(&addr, error.into()));
                     continue;
                 }
             };
@@ -139,7 +139,7 @@ impl AdminClient {
         let unknown = names.iter().filter(|it| !known.contains_key(it.as_str()));
         let why = "the controllers have no such broker group";
         let unknown: Vec<_> = unknown
-            .map(|name| GroupMigration::silent(name.as_str(), why.to_owned()))
+            .map(|name| GroupMigration::silent(name.as_str(), why.into()))
             .collect();
         let groups = in_parallel(known.into_iter().collect(), |(name, info)| async move {
             let decided = (controllers.addresses().to_vec(), info);
@@ -223,7 +223,7 @@ impl AdminClient {
         }
         let members = in_parallel(addresses.into_iter().collect(), |addr| async move {
             let seen = self.ask_member(&addr).await;
-            let seen = seen.map_err(|error| error.to_string());
+            let seen = seen.map_err(Cause::from);
             Member { addr, seen }
         });
         view::judge(name, &members.await, decided.as_ref())
@@ -255,7 +255,7 @@ impl GroupMigration {
             )),
             Report::Silent(why) => Err(CutOverError::Unreachable {
                 group: self.name.clone(),
-                why: why.clone(),
+                why: why.to_string(),
             }),
         }
     }

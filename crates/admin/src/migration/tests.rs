@@ -28,7 +28,7 @@ fn follower(addr: &str, is_leading: bool, phase: MigrationPhase) -> Member {
 fn dead(addr: &str) -> Member {
     Member {
         addr: addr.to_owned(),
-        seen: Err(format!("{addr} is down")),
+        seen: Err(format!("{addr} is down").into()),
     }
 }
 

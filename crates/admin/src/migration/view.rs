@@ -4,7 +4,7 @@
 
 use rmq_protocol::body::{MigrationPhase, MigrationStatus, ReplicasInfo};
 
-use crate::Report;
+use crate::{Cause, Report};
 
 /// The migration of several groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub enum MigrationRoute {
 }
 
 impl GroupMigration {
-    pub(super) fn silent(name: &str, why: String) -> Self {
+    pub(super) fn silent(name: &str, why: Cause) -> Self {
         Self {
             name: name.to_owned(),
             report: Report::Silent(why),
@@ -61,7 +61,7 @@ impl GroupMigration {
 
 pub(super) struct Member {
     pub(super) addr: String,
-    pub(super) seen: Result<Seen, String>,
+    pub(super) seen: Result<Seen, Cause>,
 }
 
 pub(super) struct Seen {
@@ -76,8 +76,9 @@ pub(super) fn judge(
     members: &[Member],
     decided: Option<&(Vec<String>, ReplicasInfo)>,
 ) -> GroupMigration {
-    let silent = members.iter().filter_map(|it| it.seen.as_ref().err());
-    let silent_members: Vec<String> = silent.cloned().collect();
+    let mut silent = members.iter().filter_map(|it| it.seen.as_ref().err());
+    let silent_members: Vec<String> = silent.clone().map(Cause::to_string).collect();
+    let denial = silent.find(|it| it.is_denial());
     let statuses = || responding(members).filter_map(|(at, it)| Some((at, it.status.as_ref()?)));
     let master = decided.and_then(|(_, info)| info.master_address.as_deref());
     // A deposed master may still believe that it leads.
@@ -86,6 +87,10 @@ pub(super) fn judge(
     let unknown = |why: &str| {
         let causes = std::iter::once(why).chain(silent_members.iter().map(String::as_str));
         let why = causes.collect::<Vec<_>>().join("; ");
+        let why = match denial {
+            Some(denial) => denial.reworded(why),
+            None => why.into(),
+        };
         (Report::Silent(why), MigrationRoute::Unknown)
     };
     let (report, route) = if let Some((addr, status)) = leading {

@@ -154,7 +154,7 @@ impl Merge {
             if source.overflowed {
                 let reason = "more messages with this key were stored at the same time than the \
                               key index returns; search by time range to see them all";
-                page.coverage.gaps.push(Gap::new(&source.broker, &reason));
+                page.coverage.gaps.push(Gap::new(&source.broker, reason));
             }
             sources.extend(source.position.map(|position| (source.broker, position)));
         }

@@ -20,7 +20,7 @@ use rmq_types::{Timestamp, TopicName, system};
 
 pub use self::{cursor::Cursor, filter::MessageFilter, held::holds_originals};
 use self::{cursor::Position, merge::Merge};
-use crate::{AdminClient, AskError, Message, NameServerError, Queue, TopicRoute};
+use crate::{AdminClient, AskError, Cause, Message, NameServerError, Queue, TopicRoute};
 
 /// Stands for every queue of a missing group, whose number of queues is unknown.
 const ALL_QUEUES: u32 = u32::MAX;
@@ -230,19 +230,19 @@ pub struct Gap {
     /// The broker group.
     pub broker: String,
     /// What happened.
-    pub reason: String,
+    pub reason: Cause,
 }
 
 impl Gap {
-    pub(crate) fn new(broker: &str, reason: &dyn std::fmt::Display) -> Self {
+    pub(crate) fn new(broker: &str, reason: impl Into<Cause>) -> Self {
         Self {
             broker: broker.to_owned(),
-            reason: reason.to_string(),
+            reason: reason.into(),
         }
     }
 
     pub(crate) fn no_master(broker: &str) -> Self {
-        Self::new(broker, &AskError::no_master(broker))
+        Self::new(broker, AskError::no_master(broker))
     }
 }
 

@@ -18,7 +18,7 @@ use super::{
     machine::{Action, Election, Event, Switchover},
 };
 use crate::{
-    AdminClient, AdminOptions, AskError, Controllers, Elect, Fence,
+    AdminClient, AdminOptions, AskError, Cause, Controllers, Elect, Fence,
     answers::in_parallel,
     client::{refused, request},
     send::send_header,
@@ -75,9 +75,8 @@ impl AdminClient {
         &self,
         controllers: &Controllers,
         group: &BrokerName,
-    ) -> Result<Group, String> {
-        let groups = controllers.groups(std::slice::from_ref(group)).await;
-        let mut groups = groups.map_err(|error| error.to_string())?;
+    ) -> Result<Group, Cause> {
+        let mut groups = controllers.groups(std::slice::from_ref(group)).await?;
         let info = groups
             .remove(group.as_str())
             .ok_or_else(|| format!("the controllers have no broker group {group}"))?;
@@ -85,16 +84,14 @@ impl AdminClient {
             if member.alive {
                 match self.epochs(&member.addr).await {
                     // Without its log end, the member would be reported as not responding.
-                    Err(error) if error.code() == Some(response_code::NO_PERMISSION) => {
-                        return Err(error.to_string());
-                    }
+                    Err(error) if error.is_denial() => return Err(error),
                     epochs => member.log_end = epochs.ok().map(|epochs| epochs.max_offset),
                 }
             }
             Ok(member)
         })
         .await;
-        let members = members.into_iter().collect::<Result<_, String>>()?;
+        let members = members.into_iter().collect::<Result<_, AskError>>()?;
         let lacking_on = match &info.master_address {
             Some(addr) => self.lacking(group, addr).await,
             None => Vec::new(),
@@ -188,12 +185,13 @@ impl Driver<'_> {
         match action {
             // Finished switchovers are not driven on.
             Action::Look | Action::Finish(_) => {
-                Event::Seen(admin.group_for_switchover(self.controllers, group).await)
+                let seen = admin.group_for_switchover(self.controllers, group).await;
+                Event::Seen(seen.map_err(|why| why.to_string()))
             }
             Action::Fence { addr, epoch } => {
                 let fence = self.fence(*epoch, FENCE_MILLIS);
                 let fenced = admin.fence_writes(addr, &fence).await;
-                Event::Fenced(fenced.map_err(|error| error.to_string()))
+                Event::Fenced(fenced.map_err(Cause::from))
             }
             Action::AskEnd { addr } => {
                 let epochs = admin.epochs(addr).await;
@@ -201,7 +199,7 @@ impl Driver<'_> {
             }
             Action::CompareTables { from, to } => {
                 let compared = self.uncopied(from, to).await;
-                Event::Uncopied(compared.map_err(|error| error.to_string()))
+                Event::Uncopied(compared.map_err(Cause::from))
             }
             Action::Elect { id, epoch } => {
                 let wanted = Elect {
@@ -219,7 +217,7 @@ impl Driver<'_> {
                                 .code()
                                 .is_some_and(|code| code != response_code::SYSTEM_ERROR) =>
                     {
-                        Election::Refused(error.to_string())
+                        Election::Refused(error.into())
                     }
                     Err(error) => Election::Unknown(error.to_string()),
                 })

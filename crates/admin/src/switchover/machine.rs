@@ -14,6 +14,7 @@
 use rmq_types::Moment;
 
 use super::{Group, Member, Outcome, Report};
+use crate::Cause;
 
 /// How far behind the master a broker may be that shall take over.
 pub const LAG_BYTES_MAX: i64 = 16 * 1024 * 1024;
@@ -80,11 +81,11 @@ pub enum Event {
     /// The group, or why nobody can say what it is.
     Seen(Result<Group, String>),
     /// The end of the log after the last write.
-    Fenced(Result<i64, String>),
+    Fenced(Result<i64, Cause>),
     /// The end of a log; none if the broker did not say.
     End(Option<i64>),
     /// The topics and groups that the successor lacks or has with other settings.
-    Uncopied(Result<Vec<String>, String>),
+    Uncopied(Result<Vec<String>, Cause>),
     /// What the controllers decided.
     Elected(Election),
     /// Whether the write was taken.
@@ -101,7 +102,7 @@ pub enum Election {
     /// The epoch that began.
     Held(i32),
     /// Nothing has changed.
-    Refused(String),
+    Refused(Cause),
     /// No answer: it may have been held.
     Unknown(String),
 }
@@ -119,7 +120,7 @@ enum Step {
     Route,
     Lift {
         step: &'static str,
-        why: String,
+        why: Cause,
     },
     Over,
 }
@@ -250,16 +251,21 @@ impl Switchover {
         self.go(Step::Fence)
     }
 
-    fn compared(&mut self, now: Moment, uncopied: &Result<Vec<String>, String>) -> Action {
+    fn compared(&mut self, now: Moment, uncopied: &Result<Vec<String>, Cause>) -> Action {
         let id = self.to.id;
-        let why = match uncopied.as_deref() {
+        let why: Option<Cause> = match uncopied.as_deref() {
             Ok([]) => None,
             _ if now < self.until => return self.action(),
-            Ok([first, others @ ..]) => Some(format!(
-                "broker {id} has not copied {first} and {} more changes of the master's tables",
-                others.len()
-            )),
-            Err(error) => Some(format!("cannot compare the tables of broker {id}: {error}")),
+            Ok([first, others @ ..]) => Some(
+                format!(
+                    "broker {id} has not copied {first} and {} more changes of the master's tables",
+                    others.len()
+                )
+                .into(),
+            ),
+            Err(error) => {
+                Some(error.reworded(format!("cannot compare the tables of broker {id}: {error}")))
+            }
         };
         match (self.fenced_offset, why) {
             // Sends that keep creating topics end with the fence.
@@ -269,7 +275,7 @@ impl Switchover {
         }
     }
 
-    fn fenced(&mut self, now: Moment, fenced: Result<i64, String>) -> Action {
+    fn fenced(&mut self, now: Moment, fenced: Result<i64, Cause>) -> Action {
         match fenced {
             Ok(offset) => {
                 self.fenced_offset = Some(offset);
@@ -366,7 +372,8 @@ impl Switchover {
         }
     }
 
-    fn roll_back(&mut self, step: &'static str, why: String) -> Action {
+    fn roll_back(&mut self, step: &'static str, why: impl Into<Cause>) -> Action {
+        let why = why.into();
         self.go(Step::Lift { step, why })
     }
 }

@@ -124,7 +124,7 @@ fn whatever_fails_before_the_election_lifts_the_fence() {
         epoch: 4,
     };
     let (mut machine, _) = begun(Some(3), group());
-    let event = Event::Fenced(Err("held by another operation".to_owned()));
+    let event = Event::Fenced(Err("held by another operation".into()));
     assert_eq!(machine.step(at(1), event), lift);
     let report = finished(machine.step(at(2), Event::Lifted));
     assert!(matches!(
@@ -139,7 +139,7 @@ fn whatever_fails_before_the_election_lifts_the_fence() {
     let late = at(1 + CATCH_UP_MILLIS);
     assert_eq!(machine.step(late, Event::End(Some(1000))), lift);
     let mut machine = electing();
-    let event = Event::Elected(Election::Refused("no quorum".to_owned()));
+    let event = Event::Elected(Election::Refused("no quorum".into()));
     assert_eq!(machine.step(at(40), event), lift);
 }
 

@@ -11,6 +11,7 @@ pub use machine::{Action, Election, Event, LAG_BYTES_MAX, Switchover};
 
 #[cfg(doc)]
 use crate::AdminClient;
+use crate::Cause;
 
 /// A member of a group as its controllers and the member itself describe it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,7 +58,7 @@ pub enum Outcome {
         /// What was being done.
         step: &'static str,
         /// Why it was given up.
-        why: String,
+        why: Cause,
     },
     /// An election was held, but not everything is as it should be.
     Unverified {

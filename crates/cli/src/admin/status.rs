@@ -155,8 +155,8 @@ async fn archives(admin: &AdminClient, survey: &Survey) -> BTreeMap<String, Arch
     let reports = survey.groups.iter().map(|group| async move {
         match group.master().map(|it| (&it.addr, &it.runtime)) {
             Some((addr, Ok(_))) => Report::of(admin.archive_status(addr).await),
-            Some((_, Err(error))) => Report::Silent(error.to_string()),
-            None => Report::Silent("it has no master".to_owned()),
+            Some((_, Err(error))) => Report::Silent(error.into()),
+            None => Report::Silent("it has no master".into()),
         }
     });
     let mut archives = BTreeMap::<String, ArchiveView>::new();
@@ -184,11 +184,8 @@ fn require_permission(survey: &Survey) -> anyhow::Result<()> {
         .iter()
         .flat_map(|group| &group.members)
         .map(|it| &it.runtime);
-    let mut errors = runtimes
-        .clone()
-        .filter_map(|it| it.as_ref().err())
-        .map(ToString::to_string);
-    match errors.find(|error| rmq_admin::is_denial(error)) {
+    let mut errors = runtimes.clone().filter_map(|it| it.as_ref().err());
+    match errors.find(|error| error.is_denial()) {
         Some(error) if runtimes.all(Result::is_err) => bail!(
             "the status needs the credentials of a user with the permission Get on the cluster: {error}"
         ),
@@ -253,7 +250,7 @@ fn failures(survey: &Survey) -> Vec<String> {
             let Presence::Silent(error) = &member.presence else {
                 return None;
             };
-            let what = if rmq_admin::is_denial(error) {
+            let what = if error.is_denial() {
                 "denied the request"
             } else {
                 "is not responding"

@@ -262,7 +262,7 @@ mod tests {
     fn one_that_was_given_up_says_where_and_why() {
         let back = shown(Outcome::RolledBack {
             step: "catching up",
-            why: "broker 2 has 1 of 2 bytes".to_owned(),
+            why: "broker 2 has 1 of 2 bytes".into(),
         });
         assert_eq!(
             back.reasons,

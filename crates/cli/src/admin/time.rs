@@ -2,7 +2,8 @@
 
 use anyhow::anyhow;
 use jiff::tz::{Offset, TimeZone};
-use rmq_types::Timestamp;
+use rmq_console::time::InvalidTime;
+use rmq_types::{Timestamp, units};
 
 /// Reads a point in time or an age. A time without an offset is in this host's zone.
 pub(crate) fn parse(text: &str, now: Timestamp) -> anyhow::Result<Timestamp> {
@@ -11,26 +12,14 @@ pub(crate) fn parse(text: &str, now: Timestamp) -> anyhow::Result<Timestamp> {
 }
 
 /// Reads a point in time, where an age would make no sense.
-pub(super) fn instant(text: &str) -> Result<Timestamp, &'static str> {
-    // As milliseconds these lie before 1974, so the message would be delivered at once.
-    if text
-        .parse::<i64>()
-        .is_ok_and(|number| number < 100_000_000_000)
-    {
-        return Err("this looks like seconds; give milliseconds since the Unix epoch");
-    }
+pub(super) fn instant(text: &str) -> Result<Timestamp, InvalidTime> {
     rmq_console::time::instant(text, &TimeZone::system())
-        .ok_or("expected 2026-01-31T12:00:00Z, or milliseconds since the Unix epoch")
 }
 
 /// Reads a delay with its unit, in milliseconds.
 pub(super) fn delay_millis(text: &str) -> Result<i64, &'static str> {
-    let duration = text.parse::<jiff::SignedDuration>().ok();
-    let millis = duration.and_then(|duration| i64::try_from(duration.as_millis()).ok());
-    let millis = millis
-        .filter(|millis| *millis >= 0)
-        .or_else(|| rmq_console::time::age(text));
-    millis.ok_or("expected a number with a unit, such as 500ms, 90s, 1m30s, 1.5h or 1d")
+    units::millis(text)
+        .ok_or("expected a number with a unit, such as 500ms, 90s, 1m30s, 1.5h or 1d")
 }
 
 /// `2026-01-31T12:00:00.000Z`; the number itself if it is beyond all calendars.
@@ -55,7 +44,7 @@ mod tests {
         ] {
             assert_eq!(parse(text, now).unwrap().millis(), millis, "{text}");
         }
-        for text in ["", "yesterday", "5x", "-5m", "9999999999m"] {
+        for text in ["", "yesterday", "5x", "-5m", "9999999999999999m"] {
             assert!(parse(text, now).is_err(), "{text}");
         }
     }
@@ -73,15 +62,6 @@ mod tests {
         for text in ["", "5", "-5s", "soon"] {
             assert!(delay_millis(text).is_err(), "{text}");
         }
-    }
-
-    #[test]
-    fn a_delivery_time_in_seconds_is_refused() {
-        assert!(instant("1800000000").unwrap_err().contains("like seconds"));
-        assert_eq!(
-            instant("1800000000000").unwrap().millis(),
-            1_800_000_000_000
-        );
     }
 
     #[test]

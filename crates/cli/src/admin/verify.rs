@@ -289,7 +289,10 @@ pub(super) async fn run(admin: &AdminClient, args: &VerifyArgs, out: Output) -> 
     let view = View { logs };
     let gaps = view.logs.iter().filter_map(|log| {
         let (broker, reason) = log.group.clone().zip(log.error.clone())?;
-        Some(rmq_admin::Gap { broker, reason })
+        Some(rmq_admin::Gap {
+            broker,
+            reason: reason.into(),
+        })
     });
     out.answer_with_gaps(&view, &gaps.collect::<Vec<_>>(), View::text)?;
     view.require_intact()

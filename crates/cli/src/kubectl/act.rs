@@ -17,6 +17,7 @@ use rmq_operator_api::{
     BrokerGroup, Operation, OperationPhase, OperationSpec, OperationType, ResetPlace,
     RocketMQCluster, defaults,
 };
+use rmq_types::{Clock as _, SystemClock};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -119,7 +120,7 @@ pub(super) struct CutOverArgs {
     #[arg(long, conflicts_with = "ordered_topics")]
     no_ordered_topics: bool,
     /// How long clients take to refresh their routes [default: 30s]
-    #[arg(long, value_name = "TIME", value_parser = DurationText::parse)]
+    #[arg(long, value_name = "TIME", value_parser = DurationText::normalized)]
     route_refresh: Option<DurationText>,
     #[command(flatten)]
     follow: Follow,
@@ -179,11 +180,10 @@ fn place(text: &str) -> Result<(ResetPlace, Option<Time>), String> {
         "first" => Ok((ResetPlace::First, None)),
         "last" => Ok((ResetPlace::Last, None)),
         _ => {
-            let time = text.parse().map(Time);
-            time.map(|time| (ResetPlace::Time, Some(time)))
-                .map_err(|_| {
-                    "expected first, last, or a time such as 2026-01-31T12:00:00Z".to_owned()
-                })
+            let time = crate::admin::time::parse(text, SystemClock.now())
+                .and_then(|time| Ok(jiff::Timestamp::from_millisecond(time.millis())?))
+                .map_err(|error| format!("expected first, last, or a time; {error}"))?;
+            Ok((ResetPlace::Time, Some(Time(time))))
         }
     }
 }
@@ -191,7 +191,7 @@ fn place(text: &str) -> Result<(ResetPlace, Option<Time>), String> {
 #[derive(Debug, clap::Args)]
 struct Follow {
     /// Fail the operation if it takes longer than this, such as 10m
-    #[arg(long, value_name = "TIME", default_value = defaults::OPERATION_TIMEOUT, value_parser = DurationText::parse)]
+    #[arg(long, value_name = "TIME", default_value = defaults::OPERATION_TIMEOUT, value_parser = DurationText::normalized)]
     timeout: DurationText,
     /// Do not wait for the operation to finish
     #[arg(long)]

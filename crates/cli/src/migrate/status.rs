@@ -274,7 +274,7 @@ pub(super) mod tests {
         status.stray_messages.push("7F00".to_owned());
         let views = [
             group("a", Report::Given(status)),
-            group("b", Report::Silent("timed out".to_owned())),
+            group("b", Report::Silent("timed out".into())),
         ]
         .map(|group| GroupView::of(&group));
         let text = groups_text(&views);

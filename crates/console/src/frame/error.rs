@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use axum::http::StatusCode;
-use rmq_admin::{Answers, AskError, Gap, NameServerError, ReadError, TargetError};
+use rmq_admin::{Answers, AskError, Cause, Gap, NameServerError, ReadError, TargetError};
 use rmq_protocol::remoting::response_code;
 use serde::Serialize;
 
@@ -60,25 +60,27 @@ impl Error {
     /// Fails if no broker responded, since an empty page would then mislead.
     pub(crate) fn unless_any<T>(answers: &Answers<T>) -> Result<()> {
         // A denial would remain after an outage has ended, so it is the more useful reason.
-        let is_other = |error: &AskError| error.code() != Some(response_code::NO_PERMISSION);
-        match answers.failures().min_by_key(|(_, error)| is_other(error)) {
+        match answers
+            .failures()
+            .min_by_key(|(_, error)| !error.is_denial())
+        {
             Some((_, error)) if answers.successes().next().is_none() => Err(error.into()),
             _ => Ok(()),
         }
     }
 
-    /// A failure of which only the text is known: a denial, or else an outage.
-    pub(crate) fn denied_or_unavailable(reason: impl Display) -> Self {
-        let mut error = Self::unavailable(reason);
-        if rmq_admin::is_denial(&error.message) {
-            error.kind = Kind::Forbidden;
+    /// A denial or else an outage, as `cause` says.
+    pub(crate) fn caused_by(cause: &Cause, message: impl Display) -> Self {
+        if cause.is_denial() {
+            Self::forbidden(message)
+        } else {
+            Self::unavailable(message)
         }
-        error
     }
 
     /// For an empty result: fails if a broker denied the request, which would otherwise look like an outage.
     pub(crate) fn unless_permitted(gaps: &[Gap]) -> Result<()> {
-        match gaps.iter().find(|gap| rmq_admin::is_denial(&gap.reason)) {
+        match gaps.iter().find(|gap| gap.reason.is_denial()) {
             Some(gap) => Err(Self::forbidden(&gap.reason)),
             None => Ok(()),
         }

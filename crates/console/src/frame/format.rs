@@ -65,5 +65,11 @@ mod tests {
         let texts = [-5, 1250, 60_000, 3_725_000, 90_000_000].map(|millis| duration(millis, "en"));
         assert_eq!(texts, ["0 ms", "1.2 s", "1 min", "1 h 2 min", "1 d 1 h"]);
         assert_eq!(duration(61_000, "zh"), "1 分 1 秒");
+        for millis in [5, 61_000, 90_000_000] {
+            assert_eq!(
+                rmq_types::units::millis(&duration(millis, "zh")),
+                Some(millis)
+            );
+        }
     }
 }

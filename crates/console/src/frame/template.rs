@@ -443,7 +443,7 @@ mod tests {
             seal: SealState::Sealing,
             ..sound.clone()
         };
-        let silent = Report::Silent("no master".to_owned());
+        let silent = Report::Silent("no master".into());
         let reports = [
             Report::Given(sound),
             Report::Given(troubled),

@@ -113,7 +113,7 @@ pub(super) async fn by_id(cx: &Context, id: &str) -> Result<Found> {
         .pop()
         .ok_or_else(|| match page.coverage.gaps.first() {
             Some(gap) => {
-                Error::denied_or_unavailable(format!("cannot read message {id} from {gap}"))
+                Error::caused_by(&gap.reason, format!("cannot read message {id} from {gap}"))
             }
             None => Error::not_found(format!("no broker has message {id}; it may have expired")),
         })

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, stream};
-use rmq_admin::{AdminClient, AskError, Gap, Scope, Target};
+use rmq_admin::{AdminClient, AskError, Cause, Gap, Scope, Target};
 use rmq_protocol::{
     body::{Activity, GroupActivity, ProducerTable, TopicActivity, TopicBacklog},
     remoting::response_code,
@@ -159,7 +159,7 @@ impl Sum {
         };
         self.gaps.push(Gap {
             broker: target.label().to_owned(),
-            reason: format!("{error}{remedy}"),
+            reason: Cause::from(error).reworded(format!("{error}{remedy}")),
         });
     }
 

@@ -193,7 +193,7 @@ impl Member {
         };
         let problem = match &member.presence {
             Presence::Unregistered => Some("Not registered with a NameServer".to_owned()),
-            Presence::Silent(error) => Some(error.clone()),
+            Presence::Silent(error) => Some(error.to_string()),
             Presence::Responding | Presence::Stopping => {
                 member.fault.as_ref().map(ToString::to_string)
             }

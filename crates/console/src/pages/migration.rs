@@ -2,7 +2,7 @@
 //!
 //! A group that has not cut over is in no route, so only its controllers lead to it.
 
-use rmq_admin::{Gap, GroupMigration, MigrationView, Report};
+use rmq_admin::{Cause, Gap, GroupMigration, MigrationView, Report};
 use serde_json::{Value, json};
 
 use crate::frame::{Context, Error, Result, View};
@@ -19,7 +19,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         let controllers = admin.controllers_at(cx.controllers());
         match Box::pin(admin.migration_under(&controllers, &[])).await {
             Ok(found) => view = Some(found),
-            Err(error) => gaps.push(gap("controllers", error.to_string())),
+            Err(error) => gaps.push(gap("controllers", error.into())),
         }
     }
     let view = match view {
@@ -57,7 +57,7 @@ fn rows(groups: &[GroupMigration]) -> (Vec<Value>, Vec<Gap>) {
     (rows, gaps)
 }
 
-fn gap(name: &str, reason: String) -> Gap {
+fn gap(name: &str, reason: Cause) -> Gap {
     Gap {
         broker: name.to_owned(),
         reason,

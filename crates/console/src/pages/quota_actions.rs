@@ -2,6 +2,7 @@
 
 use rmq_admin::{Gap, QuotaChange};
 use rmq_protocol::body::{Quota, QuotaKind, QuotaLimit};
+use rmq_types::units;
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -12,7 +13,6 @@ use crate::frame::{CommandLine, Context, Error, Plan, Result};
 
 /// Stands for no limit.
 const NONE: &str = "none";
-const UNITS: [(&str, u64); 3] = [("Ki", 1 << 10), ("Mi", 1 << 20), ("Gi", 1 << 30)];
 
 /// The quota that the parameters name.
 struct Subject {
@@ -134,7 +134,7 @@ pub(super) async fn delete(cx: Context) -> Result<Plan> {
     let subject = Subject::read(&cx).await?;
     if subject.shown().is_empty() {
         return Err(match subject.gaps.first() {
-            Some(gap) => Error::denied_or_unavailable(gap),
+            Some(gap) => Error::caused_by(&gap.reason, gap),
             None => Error::not_found("there is no such quota"),
         });
     }
@@ -152,15 +152,9 @@ fn amount(limit: QuotaLimit, text: &str) -> Result<Option<u64>> {
     if text.eq_ignore_ascii_case(NONE) {
         return Ok(None);
     }
-    let in_unit = |(suffix, unit): (&str, u64)| Some((text.strip_suffix(suffix)?, unit));
-    let (digits, unit) = UNITS.into_iter().find_map(in_unit).unwrap_or((text, 1));
-    let amount = digits
-        .parse::<u64>()
-        .ok()
-        .and_then(|it| it.checked_mul(unit));
-    amount.map(Some).ok_or_else(|| {
+    units::rate(text).map(Some).ok_or_else(|| {
         Error::invalid(format!(
-            "invalid {limit}: expected a whole number such as 500 or 10Mi, or {NONE}"
+            "invalid {limit}: expected a whole number such as 500, 10k or 10Mi, or {NONE}"
         ))
     })
 }

@@ -50,7 +50,7 @@ impl Usage {
             all.held_bytes = all.held_bytes.saturating_add(list.held_bytes);
             all.gaps.extend(list.unreached.iter().map(|addr| Gap {
                 broker: broker.to_owned(),
-                reason: format!("the replica at {addr} did not report its reads"),
+                reason: format!("the replica at {addr} did not report its reads").into(),
             }));
             for one in list.usage.iter().filter(|it| selects(it.kind, &it.name)) {
                 all.rows.extend(one.limits.iter().map(|usage| UsageRow {

@@ -42,7 +42,7 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
     if let Some(queue) = &only {
         gaps.retain(|gap| gap.broker == queue.broker);
         if let Some(gap) = gaps.first() {
-            return Err(Error::denied_or_unavailable(gap));
+            return Err(Error::caused_by(&gap.reason, gap));
         }
         check_queue(&topic, queue, moves.first().copied(), to)?;
     }

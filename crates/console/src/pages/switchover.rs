@@ -35,7 +35,7 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
         .admin()
         .group_for_switchover(&controllers, &broker)
         .await
-        .map_err(Error::denied_or_unavailable)?;
+        .map_err(|why| Error::caused_by(&why, &why))?;
     let choice = match cx.parse("to")? {
         Some(id) if group.master == Some(id) => {
             Err(vec![format!("broker {id} is already the master")])
@@ -102,9 +102,12 @@ fn outcome(report: Report) -> Result<Outcome> {
         switchover::Outcome::Unverified { why } => Some(why),
         switchover::Outcome::Refused(reasons) => return Err(Error::invalid(reasons.join("; "))),
         switchover::Outcome::RolledBack { step, why } => {
-            return Err(Error::denied_or_unavailable(format!(
-                "the master is unchanged, because the switchover was rolled back ({step}): {why}"
-            )));
+            return Err(Error::caused_by(
+                &why,
+                format!(
+                    "the master is unchanged, because the switchover was rolled back ({step}): {why}"
+                ),
+            ));
         }
     };
     let result = json!({

@@ -334,3 +334,16 @@ fn booleans_and_numbers_have_the_values_that_kubectl_sends() {
     let values: Vec<_> = brokers.config.values().collect();
     assert_eq!(values, ["false", "off", "8"]);
 }
+
+#[test]
+fn a_bare_number_is_asked_for_its_unit_and_a_year_for_days() {
+    for (field, says) in [
+        ("archive: {url: 's3://b', retention: 400}", "add a unit"),
+        ("archive: {url: 's3://b', retention: 1y}", "365d"),
+        ("brokers: {storage: {size: 20}}", "add a unit"),
+        ("brokers: {replication: {maxLagTime: 2.5}}", "add a unit"),
+    ] {
+        let said = error(&format!("spec:\n  version: 0.1.0\n  {field}\n"));
+        assert!(said.starts_with("line 7") && said.contains(says), "{said}");
+    }
+}

@@ -117,12 +117,14 @@ impl LocalCluster {
 async fn restore_of(member: &Member) -> GroupRestore {
     let state = member.state.borrow().clone();
     let report = match state.health {
-        None => Report::Silent("it is starting".to_owned()),
+        None => Report::Silent("it is starting".into()),
         Some(addr) => {
             let url = format!("http://{addr}{RESTORE_PATH}");
             match rmq_http::get(&url, &GetOptions::default()).await {
                 Ok(response) => restore_report(response.status.as_u16(), &response.body),
-                Err(error) => Report::Silent(state.reason.unwrap_or_else(|| error.to_string())),
+                Err(error) => {
+                    Report::Silent(state.reason.unwrap_or_else(|| error.to_string()).into())
+                }
             }
         }
     };
@@ -130,7 +132,7 @@ async fn restore_of(member: &Member) -> GroupRestore {
         name: member.plan.group.clone().unwrap_or_default(),
         report: match report {
             // It was given a source, so the endpoint is only not there yet.
-            Report::Absent => Report::Silent("it is starting".to_owned()),
+            Report::Absent => Report::Silent("it is starting".into()),
             report => report,
         },
     }

@@ -265,7 +265,7 @@ fn unwritable(group: &GroupSight) -> String {
             if master
                 .runtime
                 .as_ref()
-                .is_err_and(|error| rmq_admin::is_denial(&error.to_string())) =>
+                .is_err_and(rmq_admin::AskError::is_denial) =>
         {
             "its master denies this user the permission to read its state"
         }

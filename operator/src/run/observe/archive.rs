@@ -80,7 +80,7 @@ async fn uploads(
 ) -> GroupArchive {
     let report = match master_address(parts, observed, index) {
         Ok(address) => Report::of(twice(|| admin.archive_status(&address)).await),
-        Err(why) => Report::Silent(why),
+        Err(why) => Report::Silent(why.into()),
     };
     let name = parts.build().names().broker_name(index);
     GroupArchive { name, report }
@@ -99,7 +99,7 @@ pub(crate) async fn restores(parts: Parts<'_>) -> (RestoreView, BTreeSet<String>
                 Report::Given(status)
             }
             Err(_) if entry.is_some_and(|it| it.completed_at.is_some()) => Report::Absent,
-            Err(why) => Report::Silent(why),
+            Err(why) => Report::Silent(why.into()),
         };
         let name = parts.build().names().broker_name(index);
         view.groups.push(GroupRestore { name, report });
@@ -121,7 +121,7 @@ async fn restore(parts: Parts<'_>, index: i32) -> Result<(RestoreStatus, Source)
     let status = match restore_report(response.status.as_u16(), &response.body) {
         Report::Given(status) => status,
         Report::Absent => return Err("its broker was started without a source".to_owned()),
-        Report::Silent(why) => return Err(why),
+        Report::Silent(why) => return Err(why.to_string()),
     };
     let revision = build.restored_group(index).map(|group| &group.revision);
     let is_current = pod.annotations().get(ANNOTATION_RESTORE) == revision;

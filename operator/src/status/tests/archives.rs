@@ -87,7 +87,7 @@ fn a_failure_or_a_silent_group_is_named_at_once_and_the_cluster_stays_ready() {
     }
     upload(
         &mut world,
-        [uploading(9900, None), Report::Silent("away".to_owned())],
+        [uploading(9900, None), Report::Silent("away".into())],
     );
     let status = look(&world, &desired, &first);
     assert!(says(&status, T::Archived, "Unknown", R::NoResponse));

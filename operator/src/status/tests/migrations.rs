@@ -51,7 +51,7 @@ fn a_group_that_fails_after_its_cut_over_is_not_hidden_by_a_follower() {
     let group = world.observed.groups.get_mut(&1).unwrap();
     group.brokers.insert(0, Answer::Unknown("gone".to_owned()));
     let seen = group.migration.as_mut().unwrap();
-    (seen.report, seen.was_promoted) = (Report::Silent("gone".to_owned()), true);
+    (seen.report, seen.was_promoted) = (Report::Silent("gone".into()), true);
     let status = look(&world, &desired, Some(&before));
     assert_eq!(status.phase, Some(Phase::Unavailable));
     assert!(says(&status, T::Migrated, "Unknown", R::NoResponse));

@@ -62,7 +62,7 @@ fn view<const N: usize>(reports: [Report<ArchiveStatus>; N]) -> ArchiveView {
 }
 
 fn silent() -> Report<ArchiveStatus> {
-    Report::Silent("broker group broker-1 has no master".to_owned())
+    Report::Silent("broker group broker-1 has no master".into())
 }
 
 fn refusal(code: i32) -> AskError {

@@ -7,8 +7,8 @@ use std::str::FromStr;
 use anyhow::{anyhow, ensure};
 use clap::Subcommand;
 use rmq_admin::{AdminClient, Answers, ListedQuota, QuotaChange, QuotaOutcome, Scope, text::size};
-use rmq_operator_api::ByteQuantity;
 use rmq_protocol::body::{Quota, QuotaEntry, QuotaKind, QuotaLimit};
+use rmq_types::units;
 use serde::Serialize;
 
 use super::{
@@ -138,10 +138,10 @@ impl FromStr for Amount {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match ByteQuantity::parse(text) {
-            Ok(amount) => Ok(Self(Some(amount.bytes()))),
-            Err(_) if text == "none" => Ok(Self(None)),
-            Err(_) => Err("expected a number such as 500, 10k or 10Mi, or none"),
+        match units::rate(text) {
+            Some(amount) => Ok(Self(Some(amount))),
+            None if text.eq_ignore_ascii_case("none") => Ok(Self(None)),
+            None => Err("expected a number such as 500, 10k or 10Mi, or none"),
         }
     }
 }

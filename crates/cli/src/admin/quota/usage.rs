@@ -127,7 +127,7 @@ pub(super) async fn run(admin: &AdminClient, args: &UsageArgs, out: Output) -> a
         view.add(target.label(), list, is_shown);
         gaps.extend(list.unreached.iter().map(|replica| Gap {
             broker: format!("a replica of {}", target.label()),
-            reason: format!("{replica} did not report its reads"),
+            reason: format!("{replica} did not report its reads").into(),
         }));
     }
     view.usage

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use rmq_admin::{Inventory, OldGroup, OldMaster, is_denial};
+use rmq_admin::{Cause, Inventory, OldGroup, OldMaster};
 use rmq_protocol::body::PERM_WRITE;
 use rmq_types::{BrokerName, ClusterName};
 use serde::Serialize;
@@ -122,10 +122,10 @@ pub(super) fn judge(
     view
 }
 
-fn unreadable(why: &str, found: &mut Findings) {
+fn unreadable(why: &Cause, found: &mut Findings) {
     let message = format!("the master cannot be read: {why}");
     // ACL 1.0 refuses with a general code, and the name of its exception.
-    if is_denial(why) || why.contains("AclException") {
+    if why.is_denial() || why.contains("AclException") {
         let action =
             "sign as an administrator of the old cluster, with --access-key and --secret-key-file";
         found.blocks("denied", &message, action);

@@ -271,6 +271,6 @@ fn groups_that_cannot_be_followed_get_no_migrate_from() {
         set(master(&mut numbered, index), "enableControllerMode=true");
     }
     assert!(!print(&numbered, &wishes(), None).1.contains("migrateFrom"));
-    inventory.groups[1].master = Err("timed out".to_owned());
+    inventory.groups[1].master = Err("timed out".into());
     assert!(refusal(&inventory).contains("cannot read group broker-1"));
 }

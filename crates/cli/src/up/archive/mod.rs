@@ -103,7 +103,7 @@ mod tests {
         assert_eq!(news(behind(0)), "");
         assert!(news(behind(180_000)).starts_with("warning: the archive of g is 3 min behind"));
         assert_eq!(news(behind(240_000)), "");
-        assert_eq!(news(Report::Silent(String::new())), "");
+        assert_eq!(news(Report::Silent("".into())), "");
         assert_eq!(news(behind(0)), "the archive of g is up to date");
     }
 }

@@ -154,7 +154,7 @@ fn a_message_is_found_by_topic_key_id_and_filter_and_by_the_tail() {
         "sql=total%3E",
         "limit=501",
         "cursor=x",
-        "from=2&to=1",
+        "from=1h&to=2h",
         "from=noon",
         "queue=-1",
     ] {

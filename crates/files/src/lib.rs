@@ -147,7 +147,12 @@ pub fn load<T, E: Display>(
     };
     let bytes = read(path)?;
     let problem = match bytes.as_deref().map(decode) {
-        Some(Ok(value)) => return Ok(Some(value)),
+        Some(Ok(value)) => {
+            if checksum == Checksum::Json {
+                keep_fuller_backup(path, bytes.as_deref().unwrap_or_default());
+            }
+            return Ok(Some(value));
+        }
         Some(Err(problem)) => Some(problem),
         None => None,
     };
@@ -164,6 +169,30 @@ pub fn load<T, E: Display>(
         );
     }
     Ok(Some(value))
+}
+
+/// A file without a checksum was written by Java or by a person, and counts. If it has lost much of its content,
+/// that may be a mistake, and the next save would overwrite the only other copy.
+fn keep_fuller_backup(path: &Path, bytes: &[u8]) {
+    if !Checksum::Json.verify(bytes).is_ok_and(|it| *it == *bytes) {
+        return;
+    }
+    let Ok(Some(backup)) = read(&backup_of(path)) else {
+        return;
+    };
+    let weight = |text: &[u8]| text.iter().filter(|it| !it.is_ascii_whitespace()).count();
+    let earlier = Checksum::Json.verify(&backup).map_or(0, |it| weight(&it));
+    if !backup.starts_with(b"{") || weight(bytes) * 4 >= earlier * 3 {
+        return;
+    }
+    tracing::warn!(
+        file = %path.display(),
+        "a file was rewritten by another program and holds much less than its .bak file, which is \
+         copied to .before. If that was a mistake, stop the server and copy .before over the file"
+    );
+    if let Err(error) = replace_secret(&with_suffix(path, ".before"), &backup) {
+        tracing::warn!(file = %path.display(), %error, "cannot copy the backup of a file");
+    }
 }
 
 /// Java would believe the damaged file. It is kept under another name, since it may be a person's edit.
@@ -252,5 +281,20 @@ mod tests {
         fs::write(&path, "x").unwrap();
         fs::write(backup_of(&path), "").unwrap();
         assert!(matches!(loaded(&path), Err(LoadError::Corrupt { .. })));
+    }
+
+    #[test]
+    fn the_backup_of_a_file_that_somebody_emptied_outlives_the_next_save() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("t.json");
+        let kept = with_suffix(&path, ".before");
+        save(&path, b"{0:100,1:200}", Checksum::Json).unwrap();
+        for (edit, is_kept) in [("{0:100,1:20}", false), ("{}", true)] {
+            fs::write(&path, edit).unwrap();
+            assert_eq!(loaded(&path).unwrap().unwrap(), edit);
+            assert_eq!(kept.exists(), is_kept);
+        }
+        save(&path, b"{}", Checksum::Json).unwrap();
+        assert_eq!(loaded(&kept).unwrap().unwrap(), "{0:100,1:200}");
     }
 }

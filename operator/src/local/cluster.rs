@@ -7,6 +7,7 @@
 mod archive;
 mod ask;
 mod controllers;
+mod holdings;
 mod members;
 mod migration;
 mod objects;
@@ -156,7 +157,8 @@ impl LocalCluster {
         let lock = ProcessLock::take_run(&options.data_dir)?;
         let found = found::look(&options.data_dir);
         found::keep_former(&found, &mut plan);
-        let remarks = found::judge(&options.data_dir, &found, &plan)?;
+        let mut remarks = found::judge(&options.data_dir, &found, &plan)?;
+        remarks.extend(holdings::unserved(&options.data_dir, &found, &plan));
         let (changes, seen) = watch::channel(0);
         Ok(Self {
             plan,
@@ -223,6 +225,7 @@ impl LocalCluster {
 
     /// All at once: the first election of a group waits for every member.
     fn start_brokers(&mut self) {
+        self.forget_holdings();
         for plan in self.plan.brokers.clone() {
             self.brokers.start(&self.hiring, plan, self.others.clone());
         }
@@ -345,6 +348,7 @@ impl LocalCluster {
 
     /// Stops all processes in order, the last that started first; with force after 30 seconds.
     pub async fn stop(&mut self) {
+        Box::pin(self.note_holdings()).await;
         let deadline = Instant::now() + STOP_PATIENCE;
         for crew in self.crews_from_last() {
             crew.stop(deadline).await;

@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::{
     advice::advise,
+    holdings::DeletionArgs,
     lite::BindingArgs,
     outcome::{ChangeView, require_all},
     output::{Output, table},
@@ -79,6 +80,8 @@ pub(super) struct DeleteArgs {
     /// Keep the group's dead-letter topic
     #[arg(long)]
     keep_dead_letters: bool,
+    #[command(flatten)]
+    deletion: DeletionArgs,
 }
 
 pub(super) async fn run(admin: &AdminClient, verb: &GroupVerb, out: Output) -> anyhow::Result<()> {
@@ -264,6 +267,12 @@ async fn delete(admin: &AdminClient, args: &DeleteArgs, out: Output) -> anyhow::
             "group {group} does not exist, so there is nothing to delete; see `rocketmq admin \
              group list`"
         );
+    }
+    if !args.deletion.yes {
+        let held = admin.given_up_with_group(group, keep, &scope).await;
+        if !args.deletion.proceeds(&held.map_err(advise)?, out)? {
+            return Ok(());
+        }
     }
     let deletion = admin
         .delete_group(group, args.clean_offsets, keep, &scope)

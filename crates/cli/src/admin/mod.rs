@@ -15,6 +15,7 @@ mod controller;
 mod delivery;
 mod dlq;
 mod group;
+mod holdings;
 mod lite;
 mod message;
 mod offset;
@@ -77,6 +78,8 @@ enum Verb {
     /// Manage consumer groups
     #[command(subcommand)]
     Group(group::GroupVerb),
+    /// List what the brokers still hold: unread, waiting and retained messages, and dead letters
+    Holdings(holdings::HoldingsArgs),
     /// Find one lite topic or those that lag most, and reset the offset of one
     #[command(subcommand)]
     Lite(lite::LiteVerb),
@@ -139,6 +142,7 @@ async fn perform(args: AdminArgs) -> anyhow::Result<()> {
         Verb::Cluster(args) => cluster::run(&admin, &args, out).await,
         Verb::Topic(verb) => topic::run(&admin, &verb, out).await,
         Verb::Group(verb) => group::run(&admin, &verb, out).await,
+        Verb::Holdings(args) => holdings::run(&admin, &args, out).await,
         Verb::Lite(verb) => lite::run(&admin, &verb, out).await,
         Verb::User(verb) => access::user::run(&admin, &verb, out).await,
         Verb::Acl(verb) => access::acl::run(&admin, &verb, out).await,

@@ -6,9 +6,9 @@
 use std::str::FromStr;
 
 use anyhow::bail;
-use rmq_admin::{AdminClient, Answers, Scope, needs_confirmation, text::size};
+use rmq_admin::{AdminClient, Answers, Remains, Scope, needs_confirmation, text::size};
 use rmq_protocol::{
-    body::{RetentionPreview, RetentionReport, RetentionSource, TopicRetention},
+    body::{Holding, RetentionPreview, RetentionReport, RetentionSource, TopicRetention},
     retention::Retention,
 };
 use rmq_types::TopicName;
@@ -141,6 +141,9 @@ struct PreviewView {
     needs_confirmation: bool,
     /// The groups on which the retention would change.
     brokers: Vec<PreviewRow>,
+    /// What fewer read queues or another type would hide.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    hidden: Vec<Holding>,
 }
 
 #[derive(Debug, Serialize)]
@@ -165,6 +168,7 @@ impl PreviewView {
             removed_messages: removed.fold(0, u64::saturating_add),
             needs_confirmation: brokers.iter().any(|it| needs_confirmation(&it.preview)),
             brokers,
+            hidden: Vec::new(),
         }
     }
 
@@ -197,13 +201,26 @@ impl PreviewView {
 pub(super) fn preview(
     topic: &TopicName,
     answers: &Answers<Option<RetentionPreview>>,
+    hidden: Remains,
     out: Output,
 ) -> anyhow::Result<()> {
     if answers.successes().next().is_none() {
         // A count of 0 would read as if the change were harmless.
         require_all(answers)?;
     }
-    out.report(&PreviewView::of(topic, answers), answers, PreviewView::text)
+    let mut view = PreviewView::of(topic, answers);
+    if hidden.is_clear() {
+        return out.report(&view, answers, PreviewView::text);
+    }
+    let line = format!("consumers would no longer reach {hidden}");
+    (view.needs_confirmation, view.hidden) = (true, hidden.items);
+    out.report(&view, answers, |view| {
+        if view.brokers.is_empty() {
+            line
+        } else {
+            format!("{}\n{line}", view.text())
+        }
+    })
 }
 
 /// Fails with the preview, unless the change is harmless on every broker.

@@ -334,6 +334,7 @@ fn warnings(survey: &Survey) -> Vec<String> {
         .chain(notes)
         .chain(absent)
         .chain(users)
+        .chain(survey.hidden_messages())
         .collect()
 }
 

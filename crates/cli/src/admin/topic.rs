@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, str::FromStr};
 use anyhow::{anyhow, bail, ensure};
 use clap::{Subcommand, builder::RangedU64ValueParser};
 use rmq_admin::{
-    AdminClient, Answers, LiteExpiry, NameServerError, Scope, TargetError, TopicChange,
-    TopicDeletion, TopicOutcome, TopicSettings,
+    AdminClient, Answers, LiteExpiry, NameServerError, Part, Remains, Scope, TargetError,
+    TopicChange, TopicDeletion, TopicOutcome, TopicSettings,
 };
 use rmq_protocol::{
     body::{ClusterInfo, TopicConfig},
@@ -18,6 +18,7 @@ use serde::Serialize;
 
 use super::{
     advice::advise,
+    holdings::{self, DeletionArgs},
     lite::expiry,
     outcome::{ChangeView, Row, require_all},
     output::{Output, table},
@@ -126,7 +127,7 @@ pub(super) struct AlterArgs {
     /// Show how many messages the change would remove, and change nothing
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Confirm a shorter retention or expiry, which removes messages
+    /// Confirm a shorter retention or expiry, or fewer read queues or another type that would hide messages
     #[arg(long)]
     yes: bool,
 }
@@ -139,6 +140,8 @@ pub(super) struct DeleteArgs {
     /// Delete only from this cluster [default: every cluster in the topic's route]
     #[arg(short = 'c', long, value_name = "NAME")]
     cluster: Option<ClusterName>,
+    #[command(flatten)]
+    deletion: DeletionArgs,
 }
 
 /// A permission as people write it.
@@ -325,12 +328,21 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         &args.topic,
         args.scope.scope_or(Scope::Having(args.topic.clone())),
     );
+    let mut hidden = Remains::default();
+    if change_of.may_hide() && !args.yes {
+        let held = admin.hidden_by(topic, &change_of, &scope).await;
+        let held = held.map_err(|error| nothing_to("alter", error))?;
+        hidden = Remains::of_all(&held);
+        if !args.dry_run {
+            holdings::guard(&held, out)?;
+        }
+    }
     if change_of.touches_lite_expiry() && !args.yes {
         let previews = admin.preview_lite_expiry(topic, &change_of, &scope).await;
         let previews = previews.map_err(|error| nothing_to("alter", error))?;
         if args.dry_run {
             expiry::preview(topic, &previews, out)?;
-            if !change_of.touches_retention() {
+            if !change_of.touches_retention() && hidden.is_clear() {
                 return Ok(());
             }
         } else {
@@ -341,7 +353,7 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         let previews = admin.preview_topic_change(topic, &change_of, &scope).await;
         let previews = previews.map_err(|error| nothing_to("alter", error))?;
         if args.dry_run {
-            return retention::preview(topic, &previews, out);
+            return retention::preview(topic, &previews, hidden, out);
         }
         retention::guard(topic, &previews, out)?;
     }
@@ -350,6 +362,14 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         .await
         .map_err(|error| nothing_to("alter", error))?;
     change(topic, &answers).print(out)?;
+    if !args.yes
+        && let Some(reopened) = admin
+            .reopen_hidden(topic, &change_of, &answers)
+            .await
+            .first()
+    {
+        bail!("{reopened}");
+    }
     require_all(&answers)?;
     if answers
         .successes()
@@ -402,6 +422,15 @@ fn brief(config: &TopicConfig) -> String {
 
 async fn delete(admin: &AdminClient, args: &DeleteArgs, out: Output) -> anyhow::Result<()> {
     let topic = &args.topic;
+    if !args.deletion.yes {
+        let scope =
+            (args.cluster.clone()).map_or_else(|| Scope::Having(topic.clone()), Scope::Cluster);
+        let held = admin.holdings(Part::Topic(topic), &scope).await;
+        let held = held.map_err(|error| nothing_to("delete", error))?;
+        if !args.deletion.proceeds(&held, out)? {
+            return Ok(());
+        }
+    }
     let deletion = admin
         .delete_topic(topic, args.cluster.as_ref())
         .await

@@ -1,6 +1,7 @@
 //! A cluster on this computer, as a user sees it: up, a crash, a stop, and up again.
 
 mod archive;
+mod holdings;
 mod limits;
 mod lite;
 mod manifests;

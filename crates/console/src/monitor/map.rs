@@ -1,6 +1,6 @@
 //! The map of the cluster: who is master, who is in sync, and how it came to that.
 
-use std::{cmp::Reverse, ops::Range};
+use std::{cmp::Reverse, collections::BTreeMap, ops::Range};
 
 use rmq_admin::{
     ClusterView, Controllers, GroupSight, GroupView, Health, MemberView, Presence, ServerView,
@@ -57,6 +57,8 @@ struct BrokerGroup {
     read_choices: Option<String>,
     /// Why no master has been elected.
     waiting: Option<String>,
+    /// Messages beyond their topic's read queues, by topic.
+    hidden: BTreeMap<String, i64>,
     members: Vec<Member>,
 }
 
@@ -177,6 +179,7 @@ impl BrokerGroup {
                 .map(|it| it.read_choices.clone())
                 .filter(|it| !it.is_empty()),
             waiting,
+            hidden: master.map(|it| it.hidden.clone()).unwrap_or_default(),
             members: members.map(|member| Member::new(group, member)).collect(),
         }
     }

@@ -1,6 +1,6 @@
 //! Creating, editing and deleting a consumer group.
 
-use rmq_admin::GroupChange;
+use rmq_admin::{GroupChange, Remains};
 use rmq_protocol::body::SubscriptionGroupConfig;
 use rmq_types::GroupName;
 use serde_json::{Value, json};
@@ -123,8 +123,13 @@ pub(super) async fn delete(cx: Context) -> Result<Plan> {
     let group = Group::read(&cx).await?;
     let keep_dead_letters = cx.parse("keepDeadLetters")?.unwrap_or(false);
     let owner = cx.owner(|owners| owners.groups.get(group.name.as_str()));
+    let held = cx
+        .admin()
+        .given_up_with_group(&group.name, keep_dead_letters, &cx.scope())
+        .await?;
     let preview = json!({
         "backlog": group.backlog(),
+        "holdings": Remains::of_all(&held).items,
         "dead": group.dead().ok(),
         "keepDeadLetters": keep_dead_letters,
         "clients": group.connections().len(),

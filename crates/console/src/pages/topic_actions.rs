@@ -1,11 +1,13 @@
 //! Creating, editing and deleting a topic.
 
-use rmq_admin::{LiteExpiry, Scope, Target, TopicChange, TopicOutcome, TopicSettings};
+use rmq_admin::{
+    LiteExpiry, Part, Remains, Scope, Target, TopicChange, TopicOutcome, TopicSettings,
+};
 use rmq_types::{TopicName, limits::QUEUES_MAX};
 use serde_json::json;
 
 use super::{
-    change::{Applied, Differences, command, refuse_owned},
+    change::{Applied, Differences, Shortening, command, confirm_shortening, refuse_owned},
     topic::{Topic, consumers},
 };
 use crate::frame::{Context, Error, Plan, Result};
@@ -99,8 +101,15 @@ pub(super) async fn edit(cx: Context) -> Result<Plan> {
         ..TopicChange::default()
     };
     let owner = cx.owner(|owners| owners.topics.get(topic.name.as_str()));
+    let scope = scope_of(&cx, &topic.name);
+    let hidden = if change.may_hide() {
+        Remains::of_all(&cx.admin().hidden_by(&topic.name, &change, &scope).await?)
+    } else {
+        Remains::default()
+    };
     let preview = json!({
         "settings": topic.settings(),
+        "holdings": hidden.items,
         "changes": changes,
         "unreadableMessages": change.read_queues.map_or(0, |queues| topic.messages_from(queues)),
         "writesUnreadableQueues": change.write_queues.unwrap_or(topic.config.write_queue_nums as u32)
@@ -120,12 +129,20 @@ pub(super) async fn edit(cx: Context) -> Result<Plan> {
         .optional("--write-queues", change.write_queues)
         .optional("--read-queues", change.read_queues)
         .optional("--perm", change.perm);
-    Ok(plan.command(command).apply(async move {
-        let scope = cx
-            .cluster()
-            .cloned()
-            .map_or_else(|| Scope::Having(name.clone()), Scope::Cluster);
-        Ok(Applied::of(&cx.admin().alter_topic(&name, &change, &scope).await?)?.outcome())
+    let hiding = Shortening {
+        shortens: false,
+        is_guarded: !hidden.is_clear(),
+    };
+    let plan = confirm_shortening(&cx, (plan, command), name.as_str(), hiding)?;
+    Ok(plan.apply(async move {
+        let answers = cx.admin().alter_topic(&name, &change, &scope).await?;
+        let mut applied = Applied::of(&answers)?;
+        if !hiding.is_guarded {
+            for reopened in cx.admin().reopen_hidden(&name, &change, &answers).await {
+                applied.add(&reopened.broker, Some(reopened.reason));
+            }
+        }
+        Ok(applied.outcome())
     }))
 }
 
@@ -133,7 +150,18 @@ pub(super) async fn delete(cx: Context) -> Result<Plan> {
     let topic = Topic::read(&cx).await?;
     let groups = consumers(&cx, topic.name.as_str()).await;
     let owner = cx.owner(|owners| owners.topics.get(topic.name.as_str()));
-    let preview = json!({ "messages": topic.messages_from(0), "groups": groups, "owner": owner, "gaps": topic.brokers.gaps() });
+    let scope = scope_of(&cx, &topic.name);
+    let held = cx
+        .admin()
+        .holdings(Part::Topic(&topic.name), &scope)
+        .await?;
+    let preview = json!({
+        "messages": topic.messages_from(0),
+        "holdings": Remains::of_all(&held).items,
+        "groups": groups,
+        "owner": owner,
+        "gaps": topic.brokers.gaps(),
+    });
     let name = topic.name;
     let plan = Plan::new("topic.delete", "topics/delete.html", &preview)
         .subject(&name)
@@ -149,6 +177,11 @@ pub(super) async fn delete(cx: Context) -> Result<Plan> {
             applied.add_deletion(&deletion);
             Ok(applied.outcome())
         }))
+}
+
+fn scope_of(cx: &Context, topic: &TopicName) -> Scope {
+    let cluster = cx.cluster().cloned();
+    cluster.map_or_else(|| Scope::Having(topic.clone()), Scope::Cluster)
 }
 
 fn queue_count(cx: &Context, name: &str) -> Result<Option<u32>> {

@@ -1,9 +1,9 @@
 //! The topics, consumer groups and quotas of a manifest, applied once to the masters of a cluster on this host.
 //!
-//! **Invariant:** brokers get the settings that the operator would give them. Nothing is deleted, and with
+//! **Invariant:** brokers get the settings that the operator would give them. Nothing is deleted or hidden, and with
 //! `managed: AdoptOnly` nothing that exists is changed.
 
-use super::LocalCluster;
+use super::{LocalCluster, holdings};
 use crate::run::{
     Applied, ExpiryWish, QuotaTables, QuotaWish, RetentionWish, dead_letters, wanted_group,
     wanted_topic,
@@ -106,14 +106,20 @@ async fn put_topic(
 ) -> Result<(), Failure> {
     let (retention, expiry) = (RetentionWish::of_topic(topic)?, ExpiryWish::of(topic)?);
     let has = admin.topic_config(at, name).await?;
-    let wanted = wanted_topic(topic, has.as_ref());
+    let mut wanted = wanted_topic(topic, has.as_ref());
+    let spared = match &has {
+        Some(has) if *has != wanted && topic.spec.managed == ManagedMode::Full => {
+            holdings::spare(admin, (at, name), has, &mut wanted).await?
+        }
+        _ => None,
+    };
     if has.is_none_or(|has| has != wanted && topic.spec.managed == ManagedMode::Full) {
         admin.put_topic_config(at, &wanted).await?;
     }
     put_quota(admin, at, QuotaWish::of_topic(topic)).await?;
-    let mut applied = Applied::Yes;
+    let mut applied = spared.map_or(Applied::Yes, Applied::Held);
     if let Some(wish) = retention {
-        applied = wish.apply(admin, at, name).await?;
+        applied = applied.and(wish.apply(admin, at, name).await?);
     }
     if let Some(wish) = expiry {
         applied = applied.and(wish.apply(admin, at, name).await?);

@@ -163,3 +163,27 @@ fn a_user_sees_its_own_quota_but_no_others_and_cannot_change_it() {
     cluster.confirm("/quotas/delete?kind=User&name=app", 403);
     assert_eq!(quotas(&cluster), json!([{"readMessagesPerSecond": 5}]));
 }
+
+#[test]
+fn hiding_unread_messages_is_previewed_confirmed_by_name_and_shown_on_the_map() {
+    let cluster = with_orders(false);
+    cluster.apply("/topics/orders/edit?readQueues=2&writeQueues=2", "yes");
+    eventually("the route has both queues", || {
+        cluster.status("/messages?topic=orders&queue=1") == 200
+    });
+    cluster.send("body=x&broker=b&queue=1");
+    cluster.apply("/groups/billing/reset?topic=orders&to=earliest", "yes");
+    let fewer = "/topics/orders/edit?readQueues=1&writeQueues=1";
+    for path in [fewer, "/topics/orders/delete", "/groups/billing/delete"] {
+        let view = cluster.view(path);
+        assert_eq!(
+            column(&view["preview"]["holdings"], "kind"),
+            json!(["Unread"])
+        );
+        assert_eq!(view["askForName"], true);
+    }
+    cluster.apply(fewer, "orders");
+    eventually("the map names the topic", || {
+        cluster.view("/")["cluster"]["brokers"][0]["hidden"] == json!({"orders": 1})
+    });
+}

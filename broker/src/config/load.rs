@@ -64,6 +64,7 @@ pub fn read(sources: &Sources) -> Result<Outcome<Settings>, Problems> {
         delete_hours(&settings.delete_when).err(),
         refused::check_commit_log(commit_log, root).err(),
         refused::check_not_dledger(root).err(),
+        refused::check_not_rocksdb(root).err(),
         refused::check_queue_kinds(root).err(),
     ];
     for problem in problems.iter().flatten() {

@@ -70,6 +70,28 @@ pub(super) fn check_queue_kinds(root: &Path) -> Result<(), String> {
     Ok(())
 }
 
+/// Refuses a Java store that has tables or popped messages in RocksDB. Consume queues there are rebuilt from the log.
+pub(super) fn check_not_rocksdb(root: &Path) -> Result<(), String> {
+    for (folder, what) in [
+        ("config/topics", "topics"),
+        ("config/subscriptionGroups", "consumer groups"),
+        ("config/consumerOffsets", "consumer offsets"),
+        ("config/metadata", "topics, groups and offsets"),
+        ("config/rdb", "topics, groups and offsets"),
+        ("kvStore", "popped messages"),
+    ] {
+        let folder = root.join(folder);
+        if folder.join("CURRENT").exists() {
+            return Err(format!(
+                "storePathRootDir: {} holds {what}, and {ROCKS}; {ROCKS_WAY}. If the last broker on this \
+                 store did not use RocksDB, move that folder away",
+                folder.display()
+            ));
+        }
+    }
+    Ok(())
+}
+
 fn same(a: &Path, b: &Path) -> bool {
     let full = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| PathBuf::from(path));
     if full(a) == full(b) {
@@ -83,6 +105,7 @@ fn same(a: &Path, b: &Path) -> bool {
 
 const STAY: &str = "remove the key, or keep this broker on Java";
 const ROCKS: &str = "data stored in RocksDB cannot be read";
+const ROCKS_WAY: &str = "keep this broker on Java, and take over from it while it runs; `rocketmq migrate check` names the route";
 const CONTAINER: &str = "broker containers are not supported";
 const CONTAINER_WAY: &str = "run one `rocketmq broker -c FILE` for each broker of the container, \
                              and remove the key";
@@ -106,11 +129,11 @@ pub(super) const PINNED: &[Pinned] = &[
     // Where data lies and in which form.
     pin(COMMIT_LOG_KEY, &[], "the log is read only from <storePathRootDir>/commitlog",
         "move or link the folder there and remove the key"),
-    pin("storeType", &["default"], ROCKS, STAY),
-    pin("configManagerVersion", &["v1"], ROCKS, STAY),
-    pin("popConsumerKVServiceEnable", OFF, ROCKS, STAY),
-    pin("timerRocksDBEnable", OFF, ROCKS, STAY),
-    pin("transRocksDBEnable", OFF, ROCKS, STAY),
+    pin("storeType", &["default"], ROCKS, ROCKS_WAY),
+    pin("configManagerVersion", &["v1"], ROCKS, ROCKS_WAY),
+    pin("popConsumerKVServiceEnable", OFF, ROCKS, ROCKS_WAY),
+    pin("timerRocksDBEnable", OFF, ROCKS, ROCKS_WAY),
+    pin("transRocksDBEnable", OFF, ROCKS, ROCKS_WAY),
     pin("readOnlyCommitLogStorePaths", EMPTY, "only one commit log folder is supported, so these folders would not be read",
         "move their files into <storePathRootDir>/commitlog and remove the key"),
     pin("messageStorePlugIn", EMPTY, "store plug-ins are not supported, so the data that the plug-in manages would be missing",

@@ -86,6 +86,23 @@ fn a_store_with_compacted_topics_is_refused_but_an_empty_folder_is_not() {
 }
 
 #[test]
+fn a_store_with_tables_in_rocksdb_is_refused_and_the_live_route_is_named() {
+    for name in [
+        "config/consumerOffsets",
+        "config/metadata",
+        "config/rdb",
+        "kvStore",
+    ] {
+        let root = tempfile::tempdir().unwrap();
+        let check = || super::refused::check_not_rocksdb(root.path());
+        std::fs::create_dir_all(root.path().join(name)).unwrap();
+        assert_eq!(check(), Ok(()));
+        std::fs::write(root.path().join(name).join("CURRENT"), "MANIFEST-000005\n").unwrap();
+        assert!(check().unwrap_err().contains("rocketmq migrate check"));
+    }
+}
+
+#[test]
 fn a_bad_value_or_unknown_key_changes_nothing() {
     let live = LiveSettings::new(Settings::default());
     assert!(matches!(

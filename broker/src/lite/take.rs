@@ -97,6 +97,9 @@ fn find(
             "this master does not have the client's lite subscriptions: send the whole set, then pop again",
         ));
     }
+    if lite.shared.old_batches_below().is_some() {
+        return listen(lite, poll, group).map(Found::Nothing);
+    }
     let is_throttled = !poll.has_turn && poll.reading.is_in_debt();
     match poll.wanted {
         None if group.is_ready(client, offsets) => {

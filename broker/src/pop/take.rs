@@ -298,6 +298,16 @@ fn waits_for_refill(shared: &Shared, cell: &Cell, init: Init) -> bool {
     from.is_some_and(|from| shared.waits_for_refill(topic, cell.place.queue, from))
 }
 
+/// Whether the Java master from which this group took over may have handed out the queue's next message.
+fn waits_for_old_batch(shared: &Shared, cell: &Cell) -> bool {
+    shared.old_batches_below().is_some_and(|below| {
+        let (topic, group, id) = cell.place.key();
+        // Java commits an offset with every ordered pop.
+        let committed = shared.tables.offsets().committed(topic, group, id);
+        committed.is_some() && committed < shared.store.queue_end_at(topic, cell.place.queue, below)
+    })
+}
+
 /// `false`: what comes next is on the disk only, and this pop does not wait.
 fn take_from(
     pops: &Pops,
@@ -324,7 +334,9 @@ fn take_from(
         revive_queue: taken.revive_queue,
         order: wish.order_ask(),
     };
-    if waits_for_refill(&pops.shared, cell, ask.init) {
+    if waits_for_refill(&pops.shared, cell, ask.init)
+        || (wish.order && waits_for_old_batch(&pops.shared, cell))
+    {
         return true;
     }
     for _ in 0..ROUNDS {

@@ -7,21 +7,60 @@
 //! **Invariant:** what was copied is not copied again once the offset table was written; a record
 //! that is there twice counts once. A record that cannot be copied is tried again at the next start.
 
+use std::ops::ControlFlow;
+
 use rmq_protocol::message::{
     Record,
     properties::{self, names},
 };
 use rmq_store::{AppendError, ReadRequest, ReadStatus};
-use rmq_types::{pop::REVIVE_GROUP, system::TIMER_TOPIC};
+use rmq_types::{
+    pop::{REVIVE_GROUP, REVIVE_QUEUES},
+    system::TIMER_TOPIC,
+};
 
 use super::Pops;
-use crate::{shared::copy, timer};
+use crate::{
+    shared::{QueueCursor, Stop, copy},
+    timer,
+};
 
 /// Records of one read.
 const BATCH: usize = 512;
 
+/// Moves the open records of the further revive queues that Java has with a higher `reviveQueueNum` into ours.
+fn fold_queues(pops: &Pops) {
+    let (shared, topic) = (&pops.shared, pops.revive.topic());
+    let queues = shared.store.queues(topic).into_iter();
+    for id in queues.filter(|id| *id >= REVIVE_QUEUES) {
+        // Java commits the last finished record, not the next one.
+        let done = pops.offsets().committed(topic, REVIVE_GROUP, id as i32);
+        let from = done.map_or(0, |it| it.saturating_add(1));
+        let mut cursor = QueueCursor::new(topic, id, from);
+        let stop = cursor.read(shared, |_, record| {
+            let again = copy::of(record, (topic, id % REVIVE_QUEUES), record.properties);
+            match shared.store.append_one(&again) {
+                Ok(_) => ControlFlow::Continue(()),
+                Err(_) => ControlFlow::Break(()),
+            }
+        });
+        if cursor.next > from {
+            pops.offsets()
+                .commit(topic, REVIVE_GROUP, id as i32, cursor.next - 1);
+        }
+        if stop != Stop::End {
+            tracing::error!(
+                queue = id,
+                "cannot import the pop checkpoints of a Java broker's revive queue; the next start tries again"
+            );
+        }
+    }
+}
+
 /// Copies what is of the revive topic.
 pub(super) fn deliver(pops: &Pops) {
+    // First, because a checkpoint must come before its acks.
+    fold_queues(pops);
     let shared = &pops.shared;
     let begin = shared.store.min_queue_offset(TIMER_TOPIC, 0).unwrap_or(0);
     let end = shared.store.max_queue_offset(TIMER_TOPIC, 0).unwrap_or(0);
@@ -86,8 +125,8 @@ fn deliver_one(pops: &Pops, slice: &[u8], delivered_before: i64) -> Result<bool,
     if text(names::REAL_TOPIC) != Some(topic) || due.is_some_and(|due| due < delivered_before) {
         return Ok(false);
     }
-    let queue = text(names::REAL_QID).and_then(|queue| queue.parse().ok());
-    let place = (topic, queue.unwrap_or(0));
+    let queue = text(names::REAL_QID).and_then(|queue| queue.parse::<u32>().ok());
+    let place = (topic, queue.unwrap_or(0) % REVIVE_QUEUES);
     store.append_one(&copy::of(&record, place, record.properties))?;
     Ok(true)
 }

@@ -17,24 +17,26 @@ use super::{
 
 /// Of the cluster in these tests.
 const REVIVE_TOPIC: &str = "rmq_sys_REVIVE_LOG_c";
+/// Exists only with a higher `reviveQueueNum`.
+const REVIVE_QUEUE: u32 = 11;
 const INVISIBLE: i64 = 3_000;
 
-/// Puts a record where the Java broker's timer keeps it until `due`.
-fn delay(store: &MessageStore, (tag, key): (&str, &str), due: i64, body: &[u8]) {
+/// Puts a record where the Java broker's timer keeps it until `due`, or where it has delivered it by then.
+fn delay(store: &MessageStore, (tag, key): (&str, &str), (due, is_over): (i64, bool), body: &[u8]) {
     let mut text = Vec::new();
     for (name, value) in [
         (names::UNIQ_KEY, key),
         (names::TAGS, tag),
         (names::REAL_TOPIC, REVIVE_TOPIC),
-        (names::REAL_QID, "3"),
+        (names::REAL_QID, &REVIVE_QUEUE.to_string()),
         (names::TIMER_OUT_MS, &due.to_string()),
     ] {
         properties::push(&mut text, name, value.as_bytes());
     }
     store
         .append_one(&Append {
-            topic: TIMER_TOPIC,
-            queue_id: 0,
+            topic: if is_over { REVIVE_TOPIC } else { TIMER_TOPIC },
+            queue_id: if is_over { REVIVE_QUEUE } else { 0 },
             tags_code: 0,
             flag: 0,
             sys_flag: 0,
@@ -89,7 +91,7 @@ async fn folder_of_java() -> TestBroker {
         delay(
             &store,
             (CHECKPOINT_TAG, &record.key()),
-            due - 1_000,
+            (due - 1_000, start == 0),
             &record.to_json(),
         );
     }
@@ -102,7 +104,7 @@ async fn folder_of_java() -> TestBroker {
         start_offset: 0,
         topic: TOPIC.into(),
     };
-    delay(&store, (ACK_TAG, &ack.key()), due, &ack.to_json());
+    delay(&store, (ACK_TAG, &ack.key()), (due, false), &ack.to_json());
     store.shutdown().unwrap();
     drop(store);
     let mut progress = [0; 56];

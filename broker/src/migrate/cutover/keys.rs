@@ -52,9 +52,14 @@ pub(super) fn originals(config: &Keys) -> Result<Keys, String> {
             ));
         }
     }
-    if is("popConsumerKVServiceEnable", "true") || is("timerRocksDBEnable", "true") {
+    let rocksdb = [
+        "popConsumerKVServiceEnable",
+        "timerRocksDBEnable",
+        "transRocksDBEnable",
+    ];
+    if rocksdb.iter().any(|key| is(key, "true")) {
         return Err(
-            "keeps pops or timers in RocksDB, which cannot be copied; `rocketmq migrate check` names the route for it"
+            "keeps pops, timers or transactions in RocksDB, which cannot be copied; `rocketmq migrate check` names the route for it"
                 .to_owned(),
         );
     }

@@ -10,7 +10,7 @@ use rmq_protocol::body::{MigrationPhase as Phase, PERM_WRITE};
 
 use super::{
     keys::{self, FENCE, ID_SHIFT, Keys, QUIET, RETIRE},
-    record::{Record, Sight},
+    record::{Mark, Record, Sight},
 };
 use crate::migrate::follow::Problem;
 
@@ -26,6 +26,8 @@ const FENCING_MAX: u64 = 30_000;
 const DIFFERING_MAX: u64 = 3000;
 /// Writes are not stopped while more than this is left to copy.
 const BEHIND_BYTES_MAX: u64 = 16 << 20;
+/// Java 4.7 repeats a refused delivery after 10 s.
+const DELIVERIES_RESUME: u64 = 11_000;
 /// How long a client trusts a queue lock.
 const LOCK_TRUST: u64 = 30_000;
 const MERGE_MIN: u64 = 60_000;
@@ -48,6 +50,10 @@ pub(super) enum Action {
     Permit(BTreeMap<String, i32>),
     /// Reads the routes of the drained topics: [`Seen::Drain`].
     ReadDrain,
+    /// Reads the old master's progress while that can be trusted: [`Seen::Marked`].
+    Mark,
+    /// Sends the old master the delayed messages that it skipped behind the fence: [`Seen::Resent`].
+    Resend(Mark),
     /// Copies the tables once more, copies the rest of the log, and fails unless the tables and the queue ends
     /// equal the old master's: [`Seen::Compared`].
     Compare,
@@ -73,6 +79,9 @@ pub(super) enum Seen {
     Done,
     /// The old master, and the end of this group's copy.
     Source(Sight, u64),
+    Marked(Mark),
+    /// Notes about what was sent.
+    Resent(Vec<String>),
     /// Where this group's log ends.
     Compared(u64),
     Drain {
@@ -111,6 +120,7 @@ struct Progress {
     since: Option<u64>,
     quiet_since: Option<u64>,
     differs_since: Option<u64>,
+    restored_since: Option<u64>,
     /// The end of the fenced log, the start of its process, and since when both are unchanged.
     settled: Option<(u64, i64, u64)>,
     /// The end of the log at a comparison that was the last action.
@@ -299,6 +309,11 @@ impl Machine {
                 self.restore(now, &sight);
             }
             Seen::Source(sight, copied) => self.fence(now, &sight, copied),
+            Seen::Marked(mark) => (self.record.mark, self.is_unsaved) = (Some(mark), true),
+            Seen::Resent(notes) => {
+                self.record.notes.extend(notes);
+                (self.record.mark, self.is_unsaved) = (None, true);
+            }
             Seen::Compared(end) => self.progress.compared = Some(end),
             _ => {}
         }
@@ -307,7 +322,9 @@ impl Machine {
     /// An action failed before the promotion.
     fn fail(&mut self, now: u64, action: &Action, problem: Problem) {
         self.progress.queued.clear();
-        (self.progress.is_closing, self.progress.compared) = (false, None);
+        // The settings of a master that serves again need not be restored for each attempt.
+        self.progress.is_closing &= matches!(action, Action::Resend(_));
+        self.progress.compared = None;
         self.not_before = now
             + if *action == Action::Compare {
                 POLL
@@ -356,6 +373,9 @@ impl Machine {
                 "the old master's revivals to end".to_owned()
             } else if behind > BEHIND_BYTES_MAX {
                 format!("the copy, which is {behind} bytes behind")
+            } else if self.record.mark.is_none() {
+                self.progress.queued.push(Action::Mark);
+                "the old master's progress".to_owned()
             } else {
                 self.progress.queued.push(Action::Configure(fence));
                 "the old master to stop its writes".to_owned()
@@ -393,9 +413,16 @@ impl Machine {
                      started as a slave delivers no delayed messages and checks no transactions",
                 );
             }
-            self.progress.is_closing = false;
+            (self.progress.is_closing, self.progress.restored_since) = (false, None);
             self.progress.queued.push(Action::Configure(role));
         } else if self.progress.is_closing && keys::hold(&originals, &sight.config) {
+            if let Some(mark) = self.record.mark.clone() {
+                let since = *self.progress.restored_since.get_or_insert(now);
+                self.progress.queued.push(Action::Resend(mark));
+                let detail =
+                    "the old master serves again; checking for delayed messages that it skipped";
+                return self.pause(since + DELIVERIES_RESUME, detail);
+            }
             let notes = std::mem::take(&mut self.record.notes);
             self.record = Record {
                 notes,

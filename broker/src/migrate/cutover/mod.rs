@@ -5,10 +5,14 @@
 //! | `machine` | the order of the steps; pure |
 //! | `record`, `keys` | the durable state, and the settings that stop a Java master; pure |
 //! | `old`, `own` | the steps that concern the old cluster, and those that concern this group |
+//! | `compare` | whether the copy equals the old master, and which topics that has deleted |
+//! | `delays` | the delayed messages that fall due behind the fence |
 //! | `requests` | what tools ask, the status and the metrics |
 //!
 //! **Invariant:** only the group's master acts, one step at a time, and a new master begins from the saved record.
 
+mod compare;
+mod delays;
 mod keys;
 mod machine;
 mod old;
@@ -193,9 +197,13 @@ impl CutOvers {
                 return Ok(Seen::Source(self.look(source).await?, copied));
             }
             Action::ReadDrain => return self.read_drain(record).await,
-            Action::Compare => return self.compare(source).await.map(Seen::Compared),
+            Action::Compare => return self.compare(record).await.map(Seen::Compared),
             Action::ReadRoutes => return self.read_routes().await.map(Seen::Routes),
             Action::ListStrays => return self.list_strays(record).await.map(Seen::Strays),
+            Action::Mark => return self.mark(source).await.map(Seen::Marked),
+            Action::Resend(mark) => {
+                return self.resend(source, mark.clone()).await.map(Seen::Resent);
+            }
             Action::Wait(_) => {}
             Action::Save => {
                 let note = serde_json::to_value(record).unwrap_or_default();
@@ -272,6 +280,10 @@ impl CutOvers {
         let survey = survey.map_err(|problem| {
             not_yet(format!("cannot read the old cluster: {}", problem.message))
         })?;
-        Record::plan(survey, wanted).map_err(Failure::system)
+        let record = Record::plan(survey, wanted).map_err(Failure::system)?;
+        // A difference is better found before sends have paused for it.
+        let compared = Box::pin(self.find_deletions(&record.source)).await;
+        compared.map_err(|problem| not_yet(problem.message))?;
+        Ok(record)
     }
 }

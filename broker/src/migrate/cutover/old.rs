@@ -43,12 +43,12 @@ async fn briefly<T>(
     outcome.map_err(late)?
 }
 
-fn malformed(addr: &str, error: impl std::fmt::Display) -> Problem {
+pub(super) fn malformed(addr: &str, error: impl std::fmt::Display) -> Problem {
     let message = format!("{addr} sent a malformed response: {error}");
     Problem::new("BadResponse", message)
 }
 
-fn successful(addr: &str, request: i32, response: Command) -> Result<Command, Problem> {
+pub(super) fn successful(addr: &str, request: i32, response: Command) -> Result<Command, Problem> {
     if response.code == response_code::SUCCESS {
         return Ok(response);
     }

@@ -4,19 +4,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rmq_protocol::{
-    body::{ConsumerOffsets, PERM_WRITE, SubscriptionGroupWrapper, TopicConfig, TopicStatsTable},
+    body::{ConsumerOffsets, PERM_WRITE, TopicConfig},
     remoting::{Command, request_code as code},
 };
 use rmq_types::system;
 
-use super::{
-    CutOvers,
-    machine::DIFFERS,
-    old::{IN_FLIGHT, topic_request},
-    record::Record,
-};
+use super::{CutOvers, record::Record};
 use crate::{
     files::PersistError,
     metadata::committed_in,
@@ -26,11 +20,6 @@ use crate::{
 
 /// Committed offsets by `topic@group` and queue.
 pub(super) type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
-
-fn differs(what: &str) -> Problem {
-    let message = format!("the copy differs from the old master: {what}");
-    Problem::new(DIFFERS, message)
-}
 
 /// The offsets of users' groups that have changed since `before`. The others would undo a reset in this group.
 pub(super) fn news(before: &Offsets, now: &Offsets) -> Offsets {
@@ -45,54 +34,30 @@ pub(super) fn news(before: &Offsets, now: &Offsets) -> Offsets {
     news
 }
 
+/// Java 4 keeps the offsets of a deleted topic, with which groups would skip the messages of a new one. Lite topics
+/// are deleted by a record, which a follower cannot append.
+fn forget_deleted_topics(shared: &Shared) {
+    let _nobody_creates_one = shared.tables.writing();
+    let deleted = shared.role.migration().get().deleted_topics.into_keys();
+    for topic in deleted.filter(|it| !shared.tables.topics().contains(it)) {
+        shared.tables.offsets().remove_topic(&topic);
+        if shared.store.lite_topic_count(&topic) > 0
+            && let Err(error) = shared.store.delete_lite_topics(&topic, |_| {})
+        {
+            tracing::warn!(topic, %error, "cannot delete the lite topics of a deleted topic");
+        }
+    }
+}
+
 impl CutOvers {
-    /// Copies the rest, and returns the end of the log if the queue ends and the tables are the old master's.
-    pub(super) async fn compare(&self, addr: &str) -> Result<u64, Problem> {
-        let end = self.follower.catch_up().await?;
-        let (tables, topics) = (&self.shared.tables, self.topics(addr).await?);
-        let shape = |it: &TopicConfig| (it.read_queue_nums, it.write_queue_nums, it.perm);
-        for (name, theirs) in &topics {
-            if tables.topics().get(name).map(|it| shape(&it)) != Some(shape(theirs)) {
-                return Err(differs(&format!("topic {name} has other settings")));
-            }
-        }
-        let request = Command::request(code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG);
-        let groups = self.fetch(addr, request, SubscriptionGroupWrapper::from_json);
-        let mut groups = groups.await?.subscription_group_table.into_keys();
-        if let Some(name) = groups.find(|name| !tables.groups().contains(name)) {
-            return Err(differs(&format!("it lacks the consumer group {name}")));
-        }
-        let compared = stream::iter(topics.into_keys())
-            .map(|topic| async move { self.compare_queues(addr, &topic).await });
-        let compared = compared.buffer_unordered(IN_FLIGHT);
-        compared.try_collect::<Vec<()>>().await?;
-        Ok(end)
-    }
-
-    async fn compare_queues(&self, addr: &str, topic: &str) -> Result<(), Problem> {
-        let request = topic_request(code::GET_TOPIC_STATS_INFO, topic);
-        let stats = self
-            .fetch(addr, request, TopicStatsTable::from_json)
-            .await?;
-        for (queue, theirs) in stats.offset_table {
-            let Ok(id) = u32::try_from(queue.queue_id) else {
-                continue;
-            };
-            let (ours, theirs) = (self.queue_end(topic, id), theirs.max_offset);
-            if ours != theirs {
-                return Err(differs(&format!(
-                    "queue {id} of {topic} ends at {ours} and not at {theirs}"
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    fn queue_end(&self, topic: &str, id: u32) -> i64 {
-        let stored = self.shared.store.next_queue_offset(topic, id);
-        let log = self.shared.role.change_log();
-        let expired = log.map(|log| log.old_queues.end_of(topic, id));
-        stored.max(expired).unwrap_or(0)
+    /// Runs `work` on a thread that may wait for the disk.
+    pub(super) async fn on_worker<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Shared) -> T + Send + 'static,
+    ) -> Result<T, Problem> {
+        let shared = Arc::clone(&self.shared);
+        let done = tokio::task::spawn_blocking(move || work(&shared)).await;
+        done.map_err(|error| Problem::new("Storage", error.to_string()))
     }
 
     /// Runs a change of the tables off the runtime's threads.
@@ -103,15 +68,14 @@ impl CutOvers {
         if self.shared.role.is_migrating() || !self.follower.is_leading() {
             return Err(Problem::new("NotServing", "this broker does not serve yet"));
         }
-        let shared = Arc::clone(&self.shared);
-        let changed = tokio::task::spawn_blocking(move || change(&shared)).await;
-        let changed = changed.map_err(|error| Problem::new("Storage", error.to_string()))?;
+        let changed = self.on_worker(change).await?;
         changed.map_err(|error| Problem::new("Storage", error.to_string()))
     }
 
     pub(super) async fn reopen(&self, record: &Record) -> Result<(), Problem> {
         let drained = record.drained.clone();
         self.change(move |shared| {
+            forget_deleted_topics(shared);
             let closed = drained.into_iter().filter_map(|(name, perm)| {
                 let topic = shared.tables.topics().get(&name)?;
                 (topic.perm == perm & !PERM_WRITE).then(|| TopicConfig {
@@ -154,8 +118,13 @@ impl CutOvers {
         if self.look(&record.source).await?.log_end > record.end {
             return Ok(());
         }
+        let mut offset_table = news(merged, &theirs);
+        offset_table.retain(|key, _| {
+            let topic = key.split_once('@').map_or("", |(topic, _)| topic);
+            self.shared.store.deleted_below(topic).get() < record.end
+        });
         let offsets = ConsumerOffsets {
-            offset_table: news(merged, &theirs),
+            offset_table,
             ..ConsumerOffsets::default()
         };
         self.change(|shared| {

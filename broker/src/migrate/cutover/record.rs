@@ -8,6 +8,7 @@ use rmq_protocol::body::{CutOver, MigrationPhase, PERM_WRITE};
 use serde::{Deserialize, Serialize};
 
 use super::keys::{self, Keys};
+use crate::migrate::follow::Trusted;
 
 const REFRESH_MILLIS_DEFAULT: u64 = 30_000;
 const REFRESH_MILLIS_MAX: u64 = 600_000;
@@ -29,11 +30,21 @@ pub(super) struct Record {
     /// The original ids of its slaves, by address.
     pub(super) slaves: BTreeMap<String, i64>,
     pub(super) refresh_millis: u64,
+    /// Saved before the fence is set.
+    pub(super) mark: Option<Mark>,
     /// Where both logs ended at the promotion.
     pub(super) end: u64,
     pub(super) stray_bytes: u64,
     pub(super) stray_messages: Vec<String>,
     pub(super) notes: Vec<String>,
+}
+
+/// The old master's progress just before its fence.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Mark {
+    pub(super) log_end: u64,
+    pub(super) trusted: Trusted,
 }
 
 /// The old master at one moment.

@@ -74,6 +74,7 @@ fn at_every_step(case: impl Fn(usize, World)) {
 fn assert_taken_over(world: &World) {
     assert_eq!(world.saved.phase, Phase::Completed);
     assert_eq!(world.dropped, 0, "a timer or a revival was dropped");
+    assert!(!world.has_skipped, "a delayed message was lost");
     assert_eq!(world.log_end, world.copied + world.saved.stray_bytes);
     assert_eq!(world.routes, [Place::New, Place::New]);
     assert!(world.route_perms.values().all(|perm| *perm == 6));
@@ -86,6 +87,7 @@ fn assert_restored(world: &World) {
     assert_eq!(world.saved.phase, Phase::None);
     assert!(!world.is_promoted);
     assert_eq!(world.dropped, 0, "a timer or a revival was dropped");
+    assert!(!world.has_skipped, "a delayed message was lost");
     assert_eq!(world.config, world.original);
     assert_eq!(world.routes, [Place::Old, Place::Old]);
     assert!(world.route_perms.values().all(|perm| *perm == 6));
@@ -191,7 +193,7 @@ fn a_copy_that_stays_different_gives_the_writes_back_and_says_why() {
     run(&mut world, |_, _, _| None);
     assert_restored(&world);
     assert_eq!(world.saved.notes, ["the cut-over was aborted: queue 0"]);
-    assert!(world.now - world.fenced_at.unwrap() < 8000);
+    assert!(world.reopened_at - world.fenced_at.unwrap() < 8000);
 }
 
 #[test]
@@ -223,6 +225,7 @@ fn a_misspelt_ordered_topic_and_an_old_master_that_is_not_plain_are_refused() {
         (keys::ROLE, "SLAVE"),
         (keys::REVIVE_SCAN, "-1"),
         ("enableDLegerCommitLog", "true"),
+        ("transRocksDBEnable", "true"),
         ("popConsumerKVServiceEnable", "true"),
     ] {
         let mut survey = World::new(true, true).survey();

@@ -8,6 +8,7 @@
 //! | `link` | one connection to that port |
 //! | `run` | the loop that finds the source, keeps a link and watches it |
 //! | `tables` | topics, groups, offsets, and the ends of expired queues |
+//! | `trusted` | how much of the old master's progress counts |
 //! | `members` | waiting until the replicas have what this master has |
 //! | `promote` | the last copy, and the promotion |
 //!
@@ -21,6 +22,7 @@ mod promote;
 mod run;
 mod source;
 mod tables;
+mod trusted;
 mod wire;
 
 use std::{
@@ -47,6 +49,7 @@ pub(crate) use crate::shared::role::{Promoted, Stage};
 pub(crate) use members::sync;
 pub(crate) use old::{OldCluster, SourceLog};
 pub(crate) use run::run;
+pub(crate) use trusted::Trusted;
 
 /// Between two checks of something that is waited for.
 const TICK: Duration = Duration::from_millis(20);
@@ -111,6 +114,8 @@ struct Live {
     ends_of: Option<u64>,
     /// The term, the end of the log and the version of the users at which the whole group last had everything.
     caught_up: Option<(u64, u64, i64)>,
+    /// Set while the old master is fenced.
+    trusted: Option<Trusted>,
 }
 
 /// The follower of this broker. It does nothing unless the broker migrates.

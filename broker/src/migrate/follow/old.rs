@@ -25,6 +25,8 @@ const REMARK_CHARS_MAX: usize = 300;
 pub(crate) struct SourceLog {
     pub(crate) min: u64,
     pub(crate) end: u64,
+    /// Its consume queues have the records below this offset.
+    pub(crate) dispatched: u64,
     /// It runs 5.0 or later, and so knows timers and request modes.
     pub(crate) is_v5: bool,
 }
@@ -150,9 +152,11 @@ fn log_of(runtime: &BTreeMap<String, String>) -> Option<SourceLog> {
     // A log without a file begins at -1.
     let offset = |key: &str| Some(runtime.get(key)?.parse::<i64>().ok()?.max(0).unsigned_abs());
     let version = runtime.get("brokerVersionDesc")?;
+    let end = offset("commitLogMaxOffset")?;
     Some(SourceLog {
         min: offset("commitLogMinOffset")?,
-        end: offset("commitLogMaxOffset")?,
+        end,
+        dispatched: end.saturating_sub(offset("dispatchBehindBytes").unwrap_or(0)),
         is_v5: !version.starts_with("V4_") && !version.starts_with("V3_"),
     })
 }

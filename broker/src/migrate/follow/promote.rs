@@ -93,6 +93,7 @@ impl Follower {
             record.promoted = Some(Promoted {
                 at,
                 offset: end,
+                routed_from: at.saturating_add(i64::try_from(route_refresh.as_millis()).unwrap_or(i64::MAX)),
                 locks_from: at.saturating_add(i64::try_from(valid).unwrap_or(i64::MAX)),
             });
             Ok(())

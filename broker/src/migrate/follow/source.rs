@@ -163,7 +163,7 @@ mod tests {
         SourceLog {
             min,
             end,
-            is_v5: false,
+            ..SourceLog::default()
         }
     }
 

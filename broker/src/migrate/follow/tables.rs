@@ -2,17 +2,23 @@
 //!
 //! **Invariant:** a master of version 4 is asked only for what it knows.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use futures::future::join_all;
 use rmq_protocol::{
     body::TopicStatsTable,
     remoting::{Command, request_code as code, response_code},
 };
+use rmq_types::CommitLogOffset;
 use tokio::time::sleep;
 
-use super::{Follower, Problem, SourceLog, TICK, old};
-use crate::{metadata::TakeOverError, replication, shared::Shared, static_topics};
+use super::{Follower, Problem, SourceLog, Stage, TICK, Trusted, old, trusted::corrected};
+use crate::{
+    metadata::TakeOverError,
+    replication,
+    shared::{Shared, change_log::snapshot::delete_queues},
+    static_topics,
+};
 
 const OF_EVERY_VERSION: [i32; 4] = [
     code::GET_ALL_CONSUMER_OFFSET,
@@ -28,6 +34,23 @@ const OF_VERSION_5: [i32; 2] = [
 const TOPICS_AT_ONCE: usize = 8;
 
 impl Follower {
+    /// Makes the next copies of the tables in this term take this progress instead of the old master's.
+    pub(crate) fn trust_only(&self, trusted: Option<Trusted>) {
+        self.live.lock().trusted = trusted;
+    }
+
+    /// Has every member delete these topics' records below their offsets, at the next [`Follower::catch_up`].
+    pub(crate) async fn note_deletions(
+        self: &Arc<Self>,
+        topics: BTreeMap<String, u64>,
+    ) -> Result<(), Problem> {
+        self.change_record(self.shared.role.term(), |_, record| {
+            record.deleted_topics.extend(topics);
+            Ok(())
+        })
+        .await
+    }
+
     pub(super) async fn copy_tables(
         self: &Arc<Self>,
         term: u64,
@@ -50,15 +73,18 @@ impl Follower {
                 _ => false,
             };
             if !is_absent {
-                copies.push((table, old::accepted(address, code, response)?.body));
+                copies.push((table, code, old::accepted(address, code, response)?.body));
             }
         }
-        let address = address.to_owned();
+        let (address, trusted) = (address.to_owned(), self.live.lock().trusted.clone());
         self.change(term, move |shared| {
-            for (table, body) in copies {
-                if table.request_code() == Some(code::GET_ALL_TOPIC_CONFIG) {
+            let last_stored_at = shared.store.state().last_stored_at.millis();
+            for (table, code, body) in copies {
+                if code == code::GET_ALL_TOPIC_CONFIG {
                     check_no_static_topics(&body)?;
                 }
+                let body = corrected(code, &body, trusted.as_ref(), last_stored_at)
+                    .map_or(body, Into::into);
                 table.restore(&body).map_err(|error| match error {
                     TakeOverError::Persist(error) => Problem::storage(error),
                     _ => old::unreadable(&address, table.name()),
@@ -161,10 +187,16 @@ pub(super) fn extend_empty_queues(shared: &Shared, ends: Vec<QueueEnd>) -> Resul
     store.checkpoint().map_err(Problem::storage)
 }
 
-/// Writes the log and the tables, which no record in the log could bring back after a crash.
+/// Writes the log, the deletions and the tables, which no record in the log could bring back after a crash.
 pub(super) fn save(shared: &Shared) -> Result<(), Problem> {
     shared.store.flush().map_err(Problem::storage)?;
     let _one_at_a_time = shared.tables.writing();
+    let record = shared.role.migration().get();
+    if record.stage == Stage::Following {
+        for (topic, below) in record.deleted_topics {
+            delete_queues(shared, &topic, CommitLogOffset::new(below));
+        }
+    }
     let mark = replication::mark(shared);
     for table in shared.replicated() {
         table.checkpoint().map_err(Problem::storage)?;

@@ -6,6 +6,7 @@
 //! record of the group's own.
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering},
 };
@@ -40,6 +41,8 @@ pub(crate) struct Promoted {
     pub(crate) at: i64,
     /// The end of the old master's log.
     pub(crate) offset: u64,
+    /// Every client has refreshed its route by then.
+    pub(crate) routed_from: i64,
     /// No client trusts a queue lock of the old master from then on.
     pub(crate) locks_from: i64,
 }
@@ -54,6 +57,9 @@ pub(crate) struct MigrationRecord {
     pub(crate) source: String,
     /// Where its log begins.
     pub(crate) source_min: u64,
+    /// The topics that it has deleted, each with the log offset below which its records are gone.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) deleted_topics: BTreeMap<String, u64>,
     /// The state of the cut-over.
     pub(crate) note: serde_json::Value,
     /// Orders the records of one master.
@@ -134,6 +140,15 @@ impl MigrationState {
 }
 
 impl Shared {
+    /// The end of the old master's log, while a consumer may still work on an ordered batch from below it. Java keeps
+    /// those batches in a file that no request reads.
+    pub(crate) fn old_batches_below(&self) -> Option<CommitLogOffset> {
+        let promoted = self.role.migration().record.lock().promoted?;
+        let wait = self.settings.get().migrate_ordered_pop_wait_millis.get();
+        let is_open = wait > 0 && self.now().millis() < promoted.routed_from.saturating_add(wait);
+        is_open.then(|| CommitLogOffset::new(promoted.offset))
+    }
+
     /// Whether this member's log has records that its group wrote after the promotion. The first of those is
     /// always a change of the tables.
     pub(crate) fn has_served_since_promotion(&self) -> bool {

@@ -9,7 +9,7 @@ use std::{
 use parking_lot::Mutex;
 use rmq_protocol::{
     body::{
-        BrokerData, ClusterInfo, CutOver, MigrationPhase, MigrationStatus, QueueData,
+        BrokerData, ClusterInfo, CutOver, DelayOffsets, MigrationPhase, MigrationStatus, QueueData,
         TopicRouteData,
     },
     header::{ABORT_CUT_OVER, CUT_OVER, GET_MIGRATION_STATUS},
@@ -18,7 +18,13 @@ use rmq_protocol::{
 };
 
 use super::source::{OldMaster, until};
-use crate::tests::{Peer, TestBroker, fixture::PATIENCE, ok, refused};
+use crate::tests::{
+    Peer, TestBroker,
+    fixture::PATIENCE,
+    ok,
+    pop_client::{ASK, Ask},
+    refused,
+};
 
 /// What a broker of this project cannot imitate: Java's live settings, and a NameServer where the last
 /// registration wins.
@@ -28,6 +34,10 @@ struct Java {
     master: String,
     /// The permission of the topic `T` in the routes.
     perm: i32,
+    /// The offset of the last delay level, which skips a message when the fence is set.
+    delay_offset: i64,
+    /// Whether it reports more messages in `T` than its log has.
+    differs: bool,
 }
 
 fn original() -> BTreeMap<String, String> {
@@ -82,6 +92,9 @@ impl Java {
             code::UPDATE_BROKER_CONFIG => {
                 let keys = java_properties::parse_map(&request.body).unwrap();
                 self.settings.extend(keys);
+                if self.settings["brokerRole"] == "SLAVE" {
+                    self.delay_offset = 1;
+                }
                 success
             }
             code::GET_BROKER_CONFIG => {
@@ -93,6 +106,15 @@ impl Java {
             code::UPDATE_AND_CREATE_TOPIC => {
                 self.perm = field("perm").parse().unwrap();
                 forward()
+            }
+            code::GET_ALL_DELAY_OFFSET => {
+                let mut table = DelayOffsets::default();
+                table.offset_table.insert(18, self.delay_offset);
+                success.with_body(table.to_json())
+            }
+            code::GET_TOPIC_STATS_INFO if self.differs && field("topic") == "T" => {
+                let stats = String::from_utf8(forward().body.to_vec()).unwrap();
+                success.with_body(stats.replace(r#""maxOffset":1"#, r#""maxOffset":7"#))
             }
             _ => forward(),
         }
@@ -130,6 +152,7 @@ impl Rig {
             settings: original(),
             master: front.address(),
             perm: 6,
+            ..Java::default()
         };
         let new = TestBroker::start_with(&format!("migrateNamesrvAddr={}", front.address())).await;
         let rig = Self {
@@ -211,6 +234,69 @@ async fn an_abort_after_a_restart_gives_the_topics_their_writes_back() {
     rig.new.restart().await;
     ok(rig.ask(ABORT_CUT_OVER, &[], 1).await);
     rig.status(|it| it.phase == MigrationPhase::Following).await;
+    rig.java(|it| it.perm == 6 && it.settings == original())
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn skipped_delays_arrive_deleted_messages_stay_away_and_ordered_pops_wait() {
+    let mut rig = Rig::following().await;
+    let old = &rig.old.broker;
+    for topic in ["Gone", "Again", "Shrunk"] {
+        old.topic(topic, 3).await;
+        for queue in 0..3 {
+            ok(old.send_to((topic, queue), "earlier", &[]).await);
+        }
+        if topic != "Shrunk" {
+            ok(old
+                .ask_with(code::DELETE_TOPIC_IN_BROKER, &[("topic", topic)])
+                .await);
+        }
+    }
+    old.topic("Shrunk", 1).await;
+    old.topic("Again", 2).await;
+    old.send("Again", "later").await;
+    ok(old.send_to(("T", 0), "delayed", &[("DELAY", "18")]).await);
+    old.commit("G", ("T", 0), 0).await;
+    ok(rig.ask(CUT_OVER, &["T"], 1).await);
+    rig.status(|it| it.phase == MigrationPhase::Merging).await;
+    rig.new.kill();
+    rig.new.start_again().await;
+
+    let new = &rig.new;
+    for (topic, wanted) in [
+        ("Gone", &[][..]),
+        ("Again", &["later"]),
+        ("Shrunk", &["earlier"; 3]),
+    ] {
+        new.topic(topic, 3).await;
+        let mut bodies = Vec::new();
+        for queue in 0..3 {
+            bodies.extend(new.pull("G", (topic, queue), 0).await.bodies);
+        }
+        assert_eq!(bodies, wanted, "{topic}");
+    }
+    let ordered = Ask {
+        group: "G",
+        topic: "T",
+        order: true,
+        ..ASK
+    };
+    assert!(new.pop(&ordered).await.messages.is_empty());
+    new.let_pass(Duration::from_hours(3));
+    until(async || (new.pull("G", ("T", 0), 1).await.bodies == ["delayed"]).then_some(())).await;
+    assert_eq!(new.pop(&ordered).await.bodies(), ["first", "delayed"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn a_difference_is_found_before_the_old_master_is_changed() {
+    let rig = Rig::following().await;
+    rig.java.lock().differs = true;
+    until(async || {
+        let remark = rig.new.ask_body(CUT_OVER, "{}").await.remark.unwrap();
+        remark.contains("ends at 1 and not at 7").then_some(())
+    })
+    .await;
     rig.java(|it| it.perm == 6 && it.settings == original())
         .await;
 }

@@ -6,7 +6,7 @@ use crate::migrate::{
     cutover::{
         keys::{self, Keys},
         machine::{Action, DIFFERS, Routes, Seen, UNREACHABLE},
-        record::{Record, Sight, Survey, Topic},
+        record::{Mark, Record, Sight, Survey, Topic},
     },
     follow::Problem,
 };
@@ -58,6 +58,9 @@ pub(super) struct World {
     pub(super) is_promoted: bool,
 
     pub(super) dropped: u32,
+    /// Delayed messages were skipped behind the fence, and nothing has made up for them.
+    pub(super) has_skipped: bool,
+    pub(super) reopened_at: u64,
     pub(super) has_moved_keys: bool,
     pub(super) has_merged_strays: bool,
     pub(super) drained_at: Option<u64>,
@@ -106,6 +109,8 @@ impl World {
             new_perms: perms,
             is_promoted: false,
             dropped: 0,
+            has_skipped: false,
+            reopened_at: 0,
             has_moved_keys: false,
             has_merged_strays: false,
             drained_at: None,
@@ -194,6 +199,7 @@ impl World {
         if drops && !self.takes_writes() && !self.is_promoted {
             self.dropped += 1;
         }
+        self.has_skipped |= !self.takes_writes() && !self.is_promoted;
         // More often than Java does, so that every window is hit.
         if self.is("forceRegister", "true") && self.now.is_multiple_of(1000) {
             self.register_old();
@@ -212,6 +218,9 @@ impl World {
         if took_writes && !self.takes_writes() {
             self.fenced_at.get_or_insert(self.now);
             self.late_put_at = Some(self.now + 300);
+        }
+        if !took_writes && self.takes_writes() {
+            self.reopened_at = self.now;
         }
         if wanted.contains_key(keys::PERMISSION) {
             self.register_old();
@@ -258,6 +267,14 @@ impl World {
                     has_closed_topic: false,
                 });
             }
+            Action::Mark => {
+                assert!(!self.has_skipped, "its progress counts skipped messages");
+                return Ok(Seen::Marked(Mark::default()));
+            }
+            Action::Resend(_) => {
+                self.has_skipped = !self.takes_writes();
+                return Ok(Seen::Resent(Vec::new()));
+            }
             Action::Compare if self.differs => return Err(Problem::new(DIFFERS, "queue 0")),
             Action::Compare => {
                 (self.copied, self.new_perms) = (self.log_end, self.old_perms.clone());
@@ -266,6 +283,7 @@ impl World {
             Action::Promote => {
                 assert_eq!((self.saved.phase, record.end), (record.phase, self.copied));
                 self.is_promoted = true;
+                self.has_skipped &= self.saved.mark.is_none();
                 self.register_new();
             }
             Action::Reopen => {

@@ -56,6 +56,8 @@ pub const ANNOTATION_GIVE_UP_ARCHIVE: &str = "rocketmq.rs/give-up-archive";
 pub const ANNOTATION_ALLOW_LITE_TOPIC_EXPIRY: &str = "rocketmq.rs/allow-lite-topic-expiry";
 /// Annotation of a Topic or ConsumerGroup: `true` lets it go although brokers still have what it means.
 pub const ANNOTATION_SKIP_CLEANUP: &str = "rocketmq.rs/skip-cleanup";
+/// Annotation of a Topic or ConsumerGroup: the broker groups, separated by commas, that get it from a migration.
+pub const ANNOTATION_COPIED_ON: &str = "rocketmq.rs/copied-on";
 /// Annotation of the cluster: a new value replaces the operator's CA.
 pub const ANNOTATION_ROTATE_CA: &str = "rocketmq.rs/rotate-ca";
 /// Annotation of a User: a new value replaces its generated password.

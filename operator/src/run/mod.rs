@@ -12,6 +12,7 @@ pub(crate) mod security;
 
 pub use cluster::preview::{ObjectChange, Preview, PreviewError, preview};
 pub(crate) use resources::consumer_group::{dead_letters, wanted as wanted_group};
+pub(crate) use resources::copied;
 pub(crate) use resources::lite::ExpiryWish;
 pub use resources::lite::{check_binding, lite_topic_expiry};
 pub(crate) use resources::quota::{QuotaTables, QuotaWish};

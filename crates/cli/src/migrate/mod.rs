@@ -9,6 +9,7 @@ mod copy_kv;
 mod cutover;
 #[cfg(test)]
 mod fixture;
+mod keys;
 mod manifests;
 mod status;
 

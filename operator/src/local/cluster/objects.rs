@@ -5,7 +5,7 @@
 
 use super::{LocalCluster, holdings};
 use crate::run::{
-    Applied, ExpiryWish, QuotaTables, QuotaWish, RetentionWish, dead_letters, wanted_group,
+    Applied, ExpiryWish, QuotaTables, QuotaWish, RetentionWish, copied, dead_letters, wanted_group,
     wanted_topic,
 };
 use rmq_admin::{AdminClient, TargetError};
@@ -39,13 +39,16 @@ impl LocalCluster {
             let is_meant =
                 |topic: &Topic| topic.spec.groups.is_empty() || topic.spec.groups.contains(&index);
             for (name, topic) in topics.iter().filter(|(_, topic)| is_meant(topic)) {
-                if let Err(error) = Box::pin(put_topic(&admin, &master.address, name, topic)).await
+                if let Err(error) =
+                    Box::pin(put_topic(&admin, (&group, &master.address), name, topic)).await
                 {
                     failures.push(format!("cannot apply topic {name} to {group}: {error}"));
                 }
             }
             for wanted in consumer_groups {
-                if let Err(error) = Box::pin(put_group(&admin, &master.address, wanted)).await {
+                if let Err(error) =
+                    Box::pin(put_group(&admin, (&group, &master.address), wanted)).await
+                {
                     let name = wanted.group_name();
                     failures.push(format!(
                         "cannot apply consumer group {name} to {group}: {error}"
@@ -100,7 +103,7 @@ impl LocalCluster {
 
 async fn put_topic(
     admin: &AdminClient,
-    at: &str,
+    (broker, at): (&str, &str),
     name: &TopicName,
     topic: &Topic,
 ) -> Result<(), Failure> {
@@ -113,6 +116,9 @@ async fn put_topic(
         }
         _ => None,
     };
+    if copied::wins(topic, topic.spec.managed, broker) {
+        copied::check(has.as_ref(), &wanted)?;
+    }
     if has.is_none_or(|has| has != wanted && topic.spec.managed == ManagedMode::Full) {
         admin.put_topic_config(at, &wanted).await?;
     }
@@ -127,11 +133,18 @@ async fn put_topic(
     confirmed(applied)
 }
 
-async fn put_group(admin: &AdminClient, at: &str, group: &ConsumerGroup) -> Result<(), Failure> {
+async fn put_group(
+    admin: &AdminClient,
+    (broker, at): (&str, &str),
+    group: &ConsumerGroup,
+) -> Result<(), Failure> {
     let retention = dead_letters(group)?;
     let has = admin.groups_at(at).await?.remove(group.group_name());
     let wanted = wanted_group(group, has.as_ref());
     let has = has.as_ref();
+    if copied::wins(group, group.spec.managed, broker) {
+        copied::check(has, &wanted)?;
+    }
     if has.is_none_or(|has| *has != wanted && group.spec.managed == ManagedMode::Full) {
         admin.change_group_config(at, has, &wanted).await?;
     }

@@ -4,6 +4,7 @@
 //! rounded and told at a pace, so that the status of a group that consumes is not written all the time.
 
 use super::broker_object::{self, Master, Outcome};
+use super::copied;
 use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, invalid};
 use super::lite;
 use super::quota::QuotaWish;
@@ -115,6 +116,22 @@ impl BrokerResource for ConsumerGroup {
                     continue;
                 }
             };
+            if copied::wins(self, self.spec.managed, &broker) {
+                let has = target
+                    .context
+                    .group_tables
+                    .recent(&address, admin.groups_at(&address));
+                let why = match Box::pin(has).await {
+                    Ok(has) => {
+                        (!has.contains_key(name.as_str())).then(|| copied::DELETED.to_owned())
+                    }
+                    Err(error) => Some(error.to_string()),
+                };
+                if let Some(why) = why {
+                    outcome.failed.push(format!("{broker}: {why}"));
+                    continue;
+                }
+            }
             let applied = async {
                 let mut is_same = at_broker(self, target.context, admin, &address).await?;
                 if let Some(quota) = &quota {

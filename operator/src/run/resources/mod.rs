@@ -6,6 +6,7 @@
 mod acl_policy;
 pub(super) mod broker_object;
 pub(super) mod consumer_group;
+pub(crate) mod copied;
 pub(super) mod group_tables;
 pub(super) mod lifecycle;
 pub(super) mod lite;

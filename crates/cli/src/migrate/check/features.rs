@@ -9,6 +9,7 @@ use rmq_protocol::body::{MessageModel, TopicConfig};
 use rmq_types::{TopicName, system};
 
 use super::{Findings, groups::Topology, names_of};
+use crate::migrate::keys::left_behind;
 
 /// Attributes of topics that are not supported.
 const TOPIC_KINDS: [(&str, &str, &str); 2] = [
@@ -58,14 +59,15 @@ pub(super) fn obstacles(master: &OldMaster, topology: Topology) -> Vec<String> {
     if topology != Topology::DLedger && file_bytes.is_ok_and(|it| !it.is_multiple_of(4096)) {
         found.push("mappedFileSizeCommitLog is not a multiple of 4096".to_owned());
     }
-    if topology == Topology::DLedger && master.value("storeType").contains("RocksDB") {
+    if topology == Topology::DLedger && has_rocksdb_tables(master) {
         found.push("its queues and tables are in RocksDB (storeType)".to_owned());
     }
     found
 }
 
-pub(super) fn of_master(master: &OldMaster, found: &mut Findings) {
-    unsupported(master, found);
+pub(super) fn of_master(master: &OldMaster, names: (&str, &str), found: &mut Findings) {
+    unsupported(master, names, found);
+    settings(master, found);
     let pop = master
         .used_topics
         .iter()
@@ -128,7 +130,34 @@ pub(super) fn of_master(master: &OldMaster, found: &mut Findings) {
     }
 }
 
-fn unsupported(master: &OldMaster, found: &mut Findings) {
+fn has_rocksdb_tables(master: &OldMaster) -> bool {
+    master
+        .value("storeType")
+        .to_ascii_lowercase()
+        .contains("rocksdb")
+        || master.value("configManagerVersion") == "v2"
+}
+
+fn settings(master: &OldMaster, found: &mut Findings) {
+    if has_rocksdb_tables(master) {
+        found.step(
+            "rocksdb",
+            "topics, groups and offsets are in RocksDB, so the store folder cannot be reused",
+            "take the route that this report names, while the old broker runs",
+        );
+    }
+    let left = left_behind(master);
+    if !left.is_empty() {
+        found.step(
+            "settings",
+            &format!("these settings are changed or unknown, and do not carry over: {}", left.join(", ")),
+            "find each in the reference of configuration keys; add those that you need to spec.brokers.config, and \
+             check that no application relies on one that has no effect here",
+        );
+    }
+}
+
+fn unsupported(master: &OldMaster, (cluster, broker): (&str, &str), found: &mut Findings) {
     let of_kind = TOPIC_KINDS.map(|(name, value, what)| {
         let topics = master.topics.iter();
         let topics = topics.filter(|(_, topic)| has_attribute(topic, name, value));
@@ -137,7 +166,9 @@ fn unsupported(master: &OldMaster, found: &mut Findings) {
     let invalid = master
         .topics
         .keys()
-        .filter(|name| TopicName::parse(name).is_err());
+        .filter(|name| TopicName::parse(name).is_err())
+        // Topics that are named after the broker or its cluster may have dots.
+        .filter(|name| name.starts_with('%') || !is_own_topic(name, cluster, broker));
     let others = [
         ("static topics", names_of(&master.static_topics)),
         ("topics with such names", names_of(invalid)),

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use rmq_admin::{Cause, Inventory, OldGroup, OldMaster};
+use rmq_admin::{Cause, Inventory, JavaVersion, OldGroup, OldMaster};
 use rmq_protocol::body::PERM_WRITE;
 use rmq_types::{BrokerName, ClusterName};
 use serde::Serialize;
@@ -16,6 +16,17 @@ const CUT_OVER_SECONDS: u32 = 35;
 const SWITCHOVER_SECONDS: u32 = 5;
 /// From this share of its volume on, a Java broker is close to deleting files before their time.
 const DISK_RATIO_MAX: f64 = 0.8;
+/// The releases that the migration suites take over from.
+const TESTED: [JavaVersion; 8] = [
+    (4, 5, 2),
+    (4, 7, 1),
+    (4, 9, 4),
+    (4, 9, 7),
+    (5, 1, 4),
+    (5, 3, 1),
+    (5, 5, 0),
+    (5, 5, 1),
+];
 pub(super) const DRAIN: &str =
     "drain the group: add new groups, close this one to sends, and let consumers finish it";
 
@@ -93,9 +104,7 @@ pub(super) fn judge(
     };
     let log = master.runtime.log_end.zip(master.runtime.log_start);
     view.log_bytes = log.map(|(end, start)| end.saturating_sub(start.max(0)).max(0) as u64);
-    view.version = master
-        .version
-        .map(|(major, minor, patch)| format!("{major}.{minor}.{patch}"));
+    view.version = master.version.map(dotted);
     view.topology = topology(group, master);
     if let Some(own) = &master.runtime.rmq_version {
         view.version = Some(own.clone());
@@ -105,8 +114,18 @@ pub(super) fn judge(
         );
         return view;
     }
-    features::of_master(master, found);
+    features::of_master(master, (&inventory.cluster, &group.name), found);
     view.route = route(inventory, group, master, view.topology, found);
+    if let Some(version) = master
+        .version
+        .filter(|it| view.route != Route::Drain && !TESTED.contains(it))
+    {
+        found.step(
+            "untested-release",
+            &format!("a migration from {} was never tested; the tested releases are {}", dotted(version), names_of(TESTED.map(dotted))),
+            "rehearse it on a test cluster of that release with your kinds of messages, or upgrade to a tested one",
+        );
+    }
     (view.pause_seconds, view.ordered_pause_seconds) = match view.route {
         Route::Follow => {
             before_following(group, master, found);
@@ -120,6 +139,10 @@ pub(super) fn judge(
         Route::Convert | Route::None => (None, None),
     };
     view
+}
+
+fn dotted((major, minor, patch): JavaVersion) -> String {
+    format!("{major}.{minor}.{patch}")
 }
 
 fn unreadable(why: &Cause, found: &mut Findings) {
@@ -239,8 +262,18 @@ fn before_following(group: &OldGroup, master: &OldMaster, found: &mut Findings) 
     if master.is_on("aclEnable") || master.has_users() {
         found.step(
             "users-late",
-            "under the operator, a group gets its users up to 10 s after its cut-over, and denies clients until then",
-            "accept that pause, or set spec.security.accessControl to Audit, which denies nobody, for the cut-over",
+            "a group takes its users while it follows, and denies those that it lacks after its cut-over",
+            "wait until the User objects are Ready before you cut over",
+        );
+    }
+    if master.version >= Some((5, 0, 0))
+        && master.groups.values().any(|it| it.consume_message_orderly)
+    {
+        found.step(
+            "ordered-pops",
+            "the master does not report its ordered pops in flight, so after a cut-over they wait for one route \
+             refresh and 60 s",
+            "if their invisible time is longer, set migrateOrderedPopWaitMillis to it on the new brokers",
         );
     }
     if group.members.len() > 1 {

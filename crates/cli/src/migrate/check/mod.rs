@@ -237,6 +237,7 @@ fn unseen(inventory: &Inventory, groups: &[GroupView]) -> Vec<String> {
         "clients that are not connected now, and the versions of gRPC clients behind a proxy",
         "producers that choose their queue by a key; only you know all ordered topics",
         "how often clients refresh their routes; the pauses assume the default of 30 s",
+        "whether you rely on settings of the NameServers or proxies; only orderMessageEnable carries over",
         "KV namespaces other than ORDER_TOPIC_CONFIG; see the NameServers' kvConfig.json",
     ];
     if groups.iter().any(|group| group.route == Route::Follow) {

@@ -176,3 +176,61 @@ fn ordered_topics_show_in_settings_and_consumers_and_a_client_counts_once() {
     let clients = &report.clients[0];
     assert_eq!((clients.version.as_str(), clients.count), ("4.9.7", 1));
 }
+
+fn finding(inventory: &Inventory, id: &str) -> Option<String> {
+    let mut findings = judge(inventory).findings.into_iter();
+    findings.find(|it| it.id == id).map(|it| it.message)
+}
+
+#[test]
+fn a_changed_key_is_carried_harmless_or_reported_without_its_value() {
+    for (line, is_reported) in [
+        ("fileReservedTime=1", false),
+        ("reviveQueueNum=16", false),
+        ("sendMessageThreadPoolNums=64", false),
+        ("haTransferBatchSize=32768", false),
+        ("timerPrecisionMs=1000", false),
+        ("timerPrecisionMs=100", true),
+        ("brokerPermission=4", true),
+        ("enableConsumeQueueExt=true", true),
+        ("transactionCheckMax=many", true),
+        ("vendorPassword=secret", true),
+    ] {
+        let mut inventory = cluster(&["a"]);
+        set(master(&mut inventory, 0), line);
+        let message = finding(&inventory, "settings").unwrap_or_default();
+        let (key, value) = line.split_once('=').unwrap();
+        assert_eq!(message.contains(key), is_reported, "{line}");
+        assert!(!message.contains(value), "{message}");
+    }
+}
+
+#[test]
+fn an_untested_release_and_rocksdb_are_named_and_a_dotted_broker_name_does_not_block() {
+    let mut inventory = cluster(&["mq1.shop.test"]);
+    assert_eq!(finding(&inventory, "untested-release"), None);
+    let old = master(&mut inventory, 0);
+    old.version = Some((5, 2, 0));
+    set(old, "storeType=defaultRocksDB");
+    add_topic(old, "rmq_sys_SYNC_BROKER_MEMBER_mq1.shop.test");
+    assert!(
+        finding(&inventory, "untested-release")
+            .unwrap()
+            .contains("5.2.0 was never tested")
+    );
+    assert!(finding(&inventory, "rocksdb").is_some());
+    assert!(!judge(&inventory).blocked);
+    add_topic(master(&mut inventory, 0), "orders.eu");
+    assert_eq!(blocking(&judge(&inventory)), ["unsupported-topics"]);
+}
+
+#[test]
+fn users_are_awaited_before_the_cut_over_and_access_control_stays_on() {
+    let mut inventory = cluster(&["a"]);
+    set(master(&mut inventory, 0), "authenticationEnabled=true");
+    let text = text::of(&judge(&inventory));
+    assert!(
+        text.contains("while it follows") && !text.contains("Audit"),
+        "{text}"
+    );
+}

@@ -3,43 +3,20 @@
 //! **Invariant:** only keys that applications or stored data depend on carry over. Java reports its defaults too,
 //! and its tuning of threads and timeouts would be wrong here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
-use rmq_admin::OldMaster;
-use rmq_broker::config::{Loaded, Settings};
 use rmq_operator_api::defaults::BROKER_NAME_PREFIX;
 use serde_json::{Value, json};
 
 use super::Draft;
-use crate::migrate::check::{Report, Route, has_namespace_conflict, names_of};
-
-/// Written even where they have the default, because the log and its readers depend on them.
-const ALWAYS: [&str; 4] = [
-    "mappedFileSizeCommitLog",
-    "messageDelayLevel",
-    "traceTopicEnable",
-    "msgTraceTopicName",
-];
-
-/// Written where they differ from the default.
-#[rustfmt::skip]
-const IF_CHANGED: &[&str] = &[
-    "mappedFileSizeConsumeQueue", "fileReservedTime", "deleteWhen", "diskMaxUsedSpaceRatio",
-    "diskSpaceCleanForciblyRatio", "diskSpaceWarningLevelRatio", "maxMessageSize", "messageIndexEnable",
-    "defaultTopicQueueNums", "autoCreateTopicEnable", "autoCreateSubscriptionGroup", "clusterTopicEnable",
-    "brokerTopicEnable", "traceOn", "regionId", "longPollingEnable", "defaultQueryMaxNum",
-    "maxTransferBytesOnMessageInMemory", "maxTransferCountOnMessageInMemory", "maxTransferBytesOnMessageInDisk",
-    "maxTransferCountOnMessageInDisk", "enableMixedMessageType", "serverLoadBalancerEnable",
-    "defaultMessageRequestMode", "defaultPopShareQueueNum", "enableRetryTopicV2", "priorityOrderAsc",
-    "rejectTransactionMessage", "transactionTimeOut", "transactionCheckInterval", "transactionCheckMax",
-    "storeReplyMessageEnable", "timerMaxDelaySec",
-];
+use crate::migrate::{
+    check::{Report, Route, has_namespace_conflict, names_of},
+    keys::{Keys, carried, left_behind},
+};
 
 const GIB: u64 = 1 << 30;
 const VOLUME_GIB_MIN: u64 = 20;
-
-type Keys = BTreeMap<&'static str, String>;
 
 pub(super) fn add(
     draft: &mut Draft<'_>,
@@ -81,8 +58,7 @@ pub(super) fn add(
     if has_access_control || has_accounts {
         spec["security"] = json!({"accessControl": "Enforced"});
         if spec.get("migrateFrom").is_some() {
-            let note = "a group gets its users up to 10 s after its cut-over, and denies clients until then; \
-                        accessControl: Audit avoids that, but lets everybody in until you set Enforced again";
+            let note = "a group takes its users while it follows; wait until the User objects are Ready before you cut over";
             draft.notes.push(note.to_owned());
         }
         if !has_accounts && !masters().any(|it| it.is_on("authorizationEnabled")) {
@@ -141,7 +117,14 @@ fn unused_prefix(draft: &Draft<'_>) -> String {
 fn brokers(draft: &mut Draft<'_>, report: &Report) -> Value {
     let inventory = draft.inventory;
     let masters = || inventory.masters().map(|(_, master)| master);
-    let mut each: Vec<Keys> = masters().map(|it| keys(it, &mut draft.notes)).collect();
+    let mut each: Vec<Keys> = masters().map(|it| carried(it, &mut draft.notes)).collect();
+    let left: BTreeSet<&str> = masters().flat_map(left_behind).collect();
+    if !left.is_empty() {
+        let names = Vec::from_iter(left).join(", ");
+        draft.notes.push(format!(
+            "these changed settings do not carry over: {names}; see `rocketmq migrate check`"
+        ));
+    }
     let mut common = each.first().cloned().unwrap_or_default();
     common.retain(|key, value| each.iter().all(|keys| keys.get(key) == Some(value)));
     let mut overrides: BTreeMap<&Keys, Vec<usize>> = BTreeMap::new();
@@ -195,35 +178,6 @@ fn brokers(draft: &mut Draft<'_>, report: &Report) -> Value {
 fn volume_gib(log_bytes: u64, file_bytes: u64) -> u64 {
     let bytes = log_bytes.saturating_add(file_bytes.saturating_mul(2));
     bytes.saturating_mul(2).div_ceil(GIB).max(VOLUME_GIB_MIN)
-}
-
-fn keys(master: &OldMaster, notes: &mut Vec<String>) -> Keys {
-    let (defaults, mut keys) = (Settings::default().entries(), Keys::new());
-    for &key in ALWAYS.iter().chain(IF_CHANGED) {
-        let value = match (key, master.value(key)) {
-            // Its spelling up to 4.5.1.
-            ("mappedFileSizeCommitLog", "") => master.value("mapedFileSizeCommitLog"),
-            ("diskSpaceCleanForciblyRatio", _)
-                if master.value("cleanFileForciblyEnable") == "false" =>
-            {
-                "100"
-            }
-            (_, value) => value,
-        };
-        let is_default = defaults.iter().any(|it| it.0 == key && it.1 == value);
-        if value.is_empty() || (is_default && !ALWAYS.contains(&key)) {
-            continue;
-        }
-        if let Err(error) = Loaded::default().set(key, value) {
-            let note = format!("a setting is left out: {error}");
-            if !notes.contains(&note) {
-                notes.push(note);
-            }
-        } else {
-            keys.insert(key, value.to_owned());
-        }
-    }
-    keys
 }
 
 fn name_server(draft: &mut Draft<'_>) -> Option<Value> {

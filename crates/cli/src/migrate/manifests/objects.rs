@@ -1,12 +1,15 @@
 //! The `Topic` and `ConsumerGroup` objects of an old cluster.
 //!
 //! **Invariant:** applying an object changes nothing that was copied from the old cluster. One that cannot say
-//! exactly what the brokers have is `AdoptOnly`.
+//! exactly what the brokers have is `AdoptOnly`. So are all of a cluster that follows, because the old one can change
+//! until the cut-over.
 
 use std::collections::BTreeMap;
 
 use rmq_admin::LiteExpiry;
-use rmq_operator_api::{LiteMode, LiteSpec, TopicPermission, TopicType};
+use rmq_operator_api::{
+    LiteMode, LiteSpec, TopicPermission, TopicType, keys::ANNOTATION_COPIED_ON,
+};
 use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
 use rmq_protocol::lite::Binding;
 use rmq_types::system;
@@ -137,6 +140,10 @@ fn add_all<'a>(
     all: impl IntoIterator<Item = (&'a str, Vec<Spec>)>,
 ) {
     let (mut adopted, mut skipped) = (Vec::new(), Vec::new());
+    let follows = draft
+        .objects
+        .iter()
+        .any(|it| it["spec"].get("migrateFrom").is_some());
     for (name, specs) in all {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"%|_-".contains(&byte);
         let is_valid = (1..=name_bytes_max).contains(&name.len()) && name.bytes().all(is_allowed);
@@ -154,10 +161,25 @@ fn add_all<'a>(
         }
         spec["cluster"] = json!(draft.wishes.name);
         draft.add(kind, &object_name(name), spec);
+        if let Some(object) = draft.objects.last_mut().filter(|_| follows) {
+            let holders = draft.inventory.masters().filter(|(_, master)| match kind {
+                "Topic" => master.topics.contains_key(name),
+                _ => master.groups.contains_key(name),
+            });
+            let holders: Vec<&str> = holders.map(|(group, _)| group.name.as_str()).collect();
+            object["metadata"]["annotations"][ANNOTATION_COPIED_ON] = json!(holders.join(","));
+            object["spec"]["managed"] = json!("AdoptOnly");
+        }
+    }
+    if follows {
+        draft.notes.push(format!(
+            "{kind} objects only report differences, so that they undo no later change of the old cluster; after the \
+             cut-over, set managed: Full on those that are Ready"
+        ));
     }
     if !adopted.is_empty() {
         draft.notes.push(format!(
-            "these {kind} objects are AdoptOnly, because the groups differ or the object cannot express \
+            "these {kind} objects should stay AdoptOnly, because the groups differ or the object cannot express \
              their settings: {}",
             names_of(adopted)
         ));

@@ -89,13 +89,29 @@ fn the_cluster_keeps_its_names_and_the_settings_that_matter_and_its_volumes_fit(
 }
 
 #[test]
-fn a_topic_is_managed_only_if_its_object_says_exactly_what_the_brokers_have() {
+fn a_topic_is_managed_only_if_it_is_not_copied_and_its_object_says_exactly_what_the_brokers_have() {
     let mut inventory = cluster(&["a", "b"]);
     let fifo = add_topic(master(&mut inventory, 1), "Orders_EU");
     fifo.attributes.insert("message.type".into(), "FIFO".into());
     add_topic(master(&mut inventory, 1), "orders").write_queue_nums = 4;
     add_topic(master(&mut inventory, 0), "yes").read_queue_nums = 1;
-    let (manifest, text, _) = print(&inventory, &wishes(), None);
+    let (copied, ..) = print(&inventory, &wishes(), None);
+    assert!(
+        copied
+            .topics
+            .iter()
+            .all(|it| it.spec.managed == ManagedMode::AdoptOnly)
+    );
+    let annotations = copied.topics[1].metadata.annotations.as_ref().unwrap();
+    assert_eq!(annotations["rocketmq.rs/copied-on"], "a,b");
+    let (manifest, text, _) = print(
+        &inventory,
+        &Wishes {
+            drain: true,
+            ..wishes()
+        },
+        None,
+    );
     let topics = manifest.topics.iter();
     let topics = topics
         .map(|it| (it.topic_name(), it.spec.managed, &it.spec.groups[..]))

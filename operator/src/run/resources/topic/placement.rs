@@ -7,6 +7,7 @@
 use super::{Details, Looked};
 use crate::run::cluster::objects::Parts;
 use crate::run::resources::broker_object::{self, Master, Outcome};
+use crate::run::resources::copied;
 use crate::run::resources::lite::{self, ExpiryWish};
 use crate::run::resources::quota::{QuotaTables, QuotaWish};
 use crate::run::resources::retention::{self, Applied, RetentionWish};
@@ -217,6 +218,13 @@ impl Placement<'_> {
         let doubt = (readers.doubt.as_ref()).filter(|_| !self.topic.spec.groups.is_empty());
         let same = match (found, doubt) {
             (Err(why), _) => return outcome.failed.push(format!("{broker}: {why}")),
+            (Ok(Found { config: None, .. }), _)
+                if copied::wins(self.topic, self.topic.spec.managed, broker) =>
+            {
+                return outcome
+                    .failed
+                    .push(format!("{broker}: {}", copied::DELETED));
+            }
             (Ok(home), Some(why)) if self.is_new(home) => {
                 return outcome.failed.push(format!("{broker}: {why}"));
             }

@@ -17,7 +17,9 @@ pub(super) fn take_over(stage: &mut Stage) -> anyhow::Result<String> {
         output(&mut tools.driver(&stage.root, "light", &arguments))
     };
     turn(stage, "0").context("on the old master")?;
-    promote(stage)?;
+    let master = promote(stage)?;
+    // No consumer has a batch in flight.
+    stage.remote.set(&master, "migrateOrderedPopWaitMillis=0")?;
     stage.expect_our_route(0)?;
     turn(stage, "1").context("after the takeover")?;
     stage.judge()

@@ -13,7 +13,7 @@ use crate::poll::{patience, until_done};
 use crate::process::{End, Process};
 use anyhow::Context as _;
 use rmq_net::ClientSecurity;
-use rmq_protocol::body::MigrationPhase;
+use rmq_protocol::body::{MigrationPhase, TopicConfigWrapper};
 use rmq_protocol::message::Record;
 use rmq_protocol::remoting::{Command, request_code as code};
 use serde_json::{Value, json};
@@ -70,13 +70,37 @@ pub(super) fn migrate(stage: &mut Stage) -> anyhow::Result<String> {
     Ok(figures.join("\n"))
 }
 
-/// Runs the printed manifests, unchanged, with `rocketmq up`.
+/// Runs the printed manifests, unchanged, with `rocketmq up`. They undo no later change of the old cluster.
 pub(super) fn under_up(stage: &mut Stage) -> anyhow::Result<String> {
     let load = stage.insisting_load()?;
-    let mut up = follow_under_up(stage, &stage.migrate("manifests --name moved")?)?;
+    let (old, changed) = (&stage.masters[0].address, ["grown", "closed", "deleted"]);
+    for topic in changed {
+        stage.remote.put_topic(old, topic, 2, 6)?;
+    }
+    let manifests = stage.migrate("manifests --name moved")?;
+    stage.remote.put_topic(old, "grown", 8, 6)?;
+    stage.remote.put_topic(old, "closed", 2, 4)?;
+    stage.remote.delete_topic(old, "deleted")?;
+    let mut up = follow_under_up(stage, &manifests)?;
     stage.begin_cut_over(5)?;
     up.wait_for_line(LIMIT, "report", |line| line.starts_with('{').then_some(()))?;
     stage.expect_our_route(0)?;
+    let response = stage.remote.call(
+        &stage.routed(0)?,
+        Command::request(code::GET_ALL_TOPIC_CONFIG),
+    )?;
+    let topics = TopicConfigWrapper::from_json(&response.body)?.topic_config_table;
+    let shapes = changed.map(|name| topics.get(name).map(|it| (it.read_queue_nums, it.perm)));
+    anyhow::ensure!(
+        shapes == [Some((8, 6)), Some((2, 4)), None],
+        "the manifests made {shapes:?} of {changed:?}"
+    );
+    let log = std::fs::read_to_string(up.log())?;
+    let is_reported = |name: &&str| log.contains(&format!("cannot apply topic {name}"));
+    anyhow::ensure!(
+        changed.iter().all(is_reported),
+        "a difference is not reported:\n{log}"
+    );
     stage.stop(load)?;
     stage.judge()
 }

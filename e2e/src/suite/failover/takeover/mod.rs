@@ -2,10 +2,13 @@
 //!
 //! **Invariant:** every test has a Java cluster of its own, and one runs at a time.
 
+mod due;
 mod faults;
 mod light;
 mod live;
+mod messages;
 mod old;
+mod past;
 mod rate;
 mod remote;
 mod routes;
@@ -50,6 +53,45 @@ const OTHERS: &[Test] = &[
             ..Plan::PAIR
         },
         live::migrate,
+    ),
+    (
+        "a 4.7.1 master with a past is taken over",
+        past::plan(Release::V4_7),
+        past::cut_over,
+    ),
+    (
+        "a 4.9.4 master with a past is taken over",
+        past::plan(Release::V4_9_4),
+        past::cut_over,
+    ),
+    (
+        "a 5.1.4 master with a past is taken over",
+        past::plan(Release::V5_1),
+        past::cut_over,
+    ),
+    (
+        "a 5.3.1 master with a past is taken over",
+        past::plan(Release::V5_3),
+        past::cut_over,
+    ),
+    (
+        "a 5.5.1 master with a past is taken over",
+        past::plan(Release::V5_5_1),
+        past::cut_over,
+    ),
+    (
+        "a master with its tables in RocksDB is taken over while it runs",
+        Plan {
+            release: Release::V5_3,
+            keys: &[("storeType", "defaultRocksDB")],
+            ..Plan::LONE
+        },
+        due::cut_over,
+    ),
+    (
+        "an abort makes up for what was skipped behind the fence",
+        past::plan(Release::V5_1),
+        due::abort,
     ),
     (
         "light queues, lite topics and their offsets are taken over",

@@ -77,7 +77,7 @@ impl Server {
             ("namesrvAddr", self.address.clone()),
             ("osPageCacheBusyTimeOutMills", "10000".to_owned()),
         ];
-        if self.release == Release::V5_5 {
+        if self.release >= Release::V5_3 {
             own.extend(for_tests());
             // Java's default, because a follower learns only the timer progress that was flushed.
             own.push(("timerFlushIntervalMs", "1000".to_owned()));

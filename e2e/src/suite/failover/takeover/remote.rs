@@ -15,7 +15,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 
 const REQUEST: Duration = Duration::from_secs(10);
-const QUEUES: &str = "4";
+pub(super) const QUEUES: i32 = 4;
 /// The topic that only makes a log long.
 pub(super) const BALLAST: &str = "ballast";
 const BALLAST_BYTES: usize = 4096;
@@ -45,16 +45,38 @@ impl Remote {
     }
 
     pub(crate) fn create_topic(&self, broker: &str, topic: &str) -> anyhow::Result<()> {
+        self.put_topic(broker, topic, QUEUES, 6)
+    }
+
+    pub(super) fn put_topic(
+        &self,
+        broker: &str,
+        topic: &str,
+        queues: i32,
+        perm: i32,
+    ) -> anyhow::Result<()> {
         let request = Command::request(code::UPDATE_AND_CREATE_TOPIC)
             .with_ext("topic", topic)
             .with_ext("defaultTopic", "TBW102")
-            .with_ext("readQueueNums", QUEUES)
-            .with_ext("writeQueueNums", QUEUES)
-            .with_ext("perm", "6")
+            .with_ext("readQueueNums", queues.to_string())
+            .with_ext("writeQueueNums", queues.to_string())
+            .with_ext("perm", perm.to_string())
             .with_ext("topicFilterType", "SINGLE_TAG")
             .with_ext("topicSysFlag", "0")
             .with_ext("order", "false");
         self.call(broker, request).map(drop)
+    }
+
+    pub(super) fn delete_topic(&self, broker: &str, topic: &str) -> anyhow::Result<()> {
+        let request = Command::request(code::DELETE_TOPIC_IN_BROKER).with_ext("topic", topic);
+        self.call(broker, request).map(drop)
+    }
+
+    /// Returns the response, whatever its code.
+    pub(super) fn exchange(&self, address: &str, request: Command) -> anyhow::Result<Command> {
+        Ok(self
+            .runtime
+            .block_on(self.client.call(address, request, REQUEST * patience()))?)
     }
 
     /// Makes a broker's log longer by at least so many MiB.
@@ -88,10 +110,14 @@ impl Remote {
     }
 
     pub(super) fn log_end(&self, broker: &str) -> anyhow::Result<u64> {
+        self.runtime_number(broker, "commitLogMaxOffset")
+    }
+
+    pub(super) fn runtime_number(&self, broker: &str, key: &str) -> anyhow::Result<u64> {
         let response = self.call(broker, Command::request(code::GET_BROKER_RUNTIME_INFO))?;
         let figures: serde_json::Value = serde_json::from_slice(&response.body)?;
-        let end = figures["table"]["commitLogMaxOffset"].as_str();
-        Ok(end.context("no end of the log")?.parse()?)
+        let number = figures["table"][key].as_str();
+        Ok(number.with_context(|| format!("no {key}"))?.parse()?)
     }
 
     pub(super) fn status(&self, broker: &str) -> anyhow::Result<MigrationStatus> {

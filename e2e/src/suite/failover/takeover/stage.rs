@@ -87,17 +87,19 @@ impl Plan {
     };
 
     pub(super) fn topics(&self) -> &'static [&'static str] {
-        match self.release {
-            Release::V5_5 => &TOPICS,
-            Release::V4_5 | Release::V4_9 => &TOPICS[..4],
+        if self.release.is_v5() {
+            &TOPICS
+        } else {
+            &TOPICS[..4]
         }
     }
 
     /// Who administers the old cluster, if it enforces access control.
     pub(super) fn administrator(&self) -> Option<Login> {
-        self.acl.then_some(match self.release {
-            Release::V5_5 => ROOT,
-            Release::V4_5 | Release::V4_9 => ADMINISTRATOR,
+        self.acl.then_some(if self.release.is_v5() {
+            ROOT
+        } else {
+            ADMINISTRATOR
         })
     }
 

@@ -1,27 +1,23 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars of an official 4.x release: NameServer, broker and client. The migration tests choose the version. -->
+<!-- The jars of an official release: one server and the client. The migration tests choose the version and the server. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
   <modelVersion>4.0.0</modelVersion>
   <groupId>rmq.e2e</groupId>
-  <artifactId>official-servers-4</artifactId>
+  <artifactId>official-servers</artifactId>
   <version>0.1.0</version>
   <packaging>pom</packaging>
 
   <properties>
     <rocketmq.version>4.9.7</rocketmq.version>
+    <rocketmq.server>broker</rocketmq.server>
   </properties>
 
   <dependencies>
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
-      <artifactId>rocketmq-namesrv</artifactId>
-      <version>${rocketmq.version}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.rocketmq</groupId>
-      <artifactId>rocketmq-broker</artifactId>
+      <artifactId>rocketmq-${rocketmq.server}</artifactId>
       <version>${rocketmq.version}</version>
     </dependency>
   </dependencies>

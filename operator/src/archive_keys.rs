@@ -10,7 +10,8 @@ use rmq_operator_api::{
     ArchiveSpec, BucketRef, PodTemplate, Promotion, RestoreFromSpec, RocketMQCluster,
     write_manifest,
 };
-use std::collections::BTreeMap;
+use rmq_protocol::header::MANIFEST_GROUPS_PREFIX;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The keys of [`archive`] that a running broker takes.
 pub const LIVE: [&str; 2] = ["archiveIntervalMillis", "archiveRecoveryWindowMillis"];
@@ -131,8 +132,9 @@ fn given(
 }
 
 /// The YAML from which the cluster can be made again, in any namespace. It has the name and the spec, without
-/// `restoreFrom` and `migrateFrom`, and without the keys and variables that look like secrets.
-pub fn manifest(cluster: &RocketMQCluster) -> Result<String, String> {
+/// `restoreFrom` and `migrateFrom`, and without the keys and variables that look like secrets. Its last line
+/// names the groups of the spec and those that are still `running`, which a restore to this moment needs.
+pub fn manifest(cluster: &RocketMQCluster, running: &[String]) -> Result<String, String> {
     let mut spec = crate::config_files::merged(cluster).spec.clone();
     // Written out, so that the object may get another name.
     spec.cluster_name = Some(cluster.cluster_name().to_owned());
@@ -158,7 +160,13 @@ pub fn manifest(cluster: &RocketMQCluster) -> Result<String, String> {
         drop_secret_variables(template);
     }
     let name = cluster.metadata.name.as_deref().unwrap_or_default();
-    write_manifest(&RocketMQCluster::new(name, spec)).map_err(|error| error.to_string())
+    let wanted = (0..spec.brokers.groups).map(|index| spec.brokers.broker_name(index));
+    let groups: BTreeSet<_> = wanted.chain(running.iter().cloned()).collect();
+    let groups = Vec::from_iter(groups).join(" ");
+    let text =
+        write_manifest(&RocketMQCluster::new(name, spec)).map_err(|error| error.to_string())?;
+    let end = if text.ends_with('\n') { "" } else { "\n" };
+    Ok(format!("{text}{end}{MANIFEST_GROUPS_PREFIX}{groups}\n"))
 }
 
 /// References to Secrets stay.
@@ -244,15 +252,22 @@ mod tests {
 
     #[test]
     fn the_kept_manifest_reads_back_without_secrets_or_its_own_source() {
-        let text = manifest(&cluster(
-            "archive: {url: 's3://a', credentialsSecret: keys}, restoreFrom: {url: 's3://b'}, \
+        let text = manifest(
+            &cluster(
+                "archive: {url: 's3://a', credentialsSecret: keys}, restoreFrom: {url: 's3://b'}, \
              configFiles: {broker.conf: \"fileReservedTime=1\\ninitAuthenticationUser=hunter2\"}, \
              brokers: {groups: 3, podTemplate: {env: [{name: TZ, value: UTC}, \
                {name: AZURE_STORAGE_ACCOUNT_KEY, value: hunter2}, \
                {name: HTTPS_PROXY, value: 'http://a:hunter2@b'}, \
                {name: AWS_SECRET_ACCESS_KEY, valueFrom: {secretKeyRef: {name: a, key: b}}}]}}",
-        ))
+            ),
+            &["broker-3".to_owned()],
+        )
         .unwrap();
+        assert!(
+            text.ends_with(": broker-0 broker-1 broker-2 broker-3\n"),
+            "{text}"
+        );
         assert!(!text.contains("hunter2"), "{text}");
         let kept = parse_manifest(&text).unwrap();
         assert_eq!((kept.metadata.namespace, kept.metadata.uid), (None, None));

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     ArchiveError, Line, Place, Storage, compacted::Mark, document, error::Damage, keys::Rank,
+    roster::Roster,
 };
 
 /// An idle group writes a head this often, which shows that its archive is still complete.
@@ -43,12 +44,18 @@ pub struct Head {
     pub checked_at: Option<i64>,
     /// The incarnation from which this one was restored.
     pub restored_from: Option<String>,
+    /// It was promoted from a standby of that incarnation, or restored from its sealed end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub took_over: bool,
     /// The writer's settings.
     pub policy: Policy,
     /// The group has durably stopped its writes, and the line holds its end.
     pub is_sealed: bool,
     /// The cluster's manifest, without secrets.
     pub manifest: Option<String>,
+    /// The cluster's groups over time, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) rosters: Vec<Roster>,
     /// The group's log.
     pub line: Line,
     /// Logs that it had before, oldest first. They restore the moments before they were replaced.
@@ -78,6 +85,12 @@ impl Head {
             Some(_) => document::COMPACTED,
             None => document::PLAIN,
         }
+    }
+
+    /// A group that still runs has written another head by this time, even if it is idle.
+    pub fn overdue_at(&self) -> i64 {
+        let silence = self.policy.interval_millis.saturating_add(2 * IDLE_MILLIS);
+        self.written_at.saturating_add(silence)
     }
 
     /// All its logs, oldest first.

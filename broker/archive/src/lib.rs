@@ -23,6 +23,7 @@ mod object;
 mod part;
 mod reader;
 mod restore;
+mod roster;
 mod storage;
 mod survey;
 #[cfg(test)]

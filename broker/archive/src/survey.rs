@@ -20,12 +20,17 @@ pub struct Incarnation {
 }
 
 impl Incarnation {
-    /// The moments that every group can restore; `None` if one can restore none. It ends with the group that is
-    /// furthest behind, which may merely be idle.
+    /// The moments that every group of the time can restore; `None` if one can restore none. It ends with the group
+    /// that is furthest behind, which may merely be idle.
     pub fn window(&self) -> Option<ArchiveWindow> {
-        let windows: Vec<_> = self.heads().map(Head::window).collect::<Option<_>>()?;
-        let from = windows.iter().map(|it| it.from).max()?;
-        let to = windows.iter().map(|it| it.to).min()?.max(from);
+        let windows = self.present().map(|head| Some((head, head.window()?)));
+        let windows: Vec<_> = windows.collect::<Option<_>>()?;
+        let first = windows.iter().map(|(_, it)| it.from).min();
+        let older = windows
+            .iter()
+            .filter(|(head, _)| !self.gained_later(head, first));
+        let from = older.map(|(_, it)| it.from).max().or(first)?;
+        let to = windows.iter().map(|(_, it)| it.to).min()?.max(from);
         self.unreadable
             .is_empty()
             .then_some(ArchiveWindow { from, to })
@@ -57,15 +62,43 @@ impl Incarnation {
         }
     }
 
-    fn heads(&self) -> impl Iterator<Item = &Head> {
+    pub(crate) fn heads(&self) -> impl Iterator<Item = &Head> {
         self.groups.iter().map(|group| &group.head)
     }
 
-    /// Whether this one had stopped, or was sealed, when `other` was restored from it.
-    fn was_succeeded_by(&self, other: &Self) -> bool {
-        let has_ended =
-            self.lifetime().to <= other.lifetime().from || self.heads().all(|it| it.is_sealed);
-        other.restored_from() == Some(&self.id) && has_ended && other.window().is_some()
+    /// The heads of the groups that have not been removed.
+    fn present(&self) -> impl Iterator<Item = &Head> {
+        let names = self.groups_at(None);
+        let groups = self.groups.iter();
+        groups
+            .filter(move |it| names.contains(&it.place.group))
+            .map(|it| &it.head)
+    }
+
+    /// Whether `other` has taken its place. A copy that began while this one was merely idle is a drill.
+    pub fn was_succeeded_by(&self, other: &Self) -> bool {
+        let (own, theirs) = (self.lifetime(), other.lifetime());
+        let is_silent = own.to <= theirs.from;
+        if is_silent && own.from < theirs.from && self.shares_volumes_with(other) {
+            return true;
+        }
+        if other.restored_from() != Some(&self.id) || self.groups.is_empty() {
+            return false;
+        }
+        let took_over = other.heads().any(|it| it.took_over);
+        if self.present().all(|it| it.is_sealed) {
+            let stored_nothing_since = |it: &Head| it.line.start_of(theirs.from) == it.line.end;
+            return took_over || self.heads().all(stored_nothing_since);
+        }
+        is_silent && (took_over || self.heads().all(|it| it.overdue_at() < theirs.to))
+    }
+
+    /// A restored log begins a new lineage, so only a cluster on kept volumes has a branch of another.
+    fn shares_volumes_with(&self, other: &Self) -> bool {
+        self.heads().any(|ours| {
+            let last = ours.line.lineage.0.last();
+            last.is_some_and(|last| other.heads().any(|it| it.line.lineage.0.contains(last)))
+        })
     }
 }
 
@@ -116,7 +149,9 @@ pub fn choose<'a>(
         // The plan then says which times there are.
         None if found.len() == 1 => found.iter().collect(),
         None => begun()
-            .filter(|it| !begun().any(|other| it.was_succeeded_by(other)))
+            .filter(|it| {
+                !begun().any(|other| it.was_succeeded_by(other) && other.window().is_some())
+            })
             .collect(),
     };
     let mut text = match (&candidates[..], named) {
@@ -137,9 +172,11 @@ pub fn choose<'a>(
             || "not restorable".to_owned(),
             |window| format!("{} to {}", format_time(window.from), format_time(window.to)),
         );
+        let source = it.restored_from().map(|id| format!(", restored from {id}"));
+        let source = source.unwrap_or_default();
         let _ = write!(
             text,
-            "{} {} ({span})",
+            "{} {} ({span}{source})",
             if at == 0 { ':' } else { ',' },
             it.id
         );

@@ -266,6 +266,11 @@ impl Writer {
         self.head.is_sealed = is_sealed;
     }
 
+    /// Notes that the cluster has taken the place of the one that it was restored from.
+    pub fn note_takeover(&mut self) {
+        self.head.took_over = true;
+    }
+
     /// Replaces the cluster's manifest, which has at most [`MANIFEST_BYTES_MAX`].
     pub fn note_manifest(&mut self, manifest: String) {
         self.head.manifest = Some(manifest);
@@ -290,6 +295,7 @@ impl Writer {
             line.expire(horizon, awaits_copy || line.retains_until().is_some());
         }
         self.compactor.begin_publishing(head, now);
+        head.note_roster(now);
         (head.policy, head.written_at) = (policy, now);
         self.first_needed = None;
         self.rank.sequence += 1;

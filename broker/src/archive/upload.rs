@@ -226,6 +226,9 @@ impl<'a> Uploader<'a> {
         if !self.tenure.leads() {
             return Ok(None);
         }
+        if writer.is_new() && crate::restore::took_over(&self.archive.shared.settings.get()) {
+            writer.note_takeover();
+        }
         self.published_end = None;
         self.checking = Checking::default();
         if self.archive.table.get().archived_offset > 0 || !writer.is_new() {

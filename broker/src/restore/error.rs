@@ -35,6 +35,19 @@ pub enum RestoreError {
         /// Its groups.
         found: Vec<String>,
     },
+    /// The group did not exist at the time to restore.
+    #[error("group {group} was added after the time to restore, and had no messages then")]
+    AddedLater {
+        /// Its name.
+        group: String,
+        /// The source.
+        incarnation: String,
+    },
+    /// Another cluster has taken the place of a standby's source.
+    #[error(
+        "incarnation {0} has taken the source's place, and this standby lacks what was sent to it: create the standby again from that incarnation, or force the promotion if it is only a copy"
+    )]
+    Succeeded(String),
     /// The source's log files have another size than this broker's.
     #[error(
         "the archived log has files of {0} bytes, and a restore keeps every offset: set mappedFileSizeCommitLog={0}"
@@ -131,7 +144,8 @@ impl RestoreError {
             Self::Archive(error) => error.reason(),
             Self::Setting(_) => "BadSettings",
             Self::FutureTime(_) => "FutureTime",
-            Self::Group { .. } => "GroupMissing",
+            Self::Group { .. } | Self::AddedLater { .. } => "GroupMissing",
+            Self::Succeeded(_) => "SourceReplaced",
             Self::FileSize(_) => "FileSizeDiffers",
             Self::Gaps(_) => "Gaps",
             Self::HoldsData(_) | Self::NotEmpty(_) => "VolumeNotEmpty",

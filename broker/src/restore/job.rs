@@ -10,8 +10,7 @@ use std::{
 };
 
 use rmq_archive::{
-    ArchiveError, Base, Catalogue, Place, RestorePlan, Storage as _, StorageError, StorageFault,
-    format_time,
+    ArchiveError, Base, Catalogue, Place, RestorePlan, StorageError, StorageFault, format_time,
 };
 use rmq_bucket::Bucket;
 use rmq_config::syntax::Syntax as _;
@@ -34,6 +33,8 @@ use crate::config::{Int, Settings};
 const SAVE_EVERY: Duration = Duration::from_secs(5);
 /// A bucket that hangs must not hold up a forced promotion, nor hide from a standby's status.
 const POLL_MAX: Duration = Duration::from_secs(20);
+/// How often a standby of a silent source checks for a successor.
+const SURVEY_EVERY: Duration = Duration::from_secs(30);
 /// A standby that lacks more shows that it copies.
 const FOLLOWING_BYTES_MAX: u64 = 1 << 30;
 /// Checksums alone take up to 4.4 % of the log's size, and queues need room too.
@@ -63,6 +64,9 @@ pub(super) struct Job {
     bucket: Option<Bucket>,
     /// The source's time between uploads.
     pub(super) interval: Duration,
+    /// The incarnation that has taken the source's place.
+    pub(super) successor: Option<String>,
+    surveyed_at: Option<Instant>,
 }
 
 impl Job {
@@ -81,6 +85,8 @@ impl Job {
             filling: None,
             bucket: None,
             interval: Duration::ZERO,
+            successor: None,
+            surveyed_at: None,
         };
         if let Some(mut filling) = filling {
             job.check_file_size(&filling.plan)?;
@@ -156,16 +162,28 @@ impl Job {
             None => source.catalogue(bucket).await?,
             Some(Filling { plan, .. }) => read_again(bucket, &plan.place).await?,
         };
-        let plan = RestorePlan::new(bucket, &catalogue, source.time).await?;
+        let mut plan = RestorePlan::new(bucket, &catalogue, source.time).await?;
         self.check_file_size(&plan)?;
-        let (progress, place) = (&self.order.progress, &plan.place);
-        // Not at every poll: a seal, before which the list must be current, comes with a new catalogue.
-        if self.source_written_at() != Some(catalogue.head.written_at)
-            || progress.source_groups().is_empty()
+        // Before a planned promotion, the result must be current.
+        if plan.is_sealed
+            || self
+                .surveyed_at
+                .is_none_or(|at| at.elapsed() >= SURVEY_EVERY)
+            || self.source_written_at() != Some(catalogue.head.written_at)
         {
-            let folder = format!("{}/{}", place.cluster, place.incarnation);
-            progress.note_source_groups(bucket.folders(&folder).await?);
+            let found = in_time(source.survey(bucket)).await?;
+            if let Some(own) = found.iter().find(|it| it.id == plan.place.incarnation) {
+                let groups = own.groups_at(source.time);
+                self.order
+                    .progress
+                    .note_source_groups(Vec::from_iter(groups));
+                let successor = found.iter().find(|it| own.was_succeeded_by(it));
+                self.successor = successor.map(|it| it.id.clone());
+            }
+            self.surveyed_at = Some(Instant::now());
         }
+        // The seal no longer marks the end of what the cluster has acknowledged.
+        plan.is_sealed &= self.successor.is_none();
         let mut filling = match earlier {
             Some(mut filling) => {
                 filling.adopt(plan)?;
@@ -300,6 +318,11 @@ impl Job {
         })?;
         let mut status = final_status(&filling, &base);
         status.notes.extend(notes);
+        if let Some(id) = self.successor.as_ref().filter(|_| filling.time.is_none()) {
+            status.notes.push(format!(
+                "incarnation {id} had taken the source's place; what was sent to it is missing here"
+            ));
+        }
         let mut settings = self.order.settings.clone();
         let compacted = filling.plan.line.compacted.as_ref();
         if !settings.has_archive() && compacted.is_some_and(|it| it.stored_bytes() > 0) {
@@ -337,6 +360,30 @@ impl Job {
         Ok(status)
     }
 
+    /// Leaves the folder empty, for a group that `incarnation` gained after the time to restore.
+    pub(super) async fn finish_empty(
+        &self,
+        incarnation: String,
+    ) -> Result<RestoreStatus, RestoreError> {
+        let group = &self.order.settings.broker_name;
+        let status = RestoreStatus {
+            incarnation,
+            phase: RestorePhase::Completed,
+            notes: vec![format!(
+                "group {group} was added after the restored moment, so it starts empty"
+            )],
+            ..RestoreStatus::default()
+        };
+        let marker = Marker::Complete(Box::new(status.clone()));
+        let saved = self.folder.run(move |folder| {
+            // An attempt with another time may have left a part of the log.
+            folder.keep(1, &(0..0))?;
+            folder.clear_derived()?;
+            marker.save(&folder.root)
+        });
+        saved.await.map(|()| status)
+    }
+
     /// The plan that is being copied.
     pub(super) fn current_plan(&self) -> Option<&RestorePlan> {
         self.filling.as_ref().map(|it| &it.plan)
@@ -353,17 +400,22 @@ fn is_following(filling: &Filling) -> bool {
     filling.follows && filling.base.is_some() && filling.lacking_bytes() <= FOLLOWING_BYTES_MAX
 }
 
-/// The catalogue that a standby follows.
-async fn read_again(bucket: &Bucket, place: &Place) -> Result<Catalogue, ArchiveError> {
-    let found = tokio::time::timeout(POLL_MAX, Catalogue::open(bucket, place)).await;
-    let found = found.map_err(|_| StorageError {
+async fn in_time<T>(
+    read: impl Future<Output = Result<T, ArchiveError>>,
+) -> Result<T, ArchiveError> {
+    let found = tokio::time::timeout(POLL_MAX, read).await;
+    found.map_err(|_| StorageError {
         fault: StorageFault::Unreachable,
         message: format!(
             "the archive did not respond within {} s: check its endpoint and the network",
             POLL_MAX.as_secs()
         ),
-    })?;
-    found?.ok_or_else(|| {
+    })?
+}
+
+/// The catalogue that a standby follows.
+async fn read_again(bucket: &Bucket, place: &Place) -> Result<Catalogue, ArchiveError> {
+    in_time(Catalogue::open(bucket, place)).await?.ok_or_else(|| {
         ArchiveError::Choice(format!(
             "the archive no longer holds {}: check the endpoint and the bucket, or force the promotion",
             place.folder()

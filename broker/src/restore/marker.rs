@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{RestoreError, filling::Filling};
 use crate::{
-    config::Settings,
+    config::{RestoreMode, Settings},
     files::{LoadError, read_json, write_json},
 };
 
@@ -70,4 +70,11 @@ pub fn restored_from(settings: &Settings) -> Option<String> {
         Ok(Some(Marker::Complete(status))) => Some(status.incarnation).filter(|it| !it.is_empty()),
         _ => None,
     }
+}
+
+/// Whether this broker's restore was meant to replace its source, unlike a drill. Reads a file.
+pub(crate) fn took_over(settings: &Settings) -> bool {
+    let marker = Marker::load(Path::new(&settings.store_path_root_dir));
+    settings.restore_mode == RestoreMode::ForcePromote
+        || matches!(marker, Ok(Some(Marker::Complete(status))) if status.is_sealed)
 }

@@ -28,8 +28,8 @@ mod source;
 mod start;
 
 pub use error::RestoreError;
-pub(crate) use marker::origin;
 pub use marker::restored_from;
+pub(crate) use marker::{origin, took_over};
 pub use offline::RestoreOptions;
 pub(crate) use offline::into_folder;
 pub use progress::Progress;

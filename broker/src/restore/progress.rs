@@ -68,7 +68,7 @@ impl Progress {
         Some(status)
     }
 
-    /// All groups of the incarnation that is restored, as this process last listed them.
+    /// The groups that the source had at the moment to restore, as this process last listed them.
     pub(crate) fn source_groups(&self) -> Vec<String> {
         self.0.lock().source_groups.clone()
     }

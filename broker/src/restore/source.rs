@@ -31,15 +31,31 @@ impl Source {
         &self,
         storage: &impl Storage,
     ) -> Result<Catalogue, RestoreError> {
-        let mut found = survey(storage, &self.cluster).await?;
-        found.retain(|it| Some(&it.id) != self.own_incarnation.as_ref());
+        let found = self.survey(storage).await?;
         let chosen = choose(
             &self.cluster,
             &found,
             self.incarnation.as_deref(),
             self.time,
         )?;
-        self.group_of(chosen).cloned()
+        let catalogue = self.group_of(chosen)?;
+        if chosen.gained_later(&catalogue.head, self.time) {
+            return Err(RestoreError::AddedLater {
+                group: catalogue.place.group.clone(),
+                incarnation: chosen.id.clone(),
+            });
+        }
+        Ok(catalogue.clone())
+    }
+
+    /// The cluster's incarnations, without the new one.
+    pub(super) async fn survey(
+        &self,
+        storage: &impl Storage,
+    ) -> Result<Vec<Incarnation>, ArchiveError> {
+        let mut found = survey(storage, &self.cluster).await?;
+        found.retain(|it| Some(&it.id) != self.own_incarnation.as_ref());
+        Ok(found)
     }
 
     fn group_of<'a>(&self, chosen: &'a Incarnation) -> Result<&'a Catalogue, RestoreError> {

@@ -217,10 +217,18 @@ impl Start {
             RestoreMode::Restore | RestoreMode::Wait | RestoreMode::Completed => {
                 // Also now, so that nobody learns of it only after hours of copying.
                 self.check_may_serve().await?;
-                job.catch_up(false).await?;
+                match job.catch_up(false).await {
+                    Err(RestoreError::AddedLater { incarnation, .. }) => {
+                        return Ok(Turn::Done(Box::new(job.finish_empty(incarnation).await?)));
+                    }
+                    outcome => outcome?,
+                }
             }
             RestoreMode::Standby | RestoreMode::Promote => {
                 job.catch_up(true).await?;
+                if let Some(successor) = &job.successor {
+                    return Err(RestoreError::Succeeded(successor.clone()));
+                }
                 let promotes = mode == RestoreMode::Promote;
                 if !(promotes && job.is_sealed()) {
                     self.order.progress.enter(RestorePhase::Following);

@@ -121,3 +121,66 @@ fn an_incarnation_is_chosen_only_if_no_other_could_be_meant() {
     );
     assert_eq!(chosen(Some("i"), None).unwrap(), "i");
 }
+
+/// A cluster that was restored from `i`, and has written at `now`.
+fn copy(storage: &MemoryStorage, now: i64) -> Master<'_> {
+    let mut copy = Master::first(storage, place("j"), 1, now);
+    copy.writer.head.restored_from = Some("i".into());
+    copy.send(now + 1).unwrap();
+    copy
+}
+
+fn latest(storage: &MemoryStorage) -> Option<String> {
+    let found = done(survey(storage, "orders")).unwrap();
+    Some(choose("orders", &found, None, None).ok()?.id.clone())
+}
+
+#[test]
+fn a_copy_of_an_idle_source_is_the_latest_only_once_it_has_outlived_or_replaced_it() {
+    for takes_over in [false, true] {
+        let storage = MemoryStorage::default();
+        Master::first(&storage, place("i"), 1, HOUR).send_at(1..=1);
+        let mut copy = copy(&storage, HOUR + 10);
+        assert_eq!(latest(&storage), None);
+        if takes_over {
+            copy.writer.note_takeover();
+            copy.send(HOUR + 20).unwrap();
+        } else {
+            copy.send_at(2..=2);
+        }
+        assert_eq!(latest(&storage).unwrap(), "j");
+    }
+}
+
+#[test]
+fn a_later_seal_does_not_make_a_drill_the_successor() {
+    let storage = MemoryStorage::default();
+    let mut source = Master::first(&storage, place("i"), 1, HOUR);
+    source.send_at(1..=1);
+    copy(&storage, 2 * HOUR);
+    source.writer.note_sealed(true);
+    source.send_at(3..=3);
+    assert_eq!(latest(&storage), None);
+}
+
+#[test]
+fn a_group_belongs_to_the_moments_between_its_addition_and_its_removal() {
+    let storage = MemoryStorage::default();
+    let named = |group: &str| Place {
+        group: group.to_owned(),
+        ..place("i")
+    };
+    let mut first = Master::first(&storage, named("a"), 1, HOUR);
+    first.send_at(1..=1);
+    Master::first(&storage, named("b"), 1, 2 * HOUR).send_at(2..=2);
+    for (hour, groups) in [(3, "a b"), (4, "a"), (5, "a b"), (6, "a")] {
+        first
+            .writer
+            .note_manifest(format!("spec: 1\n# broker groups: {groups}\n"));
+        first.send_at(hour..=hour);
+    }
+    let found = done(survey(&storage, "orders")).unwrap();
+    let counts = [1, 2, 3, 4, 5, 6].map(|hour| found[0].groups_at(Some(hour * HOUR)).len());
+    assert_eq!(counts, [1, 2, 2, 1, 2, 1]);
+    assert_eq!(found[0].window().unwrap().to, 6 * HOUR);
+}

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::{
     Source, SourceArgs,
-    source::{expected_groups, missing_groups},
+    source::{groups_at, missing_groups},
     words,
 };
 use crate::{
@@ -91,6 +91,7 @@ async fn build(
         notes.push(note.to_owned());
         minimal(&found.name, incarnation)?
     };
+    notes.extend(fit_groups(&mut cluster, &groups_at(incarnation, time)));
     let connection = connection(&source.settings, &cluster);
     if source.settings.ca_file.is_some() && connection.ca_bundle.is_none() {
         notes.push("name the CA of --ca-file in spec.restoreFrom.caBundle".to_owned());
@@ -113,6 +114,24 @@ async fn build(
     Ok((cluster, notes))
 }
 
+/// Gives the last manifest the groups of the moment to restore, and says so if they differ.
+fn fit_groups(cluster: &mut RocketMQCluster, names: &BTreeSet<String>) -> Option<String> {
+    let brokers = &mut cluster.spec.brokers;
+    let count = names
+        .iter()
+        .filter_map(|name| brokers.index_of(name))
+        .max()?
+        .saturating_add(1);
+    let last = std::mem::replace(&mut brokers.groups, count);
+    brokers.group_overrides.retain_mut(|it| {
+        it.groups.retain(|index| *index < count);
+        !it.groups.is_empty()
+    });
+    (last != count).then(|| {
+        format!("spec.brokers.groups is {count}, as at that moment; the cluster's last manifest has {last}")
+    })
+}
+
 /// Plans the restore of every group, and returns what the user should know about it.
 async fn check(
     source: &Source,
@@ -121,12 +140,15 @@ async fn check(
     accept_gaps: bool,
 ) -> anyhow::Result<Vec<String>> {
     let (mut notes, mut has_gaps) = (Vec::new(), false);
-    let expected = expected_groups(incarnation);
+    let expected = groups_at(incarnation, time);
     for catalogue in &incarnation.groups {
         let group = &catalogue.place.group;
-        if !expected.is_empty() && !expected.contains(group) {
+        if incarnation.gained_later(&catalogue.head, time) {
+            continue;
+        }
+        if !expected.contains(group) {
             notes.push(format!(
-                "{group} is in the archive, but was removed from the manifest; raise \
+                "{group} is in the archive, but was not in the cluster at that moment; raise \
                  spec.brokers.groups to restore it"
             ));
             continue;
@@ -142,7 +164,9 @@ async fn check(
     }
     let unreadable = incarnation.unreadable.iter();
     notes.extend(unreadable.map(|(group, error)| format!("{group} cannot be restored: {error}")));
-    let missing = missing_groups(incarnation).into_iter();
+    let missing = missing_groups(incarnation)
+        .into_iter()
+        .filter(|it| expected.contains(it));
     notes.extend(missing.map(|group| format!("{group} cannot be restored: it has no archive")));
     Ok(notes)
 }

@@ -18,7 +18,7 @@ use clap::Subcommand;
 use crate::admin::output::Output;
 pub(crate) use manifest::manifest_for;
 use source::{Source, SourceArgs};
-pub(crate) use source::{expected_groups, url_of};
+pub(crate) use source::{groups_at, url_of};
 
 /// Below `rocketmq archive --help`.
 const EXAMPLES: &str = "\

@@ -2,7 +2,10 @@
 //!
 //! **Invariant:** no flag takes a credential, and a cluster is chosen only if no other could be meant.
 
-use std::path::{Component, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Component, PathBuf},
+};
 
 use anyhow::{Context as _, bail, ensure};
 use rmq_archive::{Incarnation, Storage as _, check_name, choose, survey};
@@ -173,7 +176,7 @@ impl Cluster {
 }
 
 /// The groups that the stored manifest names; none if there is no manifest that this release reads.
-pub(crate) fn expected_groups(incarnation: &Incarnation) -> Vec<String> {
+fn expected_groups(incarnation: &Incarnation) -> Vec<String> {
     let manifest = incarnation.manifest();
     let Some(Ok(cluster)) = manifest.map(rmq_operator_api::parse_manifest) else {
         return Vec::new();
@@ -183,6 +186,24 @@ pub(crate) fn expected_groups(incarnation: &Incarnation) -> Vec<String> {
     (0..brokers.groups.min(1024))
         .map(|index| brokers.broker_name(index))
         .collect()
+}
+
+/// The groups that a restore to `time` needs.
+pub(crate) fn groups_at(incarnation: &Incarnation, time: Option<i64>) -> BTreeSet<String> {
+    let (mut names, last) = (incarnation.groups_at(time), expected_groups(incarnation));
+    if incarnation.records_groups(time) || last.is_empty() {
+        return names;
+    }
+    // An earlier release wrote it: a group that the last manifest lacks was removed when it fell silent.
+    for group in &incarnation.groups {
+        if !last.contains(&group.place.group)
+            && time.is_none_or(|time| time > group.head.overdue_at())
+        {
+            names.remove(&group.place.group);
+        }
+    }
+    names.extend(missing_groups(incarnation));
+    names
 }
 
 /// The groups that the stored manifest names, and that have no catalogue.

@@ -10,3 +10,6 @@ pub const SEAL_ARCHIVE: i32 = 10_982;
 pub const UNSEAL_ARCHIVE: i32 = 10_983;
 /// Has a master upload what is confirmed without waiting for the interval. Responds with the status.
 pub const FLUSH_ARCHIVE: i32 = 10_984;
+
+/// Begins the last line of an archived manifest, a comment that lists the running groups with spaces between them.
+pub const MANIFEST_GROUPS_PREFIX: &str = "# broker groups: ";

@@ -250,7 +250,8 @@ impl LocalArchive {
             }
             let files = secrets::provide(dir, spec.bucket(), contents, &mut notes)?;
             this.add_archive_keys(plan, spec, &files);
-            this.manifest = Some(archive_keys::manifest(cluster).map_err(ArchiveError::Manifest)?);
+            this.manifest =
+                Some(archive_keys::manifest(cluster, &[]).map_err(ArchiveError::Manifest)?);
         }
         let annotations = cluster.metadata.annotations.as_ref();
         if let Some(urls) = annotations.and_then(|it| it.get(ANNOTATION_GIVE_UP_ARCHIVE)) {

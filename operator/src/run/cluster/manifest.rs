@@ -19,7 +19,9 @@ pub(super) async fn store(hands: &Hands<'_>) {
     if !uploads.is_on() || desired.paused || held(observed, desired).is_some() {
         return;
     }
-    let text = match archive_keys::manifest(parts.cluster) {
+    let running = observed.groups.values().filter(|it| it.has_objects);
+    let running: Vec<_> = running.map(|it| it.broker_name.clone()).collect();
+    let text = match archive_keys::manifest(parts.cluster, &running) {
         Ok(text) => text,
         Err(error) => return tracing::warn!(error, "cannot write the manifest for the archive"),
     };

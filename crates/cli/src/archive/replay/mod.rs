@@ -96,10 +96,12 @@ struct View<'a> {
     bytes: u64,
     retries: u64,
     groups: Vec<&'a Tally>,
+    /// They may hold further messages of the range.
+    omitted_incarnations: Vec<&'a str>,
 }
 
 impl<'a> View<'a> {
-    fn of(plan: &'a Plan, dry_run: bool) -> Self {
+    fn of(plan: &'a Plan, dry_run: bool, omitted_incarnations: Vec<&'a str>) -> Self {
         let groups: Vec<_> = plan.groups.iter().map(|it| &it.tally).collect();
         Self {
             topic: &plan.request.topic,
@@ -111,6 +113,7 @@ impl<'a> View<'a> {
             bytes: groups.iter().map(|it| it.bytes).sum(),
             retries: groups.iter().map(|it| it.retries).sum(),
             groups,
+            omitted_incarnations,
         }
     }
 
@@ -137,6 +140,10 @@ impl<'a> View<'a> {
                 "; {} retries may have stored a second copy",
                 self.retries
             );
+        }
+        if !self.omitted_incarnations.is_empty() {
+            let ids = visible(&self.omitted_incarnations.join(", "));
+            let _ = write!(text, "; not covered: incarnation {ids}");
         }
         text
     }
@@ -204,6 +211,7 @@ pub(super) async fn run(source: &Source, args: &ReplayArgs, out: Output) -> anyh
         note_ends(incarnation, times);
         Plan::new(&source.bucket, incarnation, request, times).await?
     };
+    let omitted = name_omitted(&cluster.incarnations, incarnation, plan.times);
     let live = if args.dry_run {
         None
     } else {
@@ -227,7 +235,7 @@ pub(super) async fn run(source: &Source, args: &ReplayArgs, out: Output) -> anyh
     };
     let outcome = until_stopped(&drive).await;
     let plan = drive.plan.into_inner();
-    let view = View::of(&plan, args.dry_run);
+    let view = View::of(&plan, args.dry_run, omitted);
     match outcome {
         Err(error) if !args.dry_run => Err(anyhow!(
             "{}; {} messages are sent, and the same command resumes from {}",
@@ -245,6 +253,38 @@ pub(super) async fn run(source: &Source, args: &ReplayArgs, out: Output) -> anyh
     out.answer(&view, View::text)?;
     note_empty(incarnation, &view);
     name_gaps(&plan, args.accept_gaps)
+}
+
+/// Names the other incarnations that may hold messages of the range. They are not replayed along, because a restore
+/// may have been meant to drop those messages, and a drill's are not the cluster's.
+fn name_omitted<'a>(
+    all: &'a [Incarnation],
+    read: &'a Incarnation,
+    times: ArchiveWindow,
+) -> Vec<&'a str> {
+    let others = all
+        .iter()
+        .filter(|it| it.id != read.id && plan::overlaps(it.lifetime(), times));
+    let mut ids: Vec<_> = others.map(|it| it.id.as_str()).collect();
+    let is_elsewhere = |id: &&str| all.iter().all(|it| it.id != *id);
+    let spans_restore = times.from < read.lifetime().from;
+    ids.extend(
+        read.restored_from()
+            .filter(|id| spans_restore && is_elsewhere(id)),
+    );
+    for id in &ids {
+        let url = if is_elsewhere(id) {
+            " and the --url of its archive"
+        } else {
+            ""
+        };
+        let (id, read) = (visible(id), visible(&read.id));
+        say!(
+            "warning: this replay reads only incarnation {read}, but {id} also ran in this range; \
+             replay it with --incarnation {id}{url}. Messages that a restore copied are in both"
+        );
+    }
+    ids
 }
 
 /// A misspelt topic or a wrong time must not look like a replay that worked.

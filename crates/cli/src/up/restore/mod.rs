@@ -70,11 +70,7 @@ async fn source_groups(cluster: &LocalCluster) -> Option<Vec<String>> {
     let time = source.time.as_deref();
     let time = time.and_then(|it| Some(it.parse::<jiff::Timestamp>().ok()?.as_millisecond()));
     let chosen = choose(name, &found, source.incarnation.as_deref(), time).ok()?;
-    // A group that was removed on purpose stays in the archive, but not in its manifest.
-    let expected = crate::archive::expected_groups(chosen);
-    let archived = chosen.groups.iter().map(|it| it.place.group.clone());
-    let is_needed = |group: &String| expected.is_empty() || expected.contains(group);
-    Some(archived.filter(is_needed).collect())
+    Some(Vec::from_iter(crate::archive::groups_at(chosen, time)))
 }
 
 /// Returns when every group has its data: at once without a source, and never for a standby.

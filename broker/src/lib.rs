@@ -17,6 +17,7 @@ mod forward;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod integrity;
+mod kv;
 mod lite;
 mod metadata;
 mod metrics;

@@ -16,6 +16,10 @@ pub mod peer {
     pub const GET_USER_TABLE: i32 = 10_971;
     /// Has a replica copy the state of a migration from its master now.
     pub const SYNC_MIGRATION: i32 = 10_989;
+    /// The deletions of topics and consumer groups that the group has dealt with.
+    pub const GET_DELETION_TABLE: i32 = 11_041;
+    /// The group's copy of the NameServers' KV entries.
+    pub const GET_KV_BACKUP: i32 = 11_042;
     /// The whole table of quotas.
     pub const GET_QUOTA_TABLE: i32 = 10_997;
     /// A master and a replica exchange what each has read of the quotas that they share.

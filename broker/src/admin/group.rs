@@ -163,7 +163,7 @@ pub(crate) fn delete_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 }
 
 /// Deletes nothing if a name is illegal.
-fn delete_all(shared: &Shared, groups: &[String], clean_offset: bool) -> Answer {
+pub(super) fn delete_all(shared: &Shared, groups: &[String], clean_offset: bool) -> Answer {
     for group in groups.iter().filter(|it| !is_light_group(it)) {
         GroupName::check(group).map_err(|error| Failure::from(error).about(group))?;
     }

@@ -12,6 +12,7 @@ pub(crate) mod activity;
 pub(crate) mod assign;
 pub(crate) mod cold;
 pub(crate) mod config;
+pub(crate) mod deletion;
 pub(crate) mod delivery;
 pub(crate) mod group;
 pub(crate) mod history;

@@ -247,7 +247,7 @@ pub(crate) fn delete_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     Ok(success())
 }
 
-fn delete_with_retries(shared: &Arc<Shared>, topic: &str) -> Result<(), Failure> {
+pub(super) fn delete_with_retries(shared: &Arc<Shared>, topic: &str) -> Result<(), Failure> {
     let topics = shared.tables.topics();
     let mut doomed = vec![topic.to_owned()];
     if shared.settings.get().clear_retry_topic_on_delete {

@@ -125,6 +125,8 @@ impl Broker {
             StartError::Setting(format!("opening the store panicked: {error}"))
         })??;
         let shared = Arc::clone(&features.shared);
+        features.deletions.before_serving().await;
+        features.kv_backup.before_serving().await;
         forwarding.attach(&shared, Arc::<Features>::downgrade(&features));
         let client = shared.registrar.client(shared.tls.client_security());
         let ports = early.map_or_else(|| bind(&shared.settings.get()), Ok)?;
@@ -136,6 +138,8 @@ impl Broker {
             fast: listeners.get(1).map(Listener::local_addr),
         };
         tasks.spawn(register::run(Arc::clone(&shared), client.clone(), asks));
+        tasks.spawn(Arc::clone(&features.deletions).run());
+        tasks.spawn(Arc::clone(&features.kv_backup).run());
         tasks.spawn(upkeep::run(Arc::clone(&features)));
         tasks.spawn(integrity::scrub(Arc::clone(&features.integrity)));
         tasks.spawn(integrity::repair(Arc::clone(&features.integrity)));

@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 
 use super::{listener::Arrivals, local_time};
 use crate::{
+    admin,
     archive::{self, Archive, ArchiveReads},
     config::{
         self, FlushDiskType, Identity, LiveSettings, Settings, parse_addresses, parse_levels,
@@ -25,6 +26,7 @@ use crate::{
     features::Features,
     forward::Forwarding,
     integrity::Integrity,
+    kv::{Deletions, KvBackup},
     lite::Lite,
     metadata::{ConfigTable, add_system_topics, align_template, restore_topics},
     metrics::Stats,
@@ -247,6 +249,12 @@ fn open_features(
     })?;
     let lite = Arc::new(Lite::new(shared.clone()));
     let users = Arc::new(Users::new(shared.clone()));
+    let deletions = Arc::new(Deletions::open(
+        shared.clone(),
+        folder,
+        admin::deletion::repeat,
+    )?);
+    let kv_backup = Arc::new(KvBackup::open(shared.clone(), folder)?);
     let quotas = Quotas::new(shared.clone());
     let follower = Arc::new(Follower::new(shared.clone()));
     let cut_overs = Arc::new(CutOvers::new(shared.clone(), follower.clone()));
@@ -267,6 +275,8 @@ fn open_features(
         quotas.clone(),
         Arc::new(HistoryUpkeep(shared.clone())),
         archive.clone(),
+        deletions.clone(),
+        kv_backup.clone(),
     ];
     let registry = Arc::new(Registry::new(
         tables,
@@ -297,6 +307,8 @@ fn open_features(
         timers,
         transactions,
         users,
+        deletions,
+        kv_backup,
         quotas,
         archive,
         follower,

@@ -64,6 +64,7 @@ fn upload_after(archive: &Archive, change: impl FnOnce() -> Result<(), Failure>)
     }
     // The rows ask for no role, because a sealed master refuses the requests that do.
     shared.role.check_role(Needs::Progress)?;
+    shared.each_subsystem(|it| it.before_upload());
     change()?;
     log_changes(shared);
     if let Some(replication) = shared.role.member() {

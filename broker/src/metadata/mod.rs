@@ -27,7 +27,7 @@ pub(crate) use restore::restore_topics;
 pub(crate) use rmq_protocol::body::{PERM_READ, PERM_WRITE};
 pub(crate) use system_topics::PERM_INHERIT;
 pub(crate) use system_topics::{add_system_topics, align_template, system_topics};
-pub(crate) use table::{Changed, ConfigTable, Kind, StoredQuota, TakeOverError};
+pub(crate) use table::{Changed, ConfigTable, Kind, Row, RowValue, StoredQuota, TakeOverError};
 pub(crate) use topics::{TopicProblem, check_attributes, check_settings};
 
 /// In the response to code 43, ours: this member's tables are known to lack changes.

@@ -4,6 +4,7 @@
 //! changes it has: after a step of its own it would take the next one for known, and never have it.
 
 mod quotas;
+mod rows;
 mod users;
 
 use std::{
@@ -34,6 +35,7 @@ use super::{
 use crate::files::{self, LoadError, PersistError};
 
 pub(crate) use quotas::StoredQuota;
+pub(crate) use rows::{Row, RowValue};
 
 /// How a whole table begins, and a single change does not.
 const FILE_START: &[u8] = br#"{"dataVersion""#;

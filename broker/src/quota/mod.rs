@@ -51,15 +51,7 @@ pub(crate) struct Quotas {
 
 impl Quotas {
     pub(crate) fn new(shared: Arc<Shared>) -> Arc<Self> {
-        let table = &shared.limits.table;
-        table.report_to(shared.tables.health());
-        if let Some(replication) = shared.role.member() {
-            table.note_changes(&replication.metadata.changes);
-            // A file that is older than its journal then falls behind its stamp, and is rebuilt from the log.
-            table.rewind();
-        } else if let Some(log) = shared.role.change_log() {
-            table.note_own_changes(&log.changes);
-        }
+        shared.attach_table(&shared.limits.table);
         shared.refresh_all_quotas();
         Arc::new_cyclic(|this| Self {
             shared,

@@ -61,7 +61,7 @@ pub(crate) async fn run(shared: Arc<Shared>, client: Client, mut asks: mpsc::Rec
             tokio::time::sleep(left).await;
             continue;
         }
-        let id = wire::route_id(&state.shared);
+        let id = wire::route_id(&state.shared).filter(|_| !state.shared.registrar.is_held());
         if let Some(id) = id {
             state.start_due(id);
         }

@@ -220,6 +220,7 @@ impl<'a> Group<'a> {
         let is_known = |config: &Arc<TopicConfig>| config.topic_name == header.topic;
         if !self.topic.as_ref().is_some_and(is_known) {
             check::check_name(&header.topic)?;
+            self.shared.tables.check_served(&header.topic)?;
             self.topic = self.shared.tables.topics().get(&header.topic);
         }
         let Some(config) = &self.topic else {

@@ -5,7 +5,7 @@
 use rmq_protocol::remoting::response_code;
 use rmq_types::CommitLogOffset;
 
-use super::{ReplicatedTable, Stamp, Subsystem};
+use super::{ReplicatedTable, Shared, Stamp, Subsystem};
 use crate::metadata::{Changes, ConfigTable, Kind, TakeOverError};
 
 /// A feature with one such table, from which it derives what requests read.
@@ -20,6 +20,20 @@ pub(crate) trait OptionalTable: Subsystem {
 
     /// The table has taken this change from another member or, without one, all its rows.
     fn refresh_after(&self, change: Option<&[u8]>);
+}
+
+impl Shared {
+    /// Has such a table log its changes and report its failed writes.
+    pub(crate) fn attach_table<K: Kind>(&self, table: &ConfigTable<K>) {
+        table.report_to(self.tables.health());
+        if let Some(replication) = self.role.member() {
+            table.note_changes(&replication.metadata.changes);
+            // A file that is older than its journal then falls behind its stamp, and is rebuilt from the log.
+            table.rewind();
+        } else if let Some(log) = self.role.change_log() {
+            table.note_own_changes(&log.changes);
+        }
+    }
 }
 
 impl<T: OptionalTable> ReplicatedTable for T {

@@ -3,7 +3,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
         mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
     },
     time::Duration,
@@ -64,6 +64,7 @@ pub(crate) struct Registrar {
     asks: mpsc::Sender<Ask>,
     reached: AtomicUsize,
     known: AtomicUsize,
+    is_held: AtomicBool,
     /// NameServers that have us, to leave them at the end.
     pub(crate) registered: Mutex<Vec<String>>,
     /// The same of the cluster that this broker migrated from.
@@ -84,6 +85,7 @@ impl Registrar {
             asks,
             reached: AtomicUsize::new(0),
             known: AtomicUsize::new(known),
+            is_held: AtomicBool::new(false),
             registered: Mutex::default(),
         };
         (handle, receiver)
@@ -109,6 +111,17 @@ impl Registrar {
             let _ = self.asks.try_send(ask);
         }
         Announcement { answered }
+    }
+
+    /// Puts registrations off, or resumes them.
+    pub(crate) fn hold(&self, holds: bool) {
+        if self.is_held.swap(holds, Ordering::AcqRel) && !holds {
+            self.refresh();
+        }
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.is_held.load(Ordering::Acquire)
     }
 
     /// Asks for a full registration.

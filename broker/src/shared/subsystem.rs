@@ -55,6 +55,9 @@ pub(crate) trait Subsystem: Send + Sync {
     /// A topic has got queues that consumers did not see before.
     fn queues_added(&self) {}
 
+    /// A tool has asked this master to upload or seal its log: logs what the archive should have. On a worker.
+    fn before_upload(&self) {}
+
     /// A topic was deleted on this master.
     fn topic_deleted(&self, _topic: &str) {}
 

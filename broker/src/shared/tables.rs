@@ -1,9 +1,19 @@
 //! Topics, groups, offsets and the other metadata that every member of a group holds.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use parking_lot::{Mutex, MutexGuard};
-use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
+use rmq_protocol::{
+    body::{SubscriptionGroupConfig, TopicConfig},
+    remoting::response_code,
+};
 use rmq_store::MessageStore;
 use rmq_types::light;
 
@@ -22,6 +32,10 @@ pub(crate) struct Tables {
     modes: Arc<RequestModes>,
     health: Arc<WriteHealth>,
     writing: Mutex<()>,
+    /// Topics that the cluster has deleted and this group still has.
+    withheld: Mutex<BTreeSet<String>>,
+    /// Spares requests that lock.
+    withholds: AtomicBool,
 }
 
 impl Tables {
@@ -40,6 +54,8 @@ impl Tables {
             modes: Arc::new(RequestModes::open(folder)?),
             health: Arc::new(WriteHealth::new(folder)),
             writing: Mutex::default(),
+            withheld: Mutex::default(),
+            withholds: AtomicBool::new(false),
         };
         tables.topics.report_to(&tables.health);
         tables.groups.report_to(&tables.health);
@@ -68,8 +84,31 @@ impl Tables {
         self.writing.lock()
     }
 
+    /// Replaces the topics that clients may neither read nor send to, because they are about to be deleted.
+    pub(crate) fn withhold(&self, topics: BTreeSet<String>) {
+        let mut withheld = self.withheld.lock();
+        self.withholds.store(!topics.is_empty(), Ordering::Release);
+        *withheld = topics;
+    }
+
+    /// Refuses such a topic and its lite topics, with a code on which producers try another broker.
+    pub(crate) fn check_served(&self, name: &str) -> Result<(), Failure> {
+        let topic = || light::split(name).map_or(name, |(parent, _)| parent);
+        if self.withholds.load(Ordering::Acquire) && self.withheld.lock().contains(topic()) {
+            return Err(Failure::new(
+                response_code::SERVICE_NOT_AVAILABLE,
+                format!(
+                    "topic {} was deleted while this broker group was away; try again",
+                    topic()
+                ),
+            ));
+        }
+        Ok(())
+    }
+
     /// The settings of a topic or a light queue, or code 17.
     pub(crate) fn topic(&self, name: &str) -> Result<Arc<TopicConfig>, Failure> {
+        self.check_served(name)?;
         match self.topics.get(name) {
             Some(found) => Ok(found),
             None if light::is_light(name) => self.light_queue(name),

@@ -20,6 +20,7 @@ mod compatibility;
 mod config;
 mod damage;
 mod delay;
+mod deletions;
 mod delivery;
 mod fan_out;
 mod figures;

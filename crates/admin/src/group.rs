@@ -14,7 +14,7 @@ use rmq_types::{GroupName, TopicName, system};
 
 use crate::{
     AdminClient, Answers, AskError, LiteChange, Scope, Target, TargetError, TopicDeletion,
-    answers::ask_all, client::request,
+    answers::ask_all, client::request, topic_delete::Reach,
 };
 
 /// Settings to give a group; what is `None` keeps its value, or gets the default in a new group.
@@ -186,7 +186,8 @@ impl AdminClient {
             group_name: group.as_str().into(),
             clean_offset: clean_offsets,
         };
-        let delete = &request(request_code::DELETE_SUBSCRIPTIONGROUP, &header);
+        let reach = Reach::of(scope);
+        let delete = &reach.mark(request(request_code::DELETE_SUBSCRIPTIONGROUP, &header));
         let work = |addr: String| async move { self.tell(&addr, delete.clone()).await };
         let brokers = ask_all(targets.clone(), work).await;
         let mut deletion = GroupDeletion {
@@ -198,12 +199,12 @@ impl AdminClient {
             return Ok(deletion);
         }
         if let Ok(topic) = TopicName::parse(&system::retry_topic(group.as_str())) {
-            deletion.retry_topic = self.delete_own_topic(&topic, targets.clone()).await;
+            deletion.retry_topic = self.delete_own_topic(&topic, targets.clone(), reach).await;
         }
         if !keep_dead_letters
             && let Ok(topic) = TopicName::parse(&system::dlq_topic(group.as_str()))
         {
-            deletion.dead_letters = self.delete_own_topic(&topic, targets).await;
+            deletion.dead_letters = self.delete_own_topic(&topic, targets, reach).await;
         }
         Ok(deletion)
     }
@@ -214,9 +215,10 @@ impl AdminClient {
         &self,
         topic: &TopicName,
         targets: Vec<Target>,
+        reach: Reach,
     ) -> Option<TopicDeletion> {
         let was_there = self.registered_route(topic).await.is_ok();
-        let deletion = self.delete_topic_at(topic, targets, None).await;
+        let deletion = self.delete_topic_at(topic, targets, None, reach).await;
         (was_there || !deletion.is_complete()).then_some(deletion)
     }
 }

@@ -4,10 +4,10 @@
 //! that keeps it would bring the route back with its next registration.
 
 use rmq_protocol::{
-    header::{DeleteTopicFromNameServer, KvKey, TopicHeader},
-    remoting::request_code,
+    header::{DELETED_EVERYWHERE_AT, DeleteTopicFromNameServer, KvKey, TopicHeader},
+    remoting::{Command, request_code},
 };
-use rmq_types::{ClusterName, TopicName};
+use rmq_types::{Clock as _, ClusterName, SystemClock, TopicName};
 
 use crate::{
     AdminClient, Answers, AskError, Scope, Target, TargetError, answers::ask_all, client::request,
@@ -44,9 +44,38 @@ impl TopicDeletion {
     }
 }
 
+/// Which broker groups a deletion is meant for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Reach {
+    /// Only those that are asked.
+    Asked,
+    /// Also those of their cluster that are away. The time tells one deletion from the next.
+    Cluster(i64),
+}
+
+impl Reach {
+    fn cluster() -> Self {
+        Self::Cluster(SystemClock.now().millis())
+    }
+
+    pub(crate) fn of(scope: &Scope) -> Self {
+        match scope {
+            Scope::OnlyCluster | Scope::AllClusters | Scope::Cluster(_) => Self::cluster(),
+            Scope::Brokers(_) | Scope::Having(_) => Self::Asked,
+        }
+    }
+
+    pub(crate) fn mark(self, request: Command) -> Command {
+        match self {
+            Self::Asked => request,
+            Self::Cluster(at) => request.with_ext(DELETED_EVERYWHERE_AT, at.to_string()),
+        }
+    }
+}
+
 impl AdminClient {
     /// Deletes a topic with its messages on the masters of one cluster, or wherever its route says
-    /// it is, then its route (codes 215 and 216).
+    /// it is, then its route (codes 215 and 216). A group that is away deletes it when it returns.
     pub async fn delete_topic(
         &self,
         topic: &TopicName,
@@ -56,17 +85,42 @@ impl AdminClient {
             Some(name) => self.targets(&Scope::Cluster(name.clone())).await?,
             None => self.route(topic).await?.masters(),
         };
-        Ok(self.delete_topic_at(topic, targets, cluster).await)
+        let reach = Reach::cluster();
+        if cluster.is_none() {
+            self.tell_groups_without(topic, &targets, reach).await;
+        }
+        Ok(self.delete_topic_at(topic, targets, cluster, reach).await)
+    }
+
+    /// A group that read the record only later would apply it to a new, still empty topic of this name. One that
+    /// cannot be reached reads it before it serves again, so failures do not count.
+    async fn tell_groups_without(&self, topic: &TopicName, having: &[Target], reach: Reach) {
+        let mut others = self.targets(&Scope::AllClusters).await.unwrap_or_default();
+        others.retain(|other| {
+            having.iter().any(|it| it.cluster == other.cluster)
+                && having.iter().all(|it| it.broker != other.broker)
+        });
+        let work = |addr: String| async move { self.tell_to_delete(&addr, topic, reach).await };
+        drop(ask_all(others, work).await);
     }
 
     /// Deletes a topic with its messages on the broker at `addr` alone (code 215). The route loses that
     /// broker with its next registration, which ours make at once.
     pub async fn delete_topic_of(&self, addr: &str, topic: &TopicName) -> Result<(), AskError> {
+        self.tell_to_delete(addr, topic, Reach::Asked).await
+    }
+
+    async fn tell_to_delete(
+        &self,
+        addr: &str,
+        topic: &TopicName,
+        reach: Reach,
+    ) -> Result<(), AskError> {
         let header = TopicHeader {
             topic: topic.as_str().into(),
         };
         let delete = request(request_code::DELETE_TOPIC_IN_BROKER, &header);
-        self.tell(addr, delete).await
+        self.tell(addr, reach.mark(delete)).await
     }
 
     pub(crate) async fn delete_topic_at(
@@ -74,8 +128,9 @@ impl AdminClient {
         topic: &TopicName,
         targets: Vec<Target>,
         cluster: Option<&ClusterName>,
+        reach: Reach,
     ) -> TopicDeletion {
-        let work = |addr: String| async move { self.delete_topic_of(&addr, topic).await };
+        let work = |addr: String| async move { self.tell_to_delete(&addr, topic, reach).await };
         let brokers = ask_all(targets, work).await;
         if !brokers.is_complete() {
             return TopicDeletion {

@@ -82,6 +82,8 @@ fn count(features: &Features, others: &OtherReaders, tally: &mut Tally<'_>) {
         // These hold no messages.
         registry: _,
         users: _,
+        deletions: _,
+        kv_backup: _,
         routes: _,
         pulse: _,
     } = features;

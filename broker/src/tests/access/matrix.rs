@@ -7,7 +7,8 @@ use rmq_protocol::{
     remoting::{Command, request_code as code},
 };
 use rmq_requests::peer::{
-    GET_QUOTA_TABLE, GET_USER_TABLE, LIGHT_PAGE, QUEUE_ENDS, SHARE_QUOTA_READS, SYNC_MIGRATION,
+    GET_DELETION_TABLE, GET_KV_BACKUP, GET_QUOTA_TABLE, GET_USER_TABLE, LIGHT_PAGE, QUEUE_ENDS,
+    SHARE_QUOTA_READS, SYNC_MIGRATION,
 };
 
 use super::{Secured, anonymous};
@@ -122,6 +123,8 @@ const FOR_SERVERS: &[i32] = &[
     header::AUTHENTICATE,
     GET_USER_TABLE,
     GET_QUOTA_TABLE,
+    GET_DELETION_TABLE,
+    GET_KV_BACKUP,
     SHARE_QUOTA_READS,
 ];
 

@@ -2,6 +2,7 @@
 
 mod archive;
 mod archive_reads;
+mod deletions;
 mod durability;
 mod evidence;
 mod failover;

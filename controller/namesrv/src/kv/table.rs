@@ -99,7 +99,7 @@ impl KvTable {
         Self(file)
     }
 
-    pub(super) fn as_file(&self) -> &KvConfigFile {
+    pub(crate) fn as_file(&self) -> &KvConfigFile {
         &self.0
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rmq_net::{Connection, Outbox, Request, Service, admission::Class};
 use rmq_protocol::{
-    header::GET_ROSTER,
+    header::{GET_ALL_KV_CONFIG, GET_ROSTER},
     remoting::{request_code, response_code},
 };
 
@@ -37,7 +37,7 @@ enum Place {
 
 /// Every code but 105, which is open and does not pass through here.
 #[rustfmt::skip]
-static HANDLERS: [(i32, Class, Place, Handler); 23] = [
+static HANDLERS: [(i32, Class, Place, Handler); 24] = [
     (request_code::PUT_KV_CONFIG, Class::AdminChange, Place::Away, kv::put),
     (request_code::GET_KV_CONFIG, Class::Open, Place::Here, kv::get),
     (request_code::DELETE_KV_CONFIG, Class::AdminChange, Place::Away, kv::delete),
@@ -60,6 +60,7 @@ static HANDLERS: [(i32, Class, Place, Handler); 23] = [
     (request_code::ADD_WRITE_PERM_OF_BROKER, Class::AdminChange, Place::Here, cluster::add_write_perm),
     (request_code::GET_BROKER_MEMBER_GROUP, Class::Open, Place::Here, broker::members),
     (request_code::BROKER_HEARTBEAT, Class::Server, Place::Here, broker::heartbeat),
+    (GET_ALL_KV_CONFIG, Class::AdminRead, Place::Away, kv::all),
     (GET_ROSTER, Class::Open, Place::Here, roster::get),
 ];
 

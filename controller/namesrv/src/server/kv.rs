@@ -1,4 +1,4 @@
-//! KV configuration requests (100, 101, 102, 219). Putting and deleting write a file: they run on
+//! KV configuration requests (100, 101, 102, 219, 11040). Putting and deleting write a file: they run on
 //! the housekeeping thread.
 
 use rmq_protocol::{
@@ -86,4 +86,11 @@ pub(super) fn list(core: &Core, call: &Call<'_>) -> Handled {
             format!("No config item, Namespace: {}", echo(&header.namespace)),
         )),
     }
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "the signature of a handler")]
+pub(super) fn all(core: &Core, call: &Call<'_>) -> Handled {
+    Ok(call
+        .success()
+        .with_body(core.kv.table().as_file().to_json()))
 }

@@ -4,6 +4,9 @@ use std::borrow::Cow;
 
 use super::field::headers;
 
+/// Asks a NameServer of this project for all its KV entries, as a [`KvConfigFile`](crate::body::KvConfigFile).
+pub const GET_ALL_KV_CONFIG: i32 = 11_040;
+
 headers! {
     /// `GET_ROUTEINFO_BY_TOPIC` (105).
     pub struct GetRoute<'a> {

@@ -4,6 +4,10 @@ use std::borrow::Cow;
 
 use super::field::headers;
 
+/// A field of this project in codes 207 and 215: the deletion is meant for every group of the cluster, also for those
+/// that are away. The value is the tool's time in milliseconds, and must be the same for every broker.
+pub const DELETED_EVERYWHERE_AT: &str = "rmqDeletedEverywhereAt";
+
 headers! {
     /// `UPDATE_AND_CREATE_TOPIC` (17).
     pub struct CreateTopic<'a> {

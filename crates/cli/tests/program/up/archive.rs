@@ -2,6 +2,7 @@
 
 use super::{TOPIC, body_at, send, text};
 use crate::program::{Running, eventually, refusal, run, signal, write};
+use rmq_types::{Clock as _, SystemClock};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -12,16 +13,25 @@ impl Site {
     /// A running cluster that is not the quickstart, so that a restore needs the archive's manifest.
     fn start(replicas: u8) -> (Self, Running, Value) {
         let site = Self(TempDir::new().unwrap());
+        let (up, report) = site.source(2, replicas);
+        (site, up, report)
+    }
+
+    fn source(&self, groups: u8, replicas: u8) -> (Running, Value) {
+        let file = self.manifest(groups, replicas);
+        let mut up = self.up("source", &[&file, "--archive", &self.path("archive")]);
+        let report = up.json();
+        (up, report)
+    }
+
+    fn manifest(&self, groups: u8, replicas: u8) -> String {
         let manifest = format!(
             "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata: {{name: shop}}\n\
-             spec: {{version: 0.1.0, nameServer: {{replicas: 1}}, brokers: {{groups: 2, \
+             spec: {{version: 0.1.0, nameServer: {{replicas: 1}}, brokers: {{groups: {groups}, \
              replicasPerGroup: {replicas}, config: {{mappedFileSizeCommitLog: '8388608'}}}}, \
              archive: {{url: 'file:///replaced', interval: 1s}}}}\n"
         );
-        let file = write(site.0.path(), "shop.yaml", &manifest);
-        let mut up = site.up("source", &[&file, "--archive", &site.path("archive")]);
-        let report = up.json();
-        (site, up, report)
+        write(self.0.path(), "shop.yaml", &manifest)
     }
 
     fn path(&self, name: &str) -> String {
@@ -147,4 +157,131 @@ fn a_forced_promotion_needs_neither_the_source_nor_its_archive() {
     let mut promoted = site.up("standby", &["--promote", "--force"]);
     assert_eq!(body_at(&promoted.json(), &place), b"kept");
     promoted.said("the promotion was forced");
+}
+
+#[test]
+fn a_standby_names_the_one_that_was_promoted_before_it_and_refuses_a_planned_promotion() {
+    let (site, _source, report) = Site::start(0);
+    admin(&report, &["archive", "seal"]).unwrap();
+    let archive = site.path("archive");
+    let flags = [
+        "--restore-from",
+        &archive,
+        "--standby",
+        "--archive",
+        &archive,
+    ];
+    for name in ["first", "second"] {
+        let mut standby = site.up(name, &flags);
+        standby.json();
+        assert!(standby.terminate().success());
+    }
+    let mut first = site.up("first", &["--promote", "--archive", &archive]);
+    admin(&first.json(), &["archive", "flush"]).unwrap();
+    let mut second = site.up("second", &["--promote"]);
+    second.said("has taken the source's place");
+    drop(second);
+    site.up("second", &["--promote", "--force"])
+        .said("what was sent to it is missing here");
+}
+
+#[test]
+fn a_drill_is_not_taken_for_the_latest_and_a_replay_names_the_incarnation_that_it_omits() {
+    let (site, source, report) = Site::start(0);
+    admin(&report, &["archive", "flush"]).unwrap();
+    assert!(source.terminate().success());
+    let archive = site.path("archive");
+    let mut drill = site.up(
+        "drill",
+        &["--restore-from", &archive, "--archive", &archive],
+    );
+    admin(&drill.json(), &["archive", "flush"]).unwrap();
+    let question = refusal(&["archive", "manifest", "--url", &archive]);
+    assert!(question.contains("several incarnations"), "{question}");
+
+    let folders = std::fs::read_dir(site.path("archive/shop")).unwrap();
+    let ids: Vec<_> = folders
+        .map(|it| it.unwrap().file_name().into_string().unwrap())
+        .collect();
+    let replay = [
+        "archive",
+        "replay",
+        "--topic=orders",
+        "--from=first",
+        "--dry-run",
+        "-ojson",
+    ];
+    let output = run(&[&replay[..], &["--url", &archive, "--incarnation", &ids[1]]].concat());
+    let shown: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(shown["omittedIncarnations"][0], ids[0]);
+}
+
+#[test]
+fn a_restore_has_the_groups_of_its_moment() {
+    let site = Site(TempDir::new().unwrap());
+    let moments = [1, 2, 1].map(|groups| {
+        let (source, report) = site.source(groups, 0);
+        admin(&report, &["archive", "flush"]).unwrap();
+        assert!(source.terminate().success());
+        (
+            groups,
+            format!("--restore-time={}", SystemClock.now().millis()),
+        )
+    });
+    let from = format!("--restore-from={}", site.path("archive"));
+    for (index, (groups, time)) in moments.iter().enumerate() {
+        let report = site.up(&format!("copy-{index}"), &[&from, time]).json();
+        assert_eq!(
+            report["brokers"].as_array().unwrap().len(),
+            usize::from(*groups)
+        );
+    }
+    let (file, elsewhere) = (site.manifest(2, 1), site.path("elsewhere"));
+    let mut larger = site.up(
+        "larger",
+        &[&file, &from, &moments[0].1, "--archive", &elsewhere],
+    );
+    larger.json();
+    larger.said("broker-1 was added after the restored moment");
+}
+
+#[test]
+fn a_restore_puts_the_kv_entries_of_its_moment_back() {
+    let (site, _source, report) = Site::start(1);
+    let times = ["then", "later"].map(|value| {
+        let put = async { super::admin(&report).put_kv("own", "key", value).await };
+        assert!(super::runtime().block_on(put)[0].outcome.is_ok());
+        admin(&report, &["archive", "flush"]).unwrap();
+        let now = SystemClock.now().millis();
+        eventually("the clock moves on", || SystemClock.now().millis() > now);
+        format!("--restore-time={now}")
+    });
+    let mut copy = site.up(
+        "copy",
+        &["--restore-from", &site.path("archive"), &times[0]],
+    );
+    let restored = copy.json();
+    let server = text(&restored, "/nameServers/0/address");
+    let list = async { super::admin(&restored).kv_entries_at(server, "own").await };
+    assert_eq!(super::runtime().block_on(list).unwrap()["key"], "then");
+}
+
+#[test]
+fn a_group_that_returns_does_not_bring_a_deleted_topic_back() {
+    let (site, both, report) = Site::start(0);
+    for topic in ["gone", "kept"] {
+        admin(&report, &["topic", "create", topic]).unwrap();
+    }
+    assert!(both.terminate().success());
+    let (one, report) = site.source(1, 0);
+    let server = text(&report, "/nameServers/0/address");
+    assert!(
+        run(&["admin", "-n", server, "topic", "delete", "gone"])
+            .status
+            .success()
+    );
+    assert!(one.terminate().success());
+    let (_both, report) = site.source(2, 0);
+    assert!(admin(&report, &["topic", "describe", "kept"]).is_some());
+    assert_eq!(admin(&report, &["topic", "describe", "gone"]), None);
 }

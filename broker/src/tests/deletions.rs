@@ -1,0 +1,174 @@
+//! Deletions that are meant for the whole cluster reach a group that was away, and no others do.
+
+use std::{sync::Arc, time::Duration};
+
+use rmq_namesrv::{NameServer, NamesrvOptions};
+use rmq_net::IoThreads;
+use rmq_protocol::{
+    header::DELETED_EVERYWHERE_AT,
+    remoting::{Command, request_code as code},
+};
+use rmq_types::SystemClock;
+use tempfile::TempDir;
+
+use super::{
+    TestBroker, ok, refused,
+    restore::rig::{Origin, Volume, numbers, until},
+};
+
+/// A NameServer, and the group `a` that stays.
+pub(super) struct Cluster {
+    pub(super) lines: String,
+    stays: TestBroker,
+    server: NameServer,
+    folder: TempDir,
+    _io: IoThreads,
+}
+
+impl Cluster {
+    pub(super) async fn start() -> Self {
+        let (folder, io) = (
+            TempDir::new().unwrap(),
+            IoThreads::start(1, "names").unwrap(),
+        );
+        let mut options = NamesrvOptions::new(folder.path());
+        (options.bind_address, options.listen_port) = ([127, 0, 0, 1].into(), 0);
+        let server = NameServer::start(&io, options, Arc::new(SystemClock)).unwrap();
+        let lines = format!("namesrvAddr={}", server.local_addr());
+        let stays = TestBroker::start_with(&format!("{lines}\nbrokerName=a")).await;
+        Self {
+            lines,
+            stays,
+            server,
+            folder,
+            _io: io,
+        }
+    }
+
+    /// The stopped group `b`, with a message in `T` and in `U`, and offsets of `G`.
+    async fn absent_group(&self) -> TestBroker {
+        let mut broker = TestBroker::start_with(&self.lines).await;
+        broker.group("G").await;
+        for topic in ["T", "U"] {
+            broker.topic(topic, 1).await;
+            broker.send(topic, "1").await;
+            broker.commit("G", (topic, 0), 1).await;
+        }
+        broker.stop().await;
+        broker
+    }
+
+    pub(super) async fn delete(&self, topic: &str) {
+        let fields = [("topic", topic), (DELETED_EVERYWHERE_AT, "1")];
+        ok(self
+            .stays
+            .ask_with(code::DELETE_TOPIC_IN_BROKER, &fields)
+            .await);
+    }
+
+    /// Asks the NameServer about the record of `T`, and returns whether that succeeded.
+    async fn record(&self, code: i32) -> bool {
+        let request = Command::request(code)
+            .with_ext("namespace", "DELETED_IN_c")
+            .with_ext("key", "topic:T");
+        let (client, address) = (self.stays.client(), self.server.local_addr().to_string());
+        client
+            .call(&address, request, Duration::from_secs(30))
+            .await
+            .unwrap()
+            .code
+            == 0
+    }
+}
+
+pub(super) fn has(broker: &TestBroker, topic: &str) -> bool {
+    broker.shared().tables.topics().contains(topic)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_returns_repeats_the_recorded_deletions_once_and_no_others() {
+    let cluster = Cluster::start().await;
+    let mut away = cluster.absent_group().await;
+    cluster.delete("T").await;
+    let stays = &cluster.stays;
+    stays.topic("T", 1).await;
+    ok(stays
+        .ask_with(code::DELETE_TOPIC_IN_BROKER, &[("topic", "U")])
+        .await);
+    let fields = [
+        ("groupName", "G"),
+        ("cleanOffset", "true"),
+        (DELETED_EVERYWHERE_AT, "1"),
+    ];
+    ok(stays
+        .ask_with(code::DELETE_SUBSCRIPTIONGROUP, &fields)
+        .await);
+    let malformed = [("topic", "T"), (DELETED_EVERYWHERE_AT, "soon")];
+    refused(
+        &stays
+            .ask_with(code::DELETE_TOPIC_IN_BROKER, &malformed)
+            .await,
+        29,
+        "clocks",
+    );
+
+    away.start_again().await;
+    let tables = &away.shared().tables;
+    assert!(!has(&away, "T") && !tables.groups().contains("G"));
+    assert_eq!(tables.offsets().committed("U", "G", 0), None);
+    away.topic("T", 1).await;
+    away.group("G").await;
+    away.restart().await;
+    assert!(has(&away, "T") && has(stays, "T"));
+    assert!(numbers(&away, "T").await.is_empty());
+    assert_eq!(numbers(&away, "U").await, [1]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_record_is_published_again_and_spares_a_topic_with_later_messages() {
+    let mut cluster = Cluster::start().await;
+    let mut away = cluster.absent_group().await;
+    cluster.delete("T").await;
+    cluster.stays.stop().await;
+    assert!(cluster.record(code::DELETE_KV_CONFIG).await);
+    away.start_again().await;
+    away.let_pass(Duration::from_secs(1));
+    away.send("T", "2").await;
+    cluster.stays.start_again().await;
+    until(async || cluster.record(code::GET_KV_CONFIG).await.then_some(())).await;
+    away.restart().await;
+    assert_eq!(numbers(&away, "T").await, [1, 2]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_with_a_key_takes_only_the_records_of_its_holders() {
+    let mut cluster = Cluster::start().await;
+    let file = cluster.folder.path().join("keys");
+    std::fs::write(&file, "0123456789abcdef".repeat(4)).unwrap();
+    let key = format!("{}\nauthKeyFile={}", cluster.lines, file.display());
+    let mut away = cluster.absent_group().await;
+    cluster.delete("T").await;
+    away.start_again_with(&key).await;
+    assert!(has(&away, "T"));
+    away.stop().await;
+    cluster
+        .stays
+        .restart_with(&format!("{key}\nbrokerName=a"))
+        .await;
+    cluster.delete("U").await;
+    away.start_again().await;
+    assert!(!has(&away, "U"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_record_does_not_undo_a_restore_to_before_its_deletion() {
+    let (cluster, mut origin) = (Cluster::start().await, Origin::start(0).await);
+    origin.send("T", 0..3).await;
+    origin.upload().await;
+    cluster.delete("T").await;
+    let volume = Volume::empty();
+    let mut restored = volume.serve(&origin.keys(&cluster.lines)).await;
+    restored.restart().await;
+    assert_eq!(numbers(&restored, "T").await, [0, 1, 2]);
+    restored.stop().await;
+}

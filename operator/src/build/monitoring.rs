@@ -36,7 +36,7 @@ const LAST_PART: i64 = 8;
 const DAY_SECONDS: i64 = 86_400;
 
 /// Name, condition, for how long, severity, and what it means.
-const ALERTS: [(&str, Condition, &str, &str, &str); 28] = [
+const ALERTS: [(&str, Condition, &str, &str, &str); 29] = [
     (
         "RocketMQPodDown",
         Pod("up", "== 0"),

@@ -23,6 +23,8 @@ const INTERVAL: i64 = 30_000;
 const RECORD_BYTES: u64 = 100;
 const HOUR_BYTES: u64 = RECORD_BYTES * (HOUR / INTERVAL) as u64;
 const VOLUME_BYTES: u64 = 72 * HOUR_BYTES;
+/// One period of snapshots, expiry and compaction.
+const WRITER_HOURS: i64 = 3;
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -96,7 +98,7 @@ impl Group<'_> {
         };
         record.encode_into(&mut log)?;
         self.writer.append(&self.storage, &log, at).await?;
-        if at % (3 * HOUR) == INTERVAL {
+        if at % (WRITER_HOURS * HOUR) == INTERVAL {
             let (log_start, to) = (from.saturating_sub(VOLUME_BYTES), self.writer.next());
             self.writer.note_base(Base {
                 at,
@@ -125,7 +127,8 @@ impl Group<'_> {
     }
 }
 
-/// Builds the history, and counts from the start of one pass to the start of the next.
+/// Builds the history, and counts the writer's requests for some hours, and then the checker's from the start of
+/// one pass to the start of the next. Only in those hours does every interval get its head, which is slow to encode.
 async fn measure(days: i64, is_retained: bool) -> Outcome {
     let memory = MemoryStorage::default();
     let place = Place {
@@ -174,10 +177,15 @@ async fn measure(days: i64, is_retained: bool) -> Outcome {
             group.publish().await?;
         }
     }
+    group.storage.1.store(0, Relaxed);
+    for _ in 0..WRITER_HOURS * HOUR / INTERVAL {
+        group.upload().await?;
+        group.publish().await?;
+    }
+    let others = group.storage.1.load(Relaxed) as f64 / WRITER_HOURS as f64;
     let (began, objects) = (group.now, memory.objects().len());
     let (mut checker, checks, mut added) =
         (Checker::default(), Counted(&memory, AtomicU64::new(0)), 0);
-    group.storage.1.store(0, Relaxed);
     loop {
         while checker.is_due(&group.writer, group.now) {
             checker.step(&checks, &mut group.writer, group.now).await?;
@@ -187,17 +195,19 @@ async fn measure(days: i64, is_retained: bool) -> Outcome {
         }
         added = checks.1.load(Relaxed);
         group.upload().await?;
-        group.publish().await?;
+        if group.now % (WRITER_HOURS * HOUR) == 0 {
+            group.publish().await?;
+        }
     }
-    let others = group.storage.1.load(Relaxed);
+    let hours = (group.now - began) as f64 / HOUR as f64;
+    let added = added as f64 / hours;
     writeln!(
         std::io::stdout(),
-        "{days} days, {window_days} of them in the window, {objects} objects: a pass every {:.1} h; \
-         checking adds {added} to {others} requests ({:.1}%)",
-        (group.now - began) as f64 / HOUR as f64,
-        100.0 * added as f64 / others as f64
+        "{days} days, {window_days} of them in the window, {objects} objects: a pass every {hours:.1} h; \
+         checking adds {added:.1} to {others:.0} requests an hour ({:.1}%)",
+        100.0 * added / others
     )?;
-    if 10 * added > others || group.writer.head().losses().next().is_some() {
+    if 10.0 * added > others || group.writer.head().losses().next().is_some() {
         return Err("checking adds more than a tenth, or reports a loss".into());
     }
     Ok(())

@@ -66,7 +66,7 @@ impl Writer {
             .enumerate()
             .filter(|(_, it)| !it.losses.is_empty());
         lines.find_map(|(index, line)| {
-            let end = line.lineage.common_end(line.end, &own.lineage, own.end)?;
+            let end = line.common_end(&own.lineage, own.end)?;
             Some((index, first_lost(line, start..end)?))
         })
     }

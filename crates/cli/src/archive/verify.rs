@@ -108,6 +108,7 @@ impl<S: Storage> Check<'_, S> {
             self.compacted(line).await?;
         }
         self.origin(&catalogue.head.line).await?;
+        self.view.gaps.extend(catalogue.head.set_aside());
         if self.view.damaged.is_empty() {
             return Ok(());
         }

@@ -139,7 +139,7 @@ pub(super) async fn edit(cx: Context) -> Result<Plan> {
         let mut applied = Applied::of(&answers)?;
         if !hiding.is_guarded {
             for reopened in cx.admin().reopen_hidden(&name, &change, &answers).await {
-                applied.add(&reopened.broker, Some(reopened.reason));
+                applied.add(&reopened.broker, Some(reopened.reason.to_string()));
             }
         }
         Ok(applied.outcome())

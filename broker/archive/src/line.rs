@@ -236,7 +236,7 @@ impl Line {
     }
 
     /// The offset below which it is the same as a log that ends at `end`, by any branch that it has had.
-    pub(crate) fn common_end(&self, other: &Lineage, end: u64) -> Option<u64> {
+    pub fn common_end(&self, other: &Lineage, end: u64) -> Option<u64> {
         let retired = self.retired.iter();
         let retired = retired.filter_map(|it| it.lineage().common_end(it.end, other, end));
         retired

@@ -178,8 +178,10 @@ impl<'a> Compaction<'a> {
         if !self.brief(writer) {
             return Ok(Next::Idle.into());
         }
+        let step = writer.compact(storage, self.now()).await?;
+        // Before the head that would release an origin.
         Box::pin(self.takeover.search_if_due(storage, writer)).await;
-        writer.compact(storage, self.now()).await
+        Ok(step)
     }
 
     /// Takes one request whenever the compacted part has changed.

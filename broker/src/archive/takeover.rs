@@ -148,13 +148,12 @@ impl<'a> Takeover<'a> {
     /// After a head was published while no other member could be master.
     pub(super) fn note_published(&mut self, writer: &Writer) {
         let (has_news, now) = (std::mem::take(&mut self.has_news), self.now());
-        let is_searched = self.search_due.is_none_or(|due| due > Instant::now());
         self.archive.table.remember(|memory| {
             memory.moved_from = None;
             if has_news {
                 memory.found_at = now;
             }
-            if is_searched && writer.origin().is_none() {
+            if writer.origin().is_none() {
                 memory.former.clear();
             }
         });

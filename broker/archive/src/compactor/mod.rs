@@ -202,7 +202,9 @@ impl Writer {
         if self.head.line.compacted.is_none() && retention.may_compact {
             let (line, origin) = (&self.head.line, self.origin());
             if origin.is_some() || line.retains_until().is_some() {
-                let from = if origin.is_some() { 0 } else { line.start };
+                let from = origin
+                    .as_ref()
+                    .map_or(line.start, |it| it.start.min(line.start));
                 self.begin_compacting(from, origin, now);
             }
         }

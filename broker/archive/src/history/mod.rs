@@ -55,7 +55,7 @@ impl Line {
     }
 
     /// Whether it was replaced, and may be all that is left of a message that is retained at `time`.
-    pub(crate) fn is_set_aside(&self, time: i64) -> bool {
+    pub fn is_set_aside(&self, time: i64) -> bool {
         self.replaced_at.is_some()
             && self.released_to < self.end
             && self.retains_until() > Some(time)
@@ -76,7 +76,7 @@ impl Head {
             let base = line.bases_until(line.end).next_back();
             let to = base.map_or(line.complete_at, |it| it.at.max(line.complete_at));
             let remedy = match base {
-                Some(_) => format!("restore a cluster to {}", format_time(to)),
+                Some(_) => format!("restore the group to {}", format_time(to)),
                 None => "use `rocketmq archive replay`".to_owned(),
             };
             ArchiveGap {

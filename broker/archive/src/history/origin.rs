@@ -21,6 +21,9 @@ pub struct Origin {
     pub branch: Option<Branch>,
     /// Where the line's own history begins.
     pub end: u64,
+    /// Where its history begins.
+    #[serde(default)]
+    pub(crate) start: u64,
     /// How far the two logs are the same, which can be before or after `end`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) shared: Option<Reach>,
@@ -66,6 +69,7 @@ impl Origin {
             place,
             branch: Reach::of(&line.lineage, end.min(common)).map(|it| it.branch),
             end,
+            start: line.history_start().min(end),
             shared: Reach::of(&line.lineage, common),
             retains: line.retains_until().is_some(),
         }

@@ -132,16 +132,13 @@ impl<S: Storage> Check<'_, S> {
             return Ok(());
         };
         let folder = origin.place.folder();
-        let source = match patiently(|| Catalogue::open(self.storage, &origin.place)).await {
-            Err(ArchiveError::Damaged { .. }) => None,
-            source => source?,
+        let stores = &[self.storage];
+        let traced = patiently(|| async move { origin.trace(stores).await.1.map_or(Ok(()), Err) });
+        let is_gone = match traced.await {
+            Err(ArchiveError::Damaged { .. }) => true,
+            outcome => outcome.map(|()| false)?,
         };
-        let own = Reader::new(
-            self.place.clone(),
-            line.clone(),
-            Arc::new(IndexCache::new(0)),
-        );
-        if source.and_then(|it| own.of(origin, &it)).is_none() {
+        if is_gone {
             self.view.damaged.push(Damaged {
                 error: format!("its source {folder} is not readable under this URL; put it back, or verify it where it is"),
                 ..Damaged::default()

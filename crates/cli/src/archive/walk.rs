@@ -23,11 +23,10 @@ pub(super) struct Stretch {
 }
 
 impl Stretch {
-    pub(super) const fn compacted(range: Range<u64>) -> Self {
+    pub(super) fn compacted(line: &Line, range: Range<u64>) -> Self {
         Self {
-            branch: None,
-            range,
             is_compacted: true,
+            ..Self::of(line, range)
         }
     }
 
@@ -41,12 +40,19 @@ impl Stretch {
         }
     }
 
+    /// Whether it is a part of this log. The plan of an earlier release names none for a compacted stretch.
+    pub(super) fn lies_in(&self, line: &Line) -> bool {
+        let end = self.range.end;
+        self.branch
+            .is_none_or(|it| line.common_end(&Lineage(vec![it]), end) == Some(end))
+    }
+
     /// The log that holds it, and the part of it that the log still has: its start may have expired, and a
     /// failover may have dropped its end.
     pub(super) fn find<'a>(&self, head: &'a Head) -> Option<(&'a Line, Range<u64>)> {
         let own = Lineage(vec![self.branch?]);
         let holders = head.lines().filter_map(|line| {
-            let end = own.common_end(self.range.end, &line.lineage, line.end)?;
+            let end = line.common_end(&own, self.range.end)?;
             Some((line, self.range.start.max(line.start)..end))
         });
         holders.max_by_key(|(_, range)| (range.end, Reverse(range.start)))
@@ -57,9 +63,7 @@ impl Stretch {
 pub(super) fn lines(head: &Head) -> impl Iterator<Item = (&Line, u64)> {
     head.lines().enumerate().map(move |(index, line)| {
         let shared = head.lines().take(index).filter_map(|earlier| {
-            let end = line
-                .lineage
-                .common_end(line.end, &earlier.lineage, earlier.end);
+            let end = line.common_end(&earlier.lineage, earlier.end);
             end.filter(|end| *end > earlier.start)
         });
         (line, shared.fold(line.start, u64::max))

@@ -6,7 +6,6 @@
 use std::{
     cell::{Cell, RefCell},
     num::NonZeroU32,
-    ops::Range,
     time::Duration,
 };
 
@@ -95,7 +94,7 @@ impl Drive<'_> {
             let catalogue = catalogue
                 .with_context(|| format!("cannot read the catalogue of {name} any more"))?;
             if stretch.is_compacted {
-                self.history(index, catalogue, stretch.range).await?;
+                self.history(index, catalogue, &stretch).await?;
             } else {
                 self.stretch(index, catalogue, &stretch).await?;
             }
@@ -155,13 +154,14 @@ impl Drive<'_> {
         &self,
         index: usize,
         catalogue: &Catalogue,
-        mut left: Range<u64>,
+        stretch: &Stretch,
     ) -> anyhow::Result<()> {
+        let mut left = stretch.range.clone();
         let (topic, times) = {
             let plan = self.plan.borrow();
             (plan.request.topic.clone(), plan.times)
         };
-        let Some(reader) = history::reader(catalogue, left.end) else {
+        let Some(reader) = history::reader(catalogue, stretch) else {
             return self.lose(index, lacking(times, HAS_LEFT.to_owned()));
         };
         let is_of_topic = |bytes: &[u8]| Record::decode(bytes).is_ok_and(|it| it.0.topic == topic);

@@ -1,14 +1,14 @@
 //! The messages of a topic that only the compacted part still has, because they are older than every log object.
 //!
-//! **Invariant:** the history ends where the oldest log begins, so no message is sent from both.
+//! **Invariant:** a log's history ends where its objects begin, so no message is sent from both.
 
 use std::{ops::Range, sync::Arc};
 
-use rmq_archive::{ArchiveError, Catalogue, IndexCache, Queue, Reader, Storage};
+use rmq_archive::{ArchiveError, Catalogue, IndexCache, Line, Queue, Reader, Storage};
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
 
 use super::plan::overlaps;
-use crate::archive::walk::{CACHE_BYTES, patiently};
+use crate::archive::walk::{CACHE_BYTES, Stretch, patiently};
 
 /// What the history holds of a topic.
 #[derive(Debug, Default)]
@@ -20,9 +20,10 @@ pub(super) struct History {
     pub(super) gaps: Vec<ArchiveGap>,
 }
 
-/// Reads the compacted part below `end`; `None` if no log has one that reaches so far.
-pub(super) fn reader(catalogue: &Catalogue, end: u64) -> Option<Reader> {
-    let mut lines = catalogue.head.lines();
+/// Reads the compacted part up to the end of a stretch; `None` if no log has one that reaches so far.
+pub(super) fn reader(catalogue: &Catalogue, stretch: &Stretch) -> Option<Reader> {
+    let end = stretch.range.end;
+    let mut lines = catalogue.head.lines().filter(|it| stretch.lies_in(it));
     let line = lines.find(|it| it.compacted.as_ref().is_some_and(|it| it.to >= end));
     let mut line = line?.clone();
     // A replay is also a way to undo a deletion.
@@ -31,16 +32,39 @@ pub(super) fn reader(catalogue: &Catalogue, end: u64) -> Option<Reader> {
     Some(Reader::below(catalogue.place.clone(), line, end, cache))
 }
 
-/// Reads indexes, and at most two blocks of each queue.
+/// One for each log. A later log has a history of its own only if the one before it was set aside.
 pub(super) async fn find(
     storage: &impl Storage,
     catalogue: &Catalogue,
     topic: &str,
     times: ArchiveWindow,
+) -> Result<Vec<History>, ArchiveError> {
+    let (head, mut all, mut before) = (&catalogue.head, Vec::new(), None::<&Line>);
+    for line in head.lines() {
+        let mut history = History::default();
+        if before.is_none_or(|it| it.is_set_aside(head.written_at)) {
+            history = find_in(storage, catalogue, line, topic, times).await?;
+            let shared = before.and_then(|it| line.common_end(&it.lineage, it.end));
+            let own = history
+                .range
+                .map(|it| it.start.max(shared.unwrap_or(0))..it.end);
+            history.range = own.filter(|it| !it.is_empty());
+        }
+        all.push(history);
+        before = Some(line);
+    }
+    Ok(all)
+}
+
+/// Reads indexes, and at most two blocks of each queue.
+async fn find_in(
+    storage: &impl Storage,
+    catalogue: &Catalogue,
+    line: &Line,
+    topic: &str,
+    times: ArchiveWindow,
 ) -> Result<History, ArchiveError> {
-    let oldest = catalogue.head.lines().next();
-    let oldest = oldest.filter(|line| line.compacted.is_some());
-    let Some(reader) = oldest.and_then(|line| reader(catalogue, line.start)) else {
+    let Some(reader) = reader(catalogue, &Stretch::compacted(line, 0..line.start)) else {
         return Ok(History::default());
     };
     let gaps = reader.gaps().filter(|gap| overlaps(gap.stored, times));

@@ -101,16 +101,11 @@ impl Plan {
     ) -> Result<Self, ArchiveError> {
         let mut groups = Vec::new();
         for catalogue in &incarnation.groups {
-            let mut group = GroupPlan::new(storage, catalogue, times).await?;
-            let history = history::find(storage, catalogue, &request.topic, times).await?;
-            if let Some(range) = history.range {
-                group.stretches.insert(0, Stretch::compacted(range));
-            }
-            for gap in history.gaps {
-                group.tally.note_gap(gap);
-            }
+            let histories = history::find(storage, catalogue, &request.topic, times).await?;
+            let oldest = histories.first().and_then(|it| it.oldest);
+            let mut group = GroupPlan::new(storage, catalogue, histories, times).await?;
             if request.from != super::FIRST {
-                let lost = lost_start(storage, catalogue, times, history.oldest).await?;
+                let lost = lost_start(storage, catalogue, times, oldest).await?;
                 group.tally.gaps.extend(lost);
             }
             let lost = lost_end(catalogue, times, request.until.is_some());
@@ -158,12 +153,18 @@ impl GroupPlan {
     async fn new(
         storage: &impl Storage,
         catalogue: &Catalogue,
+        histories: Vec<history::History>,
         times: ArchiveWindow,
     ) -> Result<Self, ArchiveError> {
         let place = &catalogue.place;
         let mut plan = Self::default();
         plan.tally.group.clone_from(&place.group);
-        for (line, own_start) in walk::lines(&catalogue.head) {
+        for ((line, own_start), history) in walk::lines(&catalogue.head).zip(histories) {
+            plan.stretches
+                .extend(history.range.map(|range| Stretch::compacted(line, range)));
+            for gap in history.gaps {
+                plan.tally.note_gap(gap);
+            }
             let mut next = line.start_of(times.from.saturating_sub(1)).max(own_start);
             let mut needed: Option<Range<u64>> = None;
             while next < line.end {

@@ -165,7 +165,7 @@ impl<'a> Counted<'a> {
         let outlasts_log = shared
             .retention(name)
             .is_some_and(|it| it.millis() > log_millis);
-        let is_history = stage == Stage::Sent && outlasts_log && shared.reads_archive(name);
+        let is_history = outlasts_log && shared.reads_archive(name);
         let unread_kind = match stage {
             Stage::Retried => HoldingKind::Retry,
             Stage::Sent | Stage::Dead => HoldingKind::Unread,

@@ -218,8 +218,8 @@ spec:
                     type: string
                   remainingMessages:
                     description: |-
-                      Unconsumed messages, rounded up to two significant digits. Never 0 while producers may still
-                      send.
+                      Messages that are waited for, once for each reason, rounded up to two significant digits.
+                      Never 0 while producers may still send, or something cannot be counted.
                     format: int64
                     nullable: true
                     type: integer
@@ -229,6 +229,10 @@ spec:
                     type: string
                   slowestGroup:
                     description: The consumer group with the most unconsumed messages.
+                    nullable: true
+                    type: string
+                  waitingFor:
+                    description: What the group still holds, and how to give it up.
                     nullable: true
                     type: string
                 required:

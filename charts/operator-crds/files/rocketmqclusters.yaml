@@ -7994,12 +7994,26 @@ spec:
                   timeout: 24h
                 description: Conditions that a broker group must meet before it is removed.
                 properties:
+                  giveUp:
+                    description: |-
+                      What a removed group, a moved topic and removed queues may lose instead of waiting for it to
+                      expire. `DeadLetters`: dead letters. `History`: consumed messages of topics whose retention is
+                      longer than the log's. `TopicsWithoutReader`: messages that no consumer group reads.
+                    items:
+                      description: Retained messages that no consumer is waiting for.
+                      enum:
+                      - DeadLetters
+                      - History
+                      - TopicsWithoutReader
+                      type: string
+                    maxItems: 3
+                    type: array
                   policy:
                     default: WaitConsumed
                     description: |-
                       What to wait for. `WaitConsumed`: every consumer group has consumed every message, including
-                      delayed and retried ones. `WaitRetention`: the newest message is older than
-                      `fileReservedTime`. `Force`: nothing, so unconsumed messages are not delivered.
+                      delayed and retried ones, and the rest is in `giveUp`. `WaitRetention`: every message is older
+                      than its retention. `Force`: nothing, so unconsumed messages are not delivered.
                     enum:
                     - WaitConsumed
                     - WaitRetention
@@ -8307,6 +8321,13 @@ spec:
                     description: How long the oldest message that is not archived has waited.
                     format: int64
                     type: integer
+                  checkedAt:
+                    description: >-
+                      When the objects in the bucket were last checked, in the group where that is
+                      longest ago.
+                    format: date-time
+                    nullable: true
+                    type: string
                   gaps:
                     description: The newest ranges that cannot be restored, at most 20.
                     items:
@@ -8586,6 +8607,14 @@ spec:
                     format: int32
                     type: integer
                 type: object
+              hiddenMessages:
+                description: |-
+                  Topics with messages beyond their read queues, such as `orders on broker-0`. Consumers get
+                  those only if the number of read queues is raised again.
+                items:
+                  type: string
+                maxItems: 20
+                type: array
               lastFailover:
                 description: The most recent master change.
                 nullable: true

@@ -140,7 +140,9 @@ spec:
                 type: object
               readQueues:
                 default: 8
-                description: Number of read queues on each broker group.
+                description: >-
+                  Number of read queues on each broker group. Surplus queues stay readable until
+                  they are drained.
                 format: int32
                 maximum: 1024.0
                 minimum: 1.0
@@ -265,19 +267,23 @@ spec:
                   Broker groups that still host the topic although `spec.groups` does not list
                   them.
                 items:
-                  description: A broker group that a topic is leaving.
+                  description: A broker group that a topic, or some of its queues, is leaving.
                   properties:
                     broker:
                       description: Broker name of the group.
                       type: string
                     closedAt:
-                      description: When the topic was closed for sends on this group.
+                      description: When the topic or the queues were closed for sends on this group.
                       format: date-time
                       type: string
                     remainingMessages:
-                      description: Unconsumed messages on this group, rounded.
+                      description: Messages that are waited for on this group, once for each reason, rounded.
                       format: int64
                       type: integer
+                    waitingFor:
+                      description: What those are, and how to give them up.
+                      nullable: true
+                      type: string
                   required:
                   - broker
                   - closedAt
@@ -308,6 +314,35 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              shrinking:
+                description: >-
+                  Broker groups that keep more than `spec.readQueues` queues readable until those
+                  are drained.
+                items:
+                  description: A broker group that a topic, or some of its queues, is leaving.
+                  properties:
+                    broker:
+                      description: Broker name of the group.
+                      type: string
+                    closedAt:
+                      description: When the topic or the queues were closed for sends on this group.
+                      format: date-time
+                      type: string
+                    remainingMessages:
+                      description: Messages that are waited for on this group, once for each reason, rounded.
+                      format: int64
+                      type: integer
+                    waitingFor:
+                      description: What those are, and how to give them up.
+                      nullable: true
+                      type: string
+                  required:
+                  - broker
+                  - closedAt
+                  - remainingMessages
+                  type: object
+                maxItems: 128
+                type: array
               stored:
                 description: |-
                   What the brokers hold. Present if the topic or the cluster's `archive` has a `retention`, and

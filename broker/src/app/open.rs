@@ -46,7 +46,7 @@ use crate::{
         ColdReads, Damage, HistoryUpkeep, OwnFields, Promotion, Pulse, Registrar, Registry,
         ReplicatedTable, RoleState, Shared, Subsystem as _, Tables, Workers,
         access::Access,
-        change_log::{ChangeLog, snapshot::replace_tables},
+        change_log::{ChangeLog, old_queues::OldQueues, snapshot::replace_tables},
         commit::Parked,
         elsewhere::Elsewhere,
         limits::Limits,
@@ -169,6 +169,11 @@ fn assemble(
         ),
         Purpose::Rebuild => ((ConfigTable::open(&folder)?, false), None),
     };
+    if replication.is_none()
+        && let Err(error) = OldQueues::open(&folder).begin_alone(&store)
+    {
+        tracing::warn!(%error, "cannot start the empty queues where they ended in the group");
+    }
     let own_changes = (replication.is_none() && settings.has_archive())
         .then(|| ChangeLog::open(&folder, identity.name.as_str()));
     let logs_changes = replication.is_some() || own_changes.is_some();

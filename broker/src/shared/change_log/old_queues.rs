@@ -90,6 +90,18 @@ impl OldQueues {
         self.change(|ends| *ends = told)
     }
 
+    /// On a former member that now runs alone: its queues go on where they ended, as they would on a master.
+    pub(crate) fn begin_alone(&self, store: &MessageStore) -> std::io::Result<()> {
+        let kept = self.keep(|topic, _, _| store.deleted_below(topic).get() == 0);
+        kept.map_err(|error| error.source)?;
+        for (topic, queues) in self.all() {
+            for (queue, end) in queues {
+                store.begin_queue(&topic, queue, end)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Forgets all but those to `keep`, which is asked with topic, queue and end.
     pub(crate) fn keep(&self, keep: impl Fn(&str, u32, i64) -> bool) -> Result<(), PersistError> {
         self.change(|ends| retain(ends, keep))

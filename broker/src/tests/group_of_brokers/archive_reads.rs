@@ -95,7 +95,10 @@ async fn history_outlasts_new_replicas_a_failover_a_new_incarnation_and_the_loss
     let archive = TestArchive::new();
     let mut first = with_history(&archive, "").await;
     let mut group = Group::start(0, "", &[]).await;
-    let lines = format!("syncBrokerMetadataPeriod=200\n{}", archive.lines());
+    let lines = format!(
+        "syncBrokerMetadataPeriod=200\nslaveReadEnable=true\n{}",
+        archive.lines()
+    );
     let controller = &group.controller_address;
     first
         .restart_with(&format!(
@@ -115,9 +118,9 @@ async fn history_outlasts_new_replicas_a_failover_a_new_incarnation_and_the_loss
     let last = &mut group.brokers[1];
     flush(last).await;
     last.serves_audit(0..COUNT).await;
-    last.send_audit(COUNT..COUNT + 1).await;
     last.restart_with("archiveIncarnation=second\nenableControllerMode=false")
         .await;
+    last.send_audit(COUNT..COUNT + 1).await;
     last.serves_audit(0..COUNT + 1).await;
     assert_eq!(status_when(last, is_released).await.gaps, []);
 }

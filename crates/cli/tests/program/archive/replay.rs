@@ -204,3 +204,18 @@ async fn only_a_gap_within_the_range_needs_to_be_accepted() {
         "{text}"
     );
 }
+
+#[tokio::test]
+async fn the_history_of_a_lost_log_and_that_of_its_successor_are_both_replayed() {
+    const DAY: i64 = 86_400_000;
+    let archive = Archive::new();
+    for (starts, at) in [(&[0][..], 0), (&[0, 0], 3 * DAY)] {
+        let mut group = archive.restart("shop", "broker-0", starts, at).await;
+        group.upload(&[order("compacted", at + 10)]).await;
+        group.compact().await;
+        group.upload(&[order("plain", at + 2 * DAY)]).await;
+        assert_eq!(group.writer.head().line.start, 1 << 20);
+    }
+    let args = ["replay", "--topic=orders", "--dry-run", "--from=first"];
+    assert_eq!(json(&archive.args(&args), true)[0]["messages"], 4);
+}

@@ -184,6 +184,7 @@ fn hiding_unread_messages_is_previewed_confirmed_by_name_and_shown_on_the_map() 
     }
     cluster.apply(fewer, "orders");
     eventually("the map names the topic", || {
-        cluster.view("/")["cluster"]["brokers"][0]["hidden"] == json!({"orders": 1})
+        let (_, page) = cluster.request("GET /", "");
+        page.contains("Topic orders has messages hidden beyond its read queues: 1.")
     });
 }

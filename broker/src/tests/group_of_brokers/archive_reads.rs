@@ -94,6 +94,7 @@ async fn a_successor_continues_pops_from_the_archive_and_brings_back_what_was_in
 async fn history_outlasts_new_replicas_a_failover_a_new_incarnation_and_the_loss_of_the_replicas() {
     let archive = TestArchive::new();
     let mut first = with_history(&archive, "").await;
+    first.group("G").await;
     let mut group = Group::start(0, "", &[]).await;
     let lines = format!(
         "syncBrokerMetadataPeriod=200\nslaveReadEnable=true\n{}",

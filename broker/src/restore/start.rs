@@ -6,6 +6,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use rmq_archive::{ArchiveError, format_time};
+use rmq_bucket::Bucket;
 use rmq_net::{Client, tls::Tls};
 use rmq_protocol::body::{RestorePhase, RestoreStatus};
 use rmq_types::Clock;
@@ -90,6 +91,7 @@ pub(crate) async fn before_start(
         client: Client::secured(tls.client_security()),
         address: identity(settings, wanted_address(settings)?)?.advertised(),
         has_no_archive_yet: false,
+        is_in_source: false,
         job: None,
     };
     tracing::info!(mode = %settings.restore_mode, "the store opens after the restore");
@@ -118,6 +120,8 @@ struct Start {
     address: String,
     /// The group's own archive was found empty. Only a master changes that, so it is not asked again.
     has_no_archive_yet: bool,
+    /// The source had this group at the time to restore.
+    is_in_source: bool,
     job: Option<Job>,
 }
 
@@ -195,6 +199,9 @@ impl Start {
                  own archive since: this broker has lost its volume and starts empty. To get its messages \
                  back, restore that incarnation to a time before the loss, under a new archiveIncarnation",
             )
+        } else if waits && self.is_added_later().await {
+            // The controllers elect no member with an empty log until all have registered.
+            None
         } else {
             self.has_no_archive_yet = true;
             return Ok(waits.then_some(Turn::Again(EAGER_POLL)));
@@ -208,6 +215,20 @@ impl Start {
         let marker = Marker::Complete(status.clone());
         folder.run(move |it| marker.save(&it.root)).await?;
         Ok(Some(Turn::Done(status)))
+    }
+
+    /// Whether the group has nothing to restore. The member that restores reports a source that cannot be read.
+    async fn is_added_later(&mut self) -> bool {
+        let source = &self.order.source;
+        if source.time.is_none() || self.is_in_source {
+            return false;
+        }
+        let Ok(bucket) = Bucket::open(&source.bucket) else {
+            return false;
+        };
+        let found = tokio::time::timeout(SLOWEST_POLL, source.catalogue(&bucket)).await;
+        self.is_in_source = matches!(found, Ok(Ok(_)));
+        matches!(found, Ok(Err(RestoreError::AddedLater { .. })))
     }
 
     async fn advance(&self, job: &mut Job) -> Result<Turn, RestoreError> {

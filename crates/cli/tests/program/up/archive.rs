@@ -282,6 +282,10 @@ fn a_group_that_returns_does_not_bring_a_deleted_topic_back() {
     );
     assert!(one.terminate().success());
     let (_both, report) = site.source(2, 0);
-    assert!(admin(&report, &["topic", "describe", "kept"]).is_some());
-    assert_eq!(admin(&report, &["topic", "describe", "gone"]), None);
+    let server = text(&report, "/nameServers/0/address");
+    let listed = String::from_utf8(run(&["admin", "-n", server, "topic", "list"]).stdout).unwrap();
+    assert!(
+        listed.contains("kept") && !listed.contains("gone"),
+        "{listed}"
+    );
 }

@@ -178,7 +178,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 412976da400ade8a
+    rocketmq.rs/applied-hash: ce4af1b04312b862
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus

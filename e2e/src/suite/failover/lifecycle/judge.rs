@@ -41,7 +41,10 @@ pub(super) fn judge(model: &mut Model, sight: &Sight) -> Result<(), Breach> {
         recognise(model, *queue, stored)?;
     }
     let mut promised = BTreeMap::<Queue, Vec<&Message>>::new();
-    for message in model.promised() {
+    for message in model
+        .promised()
+        .filter(|it| !it.is_only_a_retry(&model.shape))
+    {
         promised.entry(message.queue).or_default().push(message);
     }
     for (queue, messages) in &promised {

@@ -148,6 +148,13 @@ impl Message {
         )
     }
 
+    /// Whether its queue may have left, although it must still be delivered: it comes again through a retry topic.
+    pub(super) fn is_only_a_retry(&self, shape: &Shape) -> bool {
+        let mut otherwise = self.clone();
+        otherwise.doubt(Progress::InFlight);
+        !self.queue.is_declared(shape) && otherwise.is_drained(shape)
+    }
+
     /// Hidden by a retention, which can still be lengthened.
     fn has_lapsed(&self, shape: &Shape) -> bool {
         self.queue.source.retention(shape) == Retention::Brief

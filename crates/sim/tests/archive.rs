@@ -144,7 +144,7 @@ fn a_deleted_topic_that_is_served_as_its_successor_is_found() {
 
 #[test]
 fn a_compactor_that_keeps_expired_messages_is_found() {
-    is_found_by(run_retaining, 7, Bug::KeepsExpired, &[Violation::Expired]);
+    is_found_by(run_retaining, 10, Bug::KeepsExpired, &[Violation::Expired]);
 }
 
 #[test]

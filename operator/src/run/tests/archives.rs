@@ -281,12 +281,10 @@ async fn an_edit_that_cuts_brokers_off_from_their_history_waits_for_a_confirmati
     let mut start = Scene::new("Internal").await;
     (start.world).edit(&json!({"archive": {"url": "s3://old", "credentialsSecret": "keys"}}));
     start.settle().await;
-    let is_old = |scene: &Scene| {
-        scene.brokers[0]
-            .config
-            .get("archiveUrl")
-            .is_some_and(|it| it == "s3://old")
+    let keys = |scene: &Scene| {
+        rmq_protocol::java_properties::parse_map(file(&scene.world, GROUP).as_bytes()).unwrap()
     };
+    let is_old = |scene: &Scene| keys(scene).get("archiveUrl") == keys(&start).get("archiveUrl");
     for (archive, kind, is_held) in [
         (Value::Null, HoldingKind::History, true),
         (Value::Null, HoldingKind::Unread, false),
@@ -314,7 +312,7 @@ async fn an_edit_that_cuts_brokers_off_from_their_history_waits_for_a_confirmati
             scene.world.put(&path(Kind::RocketMQCluster, "shop"), word);
             scene.settle().await;
             assert!(!is_old(&scene));
-            assert_eq!(scene.brokers[0].config["archiveGiveUp"], "s3://old");
+            assert_eq!(keys(&scene)["archiveGiveUp"], "s3://old");
         }
     }
 }

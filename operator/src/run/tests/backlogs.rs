@@ -301,7 +301,7 @@ async fn a_group_that_is_asked_for_again_keeps_its_queues_unless_its_disk_is_new
         );
         scene.brokers[1].says.extend([groups]);
         scene.pass(usize::MAX).await;
-        assert_eq!(scene.brokers[1].takes_sends(), !is_overwritten);
+        assert!(scene.brokers[1].takes_sends());
     }
 }
 

@@ -306,7 +306,7 @@ async fn an_edit_that_cuts_brokers_off_from_their_history_waits_for_a_confirmati
                 why.contains("of orders") && why.contains("give-up-archive=s3://old"),
                 "{why}"
             );
-            assert_eq!(scene.starts(), start.starts());
+            assert_eq!(template(&scene.world, GROUP), template(&start.world, GROUP));
             let word =
                 json!({"metadata": {"annotations": {"rocketmq.rs/give-up-archive": "s3://old"}}});
             scene.world.put(&path(Kind::RocketMQCluster, "shop"), word);

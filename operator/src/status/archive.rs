@@ -21,6 +21,9 @@ pub(super) fn status(facts: &Facts<'_>) -> Option<Box<ClusterArchiveStatus>> {
     let groups = view.groups.iter();
     let gaps = gaps(groups.filter_map(|it| Some((it.name.as_str(), it.status()?.gaps.as_slice()))));
     let before = facts.previous.and_then(|status| status.archive.as_deref());
+    // The source of a moved archive is named only until its history is copied.
+    let reporting = (view.statuses()).filter(|it| it.is_uploading && it.window.is_some());
+    let all_report = reporting.count() == view.groups.len().max(1);
     let mut fresh = ClusterArchiveStatus {
         incarnation: facts.desired.incarnation.clone()?,
         checked_at: view.checked_at().map(at),
@@ -29,7 +32,7 @@ pub(super) fn status(facts: &Facts<'_>) -> Option<Box<ClusterArchiveStatus>> {
         stored_bytes: rounded(whole(view.stored_bytes())),
         sealed: view.seal() == SealState::Sealed,
         source_may_be_deleted: (view.source_may_be_deleted())
-            .or_else(|| before?.source_may_be_deleted),
+            .or_else(|| Some(before?.source_may_be_deleted? || all_report)),
         gaps,
         silent_groups: view.silent().map(|(name, _)| name.to_owned()).collect(),
         updated_at: Some(time(facts.now)),

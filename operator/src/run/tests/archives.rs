@@ -143,6 +143,23 @@ async fn a_restored_group_keeps_the_way_to_its_source_until_that_may_be_deleted(
 }
 
 #[tokio::test]
+async fn a_source_may_be_deleted_once_no_working_master_names_it() {
+    let mut restore = Restore::new(false).await;
+    restore.finish().await;
+    (restore.scene.world).edit(&json!({"archive": {"url": "s3://own"}}));
+    for (key, value, may) in [
+        ("source", json!({"mayBeDeleted": false}), false),
+        ("window", json!(null), false),
+        ("window", json!({"from": 1, "to": 2}), true),
+    ] {
+        let status = json!({"url": "s3://own", "isUploading": true, key: value});
+        (restore.scene.brokers[0].says).insert(GET_ARCHIVE_STATUS, status.to_string());
+        restore.scene.settle().await;
+        assert_eq!(restore.scene.status()["archive"]["sourceMayBeDeleted"], may);
+    }
+}
+
+#[tokio::test]
 async fn a_restore_happens_once_and_its_end_restarts_no_pod() {
     let mut restore = Restore::new(false).await;
     assert_eq!(restore.scene.status()["phase"], "Restoring");

@@ -313,7 +313,7 @@ async fn look_at_operation_until(world: &mut World, name: &str, writes_max: usiz
     let operation = context.stores.operations.get(&at).unwrap();
     let operation = operation.0.as_ref().unwrap();
     let look = Box::pin(async {
-        operation.reconcile(&context).await.unwrap();
+        Box::pin(operation.reconcile(&context)).await.unwrap();
     });
     serve_all(world, server, writes_max, look).await
 }

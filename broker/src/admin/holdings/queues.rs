@@ -187,7 +187,7 @@ impl<'a> Counted<'a> {
             }
             match (stage, self.readers.is_empty()) {
                 (Stage::Dead, true) => {
-                    add_dead_letters(shared, (name, id), start..volume.next, tally)
+                    add_dead_letters(shared, (name, id), start..volume.next, tally);
                 }
                 // A parent's messages count in its lite topics.
                 (Stage::Sent, true) if !is_parent(&self.config.attributes) => {

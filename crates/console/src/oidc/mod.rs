@@ -114,7 +114,7 @@ impl Oidc {
                     )));
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "a login goes on with another claim as the name")
+                    tracing::debug!(%error, "a login goes on with another claim as the name");
                 }
             }
         }

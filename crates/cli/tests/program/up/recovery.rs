@@ -156,7 +156,6 @@ fn members_leave_only_after_one_that_stays_has_their_messages_and_is_master() {
 }
 
 #[test]
-#[ignore = "takes 40 s, most of it before the first election"]
 fn a_master_that_began_empty_fails_the_status_whose_command_returns_to_the_messages() {
     let (dir, old) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let body: &str = "kept".repeat(50_000).leak();

@@ -41,6 +41,8 @@ pub(super) struct Memory {
     default_millis: i64,
     /// A person has confirmed that this folder goes on without it.
     pub(super) is_given_up: bool,
+    /// A start without it found that no topic needs it. What leaves the volume after that was never in it.
+    is_unneeded: bool,
     /// Earlier archives whose history may not have been copied yet, newest first.
     pub(super) former: Vec<Address>,
     /// The incarnation under which the log was archived, from a change of the URL or the incarnation until the
@@ -98,7 +100,7 @@ impl Memory {
             self.moved_from = Some(incarnation.to_owned());
         }
         self.former.retain(is_other);
-        self.store = Some(own);
+        (self.store, self.is_unneeded) = (Some(own), false);
         self.follow(settings);
         has_moved
     }
@@ -114,7 +116,7 @@ impl Memory {
                  and run `rocketmq admin archive unseal` before you remove the archive"
             ));
         }
-        if self.is_given_up {
+        if self.is_given_up || self.is_unneeded {
             return Ok(false);
         }
         url.clone_into(&mut settings.archive_url);
@@ -139,6 +141,7 @@ impl Memory {
                  topics retain; {remedy}"
             );
         }
+        self.is_unneeded = !outlasts_log;
         Ok(outlasts_log)
     }
 

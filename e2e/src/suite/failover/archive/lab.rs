@@ -134,7 +134,10 @@ pub(super) fn refuse_keys(text: &str) -> anyhow::Result<()> {
 }
 
 /// The files and folders below `folder` whose names end in `.log`. Folders with the names in `skipped` are not read.
-pub(super) fn find_logs(folder: &Path, skipped: &[&str]) -> anyhow::Result<Vec<PathBuf>> {
+pub(in crate::suite::failover) fn find_logs(
+    folder: &Path,
+    skipped: &[&str],
+) -> anyhow::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();

@@ -38,6 +38,10 @@ pub(crate) use step::{Change, Consumer, Event, Life, Topic};
 const LANES: usize = 6;
 /// The seeds of the usual run, and the changes of each.
 const USUAL: ([u64; 4], usize) = ([1, 2, 3, 4], 6);
+/// Lives that join those seeds, for faults that few lives meet.
+const CHOSEN: &[&str] = &[
+    "ArchiveOn ShortenRetention(Orders) Start ArchiveOff LengthenRetention(Orders) Send(Plain,Orders) Expire Restart",
+];
 /// The seed and the changes of the long run, which covers every pair.
 const LONG: (u64, usize) = (1, 1000);
 
@@ -121,10 +125,12 @@ fn coverage(possible: &BTreeSet<Pair>, covered: &BTreeSet<Pair>) -> String {
 
 pub(in crate::suite) fn run(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
     let (seeds, changes) = USUAL;
+    let drawn = seeds
+        .into_iter()
+        .flat_map(|seed| Draw::new(seed, false).lives(changes));
+    let chosen = CHOSEN.iter().map(|steps| steps.parse());
     cases(
-        seeds
-            .into_iter()
-            .flat_map(|seed| Draw::new(seed, false).lives(changes)),
+        drawn.chain(chosen.collect::<anyhow::Result<Vec<Life>>>()?),
         only,
     )
 }

@@ -272,7 +272,7 @@ impl Model {
                     message.release();
                 }
                 Change::DeleteTopic(topic) if source.topic() == Some(topic) => {
-                    message.fate = Fate::Deleted
+                    message.fate = Fate::Deleted;
                 }
                 Change::DeleteConsumer(Consumer::Pullers) if source.topic().is_none() => {
                     message.fate = Fate::Deleted;
@@ -300,7 +300,7 @@ impl Model {
                 }
                 // The new cluster has the groups of its moment, and copies what they retain.
                 Change::Restore | Change::Promote if message.is_away => {
-                    message.fate = Fate::Deleted
+                    message.fate = Fate::Deleted;
                 }
                 Change::Restore | Change::Promote if is_history && has_lapsed => message.release(),
                 Change::Restore => message.may_repeat = message.is_scheduled,

@@ -169,7 +169,7 @@ impl Shape {
                 }
             }
             Change::MoveArchive | Change::Promote => {
-                self.archive = Some((self.archive? + 1) % MOST)
+                self.archive = Some((self.archive? + 1) % MOST);
             }
             Change::SecurityOn => self.is_secured = true,
             Change::Upgrade => self.is_earlier = false,

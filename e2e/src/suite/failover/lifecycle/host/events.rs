@@ -3,6 +3,7 @@
 //! **Invariant:** only the brokers delete anything. Time passes because files get an earlier modification time, or
 //! because a live key is lowered for a while.
 
+use super::super::super::archive::lab::find_logs;
 use super::super::super::archive::retention::aging::{backdate, log_files, log_start};
 use super::super::clients::request;
 use super::super::play::LIMIT;
@@ -42,6 +43,16 @@ impl Site {
                     .map(drop)
             })
         })
+    }
+
+    /// Whether a member has warned that it keeps its log until a removed archive is given up.
+    pub(super) fn holds_log(&self) -> anyhow::Result<bool> {
+        for log in find_logs(self.folder(), &["data"])? {
+            if String::from_utf8_lossy(&fs::read(log)?).contains("so the log is kept") {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     pub(super) fn expire(&self, is_archived: bool) -> anyhow::Result<()> {

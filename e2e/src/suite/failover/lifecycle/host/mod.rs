@@ -276,6 +276,10 @@ impl Driver for Host {
     fn undergo(&mut self, event: Event) -> anyhow::Result<()> {
         let (site, shape) = (&self.site, self.shape);
         match event {
+            Event::Expire if shape.archive.is_none() && site.holds_log()? => {
+                self.restart(&shape, Attempt::Confirmed)?;
+                self.site.expire(false)
+            }
             Event::Expire => site.expire(shape.archive.is_some()),
             Event::Compact => site.compact(&[]),
             Event::PassGrace => site.compact(&[NO_GRACE]),

@@ -12,7 +12,7 @@ use crate::report::ClusterReport;
 use crate::suite::popping::now;
 use anyhow::Context as _;
 use rmq_admin::{AdminClient, AdminOptions};
-use rmq_net::ClientOptions;
+use rmq_net::{ClientOptions, ClientSecurity};
 use rmq_protocol::body::ArchiveStatus;
 use serde_json::Value;
 use std::fs;
@@ -77,7 +77,11 @@ impl Launch {
             .context("no NameServer")?
             .address
             .clone();
-        let security = self.is_secured.then(|| ROOT.security()).unwrap_or_default();
+        let security = if self.is_secured {
+            ROOT.security()
+        } else {
+            ClientSecurity::default()
+        };
         let options = ClientOptions {
             security: security.clone(),
             ..ClientOptions::default()

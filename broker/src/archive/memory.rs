@@ -82,6 +82,21 @@ impl Address {
 }
 
 impl Memory {
+    /// At a sealed start with an archive. The seal could not be lifted in a store that the broker has left, so a
+    /// standby of that store would be promoted without the later messages.
+    pub(super) fn check_stays(&self, settings: &Settings) -> Result<(), String> {
+        let left = self.store.as_ref().filter(|it| {
+            !it.is(&settings.archive_url, &settings.archive_endpoint) && !settings.gives_up(&it.url)
+        });
+        left.map_or(Ok(()), |Address { url, .. }| {
+            Err(format!(
+                "this broker is sealed, and a standby may rely on that seal; start it with archiveUrl={url} and \
+                 its earlier endpoint, and run `rocketmq admin archive unseal` before you move the archive. If \
+                 that store is gone, set archiveGiveUp={url}"
+            ))
+        })
+    }
+
     /// At a start with an archive. Returns whether it is another than the last, which had `incarnation`.
     pub(super) fn arrive(
         &mut self,

@@ -100,6 +100,9 @@ impl Table {
         }
         let mut holds_all = false;
         if settings.has_archive() {
+            if progress.is_sealed {
+                memory.check_stays(&settings).map_err(StartError::Setting)?;
+            }
             if memory.arrive(&settings, &incarnation, progress.archived_offset > 0) {
                 progress.archived_offset = 0;
             }

@@ -162,3 +162,21 @@ async fn only_force_lifts_a_seal_once_the_archive_holds_a_successor() {
     ok(broker.ask_body(UNSEAL_ARCHIVE, r#"{"force":true}"#).await);
     status_when(&broker, |it| it.seal == SealState::Open).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sealed_broker_moves_to_another_archive_only_if_the_old_one_is_given_up() {
+    let (old, mut broker) = start().await;
+    seal(&broker).await;
+    broker.stop().await;
+    let new = TestArchive::new();
+    let confirmation = format!("archiveGiveUp={}", old.url());
+    let error = broker.refuses_to_start_with(&new.lines()).await;
+    assert!(
+        error.contains("unseal") && error.contains(&confirmation),
+        "{error}"
+    );
+    broker
+        .start_again_with(&format!("{}{confirmation}", new.lines()))
+        .await;
+    assert_refuses_writes(&broker).await;
+}

@@ -22,6 +22,9 @@ use crate::{
 
 /// The longest manifest that a head takes.
 pub const MANIFEST_BYTES_MAX: usize = 256 * 1024;
+/// The reason of the gap that [`Writer::note_lost_catalogue`] records. Stored heads are compared with it.
+pub const LOST_CATALOGUE: &str =
+    "the earlier catalogue was not found, so the retained messages are missing";
 /// Entries in a page.
 pub(crate) const PAGE_ENTRIES: usize = if cfg!(test) { 4 } else { 256 };
 /// Heads that stay, in case the newest is damaged.
@@ -232,8 +235,7 @@ impl Writer {
     pub fn note_lost_catalogue(&mut self, stored_until: i64) {
         let start = std::mem::take(&mut self.head.line.start);
         self.head.line.end = 0;
-        let reason = "the earlier catalogue was not found, so the retained messages are missing";
-        self.skip_to(start, stored_until, reason);
+        self.skip_to(start, stored_until, LOST_CATALOGUE);
     }
 
     /// Notes a snapshot in the log. It counts once it is uploaded. Noting it again changes nothing.

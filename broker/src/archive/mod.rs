@@ -7,6 +7,7 @@
 //! | `compaction` | what the compactor keeps, and its rate |
 //! | `memory` | the archives that this folder has used, and the start without one |
 //! | `takeover` | finding and copying the history that another archive, incarnation or line holds |
+//! | `holdings` | history that may still exist where the group cannot count it |
 //! | `checking` | checks of the bucket, uploads of what it has lost, and what checks and readers have found |
 //! | `watched` | the bucket, with each request counted and timed |
 //! | `rotation` | noticing new credentials or a new CA |
@@ -22,6 +23,7 @@
 mod branches;
 mod checking;
 mod compaction;
+mod holdings;
 mod memory;
 mod read;
 mod report;

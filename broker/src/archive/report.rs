@@ -9,14 +9,14 @@ use std::{
 };
 
 use parking_lot::{Condvar, Mutex};
-use rmq_archive::{ArchiveError, Head, StorageError, StorageFault};
+use rmq_archive::{ArchiveError, Head, LOST_CATALOGUE, StorageError, StorageFault};
 use rmq_bucket::Location;
 use rmq_protocol::body::{
     ArchiveGap, ArchiveProblem, ArchiveStatus, ArchiveWindow, RestoreSource, SealState,
 };
 use tokio::{sync::Notify, time::timeout};
 
-use super::{Archive, compaction::Usages, tenure::confirmed};
+use super::{Archive, compaction::Usages, holdings::Unserved, tenure::confirmed};
 use crate::metrics::{Page, counter};
 
 /// A request that takes this long is reported as a problem.
@@ -53,6 +53,7 @@ struct OfTenure {
     /// The fields that come from the newest head.
     head: Option<ArchiveStatus>,
     gaps: usize,
+    unserved: Unserved,
     problem: Option<ArchiveProblem>,
     sweep_problem: Option<ArchiveProblem>,
     compaction_problem: Option<ArchiveProblem>,
@@ -157,9 +158,19 @@ impl Reports {
             window: head.recoverable(),
             ..ArchiveStatus::default()
         };
+        let lost = gaps.iter().filter(|gap| gap.reason == LOST_CATALOGUE);
+        let unserved = Unserved {
+            has_earlier_log: head.set_aside().next().is_some(),
+            lost_until: lost.map(|gap| gap.stored.to).max(),
+        };
         let mut state = self.state.lock();
+        state.tenure.unserved = unserved;
         (state.tenure.head, state.tenure.gaps) = (Some(summary), gaps.len());
         state.tenure.compacted_to = compacted.map(|it| it.to);
+    }
+
+    pub(super) fn unserved(&self) -> Unserved {
+        self.state.lock().tenure.unserved
     }
 
     pub(super) fn note_usages(&self, usages: Arc<Usages>) {

@@ -29,7 +29,7 @@ pub struct Origin {
     pub(crate) shared: Option<Reach>,
     /// A topic had a retention there.
     #[serde(default)]
-    pub(crate) retains: bool,
+    pub retains: bool,
 }
 
 /// A log up to an offset, named by the branch that wrote its last byte.

@@ -66,10 +66,10 @@ fn count(features: &Features, others: &OtherReaders, tally: &mut Tally<'_>) {
         delays,
         timers,
         transactions,
+        archive,
         // Their messages are in the queues of topics, whose bounds and offsets `queues` reads.
         pulls: _,
         retentions: _,
-        archive: _,
         // These hold requests that are not acknowledged yet.
         sends: _,
         quotas: _,
@@ -99,6 +99,7 @@ fn count(features: &Features, others: &OtherReaders, tally: &mut Tally<'_>) {
         }
         return;
     }
+    archive.add_holdings(tally);
     // A retry goes from its queue back into a delay level, so those are read from before to after the queues.
     let delivered = delays.table.snapshot();
     transactions.add_holdings(tally);

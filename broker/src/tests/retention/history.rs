@@ -111,6 +111,7 @@ async fn a_source_is_needed_until_an_archive_that_was_added_later_has_copied_its
         source.url()
     );
     let mut broker = Box::pin(TestBroker::start_with(&lines)).await;
+    assert!(has_unknown_history(&broker, "Audit").await);
     fill(&broker, 1).await;
     broker.empty_volume().await;
     broker
@@ -123,4 +124,26 @@ async fn a_source_is_needed_until_an_archive_that_was_added_later_has_copied_its
     status_when(&broker, is_released).await;
     drop(source);
     broker.serves_audit(0..COUNT + 10).await;
+}
+
+async fn has_unknown_history(broker: &TestBroker, topic: &str) -> bool {
+    let held = broker.held(&[("topic", topic)]).await;
+    held.iter().any(|it| it.starts_with("? History"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_history_of_a_catalogue_that_was_not_found_is_listed_as_unknown() {
+    let archive = TestArchive::new();
+    let mut broker = with_history(&archive, "").await;
+    broker.stop().await;
+    std::fs::remove_dir_all(archive.url().replace("file://", "")).unwrap();
+    broker.start_again().await;
+    status_when(&broker, |it| {
+        it.gaps
+            .iter()
+            .any(|gap| gap.reason == rmq_archive::LOST_CATALOGUE)
+    })
+    .await;
+    assert!(has_unknown_history(&broker, "Audit").await);
+    assert!(!has_unknown_history(&broker, "T").await);
 }

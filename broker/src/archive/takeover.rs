@@ -100,7 +100,7 @@ impl<'a> Takeover<'a> {
         } else if is_lacking && has_archived && writer.is_new() && writer.origin().is_none() {
             tracing::error!(
                 "the archive's catalogue is missing, so consumers skip the retained messages that have left the \
-                 volume; put the old folder back if it still exists"
+                 volume; put the old folder back if it still exists, and keep the new one for a replay"
             );
             writer.note_lost_catalogue(stored_at(&shared.store, writer.next()).unwrap_or(now));
         }

@@ -26,6 +26,10 @@ use crate::{
     say::{say, visible},
 };
 
+/// Follows the name of a group that a restore leaves out.
+const LEFT_OUT: &str = "is in the archive, but was not in the cluster at that moment; raise \
+                        spec.brokers.groups to restore it";
+
 #[derive(Debug, clap::Args)]
 pub(super) struct ManifestArgs {
     /// Moment to restore: RFC 3339, milliseconds since the Unix epoch, or an age such as 2h
@@ -57,7 +61,8 @@ pub(super) async fn run(source: &Source, args: &ManifestArgs, out: Output) -> an
     Ok(())
 }
 
-/// The manifest with which `rocketmq up` restores a source. Its brokers report what the notes would say.
+/// The manifest with which `rocketmq up` restores a source. Names the groups that it leaves out; the others report
+/// their own notes.
 pub(crate) async fn manifest_for(asked: &RestoreFromSpec) -> anyhow::Result<RocketMQCluster> {
     let args = ManifestArgs {
         time: asked.time.clone(),
@@ -66,7 +71,11 @@ pub(crate) async fn manifest_for(asked: &RestoreFromSpec) -> anyhow::Result<Rock
         credentials_secret: None,
         no_archive: false,
     };
-    Ok(build(&SourceArgs::of(asked).open()?, &args).await?.0)
+    let (cluster, notes) = build(&SourceArgs::of(asked).open()?, &args).await?;
+    for note in notes.iter().filter(|it| it.ends_with(LEFT_OUT)) {
+        say!("note: {}", visible(note));
+    }
+    Ok(cluster)
 }
 
 /// The manifest, and what the user should know about its restore.
@@ -147,10 +156,7 @@ async fn check(
             continue;
         }
         if !expected.contains(group) {
-            notes.push(format!(
-                "{group} is in the archive, but was not in the cluster at that moment; raise \
-                 spec.brokers.groups to restore it"
-            ));
+            notes.push(format!("{group} {LEFT_OUT}"));
             continue;
         }
         let plan = RestorePlan::new(&source.bucket, catalogue, time).await?;

@@ -289,3 +289,15 @@ fn a_group_that_returns_does_not_bring_a_deleted_topic_back() {
         "{listed}"
     );
 }
+
+#[test]
+fn a_restore_without_a_manifest_names_a_group_that_had_been_removed() {
+    let site = Site(TempDir::new().unwrap());
+    for groups in [2, 1] {
+        let (source, report) = site.source(groups, 0);
+        admin(&report, &["archive", "flush"]).unwrap();
+        assert!(source.terminate().success());
+    }
+    site.up("copy", &["--restore-from", &site.path("archive")])
+        .said("broker-1 is in the archive, but was not in the cluster");
+}

@@ -86,7 +86,7 @@ impl RestorePlan {
         let replaced = head.earlier.iter().filter_map(|line| line.replaced_at);
         let notes = replaced.filter(|at| *at <= moment).map(|at| {
             format!(
-                "group {} lost or rolled back its volumes at {}; a restore to an earlier time gives the log that it had before",
+                "group {} lost or rolled back its volumes, or returned from another archive, at {}; a restore to an earlier time gives the log that it had before",
                 place.group,
                 format_time(at)
             )

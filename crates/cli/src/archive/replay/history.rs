@@ -32,7 +32,12 @@ pub(super) fn reader(catalogue: &Catalogue, stretch: &Stretch) -> Option<Reader>
     Some(Reader::below(catalogue.place.clone(), line, end, cache))
 }
 
-/// One for each log. A later log has a history of its own only if the one before it was set aside.
+/// Whether `line` is the same log as `before` after a hole, as when the group has archived elsewhere in between.
+pub(super) fn resumes(before: &Line, line: &Line) -> bool {
+    before.end < line.start && line.common_end(&before.lineage, before.end) == Some(before.end)
+}
+
+/// One for each log. A later log has a history of its own only if the one before it was set aside, or ended before it.
 pub(super) async fn find(
     storage: &impl Storage,
     catalogue: &Catalogue,
@@ -42,7 +47,7 @@ pub(super) async fn find(
     let (head, mut all, mut before) = (&catalogue.head, Vec::new(), None::<&Line>);
     for line in head.lines() {
         let mut history = History::default();
-        if before.is_none_or(|it| it.is_set_aside(head.written_at)) {
+        if before.is_none_or(|it| it.is_set_aside(head.written_at) || resumes(it, line)) {
             history = find_in(storage, catalogue, line, topic, times).await?;
             let shared = before.and_then(|it| line.common_end(&it.lineage, it.end));
             let own = history

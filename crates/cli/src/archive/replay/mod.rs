@@ -209,6 +209,7 @@ pub(super) async fn run(source: &Source, args: &ReplayArgs, out: Output) -> anyh
             .to
             .min(heads.fold(SystemClock.now().millis(), i64::max));
         note_ends(incarnation, times);
+        note_absences(incarnation, times);
         Plan::new(&source.bucket, incarnation, request, times).await?
     };
     let omitted = name_omitted(&cluster.incarnations, incarnation, plan.times);
@@ -310,6 +311,27 @@ fn note_ends(incarnation: &Incarnation, times: ArchiveWindow) {
             visible(group),
             words::moment(end)
         );
+    }
+}
+
+/// Says which groups archived a part of the range elsewhere.
+fn note_absences(incarnation: &Incarnation, times: ArchiveWindow) {
+    for catalogue in &incarnation.groups {
+        let head = &catalogue.head;
+        for (before, line) in head.lines().zip(head.lines().skip(1)) {
+            let absence = ArchiveWindow {
+                from: before.complete_at,
+                to: before.replaced_at.unwrap_or_default(),
+            };
+            if history::resumes(before, line) && plan::overlaps(absence, times) {
+                say!(
+                    "warning: {} archived elsewhere from {}; this archive may have only the retained \
+                     topics of that time, so replay others with the --url of that archive",
+                    visible(&catalogue.place.group),
+                    words::span(absence)
+                );
+            }
+        }
     }
 }
 

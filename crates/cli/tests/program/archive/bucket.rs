@@ -1,6 +1,6 @@
 //! Archives in a folder, written as a broker writes them.
 
-use rmq_archive::{Base, Branch, Lineage, Next, Place, Policy, Retention, Source, Writer};
+use rmq_archive::{Base, Branch, Lineage, Next, Place, Policy, Retention, Source, Volume, Writer};
 use rmq_bucket::{Bucket, BucketSettings};
 use rmq_protocol::message::{Record, body_crc, record::MAGIC_FILLER};
 use std::{collections::BTreeMap, path::PathBuf};
@@ -118,7 +118,51 @@ impl Archive {
     }
 }
 
+/// A volume whose log has expired.
+struct Expired;
+
+impl Volume for Expired {
+    fn holds(&self, _log_offset: u64, _record: &[u8]) -> bool {
+        false
+    }
+
+    fn queue_start(&self, _topic: &str, _id: u32) -> u64 {
+        u64::MAX
+    }
+}
+
 impl Group {
+    /// Starts again after the same log has gone on in `other`, and copies the history of `orders` from there.
+    pub(super) async fn return_from(&mut self, other: &Self) {
+        let (end, now, bucket) = (other.writer.next(), other.now, self.bucket.clone());
+        let source = Source {
+            history: 1,
+            lineage: other.writer.head().line.lineage.clone(),
+            log: end..end,
+            file_bytes: 1 << 20,
+            restored_from: None,
+        };
+        let writer = Writer::open(&bucket, self.place.clone(), source.clone(), 2 << 32, now).await;
+        (self.writer, self.now) = (writer.unwrap(), now);
+        self.retain_orders(end);
+        let others = [&other.bucket];
+        let search = self
+            .writer
+            .inherit((&bucket, &others[..]), (&source, &Expired), now);
+        assert!(Box::pin(search).await.unwrap());
+        self.publish().await;
+        self.settle(&others).await;
+    }
+
+    fn retain_orders(&mut self, volume_start: u64) {
+        self.writer.note_retention(Retention {
+            topics: BTreeMap::from([("orders".to_owned(), 365 * POLICY.window_millis)]),
+            volume_start,
+            may_compact: true,
+            ..Retention::default()
+        });
+    }
+
     /// Uploads one object, which counts once it is published.
     pub(super) async fn append(&mut self, messages: &[Stored<'_>]) {
         let mut log = Vec::new();
@@ -182,18 +226,22 @@ impl Group {
             from: start,
             to: start,
         });
-        self.writer.note_retention(Retention {
-            topics: BTreeMap::from([("orders".to_owned(), 365 * POLICY.window_millis)]),
-            volume_start: start,
-            may_compact: true,
-            ..Retention::default()
-        });
+        self.retain_orders(start);
+        self.settle(&[]).await;
+    }
+
+    /// Compacts, and copies from `others`, until nothing is left to do.
+    async fn settle(&mut self, others: &[&Bucket]) {
         loop {
             let step = self.writer.compact(&self.bucket, self.now).await;
             match step.unwrap().next {
                 Next::Idle => return,
                 Next::Publish => self.publish().await,
-                _ => {}
+                Next::Copy => {
+                    let copy = self.writer.copy_origin(&self.bucket, others, self.now);
+                    Box::pin(copy).await.unwrap();
+                }
+                Next::Continue | Next::Delete => {}
             }
         }
     }

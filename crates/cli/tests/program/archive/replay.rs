@@ -219,3 +219,17 @@ async fn the_history_of_a_lost_log_and_that_of_its_successor_are_both_replayed()
     let args = ["replay", "--topic=orders", "--dry-run", "--from=first"];
     assert_eq!(json(&archive.args(&args), true)[0]["messages"], 4);
 }
+
+#[tokio::test]
+async fn what_a_group_retained_while_it_archived_elsewhere_is_replayed_once() {
+    let (archive, other) = (Archive::new(), Archive::new());
+    let mut group = archive.group("shop", "broker-0").await;
+    group.upload(&[order("before", 10)]).await;
+    let mut away = other.group("shop", "broker-0").await;
+    away.upload(&[order("before", 10), order("away", 20)]).await;
+    away.compact().await;
+    Box::pin(group.return_from(&away)).await;
+    let args = archive.args(&["replay", "--topic=orders", "--dry-run", "--from=first"]);
+    assert_eq!(json(&args, true)[0]["messages"], 2);
+    assert!(said(&args).2.contains("broker-0 archived elsewhere"));
+}

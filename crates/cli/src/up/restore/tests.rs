@@ -122,3 +122,13 @@ fn a_planned_promotion_begins_only_when_every_group_holds_its_seal() {
     let steps = [1, 2].map(|at| look(&mut watch, &both, at).1);
     assert_eq!((step, steps), (Step::Wait, [Step::Promote, Step::Wait]));
 }
+
+#[test]
+fn a_promotion_does_not_ask_for_a_seal_before_it_has_read_the_source() {
+    let restarted = RestoreStatus {
+        source_written_at: None,
+        ..status(RestorePhase::Following)
+    };
+    let mut watch = Watch::new(Aim::Complete);
+    assert_eq!(look(&mut watch, &[restarted], 0).0, "promoting");
+}

@@ -208,6 +208,12 @@ impl Watch {
             RestorePhase::Following if self.aim == Aim::CatchUp || self.aim == Aim::Follow => {
                 standby(view)
             }
+            // A broker that restarts for its promotion has not read the seal again yet.
+            RestorePhase::Following
+                if self.aim == Aim::Complete && view.source_written_at().is_none() =>
+            {
+                "promoting".to_owned()
+            }
             RestorePhase::Following => awaited_seals(view),
             RestorePhase::Rebuilding | RestorePhase::Completed => {
                 "restoring: rebuilding queues and tables".to_owned()

@@ -74,7 +74,8 @@ pub(super) fn unserved(dir: &Path, found: &[Found], plan: &LocalPlan) -> Vec<Str
             Err(_) => "an unknown number of messages".to_owned(),
         };
         Some(format!(
-            "{group} was not drained: it held {held} when it stopped. Raise spec.brokers.groups to serve them again"
+            "{group} was not drained: it held {held} when it stopped. To serve them again, put back the \
+             earlier spec.brokers.groups and namePrefix"
         ))
     });
     lines.collect()

@@ -91,7 +91,7 @@ pub(crate) fn summary(view: &ArchiveView) -> String {
         } else {
             "is still needed"
         };
-        format!("the source of the restore {state}")
+        format!("the source of the restore or move {state}")
     }));
     match view.seal() {
         SealState::Open => {}
@@ -132,10 +132,13 @@ pub(crate) fn trouble(group: &str, trouble: ArchiveTrouble<'_>) -> String {
 /// What gaps hold, as the object of a sentence.
 pub(crate) fn gaps(gaps: &[ArchiveGap]) -> String {
     let each = gaps.iter().map(|gap| {
+        let from = match gap.stored.from {
+            0 => "the beginning".to_owned(),
+            time => moment(time),
+        };
         format!(
-            "{} stored from {} to {} ({})",
+            "{} stored from {from} to {} ({})",
             size(gap.to.saturating_sub(gap.from)),
-            moment(gap.stored.from),
             moment(gap.stored.to),
             gap.reason
         )

@@ -294,9 +294,21 @@ impl Deletions {
         }
     }
 
+    /// Whether retained messages that have left the volume may have been stored after `since`.
+    fn may_have_archived(&self, topic: &str, since: i64) -> bool {
+        let shared = &self.shared;
+        let config = shared.tables.topics().get(topic);
+        let count = config.map_or(0, |it| it.read_queue_nums.unsigned_abs());
+        let mut queues = (0..count).chain(shared.store.queues(topic));
+        shared.retention(topic).is_some()
+            && queues.any(|id| shared.volume_bounds(topic, id).min > 0)
+            && !shared.volume_reaches_back_to(since)
+    }
+
     fn is_used(&self, subject: Subject<'_>, since: i64) -> bool {
         let store = &self.shared.store;
         match subject {
+            Subject::Topic(name) if self.may_have_archived(name, since) => true,
             Subject::Topic(name) => store.queues(name).into_iter().any(|queue| {
                 let end = store.next_queue_offset(name, queue).unwrap_or(0);
                 let is_empty = store.min_queue_offset(name, queue).unwrap_or(0) >= end;

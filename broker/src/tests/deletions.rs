@@ -12,7 +12,9 @@ use rmq_types::SystemClock;
 use tempfile::TempDir;
 
 use super::{
-    TestBroker, ok, refused,
+    TestBroker,
+    archive::rig::{FILE, TestArchive, flush},
+    ok, refused,
     restore::rig::{Origin, Volume, numbers, until},
 };
 
@@ -171,4 +173,29 @@ async fn a_record_does_not_undo_a_restore_to_before_its_deletion() {
     restored.restart().await;
     assert_eq!(numbers(&restored, "T").await, [0, 1, 2]);
     restored.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_record_spares_a_topic_whose_later_messages_are_only_in_the_archive() {
+    let (mut cluster, archive) = (Cluster::start().await, TestArchive::new());
+    let mut away = TestBroker::start_with(&format!("{}{}", archive.lines(), cluster.lines)).await;
+    away.stop().await;
+    cluster.delete("T").await;
+    cluster.stays.stop().await;
+    assert!(cluster.record(code::DELETE_KV_CONFIG).await);
+    away.start_again().await;
+    away.let_pass(Duration::from_secs(1));
+    ok(away.retain("T", "+retention=30d").await);
+    away.send("T", "2").await;
+    away.topic("U", 1).await;
+    while away.shared().store.max_offset().get() < 2 * FILE {
+        away.send("U", &"x".repeat(4000)).await;
+    }
+    flush(&away).await;
+    away.empty_volume().await;
+    assert!(away.shared().is_archived("T", 0, 0));
+    cluster.stays.start_again().await;
+    until(async || cluster.record(code::GET_KV_CONFIG).await.then_some(())).await;
+    away.restart().await;
+    assert!(has(&away, "T") && away.shared().is_archived("T", 0, 0));
 }

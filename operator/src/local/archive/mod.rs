@@ -9,9 +9,11 @@ mod tests;
 
 use super::plan::{LocalPlan, line};
 use crate::archive_keys::{self, BucketFiles};
+use crate::run::why_default_stays;
 use crate::security::random_key;
 use rmq_operator_api::{
-    ArchiveSpec, Promotion, RestoreFromSpec, RocketMQCluster, keys::ANNOTATION_GIVE_UP_ARCHIVE,
+    ArchiveSpec, LongDurationText, Promotion, RestoreFromSpec, RocketMQCluster,
+    keys::ANNOTATION_GIVE_UP_ARCHIVE,
 };
 use rmq_types::{Clock as _, SystemClock};
 use serde::{Deserialize, Serialize};
@@ -77,6 +79,9 @@ pub struct Record {
     incarnation: Option<String>,
     /// Where it last wrote.
     archive_url: Option<String>,
+    /// The default retention of its last run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retention: Option<LongDurationText>,
     /// What it is or was restored from.
     pub source: Option<RestoreFromSpec>,
     stage: Stage,
@@ -130,6 +135,26 @@ impl Record {
     pub fn unfinished(&self) -> Option<&RestoreFromSpec> {
         let source = self.source.as_ref();
         source.filter(|_| self.stage != Stage::AllGroups)
+    }
+
+    /// Takes the manifest's default retention, unless that is shorter and not confirmed. Returns the cluster to run.
+    fn settle_retention(
+        &mut self,
+        cluster: &RocketMQCluster,
+        notes: &mut Vec<String>,
+    ) -> RocketMQCluster {
+        let note = self
+            .retention
+            .as_ref()
+            .and_then(|last| why_default_stays(cluster, last));
+        let mut settled = cluster.clone();
+        match &mut settled.spec.archive {
+            Some(archive) if note.is_some() => archive.retention.clone_from(&self.retention),
+            Some(archive) => self.retention.clone_from(&archive.retention),
+            None => self.retention = None,
+        }
+        notes.extend(note);
+        settled
     }
 
     /// The record of the next run and the notes about it. `holder` is a process whose data the folder holds.
@@ -217,15 +242,17 @@ impl LocalArchive {
         promotes: bool,
         holder: Option<&str>,
     ) -> Result<(Self, Vec<String>), ArchiveError> {
-        let (spec, earlier) = (cluster.spec.archive.as_deref(), Record::load(dir)?);
+        let earlier = Record::load(dir)?;
         let random = crc32fast::hash(random_key().as_bytes());
         let wish = Wish {
-            archive_url: spec.map(|it| it.url.as_str()),
+            archive_url: cluster.spec.archive.as_ref().map(|it| it.url.as_str()),
             source: cluster.spec.restore_from.as_deref(),
             promotes,
             fresh_id: &archive_keys::incarnation(SystemClock.now().millis(), random),
         };
-        let (record, mut notes) = earlier.next(wish, holder)?;
+        let (mut record, mut notes) = earlier.next(wish, holder)?;
+        let cluster = &record.settle_retention(cluster, &mut notes);
+        let spec = cluster.spec.archive.as_deref();
         let mut this = Self {
             dir: dir.to_owned(),
             record,

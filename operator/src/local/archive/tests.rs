@@ -192,3 +192,19 @@ fn a_malformed_secret_is_refused_without_its_value() {
         );
     }
 }
+
+#[test]
+fn a_default_retention_is_lengthened_as_written_but_not_shortened() {
+    let dir = TempDir::new().unwrap();
+    for (field, millis, stays) in [
+        (", retention: 1h", Some("3600000"), false),
+        ("", None, false),
+        (", retention: 10d", Some("864000000"), false),
+        ("", Some("864000000"), true),
+        (", retention: 5d", Some("864000000"), true),
+    ] {
+        let run = run(&dir, &format!("archive: {{url: 's3://a'{field}}}")).unwrap();
+        assert_eq!(run.values(archive_keys::RETENTION).pop(), millis);
+        assert_eq!(run.notes.concat().contains("allow-retention"), stays);
+    }
+}

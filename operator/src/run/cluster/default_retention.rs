@@ -9,7 +9,7 @@ use crate::archive_keys::RETENTION;
 use crate::build::config::Keys;
 use crate::run::resources::broker_object::masters;
 use crate::run::resources::retention::{is_confirmed, parse, warning};
-use rmq_operator_api::{Field, Problem, Reason};
+use rmq_operator_api::{Field, LongDurationText, Problem, Reason, RocketMQCluster};
 use rmq_protocol::retention::Retention;
 
 const HOUR_MILLIS: i64 = 3_600_000;
@@ -41,6 +41,25 @@ fn unconfirmed(parts: Parts<'_>) -> Option<Shortening> {
         file(parts, index, &pod).is_some_and(|told| shortens(&told, next, &wanted))
     });
     (is_shorter && !is_confirmed(&parts.cluster.metadata, next)).then_some(Shortening(next))
+}
+
+/// For `up`: why the default of its last run stays in place of the manifest's, if it does.
+pub(crate) fn why_default_stays(
+    cluster: &RocketMQCluster,
+    last: &LongDurationText,
+) -> Option<String> {
+    let (brokers, archive) = (&cluster.spec.brokers, cluster.spec.archive.as_ref()?);
+    let next = archive.retention.as_ref().map(parse).transpose().ok()?;
+    let kept = parse(last).ok()?;
+    let told = Keys::from([(RETENTION.to_owned(), kept.millis().to_string())]);
+    let is_shorter =
+        (0..brokers.groups).any(|index| shortens(&told, next, &brokers.config_of(index)));
+    (is_shorter && !is_confirmed(&cluster.metadata, next)).then(|| {
+        format!(
+            "spec.archive.retention stays {kept}: {}",
+            warning(next, None)
+        )
+    })
 }
 
 fn worded(next: Option<Retention>, removed: Option<u64>) -> Problem {

@@ -10,7 +10,7 @@ pub(super) mod addresses;
 mod archive_change;
 mod catalog;
 mod default_quota;
-mod default_retention;
+pub(super) mod default_retention;
 mod execute;
 mod finalize;
 pub(super) mod kept_volumes;

@@ -75,7 +75,7 @@ pub(super) fn unserved(dir: &Path, found: &[Found], plan: &LocalPlan) -> Vec<Str
         };
         Some(format!(
             "{group} was not drained: it held {held} when it stopped. To serve them again, put back the \
-             earlier spec.brokers.groups and namePrefix"
+             earlier spec.brokers.groups and namePrefix; until then, keep any archive that it used"
         ))
     });
     lines.collect()

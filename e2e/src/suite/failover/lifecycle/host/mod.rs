@@ -192,6 +192,12 @@ impl Host {
                     .said(&["cannot apply topic", Topic::Audit.name()])?;
                 return Ok(held.map_or(Outcome::Applied, Outcome::Held));
             }
+            // The previous release leaves this to the administrator.
+            Change::RemoveReplica if to.is_earlier => {
+                let forget = self.site.hand_over()?;
+                self.restart(to, attempt)?;
+                forget.iter().try_for_each(|line| self.site.command(line))?;
+            }
             Change::RemoveGroup => {
                 self.restart(to, attempt)?;
                 let named = self.site.said(&[&group_name(to.groups), "not served"])?;

@@ -78,6 +78,8 @@ const DECLARED: &[(&str, &str, &str)] = &[
     ("process_threads", "gauge", ""),
     ("rocketmq_archive_behind_bytes", "gauge", ""),
     ("rocketmq_archive_behind_seconds", "gauge", ""),
+    ("rocketmq_archive_check_failing", "gauge", ""),
+    ("rocketmq_archive_checked_timestamp_seconds", "gauge", ""),
     ("rocketmq_archive_compacted_bytes", "gauge", ""),
     ("rocketmq_archive_compaction_behind_bytes", "gauge", ""),
     ("rocketmq_archive_failing", "gauge", ""),

@@ -127,10 +127,7 @@ impl Group<'_> {
     }
 }
 
-/// Builds the history, and counts the writer's requests for some hours, and then the checker's from the start of
-/// one pass to the start of the next. Only in those hours does every interval get its head, which is slow to encode.
-async fn measure(days: i64, is_retained: bool) -> Outcome {
-    let memory = MemoryStorage::default();
+fn empty_log() -> (Place, Source) {
     let place = Place {
         cluster: "c".into(),
         incarnation: "i".into(),
@@ -147,6 +144,14 @@ async fn measure(days: i64, is_retained: bool) -> Outcome {
         file_bytes: HOUR_BYTES,
         restored_from: None,
     };
+    (place, source)
+}
+
+/// Builds the history, and counts the writer's requests for some hours, and then the checker's from the start of
+/// one pass to the start of the next. Only in those hours does every interval get its head, which is slow to encode.
+async fn measure(days: i64, is_retained: bool) -> Outcome {
+    let memory = MemoryStorage::default();
+    let (place, source) = empty_log();
     // The log objects also cover the volume's three days and a day of grace.
     let window_days = if is_retained { 7 } else { days - 4 };
     let mut group = Group {

@@ -94,7 +94,7 @@ impl Writer {
         now: i64,
     ) -> Result<Self, ArchiveError> {
         let heads = read_heads(storage, &place).await?;
-        let mut head = heads.head.unwrap_or_else(|| Head {
+        let head = heads.head.unwrap_or_else(|| Head {
             began_at: now,
             ..Head::default()
         });
@@ -105,38 +105,7 @@ impl Writer {
                 folder: place.folder(),
             });
         }
-        let by_lineage = line
-            .lineage
-            .common_end(line.end, &source.lineage, source.log.end);
-        let mut common = by_lineage;
-        if common.is_none() {
-            let witness = Witness {
-                volume,
-                log: source.log.clone(),
-                archived: None,
-            };
-            common = Box::pin(witness.common_end(storage, &place, line)).await?;
-        }
-        let fork = common.filter(|fork| *fork > line.start && line.file_bytes == source.file_bytes);
-        // A failover may drop a tail. Any other loss is a disaster, whose earlier moments must stay restorable.
-        let is_failover = epoch > 0 && by_lineage.is_some();
-        let is_upgrade = line.ledger.is_none() && head.mark.is_some();
-        if !fork.is_some_and(|fork| is_failover || fork == line.end) {
-            let carried = common.filter(|it| fork.is_some() || *it <= line.start);
-            head.keep_replaced(carried.unwrap_or(0), now);
-        }
-        if let Some(fork) = fork {
-            head.line.truncate(storage, &place, fork).await?;
-            if by_lineage.is_none() {
-                head.line.lineage.retire(fork, &mut head.line.retired);
-            }
-        } else {
-            head.line = begin_line(head.line, &source, common);
-        }
-        let ledger = head.line.ledger.get_or_insert_default();
-        if is_upgrade {
-            ledger.unknown_until = Some(now);
-        }
+        let mut head = align(storage, &place, head, (&source, volume), now).await?;
         (head.line.history, head.line.lineage) = (source.history, source.lineage);
         head.line.lineage.bound();
         head.restored_from = head.restored_from.or(source.restored_from);
@@ -445,6 +414,50 @@ impl Writer {
         self.attempt = self.attempt.wrapping_add(1);
         self.attempt
     }
+}
+
+/// Truncates the head's line where `source` forks from it, or replaces the line.
+async fn align(
+    storage: &impl Storage,
+    place: &Place,
+    mut head: Head,
+    (source, volume): (&Source, &impl Volume),
+    now: i64,
+) -> Result<Head, ArchiveError> {
+    let (line, epoch) = (&head.line, source.lineage.epoch());
+    let by_lineage = line
+        .lineage
+        .common_end(line.end, &source.lineage, source.log.end);
+    let mut common = by_lineage;
+    if common.is_none() {
+        let witness = Witness {
+            volume,
+            log: source.log.clone(),
+            archived: None,
+        };
+        common = Box::pin(witness.common_end(storage, place, line)).await?;
+    }
+    let fork = common.filter(|fork| *fork > line.start && line.file_bytes == source.file_bytes);
+    // A failover may drop a tail. Any other loss is a disaster, whose earlier moments must stay restorable.
+    let is_failover = epoch > 0 && by_lineage.is_some();
+    let is_upgrade = line.ledger.is_none() && head.mark.is_some();
+    if !fork.is_some_and(|fork| is_failover || fork == line.end) {
+        let carried = common.filter(|it| fork.is_some() || *it <= line.start);
+        head.keep_replaced(carried.unwrap_or(0), now);
+    }
+    if let Some(fork) = fork {
+        head.line.truncate(storage, place, fork).await?;
+        if by_lineage.is_none() {
+            head.line.lineage.retire(fork, &mut head.line.retired);
+        }
+    } else {
+        head.line = begin_line(head.line, source, common);
+    }
+    let ledger = head.line.ledger.get_or_insert_default();
+    if is_upgrade {
+        ledger.unknown_until = Some(now);
+    }
+    Ok(head)
 }
 
 /// The line of a log that does not continue `old`. Below `common` the two are the same, so that much of the

@@ -160,12 +160,7 @@ pub(crate) fn connect(
         }
         Scheme::S3 => {
             let chosen = environment("AWS_CHECKSUM_ALGORITHM");
-            let checksum = match chosen.as_deref() {
-                // Object Lock needs one, and some compatible stores refuse it.
-                None if needs_checksum || is_amazon(endpoint) => "sha256",
-                None | Some("none") => "",
-                Some(algorithm) => algorithm,
-            };
+            let checksum = checksum(chosen.as_deref(), needs_checksum || is_amazon(endpoint));
             let given = [
                 ("aws_checksum_algorithm", checksum),
                 ("aws_endpoint", endpoint),
@@ -192,6 +187,15 @@ pub(crate) fn connect(
             "cannot use {location}: check its settings and credentials ({detail})"
         ))
     })
+}
+
+/// Object Lock needs a checksum, and some compatible stores refuse one.
+fn checksum(chosen: Option<&str>, may_need_one: bool) -> &str {
+    match chosen {
+        None if may_need_one => "sha256",
+        None | Some("none") => "",
+        Some(algorithm) => algorithm,
+    }
 }
 
 fn s3(location: &Location, settings: &BucketSettings, endpoint: &str) -> AmazonS3Builder {

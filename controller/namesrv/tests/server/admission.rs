@@ -14,7 +14,7 @@ use crate::rig::Rig;
 const OPEN: &[i32] = &[
     101, 105, 106, 206, 219, 224, 304, 311, 312, 313, 901, 10_930,
 ];
-const ADMINISTRATIVE: &[i32] = &[100, 102, 205, 216, 318, 319, 327];
+const ADMINISTRATIVE: &[i32] = &[100, 102, 205, 216, 318, 319, 327, 11_040];
 const SERVER_ONLY: &[i32] = &[103, 104, 217, 322, 904];
 const ON: &str = "authenticationEnabled=true";
 

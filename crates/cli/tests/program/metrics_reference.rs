@@ -270,6 +270,7 @@ fn add_descriptions(metrics: &mut Metrics) {
     for file in [
         "broker/proxy/src/tls.rs",
         "broker/src/admin/retention.rs",
+        "broker/src/archive/checking.rs",
         "broker/src/archive/read/mod.rs",
         "broker/src/archive/report.rs",
         "broker/src/migrate/cutover/requests.rs",

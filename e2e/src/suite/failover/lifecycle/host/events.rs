@@ -1,7 +1,7 @@
 //! What happens to a running cluster between changes.
 //!
-//! **Invariant:** only the brokers delete anything. Time passes because files get an earlier modification time, or
-//! because a live key is lowered for a while.
+//! **Invariant:** only a member deletes from its volume. Time passes because files get an earlier modification time,
+//! or because a live key is lowered for a while.
 
 use super::super::super::archive::lab::find_logs;
 use super::super::super::archive::retention::aging::{backdate, log_files, log_start};
@@ -83,6 +83,24 @@ impl Site {
                     Ok(log_start(&volume)? > newest)
                 },
             )?;
+        }
+        self.expire_removed_replicas()
+    }
+
+    /// A replica that returns discards its log once the messages have expired. It judges that by their store times,
+    /// which a test cannot set back, so the folder is removed for it.
+    fn expire_removed_replicas(&self) -> anyhow::Result<()> {
+        let group = |name: &str| name.rsplit_once('-').map(|(group, _)| group.to_owned());
+        let members = &self.report.brokers;
+        for entry in self.folder().read_dir()? {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            let folder = self.folder().join(&name);
+            if folder.is_dir()
+                && members.iter().any(|it| group(&it.name) == group(&name))
+                && members.iter().all(|it| it.name != name)
+            {
+                fs::remove_dir_all(folder)?;
+            }
         }
         Ok(())
     }

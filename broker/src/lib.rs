@@ -14,7 +14,7 @@ mod error;
 mod features;
 mod files;
 mod forward;
-#[cfg(feature = "fuzz")]
+#[doc(hidden)]
 pub mod fuzz;
 mod integrity;
 mod kv;

@@ -28,7 +28,6 @@ mod archived;
 mod cell;
 mod copies;
 mod figures;
-#[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
 mod group_marks;
 pub(crate) mod handler;

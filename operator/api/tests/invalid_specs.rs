@@ -5,7 +5,7 @@
 
 mod schema;
 
-use kube::core::cel::Validator;
+use kube_cel::Validator;
 use rmq_operator_api::crd;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -71,7 +71,6 @@ impl Extents for MessageStore {
 }
 
 /// A log without messages.
-#[cfg(any(test, feature = "fuzz"))]
 impl Extents for () {
     fn log_end(&self) -> u64 {
         0

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{defaults, parse_manifest};
-use kube::core::cel::Validator;
+use kube_cel::Validator;
 use serde_json::{Value, json};
 
 /// The committed files, in the order of their names.

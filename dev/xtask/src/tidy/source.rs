@@ -109,7 +109,7 @@ fn names(path: &Path, code: &str) -> Vec<Finding> {
         if let Some(ending) = ending.filter(|_| !NAMES_ALLOWED.contains(&name)) {
             let problem = format!(
                 "type {name} ends with {ending}, which says nothing: name it for what it does or holds \
-                 (wire names stand in crates/xtask/src/tidy/source.rs)"
+                 (wire names stand in dev/xtask/src/tidy/source.rs)"
             );
             findings.push(Finding::new(path, index + 1, problem));
         }

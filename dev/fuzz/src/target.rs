@@ -3,11 +3,11 @@
 //! **Invariant:** wire formats start from the bytes that Java's classes wrote, where the golden files have them.
 
 const GOLDEN: [&str; 5] = [
-    include_str!("../../protocol/tests/fixtures/frames.golden"),
-    include_str!("../../protocol/tests/fixtures/records.golden"),
-    include_str!("../../protocol/tests/fixtures/bodies.golden"),
-    include_str!("../../protocol/tests/fixtures/admin_bodies.golden"),
-    include_str!("../../protocol/tests/fixtures/pop.golden"),
+    include_str!("../../../crates/protocol/tests/fixtures/frames.golden"),
+    include_str!("../../../crates/protocol/tests/fixtures/records.golden"),
+    include_str!("../../../crates/protocol/tests/fixtures/bodies.golden"),
+    include_str!("../../../crates/protocol/tests/fixtures/admin_bodies.golden"),
+    include_str!("../../../crates/protocol/tests/fixtures/pop.golden"),
 ];
 
 /// A check of a parser, and where a fuzzer starts.

@@ -1,4 +1,4 @@
-//! `cargo xtask fuzz`: builds the targets of `crates/fuzz` with coverage counters and runs them under libFuzzer.
+//! `cargo xtask fuzz`: builds the targets of `dev/fuzz` with coverage counters and runs them under libFuzzer.
 //!
 //! **Invariant:** everything is written below `target/fuzz`. A target's corpus is kept, so the next run continues
 //! where this one ended.
@@ -150,9 +150,7 @@ fn build(wanted: &[&str]) -> anyhow::Result<(PathBuf, Vec<String>)> {
         .iter()
         .find(|name| !targets.iter().any(|it| it == *name))
     {
-        anyhow::bail!(
-            "there is no target {unknown}: lib.rs and main.rs in crates/fuzz/src list them"
-        );
+        anyhow::bail!("there is no target {unknown}: lib.rs and main.rs in dev/fuzz/src list them");
     }
     targets.retain(|name| wanted.is_empty() || wanted.contains(&name.as_str()));
     Ok((binary, targets))

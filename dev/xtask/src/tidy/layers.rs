@@ -44,7 +44,14 @@ const LAYERS: &[(&str, u8)] = &[
     ("rocketmq", 4),
 ];
 /// Not part of the product: they may use any crate, and no crate may use them.
-const DEVELOPMENT: &[&str] = &["xtask", "rmq-e2e", "rmq-fuzz", "rmq-sim"];
+const DEVELOPMENT: &[&str] = &[
+    "xtask",
+    "rmq-e2e",
+    "rmq-features",
+    "rmq-fuzz",
+    "rmq-sim",
+    "rmq-testing",
+];
 const SAME_LAYER: &[(&str, &str)] = &[
     // Java properties are a wire format too.
     ("rmq-config", "rmq-protocol"),
@@ -135,7 +142,7 @@ fn check_package(package: &Package) -> Vec<Finding> {
     }
     let Some(layer) = layer(name) else {
         let problem = format!(
-            "{name} has no layer: give it one in crates/xtask/src/tidy/layers.rs and in ARCHITECTURE.md"
+            "{name} has no layer: give it one in dev/xtask/src/tidy/layers.rs and in ARCHITECTURE.md"
         );
         return vec![Finding::new(&path, 0, problem)];
     };
@@ -173,7 +180,7 @@ fn problem(from: &str, layer_from: u8, edge: &Dependency) -> Option<String> {
         format!(
             "{from} (layer {layer_from}) may not use {to} (layer {layer_to}): move what both need \
              to a lower layer, or argue for the edge in ARCHITECTURE.md and list it in \
-             crates/xtask/src/tidy/layers.rs"
+             dev/xtask/src/tidy/layers.rs"
         )
     })
 }

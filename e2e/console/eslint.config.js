@@ -19,7 +19,7 @@ export default [
   { files: ['**/*.js'], ...js.configs.recommended },
   { files: ['**/*.js'], rules: { eqeqeq: 'error', 'no-eval': 'error', 'no-var': 'error', 'prefer-const': 'error' } },
   { files: ['e2e/console/**/*.js'], languageOptions: { globals: globals.nodeBuiltin } },
-  { files: ['e2e/node-grpc/*.js'], languageOptions: { sourceType: 'commonjs', globals: globals.node } },
+  { files: ['e2e/clients/node-grpc/*.js'], languageOptions: { sourceType: 'commonjs', globals: globals.node } },
   {
     files: ['crates/console/web/**/*.js'],
     languageOptions: { globals: globals.browser },

@@ -31,7 +31,7 @@ pub(crate) const SHORT_LIVED: &[&str] = &[
 /// For measurements: as a server is run.
 pub(crate) const AS_A_SERVER: &[&str] = &["-server", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC"];
 
-/// The compiled Java project of `e2e/java`.
+/// The compiled Java project of `e2e/clients/java`.
 #[derive(Clone, Debug)]
 pub struct JavaTools {
     classpath: String,
@@ -61,7 +61,7 @@ impl JavaTools {
     }
 
     fn prepare_with(options: &[&str]) -> anyhow::Result<Self> {
-        let project = project_root().join("e2e/java");
+        let project = project_root().join("e2e/clients/java");
         Ok(Self {
             classpath: maven::classpath(&project, options)?,
             machine: SHORT_LIVED,

@@ -36,7 +36,7 @@ pub(crate) fn classpath(project: &Path, options: &[&str]) -> anyhow::Result<Stri
 
 /// One lock for all projects: they share Maven's local repository.
 fn await_turn() -> std::io::Result<File> {
-    let folder = project_root().join("e2e/java/target");
+    let folder = project_root().join("e2e/clients/java/target");
     std::fs::create_dir_all(&folder)?;
     let lock = File::create(folder.join("maven.lock"))?;
     lock.lock()?;

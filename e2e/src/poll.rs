@@ -2,7 +2,10 @@
 //!
 //! **Invariant:** a wait that ends without its condition is an error that says what was awaited.
 
-use std::time::{Duration, Instant};
+use rmq_testing::blocking::within;
+use std::time::Duration;
+
+pub(crate) use rmq_testing::patience;
 
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -23,18 +26,10 @@ pub(crate) fn until_every(
     mut condition: impl FnMut() -> anyhow::Result<bool>,
 ) -> anyhow::Result<()> {
     let limit = limit * patience();
-    let deadline = Instant::now() + limit;
-    loop {
-        if condition()? {
-            return Ok(());
-        }
-        anyhow::ensure!(
-            Instant::now() < deadline,
-            "not within {} s: {what}",
-            limit.as_secs()
-        );
-        std::thread::park_timeout(pause);
-    }
+    within(limit, pause, || {
+        condition().map(|holds| holds.then_some(())).transpose()
+    })
+    .unwrap_or_else(|| anyhow::bail!("not within {} s: {what}", limit.as_secs()))
 }
 
 /// Tries again and again until it succeeds; `Err` has the last failure.
@@ -52,10 +47,4 @@ pub(crate) fn until_done<T>(
         Ok(()) => last,
         Err(late) => last.map_err(|error| error.context(late)),
     }
-}
-
-/// By how much every limit is longer: `E2E_PATIENCE`, for a computer that does other things.
-pub(crate) fn patience() -> u32 {
-    let text = std::env::var("E2E_PATIENCE").unwrap_or_default();
-    text.parse().unwrap_or(1).clamp(1, 100)
 }

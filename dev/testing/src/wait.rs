@@ -80,16 +80,25 @@ pub mod blocking {
     /// Checks until the condition holds, and fails the test if it does not within the [`limit`].
     #[track_caller]
     pub fn eventually<A: Attempt>(what: &str, check: impl FnMut() -> A) -> A::Value {
-        match within(limit(), FIRST_PAUSE, check) {
+        match attempts(limit(), FIRST_PAUSE, LONGEST_PAUSE, check) {
             Some(value) => value,
             None => panic!("not within {:?}: {what}", limit()),
         }
     }
 
-    /// Checks, with at least `pause` between attempts, until the condition holds or `limit` has passed.
+    /// Checks, with `pause` between attempts, until the condition holds or `limit` has passed.
     pub fn within<A: Attempt>(
         limit: Duration,
+        pause: Duration,
+        check: impl FnMut() -> A,
+    ) -> Option<A::Value> {
+        attempts(limit, pause, pause, check)
+    }
+
+    fn attempts<A: Attempt>(
+        limit: Duration,
         mut pause: Duration,
+        longest_pause: Duration,
         mut check: impl FnMut() -> A,
     ) -> Option<A::Value> {
         let deadline = Instant::now() + limit;
@@ -99,7 +108,7 @@ pub mod blocking {
                 return value;
             }
             std::thread::park_timeout(pause);
-            pause = pause.max(LONGEST_PAUSE.min(pause * 2));
+            pause = longest_pause.min(pause * 2);
         }
     }
 }

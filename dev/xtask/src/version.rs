@@ -136,7 +136,7 @@ mod tests {
                 "a = { version = \"1.2.3\" }\nrust-version = \"1.2.3\"\n",
             ),
             ("Cargo.lock", "version = \"1.2.3\"\nsource = \"registry\"\n"),
-            ("e2e/rust-grpc/Cargo.toml", "version = \"1.2.3\"\n"),
+            ("e2e/clients/rust-grpc/Cargo.toml", "version = \"1.2.3\"\n"),
             ("operator/src/build/golden/a.yaml", "  version: 1.2.3\n"),
             ("CHANGELOG.md", "localhost/rocketmq:1.2.3\n"),
             ("docs/upgrading.md", "  version: 1.2.3\n"),

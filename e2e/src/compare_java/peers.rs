@@ -1,7 +1,7 @@
 //! Our broker beside Kafka, NATS JetStream and the floor broker.
 //!
 //! **Invariant:** Kafka and NATS keep one copy and acknowledge it from the page cache, as our broker does. Their
-//! load comes from their official clients, in `e2e/kafka` and `e2e/nats`. Each row has new servers.
+//! load comes from their official clients, in `e2e/peers/kafka` and `e2e/peers/nats`. Each row has new servers.
 
 use super::alone::{Alone, Side, Usage};
 use super::backed::NO_PAGE_REUSE;
@@ -134,7 +134,7 @@ fn at_low_priority(command: &Command) -> Command {
 }
 
 pub(super) fn kafka_class(jvm_options: &[&str], main: &str) -> anyhow::Result<Command> {
-    let classpath = maven::classpath(&project_root().join("e2e/kafka"), &["-Pserver"])?;
+    let classpath = maven::classpath(&project_root().join("e2e/peers/kafka"), &["-Pserver"])?;
     let mut command = Command::new("java");
     command
         .args(jvm_options)
@@ -169,7 +169,7 @@ fn start_kafka(folder: &Path) -> anyhow::Result<Server> {
 
 /// Builds the server and one of the load generators, and returns their folder.
 pub(super) fn nats_binaries(generator: &str) -> anyhow::Result<PathBuf> {
-    let module = project_root().join("e2e/nats");
+    let module = project_root().join("e2e/peers/nats");
     let binaries = module.join("target");
     for package in [NATS_SERVER, generator] {
         let mut go = Command::new("go");

@@ -55,7 +55,7 @@ impl Release {
     fn classpath(self, server: &str) -> anyhow::Result<String> {
         let projects = project_root().join("e2e");
         if self == Self::V5_5 {
-            return maven::classpath(&projects.join("java"), &[]);
+            return maven::classpath(&projects.join("clients/java"), &[]);
         }
         // That jar does not resolve.
         if (self, server) == (Self::V5_3, "namesrv") {
@@ -63,13 +63,13 @@ impl Release {
         }
         let server = format!("-Drocketmq.server={server}");
         let version = format!("-Drocketmq.version={}", self.version());
-        maven::classpath(&projects.join("java-server"), &[&version, &server])
+        maven::classpath(&projects.join("peers/java-server"), &[&version, &server])
     }
 
     /// The same with the load programs, which need the JDK of the `PATH`.
     pub(crate) fn client_classpath(self) -> anyhow::Result<String> {
         Self::V5_5.classpath("broker")?;
-        let programs = project_root().join("e2e/java/target/classes");
+        let programs = project_root().join("e2e/clients/java/target/classes");
         Ok(format!(
             "{}:{}",
             programs.display(),

@@ -174,12 +174,15 @@ impl OwnCluster {
             .with_env_var("CLUSTER_ROLE", role)
             .with_env_var("CLUSTER_IP_FAMILY", if is_ipv6() { "ipv6" } else { "ipv4" })
             .with_env_var("CLUSTER_SERVER", self.node(0));
-        for file in tools::workspace().join("e2e/node/start").read_dir()? {
+        for file in tools::workspace()
+            .join("e2e/kubernetes-node/start")
+            .read_dir()?
+        {
             let file = file?;
             let inside = format!("/kind/{}", file.file_name().display());
             request = request.with_copy_to(inside, file.path());
         }
-        let names = tools::workspace().join("e2e/node/image/Corefile");
+        let names = tools::workspace().join("e2e/kubernetes-node/image/Corefile");
         request
             .with_copy_to("/kind/Corefile", names)
             .start()

@@ -1,4 +1,4 @@
-//! What `e2e/node/build.sh` makes: the node image, kubectl and helm.
+//! What `e2e/kubernetes-node/build.sh` makes: the node image, kubectl and helm.
 //!
 //! **Invariant:** nothing is made twice from the same inputs; what takes long is said before it
 //! begins.
@@ -18,7 +18,7 @@ pub(super) fn workspace() -> PathBuf {
 /// Makes one thing and gives the last line that the script says of it.
 fn build(what: &str) -> anyhow::Result<String> {
     let output = Command::new("sh")
-        .arg(workspace().join("e2e/node/build.sh"))
+        .arg(workspace().join("e2e/kubernetes-node/build.sh"))
         .arg(what)
         .stdin(Stdio::null())
         .stderr(Stdio::inherit())
@@ -26,12 +26,12 @@ fn build(what: &str) -> anyhow::Result<String> {
         .context("cannot start sh")?;
     anyhow::ensure!(
         output.status.success(),
-        "e2e/node/build.sh {what} ended with {}; what it said stands above",
+        "e2e/kubernetes-node/build.sh {what} ended with {}; what it said stands above",
         output.status
     );
     let text = String::from_utf8(output.stdout).context("a path that is no text")?;
     let last = text.trim().lines().last().map(str::to_owned);
-    last.with_context(|| format!("e2e/node/build.sh {what} said nothing"))
+    last.with_context(|| format!("e2e/kubernetes-node/build.sh {what} said nothing"))
 }
 
 /// Helm: the one of `E2E_HELM`, else built from its Go module.
@@ -57,7 +57,7 @@ pub(super) fn node_image() -> anyhow::Result<(String, PathBuf)> {
     let line = build("image")?;
     let (image, kubectl) = line
         .split_once(' ')
-        .with_context(|| format!("e2e/node/build.sh image said {line:?}"))?;
+        .with_context(|| format!("e2e/kubernetes-node/build.sh image said {line:?}"))?;
     Ok((image.to_owned(), PathBuf::from(kubectl)))
 }
 

@@ -16,8 +16,8 @@ use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 
-const JAVA: &str = "e2e/java";
-const JAVA_GRPC: &str = "e2e/java-grpc";
+const JAVA: &str = "e2e/clients/java";
+const JAVA_GRPC: &str = "e2e/clients/java-grpc";
 
 /// Runs classes of the Java project.
 pub(super) fn java(
@@ -75,7 +75,7 @@ fn java_project(
 
 /// Runs the tests with the Go client.
 pub(super) fn go(against: Against, only: Option<&str>, log: &Path) -> anyhow::Result<Vec<Case>> {
-    go_module("e2e/go", against, only, log)
+    go_module("e2e/clients/go", against, only, log)
 }
 
 /// Runs the tests with the Go client of gRPC, a module with its own dependencies.
@@ -84,7 +84,7 @@ pub(super) fn go_grpc(
     only: Option<&str>,
     log: &Path,
 ) -> anyhow::Result<Vec<Case>> {
-    go_module("e2e/go-grpc", against, only, log)
+    go_module("e2e/clients/go-grpc", against, only, log)
 }
 
 fn go_module(
@@ -121,7 +121,7 @@ pub(super) fn python_grpc(
 
 /// Installs the Python client, and returns the command that runs a file with it.
 pub(super) fn python_command(file: &str) -> anyhow::Result<Command> {
-    let project = project_root().join("e2e/python");
+    let project = project_root().join("e2e/clients/python");
     let venv = project.join("target/venv");
     let python = venv.join("bin/python");
     if !python.is_file() {
@@ -156,7 +156,7 @@ pub(super) fn node_grpc(
 
 /// Installs the Node client, and returns the command that runs a file with it.
 pub(super) fn node_command(file: &str) -> anyhow::Result<Command> {
-    let project = project_root().join("e2e/node-grpc");
+    let project = project_root().join("e2e/clients/node-grpc");
     let mut install = Command::new("npm");
     install
         .args(["install", "--silent", "--ignore-scripts"])
@@ -181,7 +181,7 @@ pub(super) fn rust_grpc(
 
 /// Builds a binary with the Rust client, and returns the command that runs it.
 pub(super) fn rust_command(binary: &str) -> anyhow::Result<Command> {
-    let project = project_root().join("e2e/rust-grpc");
+    let project = project_root().join("e2e/clients/rust-grpc");
     let mut build = Command::new("cargo");
     build
         .args(["build", "--quiet", "--locked", "--target-dir", "target"])

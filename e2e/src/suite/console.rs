@@ -18,7 +18,7 @@ pub(super) fn run(only: Option<&str>, log: &Path) -> anyhow::Result<Vec<Case>> {
         .args(["install", "--no-save", "--loglevel=error"])
         .current_dir(&project);
     done(install, "npm install")?;
-    let classpath = maven::classpath(&project_root().join("e2e/java"), &[])?;
+    let classpath = maven::classpath(&project_root().join("e2e/clients/java"), &[])?;
     let output = Command::new("npm")
         .args(["test", "--silent", "--"])
         .args(["--test-reporter=spec", "--test-reporter-destination=stderr"])

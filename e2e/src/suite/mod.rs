@@ -3,29 +3,36 @@
 //! **Invariant:** a suite that could not run at all is an error, never an empty list of results.
 
 mod admin_java;
+mod archive;
 mod clients;
 mod console;
+mod durability;
 mod failover;
 mod first_run;
+pub(crate) mod fixtures;
 mod go;
 mod junit;
 mod kill;
+pub(crate) mod lifecycle;
+mod lite;
 mod lite_limits;
-mod popping;
+pub(crate) mod migration;
+mod quotas;
 mod security;
 mod sql;
 mod swap;
 mod table;
-mod timers;
-mod transactions;
+pub(crate) mod unnoticed;
 
-pub(crate) use failover::Trio;
-pub use failover::lifecycle::{LifecycleOptions, run_lifecycle};
-pub use failover::unnoticed::{GapsOptions, compare_gaps};
-pub use failover::{ArchiveOptions, compare_archive};
-pub use failover::{CampaignOptions, CostOptions, compare_cost, compare_failover, run_campaign};
-pub(crate) use failover::{Endurance, Said, baseline_binary, jobs, lifecycle, takeover, unnoticed};
-pub use failover::{RetentionOptions, compare_retention};
+pub use archive::retention::{RetentionOptions, compare_retention};
+pub use archive::{ArchiveOptions, compare_archive};
+pub(crate) use durability::baseline_binary;
+pub use durability::{CampaignOptions, CostOptions, compare_cost, run_campaign};
+pub use failover::compare::compare_failover;
+pub(crate) use failover::{Endurance, Said};
+pub(crate) use fixtures::trio::Trio;
+pub use lifecycle::{LifecycleOptions, run_lifecycle};
+pub use unnoticed::{GapsOptions, compare_gaps};
 
 use crate::target::Against;
 use serde::Serialize;
@@ -235,19 +242,19 @@ pub fn run(
         Suite::FailoverNetwork => failover::run_network(against, only, rounds)?,
         Suite::FailoverJava => failover::run_java(against, only)?,
         Suite::Unnoticed => unnoticed::run(against, only)?,
-        Suite::Durability => failover::run_durability(against, only)?,
-        Suite::Upgrade => failover::run_upgrade(against, only)?,
-        Suite::Archive => failover::run_archive(against, only)?,
-        Suite::ArchiveOthers => failover::run_archive_others(against, only)?,
-        Suite::Retention => failover::run_retention(against, only)?,
-        Suite::RetentionOthers => failover::run_retention_others(against, only)?,
+        Suite::Durability => durability::run(against, only)?,
+        Suite::Upgrade => durability::run_upgrade(against, only)?,
+        Suite::Archive => archive::run(against, only)?,
+        Suite::ArchiveOthers => archive::run_others(against, only)?,
+        Suite::Retention => archive::retention::run(against, only)?,
+        Suite::RetentionOthers => archive::retention::run_others(against, only)?,
         Suite::Lifecycle => lifecycle::run(only)?,
         Suite::LifecycleOthers => lifecycle::run_others(only)?,
-        Suite::Quotas => failover::run_quotas(against, only)?,
-        Suite::Lite => failover::run_lite(against, only)?,
-        Suite::LiteOthers => failover::run_lite_others(against, only)?,
-        Suite::Migrate => failover::run_migrate(against, only)?,
-        Suite::MigrateOthers => failover::run_migrate_others(against, only)?,
+        Suite::Quotas => quotas::run(against, only)?,
+        Suite::Lite => lite::run(against, only)?,
+        Suite::LiteOthers => lite::run_others(against, only)?,
+        Suite::Migrate => migration::run(against, only)?,
+        Suite::MigrateOthers => migration::run_others(against, only)?,
         Suite::Charts => crate::kubernetes::run_charts(only)?,
         Suite::Kubernetes => crate::kubernetes::run(only)?,
         Suite::KubernetesSoak => crate::kubernetes::soak(only)?,

@@ -54,8 +54,8 @@ const RUST_GRPC_BUILD: Step = Step::cargo(
     &[
         "build",
         "--locked",
-        "--manifest-path=e2e/rust-grpc/Cargo.toml",
-        "--target-dir=e2e/rust-grpc/target",
+        "--manifest-path=e2e/clients/rust-grpc/Cargo.toml",
+        "--target-dir=e2e/clients/rust-grpc/target",
     ],
 )
 .in_turn(Turn::Background);

@@ -162,7 +162,7 @@ pub(super) fn go_makes_helm() -> bool {
 /// Whether the Go that runs in the folder of the gRPC client's tests, this computer's or the one that it
 /// fetches for them, can build that client.
 pub(super) fn go_makes_grpc_client() -> bool {
-    is_since(&go_version(&root().join("e2e/go-grpc")), 24)
+    is_since(&go_version(&root().join("e2e/clients/go-grpc")), 24)
 }
 
 fn go_version(folder: &Path) -> String {

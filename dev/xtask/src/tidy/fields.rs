@@ -7,8 +7,8 @@ use super::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-const LIST: &str = "e2e/src/suite/failover/lifecycle/fields.md";
-const STEPS: &str = "e2e/src/suite/failover/lifecycle/step.rs";
+const LIST: &str = "e2e/src/suite/lifecycle/fields.md";
+const STEPS: &str = "e2e/src/suite/lifecycle/step.rs";
 /// Generated from the CRDs; another rule checks that it is current.
 const REFERENCE: &str = "docs/reference/crds.md";
 const DRAWN: &str = "## Drawn";

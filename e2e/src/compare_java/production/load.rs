@@ -32,7 +32,7 @@ pub(super) fn java_client(
     system: &str,
     addresses: &str,
 ) -> anyhow::Result<Command> {
-    let classpath = maven::classpath(&project_root().join("e2e/load"), &[])?;
+    let classpath = maven::classpath(&project_root().join("e2e/peers/load"), &[])?;
     let mut command = Command::new("java");
     command
         .args(["-Xms1g", "-Xmx1g", "-Xmn768m", "-XX:+UseParallelGC"])

@@ -10,7 +10,7 @@ use super::super::minio::Minio;
 use super::super::rocketmq::{CHANGE, RocketMq, is};
 use super::replicas::{FAILOVER, Group, SINGLE};
 use super::under_load::{name_server_outside, opened, tools};
-use crate::suite::jobs::{Jobs, Library, UNSIGNED};
+use crate::suite::fixtures::jobs::{Jobs, Library, UNSIGNED};
 use anyhow::{Context as _, ensure};
 use std::collections::BTreeSet;
 

@@ -12,7 +12,7 @@ use super::under_load::tools;
 use crate::java::Release;
 use crate::poll::patience;
 use crate::process::End;
-use crate::suite::takeover::{Network, PAUSE_MAX, Remote, Server, UNCOMMITTED};
+use crate::suite::migration::{Network, PAUSE_MAX, Remote, Server, UNCOMMITTED};
 use crate::suite::unnoticed::{AFTERMATH, Applications, Endpoints};
 use anyhow::{Context as _, ensure};
 use rmq_net::ClientSecurity;

@@ -4,10 +4,10 @@
 //! **Invariant:** they run as applications do: nothing tells them what happens. Everything that was
 //! acknowledged to them must be consumed.
 
-use super::cases::Run;
-use super::{Case, java_controller, migration, mqadmin, network};
+use super::{Case, java_controller, mixed, mqadmin, network};
 use crate::java::{JavaTools, path_text};
 use crate::process::Process;
+use crate::suite::fixtures::run::Run;
 use crate::target::Against;
 use anyhow::Context as _;
 use serde::Deserialize;
@@ -35,7 +35,7 @@ const CASES: &[(&str, Play)] = &[
     ),
     (
         "a group moves from a Java broker to ours while the official client goes on",
-        migration::play,
+        mixed::play,
     ),
     (
         "mqadmin asks about a group with controllers, moves its master and forgets nobody who lives",

@@ -3,12 +3,12 @@
 //! **Invariant:** nothing here is ours but the NameServer and the brokers. A Java controller grants no
 //! lease and looks for the dead every five seconds: times are its own.
 
-use super::group::{Group, Processes as _, Role};
 use super::java::Endurance;
-use super::nodes::Nodes;
 use crate::java::JavaTools;
 use crate::poll::until_done;
 use crate::process::End;
+use crate::suite::fixtures::group::{Group, Processes as _, Role};
+use crate::suite::fixtures::nodes::Nodes;
 use std::time::Duration;
 
 const TOPIC: &str = "ruled";

@@ -7,53 +7,23 @@
 //! `--rounds` or `E2E_FAILOVER_ROUNDS` says how many kills and switchovers there are: with 50 this is
 //! the measurement of docs/performance.md.
 
-mod archive;
-mod cases;
-mod chance;
-mod compare;
-mod durability;
-mod group;
-mod history;
+pub(super) mod compare;
 mod java;
 mod java_controller;
-pub(crate) mod jobs;
-pub(crate) mod lifecycle;
-mod lite;
-mod load;
-mod migration;
+mod mixed;
 mod mqadmin;
 mod network;
-mod nodes;
-mod progress;
-mod quotas;
-pub(crate) mod takeover;
-mod times;
-pub(crate) mod unnoticed;
-mod verdict;
-mod wire;
 
-pub(super) use migration::secured::play as secured_mixed_group;
-
+use super::fixtures::progress;
+use super::fixtures::run::Run;
 use super::{Case, Outcome};
 use crate::target::Against;
 use anyhow::Context as _;
-use cases::Run;
 
-pub use archive::retention::{RetentionOptions, compare_retention};
-pub(super) use archive::retention::{run as run_retention, run_others as run_retention_others};
-pub use archive::{ArchiveOptions, compare_archive};
-pub(super) use archive::{run as run_archive, run_others as run_archive_others};
-pub use compare::compare_failover;
-pub(crate) use compare::trio::Trio;
-pub(crate) use durability::baseline_binary;
-pub use durability::{CampaignOptions, CostOptions, compare_cost, run_campaign};
-pub(super) use durability::{run as run_durability, run_upgrade};
 pub(super) use java::run as run_java;
 pub(crate) use java::{Endurance, Said};
-pub(super) use lite::{run as run_lite, run_others as run_lite_others};
+pub(super) use mixed::secured::play as secured_mixed_group;
 pub(super) use network::run as run_network;
-pub(super) use quotas::run as run_quotas;
-pub(super) use takeover::{run as run_migrate, run_others as run_migrate_others};
 
 const ROUNDS: u32 = 6;
 const ROUNDS_MAX: u32 = 500;

@@ -3,9 +3,9 @@
 //! **Invariant:** what it prints is judged by addresses and numbers that the controllers told us
 //! themselves; the group is whole before and after.
 
-use super::cases::Run;
 use crate::java::JavaTools;
 use crate::poll::until_done;
+use crate::suite::fixtures::run::Run;
 use anyhow::Context as _;
 use rmq_protocol::body::ReplicaIdentity;
 use rustix::process::Signal;

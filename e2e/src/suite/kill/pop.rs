@@ -4,9 +4,9 @@
 //! within its invisible time. A message that comes again although its ack was answered is counted:
 //! the group's offset and the acks of the last moments before a kill may be lost with it.
 
-use super::super::popping::{Popped, Popper, now};
 use super::rounds::{Flush, up};
 use crate::cluster::Cluster;
+use crate::suite::fixtures::popping::{Popped, Popper, now};
 use anyhow::Context as _;
 use rmq_net::CallError;
 use std::collections::HashMap;

@@ -52,7 +52,7 @@ impl Probe {
 
     /// Builds the probe. It will write into `home`, and trust `ca` if its client verifies servers.
     pub(super) fn command(self, home: &Path, ca: &Path) -> anyhow::Result<Command> {
-        let project = |name: &str| project_root().join("e2e").join(name);
+        let project = |name: &str| project_root().join("e2e/clients").join(name);
         let jars = |name| maven::classpath(&project(name), &[]);
         let java = |classpath: String, main: &str| {
             let mut command = Command::new("java");

@@ -4,9 +4,9 @@
 //! before its invisible time is over. The requests are our own, so that both brokers are asked the
 //! same.
 
-use super::super::popping::{Popper, now};
 use super::{BROKER, By, Folder};
 use crate::process::End;
+use crate::suite::fixtures::popping::{Popper, now};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

@@ -3,12 +3,12 @@
 //! **Invariant:** the second broker delivers what the first left pending, honours its recalls and its
 //! handles, and repeats nothing that the first had delivered.
 
-use super::super::timers::TimerHistory;
 use super::{By, Case, Files, Folder, START};
 use crate::java::JavaTools;
 use crate::lanes::side_by_side;
 use crate::poll::{patience, until_done};
 use crate::process::End;
+use crate::suite::fixtures::timers::TimerHistory;
 use crate::target::Against;
 use std::path::Path;
 

@@ -1,9 +1,9 @@
 //! Open transactions when a folder changes hands.
 
-use super::super::transactions::TransactionHistory;
 use super::{By, Case, Files, Folder};
 use crate::java::JavaTools;
 use crate::process::End;
+use crate::suite::fixtures::transactions::TransactionHistory;
 use crate::target::Against;
 use std::path::Path;
 

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** pure; every figure comes from what clients saw, none from what a server says of itself.
 
-use super::super::history::Ack;
+use crate::suite::fixtures::history::Ack;
 use std::collections::HashSet;
 use std::fmt;
 use std::ops::Range;
@@ -50,7 +50,7 @@ impl fmt::Display for Cost {
 }
 
 /// The longest part of a time in which no send was acknowledged.
-pub(in super::super) fn longest_pause(acks: &[Ack], during: &Range<u64>) -> Duration {
+pub(in crate::suite) fn longest_pause(acks: &[Ack], during: &Range<u64>) -> Duration {
     let ends = acks.iter().map(|ack| ack.ended);
     let mut moments: Vec<u64> = ends.filter(|end| during.contains(end)).collect();
     moments.extend([during.start, during.end]);

@@ -3,21 +3,20 @@
 //! **Invariant:** one group runs at a time, under the load and the judge of the failover suite. A group
 //! that could not be measured is an error, never a lead of the others.
 
-pub(super) mod figures;
-pub(super) mod trio;
+pub(in crate::suite) mod figures;
 
-use super::history::judge;
-use super::load::{Load, Shared};
-use super::verdict::read_all;
 use crate::cluster::program;
 use crate::java::JavaTools;
+use crate::suite::fixtures::history::judge;
+use crate::suite::fixtures::load::{Load, Shared};
+use crate::suite::fixtures::trio::{Keys, Trio};
+use crate::suite::fixtures::verdict::read_all;
 use anyhow::Context as _;
 use figures::{Cost, longest_pause};
 use rustix::process::Signal;
 use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
-use trio::{Keys, Trio};
 
 /// Longest pause that is waited out.
 const WRITABLE: Duration = Duration::from_mins(1);

@@ -4,12 +4,12 @@
 //! else, clients reach every node all the time, an old master too: the verdict says whether two took
 //! sends.
 
-use super::super::chance::{Chance, seed};
 use super::fleet::{
     BROKERS, CONTROLLERS, Fleet, NAME_SERVER, NEW_CONTROLLER, REPLICATION_PORT, START, at,
     await_start,
 };
 use super::lab::{Fault, apart};
+use crate::suite::fixtures::chance::{Chance, seed};
 use std::thread::park_timeout;
 use std::time::Duration;
 

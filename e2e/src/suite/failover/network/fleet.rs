@@ -3,15 +3,15 @@
 //! **Invariant:** the fleet ends before its network. A process is started again by a case and by
 //! nobody else.
 
-use super::super::cases::Run;
-use super::super::group::{Group, Role};
-use super::super::load::Shared;
-use super::super::nodes::{Nodes, await_port};
 use super::lab::{self, Fault, Lab, address};
 use super::names::{self, Names};
 use crate::cluster::program;
 use crate::poll::until_done;
 use crate::process::End;
+use crate::suite::fixtures::group::{Group, Role};
+use crate::suite::fixtures::load::Shared;
+use crate::suite::fixtures::nodes::{Nodes, await_port};
+use crate::suite::fixtures::run::Run;
 use anyhow::Context as _;
 use rmq_types::TopicName;
 use std::path::PathBuf;

@@ -1,0 +1,58 @@
+//! The suite `retention`: topics that outlive the volumes, and are read from MinIO.
+//!
+//! **Invariant:** a message counts as read from the bucket only after every member has deleted its log file.
+
+pub(in crate::suite) mod aging;
+mod cost;
+mod feed;
+mod readers;
+mod uses;
+
+use super::{Test, run_tests};
+use crate::bucket::Store;
+use crate::suite::Case;
+use crate::target::Against;
+use std::time::Duration;
+
+pub use cost::{RetentionOptions, compare_retention};
+
+/// The size of log files in [`super::lab::Lab::manifest`].
+const FILE_BYTES: u64 = 1 << 20;
+/// Far longer than the volumes keep the log.
+const LONG: [&str; 2] = ["--retention", "400d"];
+
+/// The longest first: they run side by side.
+const CORE: &[Test] = &[
+    (
+        "official clients read a topic in order through expiry, a failover, compaction and a short outage",
+        Store::Minio,
+        |lab| readers::through_faults(lab, Duration::from_secs(10)),
+    ),
+    (
+        "a topic that mqadmin has retained is filtered, searched, retried and dead-lettered from the bucket",
+        Store::Minio,
+        uses::every_read,
+    ),
+    (
+        "a replaced member copies only the local log, and serves the rest as master and as replica",
+        Store::Minio,
+        uses::replaced_member,
+    ),
+];
+
+const OTHERS: &[Test] = &[(
+    "official clients read a topic in order through expiry, a failover, compaction and an outage of a minute",
+    Store::Minio,
+    |lab| readers::through_faults(lab, Duration::from_mins(1)),
+)];
+
+pub(in crate::suite) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
+    run_tests(CORE, against, only)
+}
+
+pub(in crate::suite) fn run_others(
+    against: Against,
+    only: Option<&str>,
+) -> anyhow::Result<Vec<Case>> {
+    run_tests(OTHERS, against, only)
+}

@@ -1,0 +1,242 @@
+//! Which faults a seed means.
+//!
+//! **Invariant:** pure. A round damages at most one volume, or cuts the power of all and spares the
+//! longest log, so one intact copy of every acknowledged message remains.
+
+use super::super::rig::Shape;
+use crate::suite::fixtures::chance::Chance;
+
+/// Files and folders of a store that can go missing alone.
+const PARTS: &[&str] = &[
+    "commitlog",
+    "consumequeue",
+    "index",
+    "config",
+    "checkpoint",
+    "epochFileCheckpoint",
+    "brokerIdentity",
+    "membership.json",
+];
+
+/// What happens to the volume of a member that is down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Damage {
+    Wipe,
+    Delete(&'static str),
+    DeleteNewestLogFile,
+    DeleteOldestLogFiles,
+    /// Across the end of what was acknowledged, where a former master must truncate.
+    BadSector,
+    RollBack,
+    /// Replaced by a copy of another member's folder.
+    Clone,
+    FlipBit,
+    PowerCut,
+}
+
+/// What happens to the controllers while members are down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Controllers {
+    KillLeader,
+    KillAll,
+    WipeAll,
+}
+
+/// Faults that happen together. Members are numbered from the master, which is 0.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Round {
+    /// These members are killed, and the first one's volume may be damaged.
+    Crash {
+        members: Vec<usize>,
+        damage: Option<Damage>,
+        controllers: Option<Controllers>,
+    },
+    /// All members lose power.
+    Blackout {
+        controllers: Option<Controllers>,
+    },
+    FreezeMember {
+        member: usize,
+        millis: u64,
+    },
+    FreezeLeader {
+        millis: u64,
+    },
+    /// The member's volume is above its limit until it has deleted unexpired files.
+    LackOfRoom {
+        member: usize,
+    },
+    /// All controllers go back to a backup from the start of the run, while the members run on.
+    RestoreControllers,
+    /// The relays close connections so many times.
+    CloseLinks {
+        times: u64,
+    },
+    /// A new, empty broker starts while the group waits for a master that acknowledged alone.
+    EmptyNewcomer,
+    /// A replica takes sends with `enableControllerMode=false`, and rejoins.
+    RunAlone {
+        member: usize,
+    },
+    /// The master is frozen and replaced, and wakes with requests whose client has given up.
+    AbandonedRequests {
+        client_closes: bool,
+    },
+}
+
+impl Round {
+    /// The kind of each fault. Members that are killed together are one fault, and so are a kill and
+    /// the damage to its volume.
+    pub(super) fn faults(&self) -> Vec<&'static str> {
+        let (own, controllers) = match self {
+            Self::Crash {
+                members,
+                damage,
+                controllers,
+            } => {
+                let kind = damage.map(|damage| match damage {
+                    Damage::Wipe => "volume wiped",
+                    Damage::Delete(_) | Damage::DeleteNewestLogFile => "volume partly deleted",
+                    Damage::DeleteOldestLogFiles => "oldest log files lost",
+                    Damage::BadSector => "bad sector",
+                    Damage::RollBack => "volume rolled back",
+                    Damage::Clone => "volume cloned",
+                    Damage::FlipBit => "bit flipped",
+                    Damage::PowerCut => "power cut of one member",
+                });
+                let undamaged = members.len() > usize::from(kind.is_some());
+                (vec![kind, undamaged.then_some("kill")], *controllers)
+            }
+            Self::Blackout { controllers } => (vec![Some("power cut of all")], *controllers),
+            Self::FreezeMember { .. } | Self::FreezeLeader { .. } => (vec![Some("pause")], None),
+            Self::RestoreControllers => (vec![Some("controllers restored")], None),
+            Self::LackOfRoom { .. } => (vec![Some("volume short of room")], None),
+            Self::CloseLinks { .. } => (vec![Some("clean closes")], None),
+            Self::EmptyNewcomer => (vec![Some("empty member during a wait")], None),
+            Self::RunAlone { .. } => (vec![Some("member run alone")], None),
+            Self::AbandonedRequests { .. } => (vec![Some("abandoned requests")], None),
+        };
+        let controllers = controllers.map(|fault| match fault {
+            Controllers::KillLeader => "controller leader killed",
+            Controllers::KillAll => "controllers away",
+            Controllers::WipeAll => "controllers wiped",
+        });
+        own.into_iter().chain([controllers]).flatten().collect()
+    }
+}
+
+/// One cluster and what happens to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Plan {
+    pub(super) seed: u64,
+    pub(super) shape: Shape,
+    pub(super) relayed: bool,
+    pub(super) rounds: Vec<Round>,
+}
+
+impl Plan {
+    /// Rounds with at least so many faults. The seed's remainders choose the kind of cluster, so
+    /// neighbouring seeds cover all kinds.
+    pub(super) fn new(seed: u64, faults: usize) -> Self {
+        let mut chance = Chance(seed);
+        let mut plan = Self {
+            seed,
+            shape: Shape {
+                members: if seed % 3 == 2 { 2 } else { 3 },
+                sync_flush: seed % 4 >= 2,
+                short_timers: true,
+            },
+            relayed: seed % 2 == 1,
+            rounds: Vec::new(),
+        };
+        while plan.faults() < faults {
+            plan.rounds.push(plan.round(&mut chance));
+        }
+        plan
+    }
+
+    pub(super) fn faults(&self) -> usize {
+        self.rounds.iter().map(|round| round.faults().len()).sum()
+    }
+
+    fn round(&self, chance: &mut Chance) -> Round {
+        let all = [
+            Controllers::KillLeader,
+            Controllers::KillAll,
+            Controllers::WipeAll,
+        ];
+        let controllers = (chance.below(5) < 2).then(|| chance.pick(&all));
+        let millis = 200 + chance.below(3500);
+        match chance.below(23) {
+            0..=2 if self.relayed => Round::CloseLinks {
+                times: 1 + chance.below(4),
+            },
+            3 | 4 => Round::FreezeMember {
+                member: chance.index(self.shape.members),
+                millis,
+            },
+            5 => Round::FreezeLeader { millis },
+            6 => Round::Blackout { controllers },
+            7 => Round::Crash {
+                members: Vec::new(),
+                damage: None,
+                controllers: Some(chance.pick(&all)),
+            },
+            9 => Round::RestoreControllers,
+            8 => Round::LackOfRoom {
+                member: chance.index(self.shape.members),
+            },
+            20 => Round::EmptyNewcomer,
+            21 => Round::RunAlone {
+                member: 1 + chance.index(self.shape.members - 1),
+            },
+            22 => Round::AbandonedRequests {
+                client_closes: chance.below(2) == 0,
+            },
+            _ => {
+                let mut members: Vec<usize> = (0..self.shape.members).collect();
+                chance.shuffle(&mut members);
+                members.truncate(1 + chance.index(self.shape.members));
+                let part = Damage::Delete(chance.pick(PARTS));
+                let damage = chance.pick(&[
+                    None,
+                    Some(Damage::Wipe),
+                    Some(part),
+                    Some(part),
+                    Some(Damage::DeleteNewestLogFile),
+                    Some(Damage::DeleteOldestLogFiles),
+                    Some(Damage::BadSector),
+                    Some(Damage::RollBack),
+                    Some(Damage::Clone),
+                    Some(Damage::FlipBit),
+                    Some(Damage::PowerCut),
+                ]);
+                Round::Crash {
+                    members,
+                    damage,
+                    controllers,
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn a_shorter_plan_of_a_seed_is_the_beginning_of_a_longer_one() {
+        let (short, long) = (Plan::new(7, 10), Plan::new(7, 25));
+        assert!(long.rounds.starts_with(&short.rounds));
+        assert_ne!(long.rounds, Plan::new(19, 25).rounds);
+    }
+
+    #[test]
+    fn five_hundred_faults_hold_every_kind() {
+        let rounds = (0..20).flat_map(|seed| Plan::new(seed, 25).rounds);
+        let kinds: BTreeSet<_> = rounds.flat_map(|round| round.faults()).collect();
+        assert_eq!(kinds.len(), 20, "{kinds:?}");
+    }
+}

@@ -1,0 +1,85 @@
+//! The binaries of the earlier commits that clusters are upgraded from and costs are compared with.
+//!
+//! **Invariant:** each is built from this repository's history, in a folder of its own, once.
+
+use crate::cluster::project_root;
+use anyhow::Context as _;
+use std::path::PathBuf;
+use std::process::Command;
+
+/// The commit of format version 1.
+pub(super) const FORMAT_1: &str = "47a81da";
+/// The commit of format version 2, to which a cluster can also roll back.
+pub(in crate::suite) const FORMAT_2: &str = "e84371d0";
+/// The commit of format version 3: the previous release.
+pub(in crate::suite) const FORMAT_3: &str = "f1d4b4a2";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::suite) enum Profile {
+    Debug,
+    Release,
+}
+
+/// The release build that costs are compared with.
+pub(crate) fn baseline_binary() -> anyhow::Result<PathBuf> {
+    binary(FORMAT_2, Profile::Release)
+}
+
+/// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1), `E2E_FORMAT_2_BIN` or `E2E_FORMAT_3_BIN` names a ready one.
+pub(in crate::suite) fn binary(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
+    let variable = match commit {
+        FORMAT_1 => "E2E_EARLIER_BIN",
+        FORMAT_2 => "E2E_FORMAT_2_BIN",
+        _ => "E2E_FORMAT_3_BIN",
+    };
+    if let Some(path) = std::env::var_os(variable).map(PathBuf::from) {
+        anyhow::ensure!(
+            path.is_file(),
+            "{variable} is not a file: {}",
+            path.display()
+        );
+        return Ok(path);
+    }
+    let (name, output) = match profile {
+        Profile::Debug => ("dev", "debug"),
+        Profile::Release => ("release", "release"),
+    };
+    let target = std::env::var_os("CARGO_TARGET_DIR")
+        .map_or_else(|| project_root().join("target"), PathBuf::from);
+    let folder = std::path::absolute(target.join("earlier").join(commit))?;
+    let binary = folder.join("target").join(output).join("rocketmq");
+    if binary.is_file() {
+        return Ok(binary);
+    }
+    eprintln!("building commit {commit} in {}", folder.display());
+    let (archive, source) = (folder.join("source.tar"), folder.join("source"));
+    std::fs::create_dir_all(&source)?;
+    let mut git = Command::new("git");
+    git.current_dir(project_root());
+    run(git.args(["archive", commit, "--output"]).arg(&archive)).with_context(|| {
+        format!("the commit is not in this clone: run `git fetch --unshallow`, or set {variable}")
+    })?;
+    run(Command::new("tar")
+        .current_dir(&source)
+        .arg("-xf")
+        .arg(&archive))?;
+    let mut cargo = Command::new("cargo");
+    cargo.current_dir(&source);
+    cargo.env("CARGO_TARGET_DIR", folder.join("target"));
+    run(cargo.args([
+        "build",
+        "--locked",
+        "--package",
+        "rocketmq",
+        "--profile",
+        name,
+    ]))?;
+    Ok(binary)
+}
+
+fn run(command: &mut Command) -> anyhow::Result<()> {
+    let status = command.status();
+    let status = status.with_context(|| format!("cannot run {command:?}"))?;
+    anyhow::ensure!(status.success(), "{command:?} failed: {status}");
+    Ok(())
+}

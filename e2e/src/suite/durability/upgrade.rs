@@ -1,0 +1,169 @@
+//! A cluster of an earlier commit is moved to this code.
+//!
+//! **Invariant:** one history spans both versions, and a roll replaces one process at a time.
+
+use super::Play;
+use super::controllers::{fail_over, wipe_all};
+use super::earlier::{self, FORMAT_1, FORMAT_2, FORMAT_3, Profile};
+use super::rig::{LIMIT, Rig, Shape};
+use crate::cluster::program;
+use crate::poll::{until, until_done};
+use crate::suite::fixtures::progress;
+use crate::suite::fixtures::wire::TOPIC;
+use crate::suite::lifecycle::play_steps;
+use rmq_types::QueueOffset;
+use rustix::process::Signal;
+use std::path::Path;
+
+pub(super) const CASES: &[(&str, Play)] = &[
+    (
+        "format 1: an earlier cluster rolls to this code under load, controllers first",
+        || roll(FORMAT_1, Shape::THREE, [Role::Controllers, Role::Brokers]),
+    ),
+    (
+        "format 1: an earlier cluster rolls to this code under load, brokers first",
+        || roll(FORMAT_1, Shape::THREE, [Role::Brokers, Role::Controllers]),
+    ),
+    (
+        "format 1: an earlier group of two rolls to this code under load",
+        || roll(FORMAT_1, Shape::TWO, [Role::Controllers, Role::Brokers]),
+    ),
+    (
+        "format 1: the data of a stopped earlier cluster opens",
+        || reopen(FORMAT_1),
+    ),
+    (
+        "format 2: an earlier cluster rolls to this code under load, and back",
+        roll_and_return,
+    ),
+    (
+        "format 2: the data of a stopped earlier cluster opens",
+        || reopen(FORMAT_2),
+    ),
+    (
+        "format 3: an earlier cluster rolls to this code under load, controllers first",
+        || roll(FORMAT_3, Shape::THREE, [Role::Controllers, Role::Brokers]),
+    ),
+    (
+        "format 3: an earlier group of two rolls to this code under load, brokers first",
+        || roll(FORMAT_3, Shape::TWO, [Role::Brokers, Role::Controllers]),
+    ),
+    (
+        "format 3: the data of a stopped earlier cluster opens",
+        || reopen(FORMAT_3),
+    ),
+    (
+        "format 3: a single broker's light queues, pending messages and compacted history open whole",
+        || play_steps(WITH_A_PAST),
+    ),
+    (
+        "format 3: a replicated group's light queues, pending messages and compacted history open whole",
+        || play_steps(&format!("AddReplica {WITH_A_PAST}")),
+    ),
+];
+
+/// Steps of the lifecycle test. After each event, this code also restores what the earlier one has archived.
+const WITH_A_PAST: &str = "ArchiveOn LengthenRetention(Audit) Start Send(Batch,Audit) Read Send(Ordered,Audit) \
+    Expire PassWindow Send(Lite,Sessions) Read Send(Lite,Sessions) Send(Transactional,Audit) Send(Dead,Orders) \
+    Send(InFlight,Orders) Send(Retried,Orders) Send(Timer,Audit) Upgrade Send(Lite,Sessions) Read Expire PassWindow";
+
+#[derive(Clone, Copy, Debug)]
+enum Role {
+    Controllers,
+    Brokers,
+}
+
+fn roll(commit: &str, shape: Shape, order: [Role; 2]) -> anyhow::Result<String> {
+    Rig::start(shape, &earlier::binary(commit, Profile::Debug)?)?.judge(|rig| {
+        let committed = prepare(rig)?;
+        roll_to(rig, &program()?, order)?;
+        check(rig, committed)
+    })
+}
+
+fn roll_and_return() -> anyhow::Result<String> {
+    let earlier = earlier::binary(FORMAT_2, Profile::Debug)?;
+    Rig::start(Shape::THREE, &earlier)?.judge(|rig| {
+        let committed = prepare(rig)?;
+        let order = [Role::Controllers, Role::Brokers];
+        roll_to(rig, &program()?, order)?;
+        fail_over(rig)?;
+        roll_to(rig, &earlier, order)?;
+        check(rig, committed)
+    })
+}
+
+fn roll_to(rig: &Rig, binary: &Path, order: [Role; 2]) -> anyhow::Result<()> {
+    rig.launcher.install(binary)?;
+    restart(rig, "namesrv-0")?;
+    order.into_iter().try_for_each(|role| match role {
+        Role::Controllers => (rig.controllers.iter()).try_for_each(|name| restart(rig, name)),
+        Role::Brokers => roll_brokers(rig),
+    })
+}
+
+fn reopen(commit: &str) -> anyhow::Result<String> {
+    let rig = Rig::start(Shape::THREE, &earlier::binary(commit, Profile::Debug)?)?;
+    let committed = prepare(&rig)?;
+    let rig = rig.reopen(&program()?)?;
+    rig.judge(|rig| check(rig, committed))
+}
+
+/// Leaves messages of two epochs and a consumer offset, which it returns.
+fn prepare(rig: &Rig) -> anyhow::Result<QueueOffset> {
+    let group = rig.group();
+    rig.fill(500)?;
+    fail_over(rig)?;
+    group.admin_verb(progress::CREATE)?;
+    let committed = until_done(LIMIT, "a commit", || {
+        let master = group.master()?.addr;
+        group
+            .runtime
+            .block_on(progress::commit_end(&group.admin, &master, TOPIC))
+    })?;
+    rig.fill(100)?;
+    Ok(committed)
+}
+
+/// As the operator does it: the replicas, a switchover, and then the former master.
+fn roll_brokers(rig: &Rig) -> anyhow::Result<()> {
+    let names = rig.master_first()?;
+    names[1..].iter().try_for_each(|name| restart(rig, name))?;
+    rig.run.switch_over()?;
+    rig.fill(100)?;
+    restart(rig, &names[0])
+}
+
+pub(in crate::suite) fn restart(rig: &Rig, name: &str) -> anyhow::Result<()> {
+    rig.stop(&[name], Signal::TERM)?;
+    rig.resume(&[name])?;
+    let group = rig.group();
+    for controller in &group.cluster.report().controllers {
+        until_done(LIMIT, "a controller that answers", || {
+            let asked = group.admin.controller_belief(&controller.address);
+            Ok(group.runtime.block_on(asked)?)
+        })?;
+    }
+    rig.fill(100)
+}
+
+/// The upgraded cluster has its offsets, fails over, and outlives its controllers.
+fn check(rig: &Rig, committed: QueueOffset) -> anyhow::Result<String> {
+    let group = rig.group();
+    until(LIMIT, "controllers that know every member's log", || {
+        let set = group.decided_soon()?.in_sync_replicas;
+        Ok(set.iter().all(|member| member.log.is_some()))
+    })?;
+    let first = fail_over(rig)?;
+    wipe_all(rig)?;
+    let second = fail_over(rig)?;
+    let master = group.master()?.addr;
+    let kept = group
+        .runtime
+        .block_on(progress::committed(&group.admin, &master, TOPIC))?;
+    anyhow::ensure!(
+        kept == Some(committed),
+        "committed {committed:?}, read {kept:?}"
+    );
+    Ok(format!("{first}; with wiped controllers, {second}"))
+}

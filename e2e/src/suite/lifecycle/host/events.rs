@@ -1,0 +1,180 @@
+//! What happens to a running cluster between changes.
+//!
+//! **Invariant:** only a member deletes from its volume. Time passes because files get an earlier modification time,
+//! or because a live key is lowered for a while.
+
+use super::super::clients::request;
+use super::super::play::LIMIT;
+use super::manifest::{FILE_BYTES, PADDING};
+use super::site::Site;
+use crate::cluster::signal;
+use crate::poll::{until, until_done, until_every};
+use crate::report::BrokerReport;
+use crate::requests::send_header;
+use crate::suite::archive::lab::find_logs;
+use crate::suite::archive::retention::aging::{backdate, log_files, log_start};
+use anyhow::Context as _;
+use rmq_admin::ConfigMap;
+use rmq_protocol::remoting::{Command, request_code};
+use rustix::process::Signal;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const POLL: Duration = Duration::from_millis(300);
+/// Polls without a change, after which compaction counts as resting. They outlast the shortest window.
+const QUIET_POLLS: u32 = 5;
+pub(super) const NO_GRACE: (&str, &str) = ("archiveGraceMillis", "0");
+pub(super) const SHORTEST_WINDOW: (&str, &str) = ("archiveRecoveryWindowMillis", "1000");
+
+impl Site {
+    fn volume(&self, member: &BrokerReport) -> PathBuf {
+        self.folder().join(&member.name).join("data")
+    }
+
+    /// Waits until every group has taken a message of this size.
+    pub(super) fn pad(&self, bytes: usize) -> anyhow::Result<()> {
+        until_done(LIMIT, "a send to every group", || {
+            self.masters()?.iter().try_for_each(|master| {
+                let send = request(request_code::SEND_MESSAGE_V2, &send_header(PADDING, 0));
+                self.clients
+                    .ask(master, send.with_body(vec![b'.'; bytes]), &[])
+                    .map(drop)
+            })
+        })
+    }
+
+    /// Whether a member has warned that it keeps its log until a removed archive is given up.
+    pub(super) fn holds_log(&self) -> anyhow::Result<bool> {
+        for log in find_logs(self.folder(), &["data"])? {
+            if String::from_utf8_lossy(&fs::read(log)?).contains("so the log is kept") {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    pub(super) fn expire(&self, is_archived: bool) -> anyhow::Result<()> {
+        let newest = |member: &BrokerReport| {
+            let files = log_files(&self.volume(member))?;
+            Ok(files.last().map_or(0, |(start, _)| *start))
+        };
+        let members = &self.report.brokers;
+        let newest = members
+            .iter()
+            .map(newest)
+            .collect::<anyhow::Result<Vec<_>>>()?;
+        // The file that is being written never expires, and the next may have been prepared.
+        (0..7).try_for_each(|_| self.pad(FILE_BYTES / 3))?;
+        for (member, newest) in members.iter().zip(newest) {
+            let volume = self.volume(member);
+            until_every(
+                POLL,
+                LIMIT,
+                &format!("the end of {}'s old log", member.name),
+                || {
+                    if is_archived {
+                        self.flush()?;
+                    }
+                    backdate(&volume, newest + 1)?;
+                    let delete = Command::request(request_code::DELETE_EXPIRED_COMMITLOG);
+                    self.clients.ask(&member.address, delete, &[])?;
+                    Ok(log_start(&volume)? > newest)
+                },
+            )?;
+        }
+        self.expire_removed_replicas()
+    }
+
+    /// A replica that returns discards its log once the messages have expired. It judges that by their store times,
+    /// which a test cannot set back, so the folder is removed for it.
+    fn expire_removed_replicas(&self) -> anyhow::Result<()> {
+        let group = |name: &str| name.rsplit_once('-').map(|(group, _)| group.to_owned());
+        let members = &self.report.brokers;
+        for entry in self.folder().read_dir()? {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            let folder = self.folder().join(&name);
+            if folder.is_dir()
+                && members.iter().any(|it| group(&it.name) == group(&name))
+                && members.iter().all(|it| it.name != name)
+            {
+                fs::remove_dir_all(folder)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets compaction and the expiry of objects run to their end under these keys, and puts the keys back.
+    pub(super) fn compact(&self, keys: &[(&str, &str)]) -> anyhow::Result<()> {
+        let (runtime, members) = (&self.clients.runtime, &self.report.brokers);
+        let lowered: ConfigMap = keys
+            .iter()
+            .map(|&(key, value)| (key.into(), value.into()))
+            .collect();
+        let mut usual = runtime.block_on(self.admin.broker_config(&members[0].address))?;
+        usual.retain(|key, _| lowered.contains_key(key));
+        let set = |keys: &ConfigMap| {
+            let mut members = members.iter().filter(|_| !keys.is_empty());
+            members.try_for_each(|it| {
+                runtime.block_on(self.admin.set_broker_config(&it.address, keys))
+            })
+        };
+        set(&lowered)?;
+        let (mut last, mut quiet) = (Vec::new(), 0);
+        until_every(POLL, LIMIT, "the end of compaction", || {
+            let sizes: Vec<_> = self.flush()?.iter().map(|it| it.compacted_bytes).collect();
+            quiet = if sizes == last { quiet + 1 } else { 0 };
+            last = sizes;
+            Ok(quiet >= QUIET_POLLS)
+        })?;
+        Ok(set(&usual)?)
+    }
+
+    pub(super) fn kill_masters(&self) -> anyhow::Result<()> {
+        let masters = self.masters()?;
+        for member in self
+            .report
+            .brokers
+            .iter()
+            .filter(|it| masters.contains(&it.address))
+        {
+            let lock = self.volume(member).join("process.lock");
+            let owner = || fs::read_to_string(&lock).ok()?.trim().parse::<u32>().ok();
+            let killed = owner().context("the lock file names no process")?;
+            signal(killed, Signal::KILL)?;
+            until(LIMIT, "the member's next process", || match owner() {
+                Some(pid) if pid != killed => {
+                    Ok(self.said(&[&format!("is ready (pid {pid},")])?.is_some())
+                }
+                _ => Ok(false),
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Every request to the bucket fails, until each group has taken a send and reports the failure.
+    pub(super) fn lose_bucket(&self, link: &Path) -> anyhow::Result<()> {
+        let folder = fs::read_link(link)?;
+        // A missing folder would be an empty bucket. A link to itself is an error.
+        point(link, link)?;
+        self.pad(1)?;
+        for master in self.masters()? {
+            until(LIMIT, "a status that names the outage", || {
+                let status = self
+                    .clients
+                    .runtime
+                    .block_on(self.admin.archive_status(&master))?;
+                Ok(status.is_some_and(|it| it.problem.is_some()))
+            })?;
+        }
+        point(link, &folder)
+    }
+}
+
+/// Makes or replaces a symbolic link in one step.
+pub(super) fn point(link: &Path, target: &Path) -> anyhow::Result<()> {
+    let next = link.with_extension("next");
+    symlink(target, &next)?;
+    Ok(fs::rename(next, link)?)
+}

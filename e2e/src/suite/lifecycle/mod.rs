@@ -1,0 +1,197 @@
+//! The lifecycle test: real processes go through a random life of sends, changes and events, and a model says what
+//! each consumer must get.
+//!
+//! **Invariant:** a seed repeats the steps, though not the timing of the processes. Only [`host`] knows `rocketmq up`.
+
+mod clients;
+mod consumer;
+mod draw;
+mod host;
+mod judge;
+mod model;
+mod play;
+mod producer;
+mod shape;
+mod shrink;
+mod step;
+#[cfg(test)]
+mod tests;
+
+use super::durability::earlier::{self, FORMAT_3, Profile};
+use crate::lanes::side_by_side_in;
+use crate::suite::Case;
+use crate::suite::fixtures::chance;
+use draw::{Draw, Pair, pairs_of};
+use judge::Breach;
+use play::At;
+use std::collections::BTreeSet;
+use std::io::Write as _;
+use std::mem::discriminant;
+use std::time::Instant;
+
+pub(crate) use clients::Clients;
+pub(crate) use play::{Attempt, Driver, Outcome, play};
+pub(crate) use shape::Shape;
+pub(crate) use step::{Change, Consumer, Event, Life, Topic};
+
+/// Lives mostly wait for restarts and timers.
+const LANES: usize = 6;
+/// The seeds of the usual run, and the changes of each.
+const USUAL: ([u64; 4], usize) = ([1, 2, 3, 4], 6);
+/// Lives that join those seeds, for faults that few lives meet.
+const CHOSEN: &[&str] = &[
+    "ArchiveOn ShortenRetention(Orders) Start ArchiveOff LengthenRetention(Orders) Send(Plain,Orders) Expire Restart",
+];
+/// The seed and the changes of the long run, which covers every pair.
+const LONG: (u64, usize) = (1, 1000);
+
+/// `rmq-e2e lifecycle`
+#[derive(Debug, clap::Args)]
+pub struct LifecycleOptions {
+    /// The seed of the lives [default: E2E_FAILOVER_SEED, or a new one]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// How many changes to make; E2E_LANES says how many clusters run at a time
+    #[arg(long, default_value_t = LONG.1)]
+    changes: usize,
+    /// Play these steps, as a failure prints them, instead of random ones; can be repeated
+    #[arg(long, conflicts_with_all = ["seed", "changes"])]
+    steps: Vec<String>,
+    /// Draw no upgrade, which needs a build of the previous release
+    #[arg(long)]
+    no_upgrade: bool,
+    /// Report a life that fails without reducing it to the steps that it needs
+    #[arg(long)]
+    no_shrink: bool,
+}
+
+/// Plays the lives and prints what came of them. Returns whether all passed.
+pub fn run_lifecycle(options: &LifecycleOptions) -> anyhow::Result<bool> {
+    let mut draw = Draw::new(
+        options.seed.unwrap_or_else(chance::seed),
+        !options.no_upgrade,
+    );
+    let possible = draw.missing.clone();
+    let given = options.steps.iter().map(|steps| steps.parse());
+    let mut lives = given.collect::<anyhow::Result<Vec<Life>>>()?;
+    if lives.is_empty() {
+        lives = draw.lives(options.changes);
+    }
+    let started = Instant::now();
+    let results = play_all(&lives, !options.no_shrink)?;
+    let (mut out, mut covered, mut changes) = (std::io::stdout().lock(), BTreeSet::new(), 0);
+    for (life, result) in lives.iter().zip(&results) {
+        if let Err(failure) = result {
+            writeln!(out, "FAILED {failure:#}")?;
+        } else {
+            covered.extend(pairs_of(life));
+            changes += life.changes();
+        }
+    }
+    let failed = results.iter().filter(|it| it.is_err()).count();
+    writeln!(
+        out,
+        "{}\n{changes} changes and {} of {} pairs in {} s; lives: {} passed, {failed} failed",
+        coverage(&possible, &covered),
+        covered.len(),
+        possible.len(),
+        started.elapsed().as_secs(),
+        lives.len() - failed
+    )?;
+    Ok(failed == 0)
+}
+
+/// A line for each change, with the changes and the kinds of message that it has followed.
+fn coverage(possible: &BTreeSet<Pair>, covered: &BTreeSet<Pair>) -> String {
+    let changes: BTreeSet<_> = covered.iter().map(|(_, change)| change).collect();
+    let line = |change: &String| {
+        let pairs = possible.iter().filter(|pair| pair.1 == *change);
+        let (met, missed): (Vec<_>, Vec<_>) = pairs.partition(|pair| covered.contains(*pair));
+        let names = |pairs: &[&Pair]| {
+            pairs
+                .iter()
+                .map(|it| it.0.as_str())
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
+        match missed.len() {
+            0 => format!("{change:<18} after all {}", met.len()),
+            few if few < met.len() => format!("{change:<18} after all but {}", names(&missed)),
+            _ => format!("{change:<18} after {}", names(&met)),
+        }
+    };
+    changes.into_iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+pub(super) fn run(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
+    let (seeds, changes) = USUAL;
+    let drawn = seeds
+        .into_iter()
+        .flat_map(|seed| Draw::new(seed, false).lives(changes));
+    let chosen = CHOSEN.iter().map(|steps| steps.parse());
+    cases(
+        drawn.chain(chosen.collect::<anyhow::Result<Vec<Life>>>()?),
+        only,
+    )
+}
+
+pub(super) fn run_others(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
+    cases(Draw::new(LONG.0, true).lives(LONG.1), only)
+}
+
+fn cases(lives: impl IntoIterator<Item = Life>, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
+    let named = (1..)
+        .map(|number: u32| format!("life {number} keeps every promise"))
+        .zip(lives);
+    let (names, lives): (Vec<_>, Vec<_>) = named
+        .filter(|(name, _)| name.contains(only.unwrap_or_default()))
+        .unzip();
+    let results = names.iter().zip(play_all(&lives, false)?);
+    Ok(results
+        .map(|(name, result)| Case::of(name, result))
+        .collect())
+}
+
+/// Plays one life, which is given as text, under `rocketmq up`.
+pub(super) fn play_steps(steps: &str) -> anyhow::Result<String> {
+    play_one(&steps.parse()?, false)
+}
+
+fn play_all(lives: &[Life], shrinks: bool) -> anyhow::Result<Vec<anyhow::Result<String>>> {
+    // Built first, so that no life runs beside a compiler.
+    if lives.iter().any(|life| life.first_shape().is_earlier) {
+        earlier::binary(FORMAT_3, Profile::Debug)?;
+    }
+    Ok(side_by_side_in(LANES, lives, |life| {
+        let played = play_one(life, shrinks);
+        match &played {
+            Ok(figures) => eprintln!("ok: {figures}"),
+            Err(error) => eprintln!("FAILED: {error:#}"),
+        }
+        played
+    }))
+}
+
+fn play_one(life: &Life, shrinks: bool) -> anyhow::Result<String> {
+    let started = Instant::now();
+    let Err(failure) = host::live(life, true) else {
+        return Ok(format!(
+            "{} changes in {} s",
+            life.changes(),
+            started.elapsed().as_secs()
+        ));
+    };
+    let position = |error: &anyhow::Error| error.downcast_ref::<At>().map(|at| at.index);
+    let kind = |error: &anyhow::Error| error.downcast_ref::<Breach>().map(discriminant);
+    let shortest = match position(&failure).filter(|_| shrinks) {
+        Some(failed) => {
+            eprintln!("shrinking after: {failure:#}");
+            shrink::shrink(life, failed, |shorter| {
+                let again = host::live(shorter, false).err()?;
+                position(&again).filter(|_| kind(&again) == kind(&failure))
+            })
+        }
+        None => life.clone(),
+    };
+    Err(failure.context(format!("rmq-e2e lifecycle --steps '{shortest}'")))
+}

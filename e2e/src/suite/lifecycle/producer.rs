@@ -1,0 +1,178 @@
+//! Sends of every kind.
+//!
+//! **Invariant:** nothing is sent twice, and the model hears of a message once it is acknowledged. A body is the
+//! message's number.
+
+use super::clients::{Clients, Routes, request};
+use super::model::{Fate, Model, Queue, Receipt, Source, Stage};
+use super::step::{Consumer, Kind};
+use crate::requests::send_header;
+use crate::suite::fixtures::wire::field;
+use anyhow::Context as _;
+use rmq_protocol::header::{EndTransaction, SendBack, SendMessageV2};
+use rmq_protocol::message::{BatchItem, OffsetId, batch, sys_flag};
+use rmq_protocol::remoting::{Command, request_code};
+use std::ops::RangeFrom;
+
+/// How long timers and unacknowledged pops wait: long enough for the next change to meet them.
+pub(super) const WAIT_MILLIS: i64 = 2000;
+const DELAY_LEVEL: i32 = 2;
+const NO_MORE_RETRIES: i32 = -1;
+/// Messages of a batch, and of one key.
+const SEVERAL: usize = 2;
+const PRODUCERS: &str = "producers";
+
+impl Clients {
+    pub(super) fn send(
+        &self,
+        (queue, master): (Queue, &str),
+        kind: Kind,
+        numbers: &mut RangeFrom<u64>,
+        model: &mut Model,
+    ) -> anyhow::Result<()> {
+        let is_several = matches!(kind, Kind::Batch | Kind::Ordered | Kind::Lite);
+        let numbers: Vec<u64> = numbers.take(if is_several { SEVERAL } else { 1 }).collect();
+        if kind == Kind::Batch {
+            let first = self.store(master, batch_of(queue, &numbers))?.offset;
+            for (number, offset) in numbers.into_iter().zip(first..) {
+                model.acknowledge(number, queue, Stage::At(offset));
+            }
+            return Ok(());
+        }
+        for number in numbers {
+            let receipt = self.store(master, single(queue, kind, number))?;
+            let stage = match kind {
+                Kind::Delayed | Kind::Timer => Stage::Due,
+                Kind::Transactional => Stage::Open(receipt),
+                _ => Stage::At(receipt.offset),
+            };
+            model.acknowledge(number, queue, stage);
+            let (source, delay_level) = match kind {
+                Kind::Retried => (Source::Retries, DELAY_LEVEL),
+                Kind::Dead => (Source::DeadLetters, NO_MORE_RETRIES),
+                Kind::Lite => {
+                    model.acknowledge(
+                        number,
+                        Queue {
+                            source: Source::Lite,
+                            ..queue
+                        },
+                        Stage::Stored,
+                    );
+                    continue;
+                }
+                _ => continue,
+            };
+            let header = SendBack {
+                offset: receipt.physical,
+                group: Consumer::Pullers.name().into(),
+                delay_level,
+                origin_msg_id: None,
+                origin_topic: Some(queue.source.name().into()),
+                unit_mode: false,
+                max_reconsume_times: None,
+            };
+            self.ask(
+                master,
+                request(request_code::CONSUMER_SEND_MSG_BACK, &header),
+                &[],
+            )?;
+            model.acknowledge(
+                number,
+                Queue {
+                    source,
+                    id: 0,
+                    ..queue
+                },
+                Stage::Due,
+            );
+        }
+        Ok(())
+    }
+
+    fn store(&self, master: &str, send: Command) -> anyhow::Result<Receipt> {
+        let response = self.ask(master, send, &[])?;
+        let ids: String = field(&response, "msgId")?;
+        let first = OffsetId::parse(ids.split(',').next().unwrap_or_default())?;
+        Ok(Receipt {
+            offset: field(&response, "queueOffset")?,
+            physical: first.offset,
+        })
+    }
+
+    /// Commits the open transactions, with the offsets that their sends returned.
+    pub(super) fn commit_transactions(
+        &self,
+        routes: &Routes,
+        model: &mut Model,
+    ) -> anyhow::Result<()> {
+        for message in &mut model.messages {
+            let Stage::Open(receipt) = message.stage else {
+                continue;
+            };
+            if message.is_away || message.fate >= Fate::Released {
+                continue;
+            }
+            let header = EndTransaction {
+                topic: Some(message.queue.source.name().into()),
+                producer_group: PRODUCERS.into(),
+                tran_state_table_offset: receipt.offset,
+                commit_log_offset: receipt.physical,
+                commit_or_rollback: sys_flag::TRANSACTION_COMMIT,
+                from_transaction_check: false,
+                msg_id: format!("{:032X}", message.number).into(),
+                transaction_id: None,
+            };
+            let master = routes.get(&Queue {
+                id: 0,
+                ..message.queue
+            });
+            let master =
+                master.with_context(|| format!("no route has the queue of {message:?}"))?;
+            self.ask(master, request(request_code::END_TRANSACTION, &header), &[])?;
+            message.stage = Stage::Due;
+        }
+        Ok(())
+    }
+}
+
+fn single(queue: Queue, kind: Kind, number: u64) -> Command {
+    let more = match kind {
+        Kind::Ordered => format!("__SHARDINGKEY\x01key-{}\x02", queue.id),
+        Kind::Delayed => format!("DELAY\x01{DELAY_LEVEL}\x02"),
+        Kind::Timer => format!("TIMER_DELAY_MS\x01{WAIT_MILLIS}\x02"),
+        Kind::Transactional => format!("TRAN_MSG\x01true\x02PGROUP\x01{PRODUCERS}\x02"),
+        Kind::Lite => format!("__LITE_TOPIC\x01{}\x02", queue.lite_name()),
+        _ => String::new(),
+    };
+    let header = SendMessageV2 {
+        producer_group: PRODUCERS.into(),
+        sys_flag: if kind == Kind::Transactional {
+            sys_flag::TRANSACTION_PREPARED
+        } else {
+            0
+        },
+        properties: Some(format!("UNIQ_KEY\x01{number:032X}\x02{more}").into()),
+        ..send_header(queue.source.name(), queue.id.into())
+    };
+    request(request_code::SEND_MESSAGE_V2, &header).with_body(number.to_string())
+}
+
+fn batch_of(queue: Queue, numbers: &[u64]) -> Command {
+    let mut items = Vec::new();
+    for body in numbers.iter().map(u64::to_string) {
+        batch::push(
+            &mut items,
+            &BatchItem {
+                flag: 0,
+                body: body.as_bytes(),
+                properties: b"",
+            },
+        );
+    }
+    let header = SendMessageV2 {
+        batch: true,
+        ..send_header(queue.source.name(), queue.id.into())
+    };
+    request(request_code::SEND_BATCH_MESSAGE, &header).with_body(items)
+}

@@ -1,0 +1,97 @@
+//! The suite `unnoticed`: switchovers, restarts and kills under official clients with default settings.
+//!
+//! **Invariant:** all clients run through the same events on one cluster. Tests assert on counts and on
+//! order. Gaps are printed and never asserted on; `rmq-e2e compare-gaps` measures them.
+
+mod applications;
+mod compare;
+mod events;
+mod figures;
+mod journal;
+mod ours;
+
+use super::{Case, Outcome};
+use crate::target::Against;
+use ours::Ours;
+
+pub(crate) use applications::{Applications, Endpoints, Login};
+pub use compare::{GapsOptions, compare_gaps};
+pub(crate) use events::{AFTERMATH, ROUTE_REFRESH};
+pub(crate) use figures::EventReport;
+
+struct Test {
+    name: &'static str,
+    play: fn(&mut Ours, &mut Applications) -> anyhow::Result<()>,
+    judge: fn(&EventReport) -> anyhow::Result<String>,
+}
+
+/// The kills come early, because a pop whose response they lose is delivered again only after a minute.
+const TESTS: [Test; 4] = [
+    Test {
+        name: "a killed replica that serves readers fails no send and loses nothing",
+        play: Ours::kill_read_replica,
+        judge: EventReport::no_send_failed,
+    },
+    Test {
+        name: "two switchovers in a row fail no send and keep order",
+        play: |ours, load| events::switch_over_twice(ours, load),
+        judge: EventReport::no_send_failed,
+    },
+    Test {
+        name: "a killed master loses nothing that was acknowledged and keeps order",
+        play: |ours, load| events::kill_master(ours, load),
+        judge: EventReport::nothing_lost_or_reordered,
+    },
+    Test {
+        name: "a rolling restart fails no send and keeps order",
+        play: |ours, load| events::roll(ours, load),
+        judge: EventReport::no_send_failed,
+    },
+];
+const LOCKS: &str = "a new master gives no locked queue to another consumer";
+
+/// Runs the tests whose names contain `only`. After an event that could not be completed the rest are skipped.
+pub(super) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
+    anyhow::ensure!(
+        against == Against::Ours,
+        "this suite runs only against our servers; `rmq-e2e compare-gaps` measures Java's"
+    );
+    let (mut ours, mut load) = Ours::start()?;
+    let is_chosen = |test: &&Test| only.is_none_or(|part| test.name.contains(part));
+    let (mut completed, mut others) = (Vec::new(), Vec::new());
+    for test in TESTS.iter().filter(is_chosen) {
+        if !others.is_empty() {
+            others.push(Case::skipped(test.name, "an earlier event failed"));
+        } else if let Err(error) = (test.play)(&mut ours, &mut load) {
+            others.push(Case::of(test.name, Err(error)));
+        } else {
+            completed.push(test);
+        }
+    }
+    let reports = completed.into_iter().zip(load.finish()?);
+    let judged = reports.map(|(test, report)| Case::of(test.name, (test.judge)(&report)));
+    let mut cases: Vec<Case> = judged.chain(others).collect();
+    if !ours.stolen_locks.is_empty() {
+        cases.push(Case::of(LOCKS, no_lock_was_stolen(&ours.stolen_locks)));
+    }
+    if cases.iter().any(|case| case.outcome == Outcome::Failed) {
+        let cluster = &mut ours.group.cluster;
+        cluster.keep_data();
+        eprintln!(
+            "{}, the servers' in {}",
+            load.logs(),
+            cluster.root().display()
+        );
+    } else {
+        load.discard_logs()?;
+    }
+    Ok(cases)
+}
+
+fn no_lock_was_stolen(stolen: &[usize]) -> anyhow::Result<String> {
+    anyhow::ensure!(
+        stolen.iter().all(|count| *count == 0),
+        "locked queues granted after each change of master: {stolen:?}"
+    );
+    Ok(format!("{} changes of master", stolen.len()))
+}

@@ -20,7 +20,14 @@ use crate::{error::OpenError, platform, storage::is_full};
 pub(crate) struct Folder {
     pub(crate) root: PathBuf,
     pub(crate) log: PathBuf,
-    _lock: File,
+    lock: File,
+}
+
+impl Drop for Folder {
+    /// Closing is not enough: a child process that is being started shares the file, and so its lock.
+    fn drop(&mut self) {
+        let _ = self.lock.unlock();
+    }
 }
 
 impl Folder {
@@ -48,7 +55,7 @@ impl Folder {
         Ok(Self {
             root: root.to_path_buf(),
             log,
-            _lock: file,
+            lock: file,
         })
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Each line must mean to the official classes what their own line of that name means.
 
-#[path = "../tests/common/mod.rs"]
+#[path = "../tests/protocol/common/mod.rs"]
 mod common;
 
 use std::{

@@ -1,4 +1,4 @@
-//! Rust types of `proto/rocketmq.proto`, generated and committed (`tests/proto.rs` compares them).
+//! Rust types of `proto/rocketmq.proto`, generated and committed (`tests/proxy/proto.rs` compares them).
 //!
 //! **Invariant:** no type of a message is written by hand. Nothing is checked here either: a
 //! decoded message holds whatever the peer sent.

@@ -1,10 +1,6 @@
 //! The server over loopback, by request code: what clients, brokers and tools see.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "helpers of tests fail the test"
-)]
+#![cfg(test)]
 
 mod admission;
 mod bad_input;

@@ -1,11 +1,7 @@
 //! Controllers over loopback with real files, in one process.
 //!
 //! **Invariant:** ports are free ones, waiting is for conditions, and no test judges by time.
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "the rig of tests fails where it stands"
-)]
+#![cfg(test)]
 
 mod distance;
 mod life;

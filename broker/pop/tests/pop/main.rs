@@ -1,0 +1,6 @@
+//! The pop state machine in a simulated broker: scenarios and random schedules.
+#![cfg(test)]
+
+mod model;
+mod scenarios;
+mod world;

@@ -1,0 +1,14 @@
+//! The proxy as its clients see it, in front of fake and real brokers.
+#![cfg(test)]
+
+mod access;
+mod common;
+mod lite;
+mod lost_pops;
+mod members;
+mod namespaces;
+mod proto;
+mod receives;
+mod remoting;
+mod sends;
+mod sessions;

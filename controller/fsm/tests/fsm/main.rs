@@ -1,0 +1,8 @@
+//! The controller's state machine through its public interface.
+#![cfg(test)]
+
+mod answers;
+mod detector;
+mod fencing;
+mod random;
+mod rig;

@@ -1,0 +1,102 @@
+//! Controllers and a group of fakes: who leads is found, and a master moves or stays.
+
+use std::collections::BTreeSet;
+
+use crate::common::group::{GROUP, group, rig};
+use rmq_admin::{ControllerError, Elect, switchover::Outcome};
+
+#[tokio::test]
+async fn the_leader_is_found_among_dead_and_following_controllers() {
+    let rig = rig();
+    let groups = rig.controllers.groups(&[group()]).await.unwrap();
+    assert_eq!(groups[GROUP].master_epoch, 3);
+    let leaders = rig.controllers.look().await;
+    let leads = leaders
+        .iter()
+        .map(|sight| sight.belief.as_ref().ok().map(|belief| belief.leads));
+    assert_eq!(leads.collect::<Vec<_>>(), [None, Some(false), Some(true)]);
+    let nobody = crate::common::client_within(&[], std::time::Duration::from_millis(100));
+    let alone = nobody.controllers_at(&rig.controllers.addresses()[..2]);
+    let refused = alone.config().await.unwrap_err();
+    assert!(
+        matches!(refused, ControllerError::NoLeader { .. }),
+        "{refused}"
+    );
+}
+
+#[tokio::test]
+async fn a_switchover_moves_the_master_once_and_tells_the_pause() {
+    let rig = rig();
+    let report = rig
+        .admin
+        .switch_over(&rig.controllers, &group(), None)
+        .await;
+    assert_eq!(report.outcome, Outcome::Completed, "{report:?}");
+    assert_eq!((report.epoch, report.fenced_offset), (4, Some(100)));
+    assert!(report.pause_millis.is_some());
+    let world = rig.world.lock().unwrap();
+    assert_eq!((world.master, world.elections), (2, 1));
+}
+
+#[tokio::test]
+async fn a_java_master_gives_way_with_a_message_in_its_epoch() {
+    for (before, after) in [(0, 1), (7, 7)] {
+        let rig = rig();
+        {
+            let mut world = rig.world.lock().unwrap();
+            (world.java, world.written) = (true, before);
+        }
+        let report = rig
+            .admin
+            .switch_over(&rig.controllers, &group(), None)
+            .await;
+        assert_eq!(report.outcome, Outcome::Completed, "{report:?}");
+        assert_eq!(report.fenced_offset, Some(100 + after));
+    }
+}
+
+#[tokio::test]
+async fn a_replica_of_a_java_master_takes_over_only_once_it_has_the_newest_topic() {
+    let rig = rig();
+    {
+        let mut world = rig.world.lock().unwrap();
+        (world.java, world.topic_lag) = (true, 3);
+    }
+    let report = rig
+        .admin
+        .switch_over(&rig.controllers, &group(), None)
+        .await;
+    assert_eq!(report.outcome, Outcome::Completed, "{report:?}");
+    assert_eq!(rig.world.lock().unwrap().topic_lag, 0);
+}
+
+#[tokio::test]
+async fn a_refused_election_gives_the_old_master_its_writes_back() {
+    let rig = rig();
+    rig.world.lock().unwrap().stubborn = true;
+    let report = rig
+        .admin
+        .switch_over(&rig.controllers, &group(), Some(2))
+        .await;
+    let Outcome::RolledBack { step, why } = report.outcome else {
+        panic!("{report:?}");
+    };
+    assert_eq!(step, "electing");
+    assert!(why.contains("nobody fits"), "{why}");
+    let world = rig.world.lock().unwrap();
+    assert_eq!((world.master, world.fenced), (1, false));
+}
+
+#[tokio::test]
+async fn an_election_names_the_wanted_broker_and_its_conditions() {
+    let rig = rig();
+    let wanted = Elect {
+        id: Some(2),
+        expected_epoch: Some(3),
+        acknowledge_data_loss: false,
+    };
+    let elected = rig.controllers.elect(&group(), &wanted).await.unwrap();
+    assert_eq!((elected.id, elected.epoch), (2, 4));
+    let known: BTreeSet<String> = rig.world.lock().unwrap().brokers.iter().cloned().collect();
+    assert!(known.contains(&elected.addr));
+}

@@ -1,0 +1,11 @@
+//! The admin client against fake servers on loopback.
+#![cfg(test)]
+
+mod common;
+mod controllers;
+mod messages;
+mod old_name_servers;
+mod quotas;
+mod search;
+mod survey;
+mod topics_groups;

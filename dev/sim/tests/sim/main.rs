@@ -1,0 +1,7 @@
+//! Simulations of a cluster and of its archive.
+#![cfg(test)]
+
+mod archive;
+mod bugs;
+mod scenarios;
+mod seeds;

@@ -1,0 +1,135 @@
+//! Seeds: whatever goes wrong, the cluster keeps its word and comes back by itself.
+//!
+//! `SIM_HOURS=1000 cargo test --profile sim -p rmq-sim seeds:: -- --nocapture` goes on until that much
+//! time is simulated. `SIM_SEEDS=2000` sets the number of seeds instead, and `SIM_FIRST=17` the first one.
+//! Each seed runs under every way to acknowledge. The story of the first seed that fails is printed.
+
+use rmq_controller_fsm::AckPolicy;
+use rmq_sim::{Counts, Plan, run};
+
+const ACKS: [AckPolicy; 3] = [AckPolicy::Quorum(2), AckPolicy::AllInSync, AckPolicy::Async];
+const HOUR_MILLIS: u64 = 3_600_000;
+const PROGRESS_HOURS: u64 = 50;
+
+fn number(name: &str) -> Option<u64> {
+    let text = std::env::var(name).ok()?;
+    Some(
+        text.parse()
+            .expect("SIM_FIRST, SIM_SEEDS and SIM_HOURS are numbers"),
+    )
+}
+
+fn plan_of(seed: u64, ack: AckPolicy) -> Plan {
+    Plan {
+        timers: seed.is_multiple_of(2),
+        transactions: !seed.is_multiple_of(2),
+        ..Plan::seeded(seed, ack)
+    }
+}
+
+/// What happens in a run that must break no promise.
+fn outcome(seed: u64, ack: AckPolicy) -> Counts {
+    let report = run(&Plan {
+        narrate: true,
+        ..plan_of(seed, ack)
+    });
+    assert_eq!(report.violation, None, "{ack:?}\n{}", report.story);
+    report.counts
+}
+
+#[test]
+fn the_cluster_keeps_its_word_over_all_seeds() {
+    let first = number("SIM_FIRST").unwrap_or(0);
+    let hours = number("SIM_HOURS");
+    let seeds = number("SIM_SEEDS").unwrap_or(40);
+    let mut total = Counts::default();
+    let mut failed = Vec::new();
+    let mut seed = first;
+    while hours.map_or(seed < first + seeds, |hours| {
+        total.millis < hours * HOUR_MILLIS
+    }) {
+        let hours_before = total.millis / HOUR_MILLIS;
+        for ack in ACKS {
+            let plan = plan_of(seed, ack);
+            let report = run(&plan);
+            total += report.counts;
+            if let Some(violation) = report.violation {
+                println!("seed {seed}: {violation:?} with {:?}", plan.setup);
+                failed.push(plan);
+            }
+        }
+        seed += 1;
+        let hours = total.millis / HOUR_MILLIS;
+        if hours > hours_before && hours.is_multiple_of(PROGRESS_HOURS) {
+            println!(
+                "{hours} simulated hours, seeds up to {seed}, {} failed",
+                failed.len()
+            );
+        }
+    }
+    let hours = total.millis as f64 / HOUR_MILLIS as f64;
+    println!("{hours:.1} simulated hours, seeds {first}..{seed}: {total:#?}");
+    if let Some(plan) = failed.first() {
+        let narrated = Plan {
+            narrate: true,
+            ..plan.clone()
+        };
+        println!("{}", run(&narrated).story);
+    }
+    assert!(failed.is_empty(), "{} runs failed", failed.len());
+    let runs = (seed - first) * ACKS.len() as u64;
+    assert!(total.promotions > runs, "masters changed");
+    assert!(
+        total.timers > 0 || seed == first + 1,
+        "timers were delivered"
+    );
+    assert!(
+        total.commits > 0 || seed == first + 1,
+        "transactions were committed"
+    );
+    assert!(total.acknowledged > runs * 100, "writes were acknowledged");
+}
+
+#[test]
+fn a_group_whose_last_member_in_sync_is_wiped_recovers_once_a_foreign_id_is_forgotten() {
+    assert!(outcome(5825, AckPolicy::Quorum(2)).interventions > 0);
+}
+
+#[test]
+fn a_group_with_a_log_that_was_written_only_alone_recovers_once_a_foreign_id_is_forgotten() {
+    assert!(outcome(8095, AckPolicy::Async).interventions > 0);
+}
+
+#[test]
+fn a_twin_that_takes_the_id_of_the_master_is_not_elected_over_a_newer_log() {
+    outcome(7135, AckPolicy::Quorum(2));
+}
+
+#[test]
+fn a_volume_that_takes_its_id_back_waits_for_the_copy_that_led_alone() {
+    for ack in [AckPolicy::Quorum(2), AckPolicy::AllInSync] {
+        let counts = outcome(7655, ack);
+        assert_eq!((counts.restore_losses, counts.forced_losses), (0, 0));
+    }
+}
+
+#[test]
+fn a_record_is_not_repaired_from_a_forced_master_of_another_history() {
+    for ack in ACKS {
+        outcome(9806, ack);
+    }
+}
+
+#[test]
+fn a_group_whose_forced_master_begins_a_new_history_recovers_once_the_other_volume_is_emptied() {
+    assert_eq!(outcome(8439, AckPolicy::Async).interventions, 2);
+}
+
+#[test]
+fn the_same_seed_gives_the_same_trace() {
+    let of_seed = |seed| run(&Plan::seeded(seed, AckPolicy::Quorum(2)));
+    for seed in 0..3 {
+        assert_eq!(of_seed(seed), of_seed(seed), "seed {seed}");
+    }
+    assert_ne!(of_seed(6).trace, of_seed(7).trace);
+}

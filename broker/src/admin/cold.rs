@@ -29,7 +29,7 @@ fn change_thresholds(
     call: &Call<'_>,
     change: impl FnOnce(&mut BTreeMap<String, i64>),
 ) -> Answer {
-    let _one_at_a_time = shared.cold.configuring.lock();
+    let _one_at_a_time = shared.reads.cold.configuring.lock();
     let mut all = thresholds(shared);
     change(&mut all);
     if all.len() > THRESHOLDS_MAX {
@@ -70,7 +70,7 @@ pub(crate) fn remove_threshold(shared: &Arc<Shared>, call: &Call<'_>) -> Answer 
 /// Code 2003.
 pub(crate) fn info(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
     let settings = shared.settings.get();
-    let accounts = shared.cold.accounts(shared.now().millis());
+    let accounts = shared.reads.cold.accounts(shared.now().millis());
     let info = serde_json::json!({
         "runtimeTable": accounts.groups,
         "configTable": thresholds(shared),

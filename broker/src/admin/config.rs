@@ -28,12 +28,12 @@ pub(super) fn apply(shared: &Shared, call: &Call<'_>, text: &[u8]) -> Answer {
         // NameServers take permissions of topics only from a newer table.
         let _in_order = shared.tables.writing();
         shared.tables.topics().touch(now)?;
-        shared.registrar.refresh();
+        shared.peers.registrar.refresh();
     } else if ["namesrvAddr", "migrateNamesrvAddr", "advertisedListeners"]
         .iter()
         .any(|key| changed.contains_key(*key))
     {
-        shared.registrar.refresh();
+        shared.peers.registrar.refresh();
     }
     let template = ["autoCreateTopicEnable", "defaultTopicQueueNums"];
     // A replica has the topics of its master, until it is master itself.
@@ -42,7 +42,7 @@ pub(super) fn apply(shared: &Shared, call: &Call<'_>, text: &[u8]) -> Answer {
         let _in_order = shared.tables.writing();
         align_template(shared.tables.topics(), &shared.settings.get(), now)?;
         change_log::replicate(shared);
-        shared.registrar.refresh();
+        shared.peers.registrar.refresh();
     }
     let tuning = tuning::of_store(&shared.settings.get()).map_err(Failure::system)?;
     shared.store.retune(tuning);

@@ -154,6 +154,7 @@ fn wait(
             .into();
     }
     shared
+        .process
         .workers
         .handle()
         .block_on(member.channel.call(request, limit))

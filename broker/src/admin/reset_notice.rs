@@ -22,7 +22,7 @@ pub(super) fn schedule(shared: &Arc<Shared>, topic: &str, group: &str, reset: Re
         return;
     }
     let (weak, topic, group) = (Arc::downgrade(shared), topic.to_owned(), group.to_owned());
-    shared.workers.handle().spawn(async move {
+    shared.process.workers.handle().spawn(async move {
         tokio::time::sleep(PULL_WAIT).await;
         if let Some(shared) = weak.upgrade().filter(|shared| shared.role.leads()) {
             notify(&shared, &topic, &group, reset);

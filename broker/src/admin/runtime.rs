@@ -128,10 +128,10 @@ fn group(features: &Features, table: &mut Table) {
 
 fn times(shared: &Shared, table: &mut Table) {
     let now = shared.now();
-    let seconds = now.since(shared.started_at).max(0) / 1000;
+    let seconds = now.since(shared.process.started_at).max(0) / 1000;
     let (days, hours) = (seconds / 86_400, seconds / 3600 % 24);
     let (minutes, rest) = (seconds / 60 % 60, seconds % 60);
-    table.put("bootTimestamp", shared.started_at.millis());
+    table.put("bootTimestamp", shared.process.started_at.millis());
     table.put(
         "runtime",
         format!("[ {days} days, {hours} hours, {minutes} minutes, {rest} seconds ]"),
@@ -163,7 +163,7 @@ fn store(shared: &Shared, table: &mut Table) {
     table.put("damagedRanges", damage.ranges.len());
     table.put("damageFound", damage.found_total);
     table.put("damageRepaired", damage.repaired_total);
-    table.put("damagedRecordsSkipped", shared.damage.skipped());
+    table.put("damagedRecordsSkipped", shared.reads.damage.skipped());
     table.put("savedTails", shared.store.saved_tails().len());
     table.put("commitLogMinOffset", state.log_min);
     table.put("commitLogMaxOffset", state.log_end);
@@ -180,7 +180,10 @@ fn queues(features: &Features, table: &mut Table) {
     let settings = features.shared.settings.get();
     let admin = settings.admin_queue_capacity.get();
     let pulls = settings.held_pulls_max.get();
-    table.put("sendThreadPoolQueueSize", features.shared.parked.len());
+    table.put(
+        "sendThreadPoolQueueSize",
+        features.shared.writes.parked.len(),
+    );
     table.put(
         "sendThreadPoolQueueCapacity",
         settings.parked_sends_max.get(),
@@ -188,7 +191,10 @@ fn queues(features: &Features, table: &mut Table) {
     table.put("pullThreadPoolQueueSize", features.pulls.waiting());
     table.put("pullThreadPoolQueueCapacity", pulls);
     table.put("litePullThreadPoolQueueCapacity", pulls);
-    table.put("queryThreadPoolQueueSize", features.shared.workers.queued());
+    table.put(
+        "queryThreadPoolQueueSize",
+        features.shared.process.workers.queued(),
+    );
     table.put("queryThreadPoolQueueCapacity", admin);
 }
 

@@ -263,7 +263,7 @@ pub(super) fn delete_with_retries(shared: &Arc<Shared>, topic: &str) -> Result<(
     for retry in doomed.iter().skip(1).filter(|name| topics.contains(name)) {
         delete_one(shared, retry)?;
     }
-    shared.registrar.refresh();
+    shared.peers.registrar.refresh();
     Ok(())
 }
 
@@ -299,7 +299,7 @@ fn delete_one(shared: &Arc<Shared>, topic: &str) -> Result<(), Failure> {
     let had_files = shared.store.delete_topic(topic).map_err(|error| {
         Failure::system(format!("cannot delete the files of topic {topic}: {error}"))
     })?;
-    shared.starts.forget(topic);
+    shared.reads.starts.forget(topic);
     // After a kill, old offsets would make groups skip the messages of a new topic of this name.
     shared.tables.offsets().flush(shared.now())?;
     if was_known || had_files {

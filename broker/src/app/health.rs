@@ -72,11 +72,11 @@ fn ready(features: &Features) -> Result<(), String> {
         // It is in no route on purpose.
         return Ok(shared.settings.get().check_may_follow()?);
     }
-    if shared.registrar.is_held() {
+    if shared.peers.registrar.is_held() {
         return Err("repeating the deletions that this broker group missed".to_owned());
     }
-    if !shared.registrar.is_registered() {
-        let (reached, known) = shared.registrar.reach();
+    if !shared.peers.registrar.is_registered() {
+        let (reached, known) = shared.peers.registrar.reach();
         return Err(format!(
             "registered with only {reached} of {known} NameServers; a majority is required"
         ));

@@ -110,7 +110,10 @@ impl StoreListener for Arrivals {
         if let Some(replication) = self.replication.get() {
             replication.log_flushed(&features.shared, upto);
         } else {
-            answer_parked(&features.shared, features.shared.parked.take_durable(upto));
+            answer_parked(
+                &features.shared,
+                features.shared.writes.parked.take_durable(upto),
+            );
             features.shared.each_subsystem(|it| it.committed(upto));
         }
     }
@@ -125,7 +128,7 @@ impl StoreListener for Arrivals {
             let code = response_code::SERVICE_NOT_AVAILABLE;
             refuse_parked(
                 &features.shared.stats,
-                features.shared.parked.drain(),
+                features.shared.writes.parked.drain(),
                 code,
                 &reason,
             );

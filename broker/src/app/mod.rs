@@ -128,7 +128,10 @@ impl Broker {
         features.deletions.before_serving().await;
         features.kv_backup.before_serving().await;
         forwarding.attach(&shared, Arc::<Features>::downgrade(&features));
-        let client = shared.registrar.client(shared.tls.client_security());
+        let client = shared
+            .peers
+            .registrar
+            .client(shared.peers.tls.client_security());
         let ports = early.map_or_else(|| bind(&shared.settings.get()), Ok)?;
         let listeners = ports.serve(&features);
         drop(reservation);

@@ -6,7 +6,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use parking_lot::Mutex;
 use rmq_net::{Client, ClientOptions, tls::Tls};
 use rmq_protocol::{body::TopicConfig, message::UniqueIds};
 use rmq_store::{FlushMode, MessageStore, StoreOptions, container_memory};
@@ -43,13 +42,11 @@ use crate::{
     retention::Retentions,
     send::Sends,
     shared::{
-        ColdReads, Damage, HistoryUpkeep, OwnFields, Promotion, Pulse, Registrar, Registry,
-        ReplicatedTable, RoleState, Shared, Subsystem as _, Tables, Workers,
+        HistoryUpkeep, OwnFields, Peers, Process, Promotion, Pulse, Reads, Registrar, Registry,
+        ReplicatedTable, RoleState, Shared, Subsystem as _, Tables, Workers, Writes,
         access::Access,
         change_log::{ChangeLog, old_queues::OldQueues, snapshot::replace_tables},
         commit::Parked,
-        elsewhere::Elsewhere,
-        limits::Limits,
         registrar::Ask,
         role::MigrationState,
         session::Sessions,
@@ -179,43 +176,34 @@ fn assemble(
     let logs_changes = replication.is_some() || own_changes.is_some();
     let servers = parse_addresses(&settings.namesrv_addr).map_err(StartError::Setting)?;
     let (registrar, asks) = Registrar::new(servers.len());
-    let stats = Stats::new(identity.cluster.as_str());
+    let gate = Arc::clone(&forwarding.gate);
+    let (ip, pid) = (identity.address.ip(), std::process::id());
 
     let shared = Arc::new(Shared {
-        unique_ids: UniqueIds::new(
-            identity.address.ip(),
-            std::process::id(),
-            now.millis() as u32,
-        ),
         access: Access::open(&settings, &forwarding.tls, &folder, Arc::clone(&clock))?,
-        limits: Limits::open(&folder)?,
-        own_fields: OwnFields::new(&settings),
-        settings: LiveSettings::new(settings),
-        identity,
-        clock,
         tables: Tables::open(&folder, topics, store.clone(), logs_changes)?,
         store,
-        elsewhere: Elsewhere::default(),
+        reads: Reads {
+            memory_window,
+            ..Reads::default()
+        },
+        writes: Writes {
+            parked: Parked::default(),
+            own_fields: OwnFields::new(&settings),
+            unique_ids: UniqueIds::new(ip, pid, now.millis() as u32),
+        },
+        process: Process {
+            clock,
+            started_at: now,
+            workers: Workers::new(tokio::runtime::Handle::current(), container_memory()),
+            registry: OnceLock::new(),
+        },
+        role: RoleState::new(replication, own_changes, migration, gate),
+        peers: peers(&forwarding.tls, registrar),
         sessions: Sessions::default(),
-        selectors: Mutex::default(),
-        parked: Parked::default(),
-        stats,
-        workers: Workers::new(tokio::runtime::Handle::current(), container_memory()),
-        cold: ColdReads::default(),
-        registrar,
-        role: RoleState::new(
-            replication,
-            own_changes,
-            migration,
-            Arc::clone(&forwarding.gate),
-        ),
-        damage: Damage::default(),
-        starts: crate::shared::retention::Starts::default(),
-        registry: OnceLock::new(),
-        peers: peer_client(&forwarding.tls),
-        tls: forwarding.tls.clone(),
-        memory_window,
-        started_at: now,
+        stats: Stats::new(identity.cluster.as_str()),
+        settings: LiveSettings::new(settings),
+        identity,
     });
     let features = open_features(&shared, &folder, &arrivals, forwarding, no_topics)?;
     arrivals.attach(&features);
@@ -224,12 +212,17 @@ fn assemble(
     Ok((features, asks, report.clean))
 }
 
-fn peer_client(tls: &Tls) -> Client {
-    Client::new(ClientOptions {
+fn peers(tls: &Tls, registrar: Registrar) -> Peers {
+    let client = Client::new(ClientOptions {
         unacked_max: replication::UNACKED_MAX,
         security: tls.client_security(),
         ..ClientOptions::default()
-    })
+    });
+    Peers {
+        client,
+        registrar,
+        tls: tls.clone(),
+    }
 }
 
 fn open_features(
@@ -295,7 +288,7 @@ fn open_features(
             Arc::new(ArchiveReads::new(archive.clone())),
         ],
     ));
-    let _ = shared.registry.set(Arc::downgrade(&registry));
+    let _ = shared.process.registry.set(Arc::downgrade(&registry));
     Ok(Arc::new(Features {
         shared: shared.clone(),
         registry,
@@ -321,7 +314,7 @@ fn open_features(
         integrity: Arc::new(Integrity::open(shared.clone(), folder)),
         forwarding,
         pulse: Pulse::new(Instant::now()),
-        routes: Routes::new(Client::secured(shared.tls.client_security())),
+        routes: Routes::new(Client::secured(shared.peers.tls.client_security())),
     }))
 }
 

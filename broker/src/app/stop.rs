@@ -44,7 +44,7 @@ impl Broker {
         let closed = self.close_store().await;
         if let Some(old_routes) = old_routes {
             old_routes.await_successor().await;
-            register::disconnect_all(&shared.registrar, &self.client);
+            register::disconnect_all(&shared.peers.registrar, &self.client);
             old_routes.await_clients().await;
             self.close_ports().await;
         }
@@ -55,6 +55,7 @@ impl Broker {
     async fn end_work(&mut self) {
         self.features
             .shared
+            .process
             .workers
             .drain(Duration::from_secs(10))
             .await;

@@ -72,7 +72,7 @@ pub(crate) async fn run(features: Arc<Features>) {
 fn answer_overdue(features: &Arc<Features>) {
     let now = features.shared.now();
     features.pulls.expire(now);
-    let late = features.shared.parked.take_expired(now);
+    let late = features.shared.writes.parked.take_expired(now);
     if !late.is_empty() {
         commit::answer_late(&features.shared, late);
     }
@@ -107,8 +107,11 @@ fn expire(shared: &Arc<Shared>) {
 /// Answers every waiting request, for the shutdown.
 pub(crate) fn answer_everybody(shared: &Arc<Shared>) {
     shared.each_subsystem(|it| it.wake());
-    commit::answer_parked(shared, shared.parked.take_durable(shared.kept_offset()));
-    commit::answer_late(shared, shared.parked.drain());
+    commit::answer_parked(
+        shared,
+        shared.writes.parked.take_durable(shared.kept_offset()),
+    );
+    commit::answer_late(shared, shared.writes.parked.drain());
 }
 
 /// Writes the last state and closes the store.

@@ -305,7 +305,7 @@ impl Archive {
         let mut status = match shared.role.follower() {
             Some(replication) => ArchiveStatus {
                 problem: (replication.follows_java.load(Ordering::Acquire))
-                    .then(|| java_master(shared.started_at.millis())),
+                    .then(|| java_master(shared.process.started_at.millis())),
                 ..ArchiveStatus::default()
             },
             None => self.status_of_master(&url),

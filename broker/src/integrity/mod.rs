@@ -64,7 +64,7 @@ impl Integrity {
     pub(crate) fn open(shared: Arc<Shared>, folder: &Path) -> Self {
         // Before any reader is served.
         let short = refill::missing_file(&shared).is_some();
-        shared.damage.await_refill(short);
+        shared.reads.damage.await_refill(short);
         Self {
             shared,
             scrub: scrub::Scrub::open(folder),

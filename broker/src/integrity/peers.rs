@@ -20,14 +20,21 @@ const ASK_MAX: Duration = Duration::from_secs(3);
 /// `None` if the member does not answer.
 pub(super) async fn ask(shared: &Shared, address: &str) -> Option<PeerLog> {
     let request = Command::request(request_code::GET_BROKER_RUNTIME_INFO);
-    let answer = shared.peers.call(address, request, ASK_MAX).await.ok()?;
+    let answer = shared
+        .peers
+        .client
+        .call(address, request, ASK_MAX)
+        .await
+        .ok()?;
     let info = KvTable::from_json(&answer.body).ok()?.table;
     let offset = |key: &str| Some(CommitLogOffset::new(info.get(key)?.parse().ok()?));
     let ratio: Option<f64> = info.get("commitLogDiskRatio").and_then(|r| r.parse().ok());
     let used = (ratio.unwrap_or(1.0) * 100.0).round() as u8;
     Some(PeerLog {
         log: offset("commitLogMinOffset")?..offset("commitLogMaxOffset")?,
-        room: limit_of(&shared.peers, address).await?.saturating_sub(used),
+        room: limit_of(&shared.peers.client, address)
+            .await?
+            .saturating_sub(used),
     })
 }
 

@@ -98,7 +98,7 @@ pub(super) async fn run(shared: &Arc<Shared>, replication: &Replication) {
                 !shared.knows_all_members() || refusals.by.len() < members.len()
             };
             if has_room {
-                shared.damage.await_refill(may_come(&refusals));
+                shared.reads.damage.await_refill(may_come(&refusals));
                 match fetch_file(shared, replication, &file, &mut refusals).await {
                     Ok(true) => {
                         pause = LOOK_EVERY;
@@ -115,7 +115,7 @@ pub(super) async fn run(shared: &Arc<Shared>, replication: &Replication) {
             }
             awaited = has_room && may_come(&refusals);
         }
-        if shared.damage.await_refill(awaited) && !awaited {
+        if shared.reads.damage.await_refill(awaited) && !awaited {
             repair::wake_readers(shared).await;
         }
         if !awaited || !replication.is_master() {
@@ -181,7 +181,7 @@ async fn fetch_file(
         if outcome == Attempt::NoCopy {
             refusals.by.insert(peer, Instant::now());
         } else if at >= end
-            && let Some(ends) = queue_ends(&shared.peers, &peer, end).await
+            && let Some(ends) = queue_ends(&shared.peers.client, &peer, end).await
         {
             on_disk(shared, move |store| adopt(store, base..end, &ends)).await?;
             tracing::warn!(start = %base, %end, peer, "restored an unexpired log file");

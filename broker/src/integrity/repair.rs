@@ -83,7 +83,7 @@ async fn before_leading(integrity: &Integrity) {
         let view = view.filter(|view| view.master.as_ref().map(|(id, _)| *id) == state.id);
         (view.map(|view| view.epoch), state.membership.history())
     };
-    let Some(epoch) = elected.filter(|epoch| !shared.damage.was_tried_in(*epoch)) else {
+    let Some(epoch) = elected.filter(|epoch| !shared.reads.damage.was_tried_in(*epoch)) else {
         return;
     };
     let _one_round = integrity.repairing.lock().await;
@@ -98,7 +98,7 @@ async fn before_leading(integrity: &Integrity) {
             }
         }
     }
-    shared.damage.note_tried_in(epoch);
+    shared.reads.damage.note_tried_in(epoch);
     replication.wake.notify_one();
 }
 
@@ -109,7 +109,7 @@ pub(super) async fn round(integrity: &Arc<Integrity>, revisit: bool) -> usize {
     };
     let _one_round = integrity.repairing.lock().await;
     let ranges = integrity.shared.store.damage().ranges;
-    let lost = &integrity.shared.damage.lost;
+    let lost = &integrity.shared.reads.damage.lost;
     lost.lock().keep_only(&ranges);
     let (mut waiting, mut changed) = (0, false);
     // A member that does not answer costs its timeout once in a round.
@@ -220,6 +220,7 @@ pub(super) async fn ask_for(
     }
     let answer = shared
         .peers
+        .client
         .call(peer, request, ASK_MAX)
         .await
         .map_err(|error| {
@@ -269,7 +270,7 @@ async fn fetch(
 pub(super) fn discard_lost(shared: &Shared) -> Result<u64, RepairError> {
     let mut ranges = shared.store.damage().ranges;
     if shared.role.is_member() {
-        let lost = shared.damage.lost.lock();
+        let lost = shared.reads.damage.lost.lock();
         ranges.retain(|range| lost.contains(range));
     }
     for range in &ranges {

@@ -49,7 +49,7 @@ pub(crate) fn verify(integrity: &Arc<Integrity>, call: &Call<'_>) -> Answer {
     // In this order: the damage is at least as new as a report that says the pass is over.
     let report = scrub.report(&integrity.shared);
     let ranges = integrity.shared.store.damage().ranges;
-    let lost = integrity.shared.damage.lost.lock();
+    let lost = integrity.shared.reads.damage.lost.lock();
     let damaged = ranges.iter().take(RANGES_MAX).map(|range| LogDamage {
         start: range.start.get(),
         end: range.end.get(),

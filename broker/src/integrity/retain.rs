@@ -73,7 +73,7 @@ pub(super) async fn run(shared: &Arc<Shared>, replication: &Replication) {
         }
         let hands_over = verdict == Shortage::HandOver;
         shared.store.report_lack_of_room(hands_over);
-        shared.damage.set_hands_over(hands_over);
+        shared.reads.damage.set_hands_over(hands_over);
         let allowed = deletes && verdict == Shortage::Delete;
         shared.store.hold_early_deletion(!allowed);
         if hands_over && before != verdict {

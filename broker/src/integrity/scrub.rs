@@ -151,7 +151,7 @@ pub(crate) async fn run(integrity: Arc<Integrity>) {
         };
         let due = progress.is_due(
             integrity.shared.now().millis(),
-            integrity.shared.started_at.millis(),
+            integrity.shared.process.started_at.millis(),
             interval,
         );
         let mut pause = IDLE;

@@ -132,7 +132,7 @@ impl Deletions {
         let puts = servers
             .iter()
             .map(|it| it.set(&namespace, &key, value.clone()));
-        shared.workers.handle().block_on(join_all(puts));
+        shared.process.workers.handle().block_on(join_all(puts));
         Ok(response)
     }
 
@@ -216,7 +216,7 @@ impl Deletions {
         let outcome = self.carry_out(&news, &due);
         self.judge();
         // Also after a failure, which must not keep the group's other topics out of the routes.
-        shared.registrar.hold(false);
+        shared.peers.registrar.hold(false);
         outcome
     }
 
@@ -270,7 +270,7 @@ impl Deletions {
             .tables
             .withhold(topics.map(str::to_owned).collect());
         if due.is_empty() {
-            self.shared.registrar.hold(false);
+            self.shared.peers.registrar.hold(false);
         }
         heard.due.clone_from(&due);
         (news, due)
@@ -345,6 +345,7 @@ impl Subsystem for Deletions {
         let (_, due) = self.judge();
         // A tool that saw a deleted name in the routes would not create it again.
         self.shared
+            .peers
             .registrar
             .hold(!due.is_empty() && !self.shared.role.is_sealed());
         self.promoted.notify_one();
@@ -352,7 +353,7 @@ impl Subsystem for Deletions {
     }
 
     fn demote(&self) {
-        self.shared.registrar.hold(false);
+        self.shared.peers.registrar.hold(false);
     }
 
     fn checkpoint(&self) -> Result<(), PersistError> {

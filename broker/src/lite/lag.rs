@@ -173,7 +173,7 @@ impl Lite {
         if last.next_at.is_some_and(|at| at <= Instant::now()) {
             let (lite, group) = (Arc::clone(self), group.to_owned());
             let capacity = self.shared.settings.get().admin_queue_capacity.get() as usize;
-            let begun = self.shared.workers.run(capacity, move || {
+            let begun = self.shared.process.workers.run(capacity, move || {
                 let config = lite.shared.tables.groups().get(&group);
                 match config.as_ref().and_then(|it| Binding::of(&it.attributes)) {
                     Some(binding) => _ = lite.rescan(&group, binding),

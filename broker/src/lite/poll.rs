@@ -144,7 +144,7 @@ fn admit(lite: &Lite, call: &Call<'_>) -> Result<Poll, Failure> {
         deadline,
         was_held: false,
         wakes: lite.wakes.load(Ordering::Acquire),
-        runtime: Handle::try_current().unwrap_or_else(|_| shared.workers.handle().clone()),
+        runtime: Handle::try_current().unwrap_or_else(|_| shared.process.workers.handle().clone()),
     })
 }
 

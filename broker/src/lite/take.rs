@@ -252,6 +252,6 @@ fn count(lite: &Lite, poll: &Poll, read: &Read, patience: Patience) {
     poll.reading.charge(messages, read.bytes);
     match patience {
         Patience::Waits => shared.note_cold_read(&poll.group, read.bytes),
-        Patience::InMemory => shared.cold.note_cached_read(),
+        Patience::InMemory => shared.reads.cold.note_cached_read(),
     }
 }

@@ -41,7 +41,10 @@ pub(super) fn wake_when_fetched(pops: &Pops, cell: &Arc<Cell>, offset: i64) {
     pops.shared
         .when_fetched(message, Some(LOOK_EVERY), move |shared, _| {
             cell.is_fetching.store(false, Ordering::Release);
-            if let Some(pops) = this.upgrade().filter(|_| !shared.elsewhere.is_closed()) {
+            if let Some(pops) = this
+                .upgrade()
+                .filter(|_| !shared.reads.elsewhere.is_closed())
+            {
                 wake_cell(&pops, &cell);
             }
         });
@@ -73,7 +76,7 @@ pub(super) fn postpone(pops: &Pops, cell: &Arc<Cell>, copies: Vec<Copy>) -> Vec<
     let message = position(cell, first.offset().get() as i64);
     let (this, cell) = (pops.this.clone(), Arc::clone(cell));
     shared.when_fetched(message, None, move |shared, is_fetched| {
-        let is_void = shared.elsewhere.is_closed() || cell.lock().gone;
+        let is_void = shared.reads.elsewhere.is_closed() || cell.lock().gone;
         let Some(pops) = this.upgrade().filter(|_| !is_void) else {
             return;
         };

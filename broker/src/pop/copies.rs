@@ -189,7 +189,7 @@ fn own_topic(shared: &Shared, cell: &Cell, topic: &str, dead: bool) -> Option<Ar
     match started.and_then(|_| shared.tables.topics().put_if_absent(made, shared.now())) {
         Ok(_) => {
             change_log::replicate(shared);
-            shared.registrar.refresh();
+            shared.peers.registrar.refresh();
             shared.each_subsystem(|it| it.queues_added());
         }
         Err(error) => {

@@ -185,7 +185,7 @@ fn bounds(shared: &Shared, cell: &Cell, stored: Option<i64>) -> Bounds {
     let offset = |value: i64| QueueOffset::new(value.max(0) as u64);
     let seen = shared.queues().bounds(topic, queue);
     let is_near = |first: CommitLogOffset| {
-        shared.store.max_offset().get().saturating_sub(first.get()) < shared.memory_window
+        shared.store.max_offset().get().saturating_sub(first.get()) < shared.reads.memory_window
     };
     // A queue that cannot be read is no new one: to begin at its end would pass messages over.
     let first_in_memory = stored.is_none()
@@ -289,7 +289,7 @@ pub(crate) fn take(pops: &Pops, wish: &Wish, on_disk: Option<OnDisk>) -> Result<
 
 /// Whether the group would pass over messages that this master has yet to copy from another member.
 fn waits_for_refill(shared: &Shared, cell: &Cell, init: Init) -> bool {
-    if !shared.damage.is_short() {
+    if !shared.reads.damage.is_short() {
         return false;
     }
     let (topic, group, id) = cell.place.key();

@@ -14,8 +14,8 @@ const SUSPENDED_FOR: Duration = Duration::from_secs(8);
 
 /// Responds later, unless this fails.
 pub(super) fn wait(shared: &Arc<Shared>, held: HeldPull) -> Result<(), Failure> {
-    if shared.elsewhere.waiting() >= shared.settings.get().held_pulls_max.get() as usize {
-        return Err(shared.elsewhere.failure());
+    if shared.reads.elsewhere.waiting() >= shared.settings.get().held_pulls_max.get() as usize {
+        return Err(shared.reads.elsewhere.failure());
     }
     let header = &held.header;
     let message = Position {
@@ -27,7 +27,7 @@ pub(super) fn wait(shared: &Arc<Shared>, held: HeldPull) -> Result<(), Failure> 
         && header.suspend_timeout_millis >= SUSPENDED_FOR.as_millis() as i64;
     let limit = is_patient.then_some(SUSPENDED_FOR);
     shared.when_fetched(message, limit, move |shared, is_fetched| {
-        let failure = (!is_fetched).then(|| shared.elsewhere.failure());
+        let failure = (!is_fetched).then(|| shared.reads.elsewhere.failure());
         let Some(failure) = failure.or_else(|| shared.refuses_reads()) else {
             return answer_pull(shared, &held);
         };

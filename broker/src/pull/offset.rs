@@ -71,7 +71,7 @@ fn begins_at_0(shared: &Shared, header: &QueryConsumerOffset<'_>) -> Result<bool
         .log_offset_of(topic, queue, 0)
         .map_err(|error| Failure::system(format!("cannot read queue {queue}: {error}")))?;
     let end = shared.store.max_offset().get();
-    Ok(first.is_some_and(|first| end - first.get() < shared.memory_window))
+    Ok(first.is_some_and(|first| end - first.get() < shared.reads.memory_window))
 }
 
 /// Code 15.

@@ -141,7 +141,7 @@ fn answer(
     }
     // A replay from the archive must not make its own decompression yield.
     if outcome.messages.first().is_some_and(|it| !it.is_copied()) {
-        shared.cold.note_cached_read();
+        shared.reads.cold.note_cached_read();
     }
     if let Some(failure) = shared.awaited_repair(&header.topic, header.queue_id as u32, &outcome) {
         refuse(&shared.stats, call, &failure.into(), out);

@@ -193,7 +193,7 @@ impl Line {
 /// Runs until the line is empty.
 async fn run(quotas: Arc<Quotas>, line: Arc<Line>) {
     let shared = &quotas.shared;
-    let mut events = shared.limits.events.subscribe();
+    let mut events = shared.access.limits.events.subscribe();
     // A quota may have changed before this task began.
     events.mark_changed();
     loop {

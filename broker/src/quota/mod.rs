@@ -51,7 +51,7 @@ pub(crate) struct Quotas {
 
 impl Quotas {
     pub(crate) fn new(shared: Arc<Shared>) -> Arc<Self> {
-        shared.attach_table(&shared.limits.table);
+        shared.attach_table(&shared.access.limits.table);
         shared.refresh_all_quotas();
         Arc::new_cyclic(|this| Self {
             shared,
@@ -74,7 +74,7 @@ impl Subsystem for Quotas {
     fn promote(&self, _promotion: &Promotion) -> Result<(), LoadError> {
         if self.shared.role.is_member() {
             let exchange = sharing::run(self.this.clone());
-            let task = self.shared.workers.handle().spawn(exchange);
+            let task = self.shared.process.workers.handle().spawn(exchange);
             self.replace_sharing(Some(task.abort_handle()));
         }
         Ok(())
@@ -85,12 +85,12 @@ impl Subsystem for Quotas {
     }
 
     fn wake(&self) {
-        self.shared.limits.wake();
+        self.shared.access.limits.wake();
     }
 
     fn stop(&self) {
         self.replace_sharing(None);
-        self.shared.limits.wake();
+        self.shared.access.limits.wake();
     }
 
     fn checkpoint(&self) -> Result<(), PersistError> {
@@ -117,7 +117,7 @@ impl OptionalTable for Quotas {
     const STAMP: &'static str = "quotas";
 
     fn table(&self) -> &ConfigTable<StoredQuota> {
-        &self.shared.limits.table
+        &self.shared.access.limits.table
     }
 
     fn refresh_after(&self, change: Option<&[u8]>) {

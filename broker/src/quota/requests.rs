@@ -43,7 +43,7 @@ fn check(entry: &QuotaEntry) -> Result<(), Failure> {
 )]
 pub(crate) fn list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let is_visible = visible_to(shared, call);
-    let records = shared.limits.table.snapshot().1;
+    let records = shared.access.limits.table.snapshot().1;
     let entries = records.iter().filter_map(|record| {
         let ((kind, name), quota) = (record.subject()?, record.quota);
         (!quota.is_empty() && is_visible(kind, name)).then(|| QuotaEntry {
@@ -74,7 +74,7 @@ pub(crate) fn usage(quotas: &Arc<Quotas>, call: &Call<'_>) -> Answer {
     reason = "all handlers have one signature, also those that cannot fail"
 )]
 pub(crate) fn table(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
-    Ok(success().with_body(shared.limits.table.whole()))
+    Ok(success().with_body(shared.access.limits.table.whole()))
 }
 
 fn visible_to(shared: &Shared, call: &Call<'_>) -> impl Fn(QuotaKind, &str) -> bool + use<> {

@@ -38,7 +38,7 @@ struct Report {
 }
 
 fn take_own(shared: &Shared) -> Vec<Report> {
-    let meters = shared.limits.all_meters().into_iter();
+    let meters = shared.access.limits.all_meters().into_iter();
     let reports = meters.filter_map(|meter| {
         let share = meter.take_share();
         (share != Share::default()).then(|| Report {
@@ -91,7 +91,7 @@ impl Replicas {
 
     fn ask(&mut self, quotas: &Quotas) {
         let shared = &quotas.shared;
-        let is_shared = shared.limits.has_any() && shared.settings.get().slave_read_enable;
+        let is_shared = shared.access.limits.has_any() && shared.settings.get().slave_read_enable;
         let member = shared.role.elected().filter(|_| is_shared);
         let mut addresses = BTreeSet::new();
         addresses.extend(member.into_iter().flat_map(|it| it.other_addresses()));
@@ -110,7 +110,7 @@ impl Replicas {
             let untold = std::mem::take(self.untold.entry(address.clone()).or_default());
             let body = serde_json::to_vec(&untold).unwrap_or_default();
             let request = Command::request(SHARE_QUOTA_READS).with_body(body);
-            let peers = shared.peers.clone();
+            let peers = shared.peers.client.clone();
             self.calls.spawn(async move {
                 let response = peers.call(&address, request, RESPONSE_MAX).await.ok();
                 let response = response.filter(|it| it.code == response_code::SUCCESS);

@@ -65,7 +65,7 @@ impl<'a> Toll<'a> {
     /// `None` if no send of the batch can have to wait.
     #[inline]
     pub(crate) fn new(quotas: &'a Arc<Quotas>) -> Option<Self> {
-        let is_needed = quotas.shared.limits.has_any() || !quotas.lines.is_empty();
+        let is_needed = quotas.shared.access.limits.has_any() || !quotas.lines.is_empty();
         is_needed.then(|| Self {
             quotas,
             user: String::new(),
@@ -140,7 +140,10 @@ impl<'a> Toll<'a> {
         if wait > Limits::hold_time(&settings) {
             return Err(refuse_slowly(shared, call, &cause));
         }
-        let room = shared.limits.hold(&settings, &cause, bytes_of(call))?;
+        let room = shared
+            .access
+            .limits
+            .hold(&settings, &cause, bytes_of(call))?;
         let due = self.now + wait;
         room.cause.note_hold(self.now, due);
         self.clear = None;
@@ -168,15 +171,19 @@ impl Drop for Toll<'_> {
 /// as busy as it would without a quota.
 fn refuse_slowly(shared: &Shared, call: &Call<'_>, cause: &Cause) -> Halt {
     let (failure, settings) = (cause.refuse(), shared.settings.get());
-    let room =
-        (!call.header.is_oneway()).then(|| shared.limits.try_hold(&settings, cause, REFUSAL_BYTES));
+    let room = (!call.header.is_oneway()).then(|| {
+        shared
+            .access
+            .limits
+            .try_hold(&settings, cause, REFUSAL_BYTES)
+    });
     let Some(room) = room.flatten() else {
         return failure.into();
     };
     call.count(&shared.stats, failure.code);
     let pause = REFUSAL_PAUSE.min(Limits::hold_time(&settings));
     let (conn, opaque) = (Arc::clone(call.conn), call.header.opaque);
-    shared.workers.handle().spawn(async move {
+    shared.process.workers.handle().spawn(async move {
         tokio::time::sleep(pause).await;
         drop(room);
         // The client may have closed its connection.

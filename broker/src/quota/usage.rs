@@ -32,7 +32,7 @@ impl Quotas {
         for creator in created.iter().flat_map(|counts| counts.keys()) {
             shared.meter(QuotaKind::User, creator);
         }
-        let meters = shared.limits.all_meters();
+        let meters = shared.access.limits.all_meters();
         let visible = meters.iter().filter(|it| is_visible(it.kind, &it.name));
         let mut usage: Vec<_> = visible
             .map(|meter| {
@@ -55,7 +55,7 @@ impl Quotas {
         }
         usage.sort_by(by_name);
         QuotaUsageList {
-            held_bytes: shared.limits.held_bytes() as u64,
+            held_bytes: shared.access.limits.held_bytes() as u64,
             omitted: omitted as u64,
             unreached: self.unreached.lock().iter().cloned().collect(),
             usage,

@@ -66,7 +66,11 @@ impl Routes {
         {
             return kept.queues.clone();
         }
-        let asked = shared.workers.handle().block_on(self.ask(&servers, topic));
+        let asked = shared
+            .process
+            .workers
+            .handle()
+            .block_on(self.ask(&servers, topic));
         let mut kept = self.kept.lock();
         let Some(route) = asked else {
             let last = kept
@@ -92,7 +96,11 @@ impl Routes {
     /// another. Waits for a peer.
     pub(crate) fn is_home(&self, shared: &Shared, topic: &str, key: &str) -> bool {
         let servers = parse_addresses(&shared.settings.get().namesrv_addr).unwrap_or_default();
-        let route = shared.workers.handle().block_on(self.ask(&servers, topic));
+        let route = shared
+            .process
+            .workers
+            .handle()
+            .block_on(self.ask(&servers, topic));
         let route = route.flatten();
         let home = route.as_ref().and_then(|route| shard::home(route, key));
         home.is_none_or(|(broker, _)| broker == shared.identity.name.as_str())

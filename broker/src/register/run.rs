@@ -61,7 +61,7 @@ pub(crate) async fn run(shared: Arc<Shared>, client: Client, mut asks: mpsc::Rec
             tokio::time::sleep(left).await;
             continue;
         }
-        let id = wire::route_id(&state.shared).filter(|_| !state.shared.registrar.is_held());
+        let id = wire::route_id(&state.shared).filter(|_| !state.shared.peers.registrar.is_held());
         if let Some(id) = id {
             state.start_due(id);
         }
@@ -115,7 +115,7 @@ impl Loop {
             .extract_if(.., |server, _| !servers.contains(server))
         {
             if were_old.contains(&server) {
-                self.shared.registrar.old_client.close(&server);
+                self.shared.peers.registrar.old_client.close(&server);
             } else if link.is_reached() {
                 let (client, command) = (self.client.clone(), wire::unregistration(&self.shared));
                 self.leaving
@@ -141,10 +141,10 @@ impl Loop {
             0 => (self.links.len(), old.len()),
             own => (own, reached.len()),
         };
-        *self.shared.registrar.registered_old.lock() = old;
+        *self.shared.peers.registrar.registered_old.lock() = old;
         // First, so that a broker that was seen ready knows whom to leave.
-        *self.shared.registrar.registered.lock() = reached;
-        self.shared.registrar.publish(known, count);
+        *self.shared.peers.registrar.registered.lock() = reached;
+        self.shared.peers.registrar.publish(known, count);
     }
 
     fn take(&mut self, ask: Ask) {
@@ -187,7 +187,7 @@ impl Loop {
                 ),
             };
             let client = if self.old.contains(server) {
-                &self.shared.registrar.old_client
+                &self.shared.peers.registrar.old_client
             } else {
                 &self.client
             };

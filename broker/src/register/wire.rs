@@ -131,8 +131,8 @@ fn disconnect_old(registrar: &Registrar) {
 
 /// Leaves every NameServer, for the shutdown.
 pub(crate) async fn unregister_all(shared: &Shared, client: &Client) {
-    disconnect_old(&shared.registrar);
-    let servers = std::mem::take(&mut *shared.registrar.registered.lock());
+    disconnect_old(&shared.peers.registrar);
+    let servers = std::mem::take(&mut *shared.peers.registrar.registered.lock());
     let mut calls = JoinSet::new();
     for server in servers {
         let (client, command) = (client.clone(), unregistration(shared));

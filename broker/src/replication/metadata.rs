@@ -253,9 +253,10 @@ async fn take_ends(shared: &Arc<Shared>, replication: &Arc<Replication>) -> Resu
         taking.ends_asked_at = Some(Instant::now());
     }
     let question = Command::request(QUEUE_ENDS).with_ext(LOG_MIN_FIELD, min.get().to_string());
-    let ends: Ends = serde_json::from_slice(&call(&shared.peers, &master, question).await?.body)?;
+    let ends: Ends =
+        serde_json::from_slice(&call(&shared.peers.client, &master, question).await?.body)?;
     let question = Command::request(LIGHT_PAGE).with_ext(LOG_MIN_FIELD, min.get().to_string());
-    let light = match call_pages(&shared.peers, &master, question).await {
+    let light = match call_pages(&shared.peers.client, &master, question).await {
         Err(AskError::Refused {
             answer: response_code::REQUEST_CODE_NOT_SUPPORTED,
             ..
@@ -287,7 +288,7 @@ async fn ask_tables(
         let Some(code) = table.request_code() else {
             continue;
         };
-        match call_pages(&shared.peers, member, request(code)).await {
+        match call_pages(&shared.peers.client, member, request(code)).await {
             Ok(response) => found.push((table, response)),
             Err(AskError::Refused { answer, .. }) if table.is_absent(answer) => {}
             Err(error) => return Err(error),

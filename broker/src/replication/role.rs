@@ -68,7 +68,8 @@ pub(super) fn follow_view(shared: &Arc<Shared>, replication: &Replication) {
     match step {
         Step::Stay => store_epoch_late(shared, replication),
         // The repair task asks the other members first, and then wakes this thread.
-        Step::Lead(_) if shared.store.has_damage() && !shared.damage.was_tried_in(view.epoch) => {}
+        Step::Lead(_)
+            if shared.store.has_damage() && !shared.reads.damage.was_tried_in(view.epoch) => {}
         Step::Lead(me) => {
             leave(shared, replication);
             if let Err(error) = lead(shared, replication, &view, me) {
@@ -144,7 +145,7 @@ fn leave(shared: &Arc<Shared>, replication: &Replication) {
         *shared.sessions.locks() = QueueLocks::default();
         let code = response_code::SERVICE_NOT_AVAILABLE;
         let reason = "this broker is not master any more: send again";
-        commit::refuse_parked(&shared.stats, shared.parked.drain(), code, reason);
+        commit::refuse_parked(&shared.stats, shared.writes.parked.drain(), code, reason);
     }
 }
 
@@ -217,7 +218,7 @@ fn lead(
     replication.install(Role::Master(Box::new(master)), rule);
     note_idle_end(shared, replication, view.epoch, start);
     replication.advance(shared);
-    shared.registrar.refresh();
+    shared.peers.registrar.refresh();
     replication.beat.notify_one();
     replication.ask_members.notify_one();
 
@@ -256,7 +257,7 @@ pub(super) fn lead_after_migration(
     }
     shared.role.set_migrating(false);
     change_log::replicate_progress(shared);
-    shared.registrar.refresh();
+    shared.peers.registrar.refresh();
     shared.each_subsystem(|it| it.wake());
     tracing::info!(%log_end, "this broker group has taken over from the old master");
     Ok(())
@@ -306,7 +307,7 @@ fn store_epoch_late(shared: &Shared, replication: &Replication) {
     }
     if written.is_ok() {
         replication.note_epoch_stored();
-        shared.registrar.refresh();
+        shared.peers.registrar.refresh();
         tracing::info!(%epoch, "this master can write to its volume again");
     }
 }
@@ -353,7 +354,7 @@ fn become_replica(shared: &Arc<Shared>, replication: &Replication) {
     };
     shared.store.bound_reads(Some(replica.confirmed()));
     replication.install(Role::Replica(Box::new(replica)), AckRule::AllInSync);
-    shared.registrar.refresh();
+    shared.peers.registrar.refresh();
     shared.each_subsystem(|it| it.wake());
 }
 

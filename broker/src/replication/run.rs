@@ -52,7 +52,7 @@ pub(crate) fn start(
 }
 
 async fn run(shared: Arc<Shared>, replication: Arc<Replication>, listener: TcpListener) {
-    let mut port = Port::new(listener, shared.tls.clone());
+    let mut port = Port::new(listener, shared.peers.tls.clone());
     let mut tasks = JoinSet::new();
     let mut tick = interval(TICK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -65,7 +65,9 @@ pub(crate) fn standing(shared: &Shared) -> Option<Standing> {
         (true, false) => "OnSlowConsume",
         (true, true) => "PreferReplica",
     };
-    let routing = replication.options.routing(&settings, shared.memory_window);
+    let routing = replication
+        .options
+        .routing(&settings, shared.reads.memory_window);
     let end = shared.store.log_bounds().end;
     let writable = replication.admits();
     let controllers_reachable = replication.hears_controllers();
@@ -196,7 +198,7 @@ impl Replication {
         zone: Option<&str>,
     ) -> BrokerId {
         let settings = shared.settings.get();
-        let mut routing = self.options.routing(&settings, shared.memory_window);
+        let mut routing = self.options.routing(&settings, shared.reads.memory_window);
         let zone = zone.filter(|_| settings.slave_read_same_zone);
         let members = zone.map_or_else(Vec::new, |zone| members_in(&settings, zone));
         let (now, end) = (self.now(), shared.store.max_offset());
@@ -222,7 +224,9 @@ impl Replication {
                 let in_set = known.is_some_and(|(view, id)| view.set.contains(&id));
                 replica.suggest(&routing, in_set || self.options.learner, (end, reader.next))
             }
-            Role::Nobody => rmq_replica::suggest_at_replica(shared.memory_window, end, reader.next),
+            Role::Nobody => {
+                rmq_replica::suggest_at_replica(shared.reads.memory_window, end, reader.next)
+            }
         };
         // `None`: it may stay here.
         back.or(state.id).unwrap_or_default()

@@ -125,7 +125,7 @@ impl Drop for Dialling {
 pub(super) async fn follow(shared: Arc<Shared>, setback: Arc<Setback>, dialling: Dialling) {
     let (replication, id) = (Arc::clone(&dialling.0), dialling.1);
     let Err(end) = run(&shared, &replication, id).await;
-    note_end(&shared.peers, &replication, &end);
+    note_end(&shared.peers.client, &replication, &end);
     let pause_and_log = || {
         if setback.note(replication.epoch(), replication.now(), end.to_string()) {
             tracing::error!(reason = %end, "cannot follow the master; retrying every few seconds");
@@ -219,7 +219,7 @@ async fn run(shared: &Shared, replication: &Replication, id: LinkId) -> Result<N
     let master = replication.master_address().ok_or(End::Other)?;
     let following = replication.with_replica(|replica, _| replica.following());
     let (_, epoch) = following.flatten().ok_or(End::Other)?;
-    let port = port_of(&shared.peers, &master).await?;
+    let port = port_of(&shared.peers.client, &master).await?;
     migration::adopt(shared, replication, epoch, &port.migration).map_err(End::Migration)?;
     let (address, master_min, told) = (&port.address, port.log_min, port.java_until);
     let ours = told.is_some();
@@ -266,7 +266,11 @@ async fn dial(shared: &Shared, address: &str) -> Result<Transport, End> {
     let stream = dialling.map_err(|_| End::Silent)??;
     stream.set_nodelay(true)?;
     watch_for_silence(&stream, UNACKED_MAX)?;
-    let handshake = timeout(HANDSHAKE_TIMEOUT, Transport::connect(stream, &shared.tls)).await;
+    let handshake = timeout(
+        HANDSHAKE_TIMEOUT,
+        Transport::connect(stream, &shared.peers.tls),
+    )
+    .await;
     match handshake.map_err(|_| End::Silent)? {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(End::Closed),
         transport => Ok(transport?),

@@ -56,7 +56,7 @@ impl Retentions {
     fn doubt_starts(&self) {
         let store = &self.shared.store;
         let end_of = |topic: &str, queue| store.next_queue_offset(topic, queue).unwrap_or(0);
-        self.shared.starts.truncate(end_of);
+        self.shared.reads.starts.truncate(end_of);
         self.scheduler.wake();
     }
 }

@@ -31,11 +31,14 @@ pub(super) struct Search {
 impl Search {
     /// May wait for the disk.
     pub(super) fn round(&mut self, shared: &Shared) {
-        let generation = shared.starts.generation();
+        let generation = shared.reads.starts.generation();
         self.list_topics(shared);
         self.done.retain(|topic, _| {
             self.topics.contains_key(topic)
-                || !shared.starts.set(topic, QueueStarts::new(), generation)
+                || !shared
+                    .reads
+                    .starts
+                    .set(topic, QueueStarts::new(), generation)
         });
         if self.topics.is_empty() {
             return;
@@ -52,7 +55,7 @@ impl Search {
             } else {
                 starts_of(shared, topic, cutoff)
             };
-            if shared.starts.set(topic, starts, generation) {
+            if shared.reads.starts.set(topic, starts, generation) {
                 self.done.insert(topic.clone(), (cutoff, generation));
             }
         }
@@ -77,7 +80,7 @@ impl Search {
 }
 
 fn starts_of(shared: &Shared, topic: &str, cutoff: i64) -> QueueStarts {
-    let (store, known) = (&shared.store, shared.starts.of(topic));
+    let (store, known) = (&shared.store, shared.reads.starts.of(topic));
     let start_of = |queue: u32| {
         let bounds = store.queue_bounds(topic, queue)?;
         let is_expired = |index| {

@@ -95,6 +95,7 @@ fn defer(sends: &Arc<Sends>, call: &Call<'_>) -> Result<(), Failure> {
     let job = move || serve_off_thread(&owned, &kept.call());
     sends
         .shared
+        .process
         .workers
         .run_holding((queue_max, call.body.len()), job)
 }
@@ -152,7 +153,7 @@ fn finish(
     outs: &mut [&mut BytesMut],
 ) {
     let term = shared.role.term();
-    let fields = shared.own_fields.of(settings);
+    let fields = shared.writes.own_fields.of(settings);
     let appended = group.append(shared);
     let waits = shared.answers_late(settings);
     let is_late = |one: &Prepared<'_>| waits && one.wants_reply && one.wait;

@@ -426,7 +426,7 @@ impl<'a> Group<'a> {
             reserved += self.write_dispatch(call, &found)?;
         }
         if origin == Origin::Single {
-            let own = self.shared.own_fields.properties(self.settings);
+            let own = self.shared.writes.own_fields.properties(self.settings);
             self.texts.extend_from_slice(own);
         }
         let mut message = Message {
@@ -524,7 +524,7 @@ impl<'a> Group<'a> {
         if let Some(key) = found.unique_key {
             self.keys.extend_from_slice(key);
         } else {
-            let key = self.shared.unique_ids.make(self.now);
+            let key = self.shared.writes.unique_ids.make(self.now);
             properties::push(&mut self.texts, names::UNIQ_KEY, key.as_bytes());
             self.keys.extend_from_slice(key.as_bytes());
         }

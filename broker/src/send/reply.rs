@@ -178,7 +178,7 @@ impl Replies for SendReplies {
     }
 
     fn complete(&self, shared: &Shared, code: i32, tally: &mut Tally<'_>) {
-        let fields = shared.own_fields.of(&shared.settings.get());
+        let fields = shared.writes.own_fields.of(&shared.settings.get());
         let mut out = BytesMut::new();
         for run in self.replies.chunk_by(|a, b| Arc::ptr_eq(&a.conn, &b.conn)) {
             out.clear();

@@ -191,7 +191,7 @@ impl Server {
 /// A task waits for the requester of a reply, then a worker answers; unless this fails.
 fn pass_reply_on(shared: &Arc<Shared>, kept: KeptCall, needs: Needs) -> Result<(), Failure> {
     let reply = send::request_reply::begin(shared, &kept)?;
-    let (workers, bounds) = (&shared.workers, shared.worker_bounds(&kept));
+    let (workers, bounds) = (&shared.process.workers, shared.worker_bounds(&kept));
     let shared = Arc::clone(shared);
     workers.wait_for_peer(bounds, async move {
         let pushed = reply.push().await;

@@ -150,7 +150,7 @@ pub(crate) fn park(
         settings.sync_flush_timeout
     };
     let deadline = shared.now().plus_millis(longest.get());
-    shared.parked.park(ParkedGroup {
+    shared.writes.parked.park(ParkedGroup {
         end,
         term,
         since,
@@ -160,7 +160,7 @@ pub(crate) fn park(
     // Disk and replicas may have had it before the group was parked.
     let kept = shared.kept_offset();
     if kept >= end {
-        answer_parked(shared, shared.parked.take_durable(kept));
+        answer_parked(shared, shared.writes.parked.take_durable(kept));
     }
 }
 
@@ -232,7 +232,7 @@ pub(crate) fn answered(request: i32, response: i32, sent: &Result<(), SendError>
 /// Why nothing is taken whose answer has to wait, if too many wait already.
 pub(crate) fn no_room(shared: &Shared, settings: &Settings) -> Option<Failure> {
     let max = settings.parked_sends_max.get() as usize;
-    let full = shared.answers_late(settings) && shared.parked.len() >= max;
+    let full = shared.answers_late(settings) && shared.writes.parked.len() >= max;
     full.then(busy)
 }
 

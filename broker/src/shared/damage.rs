@@ -162,7 +162,7 @@ impl Shared {
             offset = index,
             "a consumer is skipping a damaged message that could not be repaired"
         );
-        self.damage.skipped.fetch_add(1, Ordering::Relaxed);
+        self.reads.damage.skipped.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Whether a reader at `index` of a queue has to wait for a repair.
@@ -178,12 +178,12 @@ impl Shared {
     pub(crate) fn awaits_repair_at(&self, at: CommitLogOffset) -> bool {
         self.holds_at_damage()
             && covers(&self.store.damage().ranges, at)
-            && !self.damage.lost.lock().covers(at)
+            && !self.reads.damage.lost.lock().covers(at)
     }
 
     /// Whether another member may still hold what lies before this master's log.
     pub(crate) fn awaits_older_log(&self) -> bool {
-        self.damage.is_short() && self.holds_at_damage() && self.role.elected().is_some()
+        self.reads.damage.is_short() && self.holds_at_damage() && self.role.elected().is_some()
     }
 
     /// Whether a reader has to wait because message `index` of a queue lies before this master's log, and

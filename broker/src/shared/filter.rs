@@ -147,7 +147,9 @@ impl Shared {
         let remedy = match kind {
             "" | "TAG" => return Ok(Filter::parse(expression)?),
             "SQL92" if self.settings.get().enable_property_filter => {
-                return Ok(Filter::Sql(self.selectors.lock().compile(expression)?));
+                return Ok(Filter::Sql(
+                    self.reads.selectors.lock().compile(expression)?,
+                ));
             }
             "SQL92" => "set enablePropertyFilter=true",
             _ => "use TAG or SQL92",

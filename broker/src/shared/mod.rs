@@ -1,6 +1,19 @@
-//! What every feature may use: settings, store, tables, clients and this broker's role.
+//! The state that several features use, and the rules that all of them must apply alike.
 //!
-//! **Invariant:** nothing here names a feature. Features hear of events through [`Subsystem`] and
+//! | subject | modules |
+//! |---|---|
+//! | requests and responses | `request`, `answer`, `respond`, `gate`, `namespace` |
+//! | clients, their rights and quotas | `session`, `access`, `limits` |
+//! | metadata and its replication | `tables`, `readers`, `history`, `change_log`, `replicated`, `optional_table` |
+//! | this member's role, also during a migration | `role`, `capabilities`, `registrar` |
+//! | reading queues | `elsewhere`, `retention`, `damage`, `cold`, `filter`, `light`, `cursor` |
+//! | appending | `commit`, `copy`, `own_fields`, `new_messages` |
+//! | running the features | `subsystem`, `work`, `scheduler`, `pulse`, `tally` |
+//!
+//! Quotas, retention, light queues and migration have here only what other features must obey. Their handlers and
+//! background work are in their own folders.
+//!
+//! **Invariant:** nothing here imports a feature. Features hear of events through [`Subsystem`] and
 //! [`ReplicatedTable`].
 
 pub(crate) mod access;
@@ -83,52 +96,66 @@ pub(crate) use work::Workers;
 pub(crate) type Channel = Arc<Connection>;
 
 /// The broker as its handlers see it. A function that needs only one or two parts takes those parts; the
-/// methods here span several.
+/// methods here span several. `cargo xtask tidy` checks which parts each feature uses.
 pub(crate) struct Shared {
     pub settings: LiveSettings,
     pub identity: Identity,
+    pub process: Process,
+    pub role: RoleState,
+    pub tables: Tables,
+    pub store: MessageStore,
+    pub reads: Reads,
+    pub writes: Writes,
+    pub sessions: session::Sessions,
+    pub access: access::Access,
+    pub peers: Peers,
+    pub stats: Stats,
+}
+
+/// The clock, the threads and the features of this process.
+pub(crate) struct Process {
     pub clock: Arc<dyn Clock>,
     pub started_at: Timestamp,
+    /// Runs requests that may block.
+    pub workers: Workers,
+    /// The features own the shared state, so the reference is weak.
+    pub registry: OnceLock<Weak<Registry>>,
+}
 
-    pub tables: Tables,
-    pub sessions: session::Sessions,
-    pub role: RoleState,
-    pub stats: Stats,
-    /// Users, and what they may do.
-    pub access: access::Access,
-    /// Quotas, and how much of them is used.
-    pub limits: limits::Limits,
-
-    pub store: MessageStore,
-    /// The messages that have left it.
+/// What a read of a queue needs besides the store.
+#[derive(Default)]
+pub(crate) struct Reads {
+    /// The messages that have left the volume.
     pub elsewhere: elsewhere::Elsewhere,
     /// What readers know about damage in the log.
     pub damage: Damage,
     /// Where their retention makes queues begin.
     pub starts: retention::Starts,
-    /// Responses that wait for the flush or for replicas.
-    pub parked: commit::Parked,
+    /// Reads from the disk or the archive.
+    pub cold: ColdReads,
     /// Bytes behind the end of the log within which a reader does not lag.
     pub memory_window: u64,
     /// Compiled SQL92 expressions.
     pub selectors: Mutex<filter::Selectors>,
+}
+
+/// What an append needs besides the store.
+pub(crate) struct Writes {
+    /// Responses that wait for the flush or for replicas.
+    pub parked: commit::Parked,
     /// What responses to sends say of this broker.
     pub own_fields: OwnFields,
-    /// Maker of message ids.
     pub unique_ids: UniqueIds,
+}
 
-    /// Requests that may block.
-    pub workers: Workers,
-    /// Reads from the disk or the archive.
-    pub cold: ColdReads,
+/// How this broker reaches other servers.
+pub(crate) struct Peers {
+    /// Calls other brokers.
+    pub client: Client,
     /// Registration with the NameServers.
     pub registrar: Registrar,
-    /// Calls other brokers.
-    pub peers: Client,
     /// This broker's certificates and credentials.
     pub tls: rmq_net::tls::Tls,
-    /// The features. They own this state, so the reference is weak.
-    pub registry: OnceLock<Weak<Registry>>,
 }
 
 impl std::fmt::Debug for Shared {
@@ -142,7 +169,7 @@ impl std::fmt::Debug for Shared {
 impl Shared {
     /// The time.
     pub(crate) fn now(&self) -> Timestamp {
-        self.clock.now()
+        self.process.clock.now()
     }
 
     /// Why the volume cannot be written or read now, if it cannot. Waits for no disk.
@@ -208,7 +235,10 @@ impl Shared {
         if adds_queues {
             self.report_new_queues();
         }
-        let announcement = self.registrar.announce(changed.names, changed.version);
+        let announcement = self
+            .peers
+            .registrar
+            .announce(changed.names, changed.version);
         drop(writing);
         announcement.wait();
         Ok(())
@@ -292,7 +322,7 @@ impl Shared {
     pub(crate) fn notify_members(&self, group: &str) {
         let config = self.tables.groups().get(group);
         if config.is_none_or(|config| config.notify_consumer_ids_changed_enable) {
-            self.sessions.notify(group, self.clock.as_ref());
+            self.sessions.notify(group, self.process.clock.as_ref());
         }
     }
 }

@@ -41,11 +41,15 @@ impl Shared {
             _ => self.settings.get().wait_time_mills_in_admin_queue.get(),
         };
         let (shared, queued_at) = (Arc::clone(self), self.now());
-        self.workers
+        self.process
+            .workers
             .run_holding(self.worker_bounds(&kept), move || {
                 let (call, waited) = (kept.call(), shared.now().since(queued_at));
                 let answer = if waited > longest {
-                    Err(Failure::waited_too_long(waited, shared.workers.queued()))
+                    Err(Failure::waited_too_long(
+                        waited,
+                        shared.process.workers.queued(),
+                    ))
                 } else {
                     shared.keep(needs, || handler(&shared, &call))
                 };
@@ -61,14 +65,16 @@ impl Shared {
         job: impl FnOnce(&Call<'_>, &mut BytesMut) + Send + 'static,
     ) -> Result<(), Failure> {
         let kept = Call { body: &[], ..*call }.kept();
-        self.workers.run(self.worker_bounds(&kept).0, move || {
-            let mut buffer = BytesMut::new();
-            job(&kept.call(), &mut buffer);
-            if !buffer.is_empty() {
-                // A connection that has closed needs no response.
-                let _ = kept.conn.send_frame(&buffer);
-            }
-        })
+        self.process
+            .workers
+            .run(self.worker_bounds(&kept).0, move || {
+                let mut buffer = BytesMut::new();
+                job(&kept.call(), &mut buffer);
+                if !buffer.is_empty() {
+                    // A connection that has closed needs no response.
+                    let _ = kept.conn.send_frame(&buffer);
+                }
+            })
     }
 
     /// How many requests may wait, and the bytes that this one holds meanwhile.

@@ -125,10 +125,10 @@ impl Shared {
     /// No message below this offset is retained. It says nothing about what the volume no longer holds.
     #[inline]
     pub(crate) fn retained_start(&self, topic: &str, queue: u32) -> i64 {
-        if !self.starts.has_any.load(Ordering::Acquire) {
+        if !self.reads.starts.has_any.load(Ordering::Acquire) {
             return 0;
         }
-        let state = self.starts.state.read();
+        let state = self.reads.starts.state.read();
         let starts = state.topics.get(topic);
         starts.and_then(|it| it.get(&queue).copied()).unwrap_or(0)
     }

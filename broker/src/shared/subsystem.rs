@@ -112,7 +112,8 @@ impl Registry {
 impl Shared {
     /// Empty while the broker is being built or dropped.
     fn registry(&self) -> Arc<Registry> {
-        self.registry
+        self.process
+            .registry
             .get()
             .and_then(Weak::upgrade)
             .unwrap_or_default()

@@ -120,6 +120,7 @@ async fn groups_at(shared: Arc<Shared>, server: String) -> Option<Vec<(String, S
     let request = Command::request(request_code::GET_BROKER_CLUSTER_INFO);
     let response = shared
         .peers
+        .client
         .call(&server, request, RESPONSE_MAX)
         .await
         .ok()?;
@@ -160,7 +161,7 @@ impl Users {
 
     /// Asks every other group once, and returns their number. A server that hangs delays no other's response.
     pub(super) fn catch_up(&self) -> usize {
-        let (shared, runtime) = (&self.shared, self.shared.workers.handle());
+        let (shared, runtime) = (&self.shared, self.shared.process.workers.handle());
         let (mut asked, mut calls) = (Vec::new(), JoinSet::new());
         for server in parse_addresses(&shared.settings.get().namesrv_addr).unwrap_or_default() {
             let listed = groups_at(Arc::clone(shared), server);
@@ -184,7 +185,11 @@ impl Users {
                         let offer = async move {
                             Event::Offered(
                                 group,
-                                shared.peers.call(&address, request, RESPONSE_MAX).await,
+                                shared
+                                    .peers
+                                    .client
+                                    .call(&address, request, RESPONSE_MAX)
+                                    .await,
                             )
                         };
                         calls.spawn_on(offer, runtime);

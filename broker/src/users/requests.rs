@@ -110,7 +110,7 @@ pub(crate) fn authenticate(shared: &Shared, call: &Call<'_>) -> Answer {
         .role
         .member()
         .is_some_and(|one| !one.is_master() && !one.has_caught_up());
-    match signed.and_then(|signed| directory.authenticate(&signed, shared.clock.as_ref())) {
+    match signed.and_then(|signed| directory.authenticate(&signed, shared.process.clock.as_ref())) {
         _ if is_behind => Err(Failure::new(
             response_code::SERVICE_NOT_AVAILABLE,
             "this replica may not have the latest users yet; ask the master",

@@ -1,4 +1,4 @@
-//! Values every crate shares: names, ids, offsets, timestamps, limits.
+//! Values every crate shares: names, ids, offsets, timestamps, limits, pauses.
 //!
 //! Layer 0: no IO, no clock, no tokio. A value that exists here is legal; text from a socket or a
 //! file becomes one of these through `parse`, once, at the edge.
@@ -13,6 +13,7 @@ pub mod light;
 pub mod limits;
 pub mod member;
 mod names;
+mod pace;
 pub mod pop;
 pub mod system;
 mod time;
@@ -22,4 +23,5 @@ pub use epoch::{MasterEpoch, Moment, SyncStateSetEpoch};
 pub use hash::{crc32_masked, java_hash, java_hash_behind};
 pub use ids::{BrokerId, CommitLogOffset, MASTER_ID, QueueId, QueueOffset};
 pub use names::{BrokerName, ClusterName, GroupName, NameError, TopicName, is_name_byte};
+pub use pace::{Backoff, Pacer};
 pub use time::{Clock, SystemClock, Timestamp};

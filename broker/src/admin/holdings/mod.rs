@@ -77,7 +77,7 @@ fn count(features: &Features, others: &OtherReaders, tally: &mut Tally<'_>) {
         // The request is refused during a migration.
         follower: _,
         cut_overs: _,
-        // It reports through `shared.damage`.
+        // It reports through `shared.reads.damage`.
         integrity: _,
         // These hold no messages.
         registry: _,
@@ -87,7 +87,7 @@ fn count(features: &Features, others: &OtherReaders, tally: &mut Tally<'_>) {
         routes: _,
         pulse: _,
     } = features;
-    if shared.damage.is_short() {
+    if shared.reads.damage.is_short() {
         tally.unknown(
             HoldingKind::Other,
             "the start of the log has yet to be copied from another member",

@@ -23,7 +23,7 @@ pub(super) fn figures(page: &mut Page, features: &Features) {
     page.counter(
         "rocketmq_store_damage_skipped_total",
         "Number of times that a consumer skipped a damaged message.",
-        features.shared.damage.skipped(),
+        features.shared.reads.damage.skipped(),
     );
     page.counter(
         "rocketmq_store_scrubbed_bytes_total",

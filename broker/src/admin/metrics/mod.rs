@@ -56,7 +56,7 @@ pub(crate) fn render(features: &Features) -> String {
     outgoing(&mut page, &features.shared.stats);
     connections(&mut page, &features.shared.sessions);
     storage(&mut page, &features.shared);
-    features.shared.cold.metrics(&mut page);
+    features.shared.reads.cold.metrics(&mut page);
     integrity::figures(&mut page, features);
     lags(&mut page, features);
     super::retention::metrics(&mut page, features);
@@ -85,7 +85,7 @@ fn sizes(page: &mut Page, features: &Features) {
         "rocketmq_processor_watermark",
         "Number of requests waiting for a worker thread.",
     );
-    let queued = shared.workers.queued();
+    let queued = shared.process.workers.queued();
     let waiting = PROCESSORS.map(|name| (name, if name == "admin" { queued } else { 0 }));
     page.by(about, "processor", waiting);
     page.gauge(
@@ -96,7 +96,7 @@ fn sizes(page: &mut Page, features: &Features) {
     page.gauge(
         "rocketmq_parked_sends",
         "Number of stored requests whose response is waiting for a flush or for replicas.",
-        shared.parked.len(),
+        shared.writes.parked.len(),
     );
 }
 

@@ -70,7 +70,7 @@ impl ArchiveReads {
         let (questions, inboxes) = Questions::new(limits(&settings));
         let questions = Arc::new(questions);
         if settings.has_archive() {
-            shared.elsewhere.attach(questions.clone());
+            shared.reads.elsewhere.attach(questions.clone());
         }
         Self {
             archive,
@@ -100,7 +100,7 @@ impl ArchiveReads {
         let mut counted_at = Instant::now();
         let mut log_start = store.min_offset();
         let mut found_at = self.archive.table.memory().found_at;
-        while !self.shared.elsewhere.is_closed() {
+        while !self.shared.reads.elsewhere.is_closed() {
             sleep(TICK).await;
             // Another log repeats the queue offsets, and history that was found moves the starts of the queues.
             let start_was = std::mem::replace(&mut log_start, store.min_offset());
@@ -154,7 +154,7 @@ impl Subsystem for ArchiveReads {
         if self.thread_name().is_none() {
             return;
         }
-        let (elsewhere, traffic) = (&self.shared.elsewhere, &self.questions.traffic);
+        let (elsewhere, traffic) = (&self.shared.reads.elsewhere, &self.questions.traffic);
         page.counter(
             "rocketmq_archive_read_messages_total",
             "Messages that were served from the archive.",
@@ -193,6 +193,6 @@ impl Subsystem for ArchiveReads {
     }
 
     fn stop(&self) {
-        self.shared.elsewhere.close();
+        self.shared.reads.elsewhere.close();
     }
 }

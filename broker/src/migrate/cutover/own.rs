@@ -103,7 +103,7 @@ impl CutOvers {
         self.change(|shared| {
             let touched = shared.tables.topics().touch(shared.now());
             change_log::replicate(shared);
-            shared.registrar.refresh();
+            shared.peers.registrar.refresh();
             touched
         })
         .await

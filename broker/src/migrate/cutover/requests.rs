@@ -66,7 +66,7 @@ impl CutOvers {
             live.problem = Some(ArchiveProblem {
                 message: problem.message,
                 reason: problem.reason.to_owned(),
-                since: self.shared.started_at.millis(),
+                since: self.shared.process.started_at.millis(),
             });
             Record::default()
         });

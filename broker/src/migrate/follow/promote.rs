@@ -155,7 +155,7 @@ fn serve_alone(shared: &Shared) -> Result<(), Problem> {
     if let Some(log) = shared.role.change_log() {
         replace_tables(shared, log);
     }
-    shared.registrar.refresh();
+    shared.peers.registrar.refresh();
     shared.each_subsystem(|it| it.wake());
     tracing::info!("this broker has taken over from the old master");
     Ok(())

@@ -36,7 +36,12 @@ pub(super) fn peek(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
         let shared = &owned.shared;
         match pop::peek(&owned, &wish, true) {
             Some(found) => write_peeked(shared, call, &wish, found, buffer),
-            None => refuse(&shared.stats, call, &shared.elsewhere.failure(), buffer),
+            None => refuse(
+                &shared.stats,
+                call,
+                &shared.reads.elsewhere.failure(),
+                buffer,
+            ),
         }
     });
     if let Err(failure) = begun {

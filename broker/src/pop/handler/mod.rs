@@ -216,7 +216,7 @@ fn try_answer(pops: &Pops, asker: &Asker, wish: &Wish, out: &mut BytesMut) -> Re
             if asker.on_disk.is_some() || taken.is_archived() {
                 (pops.shared).note_cold_read(&wish.group.group_name, taken.bytes);
             } else {
-                pops.shared.cold.note_cached_read();
+                pops.shared.reads.cold.note_cached_read();
             }
             if wish.order {
                 pops.note_order();

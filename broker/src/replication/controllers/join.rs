@@ -81,7 +81,7 @@ impl Loop {
                 Ok(id) => {
                     tracing::info!(%id, "registered with the controllers");
                     self.replication.set_id(id);
-                    self.shared.registrar.refresh();
+                    self.shared.peers.registrar.refresh();
                     self.joined_at = Instant::now();
                     self.contested_since = None;
                     return;

@@ -117,7 +117,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             connect_timeout: BEAT_MAX,
             unacked_max: UNACKED_MAX,
             on_request: Some(Arc::new(watch)),
-            security: shared.tls.client_security(),
+            security: shared.peers.tls.client_security(),
             ..ClientOptions::default()
         })
     };

@@ -155,7 +155,7 @@ async fn merge_from(
         }
         shared.take_progress_back();
         replicate(&shared);
-        shared.registrar.refresh();
+        shared.peers.registrar.refresh();
         Ok(complete)
     });
     merged.await.unwrap_or(Err(AskError::Behind))
@@ -182,7 +182,7 @@ async fn finish(shared: &Arc<Shared>, replication: &Arc<Replication>, term: u64,
                 "no member has complete metadata tables: check topics, groups and offsets"
             );
             replicate(&shared);
-            shared.registrar.refresh();
+            shared.peers.registrar.refresh();
         }
         replication.metadata.set_incomplete(false);
         tracing::info!("merged the metadata tables with those of the other members");

@@ -20,6 +20,7 @@ use crate::{
     config::{Settings, access},
     error::StartError,
     metadata::ConfigTable,
+    shared::limits::Limits,
 };
 use caller::Caller;
 use clients::ClientIds;
@@ -29,7 +30,7 @@ pub(crate) use directory::Directory;
 pub(crate) use guard::{Guard, Rule};
 pub(crate) use scope::{READ, Scope, Verdict};
 
-/// The users of this broker and the settings that say how they are checked.
+/// The users of this broker, the settings that say how they are checked, and the quotas.
 pub(crate) struct Access {
     authenticates: bool,
     authorizes: bool,
@@ -48,6 +49,7 @@ pub(crate) struct Access {
     logins: Logins,
     client_ids: ClientIds,
     pub(crate) audit: AuditLog,
+    pub(crate) limits: Limits,
 }
 
 impl Access {
@@ -77,6 +79,7 @@ impl Access {
             logins: Logins::default(),
             client_ids: ClientIds::default(),
             audit: AuditLog::default(),
+            limits: Limits::open(folder)?,
         };
         access.refresh();
         Ok(access)

@@ -79,7 +79,7 @@ pub(crate) fn delete_queues(shared: &Shared, topic: &str, at: CommitLogOffset) {
         );
     }
     let deleted = shared.store.delete_topic_below(topic, at);
-    shared.starts.forget(topic);
+    shared.reads.starts.forget(topic);
     match deleted {
         Ok(true) => shared.stats.forget(topic),
         Ok(false) => {}

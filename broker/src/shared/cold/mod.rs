@@ -130,7 +130,7 @@ impl Shared {
         read: impl FnOnce(bool) + Send + 'static,
     ) -> Result<(), Failure> {
         let max = self.settings.get().admin_queue_capacity.get() as usize;
-        if self.cold.queue.lock().jobs.len() >= max {
+        if self.reads.cold.queue.lock().jobs.len() >= max {
             let remark = "[OVERLOAD]too many reads are waiting for the disk; try again later";
             return Err(Failure::new(response_code::SYSTEM_BUSY, remark));
         }
@@ -138,9 +138,9 @@ impl Shared {
             self.submit_cold(Box::new(move || read(true)));
             return Ok(());
         };
-        self.cold.held.fetch_add(1, Ordering::Relaxed);
+        self.reads.cold.held.fetch_add(1, Ordering::Relaxed);
         let (shared, group) = (Arc::clone(self), group.to_owned());
-        self.workers.wait_for_peer((max, 0), async move {
+        self.process.workers.wait_for_peer((max, 0), async move {
             tokio::time::sleep(wait.min(HOLD_MAX)).await;
             let is_allowed = shared.cold_wait(&group).is_none();
             shared.submit_cold(Box::new(move || read(is_allowed)));
@@ -160,7 +160,7 @@ impl Shared {
     /// Counts what a cold read gave to a group.
     pub(crate) fn note_cold_read(&self, group: &str, bytes: usize) {
         if bytes > 0 {
-            let (cold, now) = (&self.cold, self.now().millis());
+            let (cold, now) = (&self.reads.cold, self.now().millis());
             cold.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
             cold.accounts.lock().note(group, bytes as u64, now);
         }
@@ -175,24 +175,27 @@ impl Shared {
         let own = own.unwrap_or(&settings.cg_cold_read_threshold).get();
         let all = settings.global_cold_read_threshold.get();
         let (thresholds, now) = ((own as u64, all as u64), self.now().millis());
-        self.cold.accounts.lock().wait(group, thresholds, now)
+        self.reads.cold.accounts.lock().wait(group, thresholds, now)
     }
 
     fn submit_cold(self: &Arc<Self>, job: Job) {
-        let mut queue = self.cold.queue.lock();
+        let mut queue = self.reads.cold.queue.lock();
         queue.jobs.push_back(job);
-        if queue.workers == self.cold.workers_max {
+        if queue.workers == self.reads.cold.workers_max {
             return;
         }
         queue.workers += 1;
         drop(queue);
         let shared = Arc::clone(self);
         // Without a bound it is not refused.
-        let _ = self.workers.run(usize::MAX, move || shared.work_cold());
+        let _ = self
+            .process
+            .workers
+            .run(usize::MAX, move || shared.work_cold());
     }
 
     fn work_cold(&self) {
-        let (cold, mut owed, mut used) = (&self.cold, Owed::default(), cpu_time());
+        let (cold, mut owed, mut used) = (&self.reads.cold, Owed::default(), cpu_time());
         while let Some(job) = cold.next_job() {
             if catch_unwind(AssertUnwindSafe(job)).is_err() {
                 tracing::error!("a cold read panicked; its client gets no response");
@@ -214,9 +217,13 @@ impl Shared {
     }
 
     fn has_other_work(&self) -> bool {
-        let has_read = self.cold.has_read_cached.swap(false, Ordering::Relaxed);
+        let has_read = self
+            .reads
+            .cold
+            .has_read_cached
+            .swap(false, Ordering::Relaxed);
         let log_end = self.store.max_offset().get();
-        let mut activity = self.cold.activity.lock();
+        let mut activity = self.reads.cold.activity.lock();
         activity.is_busy(log_end, has_read, Instant::now())
     }
 }

@@ -171,7 +171,7 @@ impl Shared {
     /// Whether the topic keeps messages after they have left the volume.
     #[inline]
     pub(crate) fn reads_archive(&self, topic: &str) -> bool {
-        self.elsewhere.tier.get().is_some() && self.retention(topic).is_some()
+        self.reads.elsewhere.tier.get().is_some() && self.retention(topic).is_some()
     }
 
     /// Whether only the archive can hold this message.
@@ -208,7 +208,7 @@ impl Shared {
         (topic, id): (&'a str, u32),
         end: i64,
     ) -> Option<(&dyn Tier, ArchivedQueue<'a>)> {
-        let tier = self.elsewhere.tier.get()?;
+        let tier = self.reads.elsewhere.tier.get()?;
         if self.retained_start(topic, id) >= end {
             return None;
         }

@@ -169,7 +169,7 @@ impl Queues<'_> {
 
     /// Reads it through its queue, which knows the retention, and whether it belongs to a deleted topic of that name.
     fn archived_record(&self, at: u64) -> Option<RecordSlice> {
-        let tier = self.shared.elsewhere.tier.get()?;
+        let tier = self.shared.reads.elsewhere.tier.get()?;
         let position = self.known(tier.position_of(at))??;
         let Located::In(chunk) = self.locate(&position.topic, position.id, position.offset)? else {
             return None;

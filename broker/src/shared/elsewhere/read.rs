@@ -136,7 +136,10 @@ impl Shared {
             }
         }
         let count = outcome.messages.len() as u64;
-        self.elsewhere.served.fetch_add(count, Ordering::Relaxed);
+        self.reads
+            .elsewhere
+            .served
+            .fetch_add(count, Ordering::Relaxed);
         outcome
     }
 
@@ -149,6 +152,9 @@ impl Shared {
             "a consumer is skipping messages that the archive lacks"
         );
         let count = next.abs_diff(request.offset);
-        self.elsewhere.skipped.fetch_add(count, Ordering::Relaxed);
+        self.reads
+            .elsewhere
+            .skipped
+            .fetch_add(count, Ordering::Relaxed);
     }
 }

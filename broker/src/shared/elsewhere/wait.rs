@@ -47,12 +47,12 @@ impl Shared {
     /// Repeats `ask` until all its lookups are answered. Only on a worker.
     pub(crate) fn ask_queues<T>(&self, ask: impl Fn(&Queues<'_>) -> T) -> Result<T, Failure> {
         self.ask_within(ANSWER_WITHIN, ask)
-            .map_err(|_| self.elsewhere.failure())
+            .map_err(|_| self.reads.elsewhere.failure())
     }
 
     /// The same for statistics, which are still shown while the archive is away.
     pub(crate) fn estimate<T>(&self, ask: impl Fn(&Queues<'_>) -> T) -> T {
-        let is_away = self.elsewhere.problem().is_some();
+        let is_away = self.reads.elsewhere.problem().is_some();
         let limit = if is_away {
             Duration::ZERO
         } else {
@@ -63,7 +63,7 @@ impl Shared {
     }
 
     fn ask_within<T>(&self, limit: Duration, ask: impl Fn(&Queues<'_>) -> T) -> Result<T, T> {
-        let (elsewhere, began) = (&self.elsewhere, Instant::now());
+        let (elsewhere, began) = (&self.reads.elsewhere, Instant::now());
         loop {
             let queues = self.queues();
             let answer = ask(&queues);
@@ -76,7 +76,7 @@ impl Shared {
             let has_room = elsewhere.workers.fetch_add(1, Ordering::AcqRel) < WORKERS_MAX;
             if has_room {
                 let all = queues.pending.take().into_iter().map(Pending::end);
-                self.workers.handle().block_on(join_all(all));
+                self.process.workers.handle().block_on(join_all(all));
             }
             elsewhere.workers.fetch_sub(1, Ordering::AcqRel);
             if !has_room {
@@ -94,20 +94,20 @@ impl Shared {
         then: impl FnOnce(&Self, bool) + Send + 'static,
     ) {
         let shared = Arc::clone(self);
-        self.elsewhere.tasks.fetch_add(1, Ordering::Relaxed);
-        self.workers.handle().spawn(async move {
+        self.reads.elsewhere.tasks.fetch_add(1, Ordering::Relaxed);
+        self.process.workers.handle().spawn(async move {
             let fetched = timeout(
                 limit.unwrap_or(ANSWER_WITHIN),
                 shared.until_fetched(&message),
             );
             let is_fetched = fetched.await == Ok(true);
-            shared.elsewhere.tasks.fetch_sub(1, Ordering::Relaxed);
+            shared.reads.elsewhere.tasks.fetch_sub(1, Ordering::Relaxed);
             tokio::task::spawn_blocking(move || then(&shared, is_fetched));
         });
     }
 
     async fn until_fetched(&self, message: &Position) -> bool {
-        while !self.elsewhere.is_closed() {
+        while !self.reads.elsewhere.is_closed() {
             let Some(pending) = self.awaited(message) else {
                 return true;
             };

@@ -30,7 +30,7 @@ impl Shared {
         let Some((most, user)) = user.and_then(|user| Some((user.allowed(limit)?, user))) else {
             return put();
         };
-        let _one_at_a_time = self.limits.creating.lock();
+        let _one_at_a_time = self.access.limits.creating.lock();
         let is_new = |name: &&String| !self.exists(kind, name);
         let new: BTreeSet<&String> = names.iter().filter(is_new).collect();
         let created = self.created(kind).get(&*user.name).copied().unwrap_or(0);
@@ -70,7 +70,7 @@ impl Shared {
 
     /// How many existing topics or groups each user has created.
     pub(crate) fn created(&self, kind: QuotaKind) -> BTreeMap<String, u64> {
-        let table = &self.limits.table;
+        let table = &self.access.limits.table;
         table.count_created(kind, |name| self.exists(kind, name))
     }
 

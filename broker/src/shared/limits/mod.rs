@@ -124,13 +124,13 @@ impl Shared {
     /// The user of an admitted request, if any user has a quota.
     #[inline]
     pub(crate) fn limited_user<'a>(&self, call: &Call<'a>) -> Option<&'a str> {
-        let has_users = self.limits.has_users.load(Ordering::Relaxed);
+        let has_users = self.access.limits.has_users.load(Ordering::Relaxed);
         has_users.then(|| self.access.user_name(call)).flatten()
     }
 
     pub(crate) fn meters(&self, user: Option<&str>, topic: &str, group: Option<&str>) -> Meters {
         let user = user.and_then(|name| self.user_meter(name));
-        let index = self.limits.index.read();
+        let index = self.access.limits.index.read();
         let group = group.and_then(|name| index.groups.get(name));
         Meters([user, index.topics.get(topic).cloned(), group.cloned()])
     }
@@ -139,15 +139,15 @@ impl Shared {
         match kind {
             QuotaKind::DefaultUser => None,
             QuotaKind::User => self.user_meter(name),
-            QuotaKind::Topic => self.limits.index.read().topics.get(name).cloned(),
-            QuotaKind::ConsumerGroup => self.limits.index.read().groups.get(name).cloned(),
+            QuotaKind::Topic => self.access.limits.index.read().topics.get(name).cloned(),
+            QuotaKind::ConsumerGroup => self.access.limits.index.read().groups.get(name).cloned(),
         }
     }
 
     /// A user under the default gets its meter when it first needs one.
     fn user_meter(&self, name: &str) -> Option<Arc<Meter>> {
         {
-            let index = self.limits.index.read();
+            let index = self.access.limits.index.read();
             if index.default.is_empty() || index.users.contains_key(name) {
                 return index.users.get(name).cloned();
             }
@@ -155,7 +155,7 @@ impl Shared {
         if !self.takes_default(name) {
             return None;
         }
-        let mut index = self.limits.index.write();
+        let mut index = self.access.limits.index.write();
         self.refresh_meter(&mut index, QuotaKind::User, name);
         index.users.get(name).cloned()
     }
@@ -167,7 +167,7 @@ impl Shared {
     }
 
     fn refresh_meter(&self, index: &mut Index, kind: QuotaKind, name: &str) {
-        let own = self.limits.table.record(kind, name).quota;
+        let own = self.access.limits.table.record(kind, name).quota;
         // A user's own quota may be set before the user is created.
         let is_early = || !own.is_empty() && self.access.directory().get(name).is_none();
         let default = Some(index.default)
@@ -192,7 +192,10 @@ impl Shared {
 
     /// Puts the whole table into effect.
     pub(crate) fn refresh_all_quotas(&self) {
-        let (records, meters) = (self.limits.table.snapshot().1, self.limits.all_meters());
+        let (records, meters) = (
+            self.access.limits.table.snapshot().1,
+            self.access.limits.all_meters(),
+        );
         let stored = records.iter().filter_map(|record| record.subject());
         let known = meters.iter().map(|meter| (meter.kind, &*meter.name));
         self.refresh_meters(stored.chain(known).chain([(QuotaKind::DefaultUser, "")]));
@@ -200,21 +203,28 @@ impl Shared {
 
     /// Follows the users that were created, deleted or made Super users, and forgets closed connections.
     pub(crate) fn refresh_user_quotas(&self) {
-        if self.limits.has_users.load(Ordering::Relaxed) {
+        if self.access.limits.has_users.load(Ordering::Relaxed) {
             for user in self.user_meters() {
-                self.refresh_meter(&mut self.limits.index.write(), user.kind, &user.name);
+                self.refresh_meter(&mut self.access.limits.index.write(), user.kind, &user.name);
                 user.open_connections(Instant::now());
             }
         }
     }
 
     fn user_meters(&self) -> Vec<Arc<Meter>> {
-        self.limits.index.read().users.values().cloned().collect()
+        self.access
+            .limits
+            .index
+            .read()
+            .users
+            .values()
+            .cloned()
+            .collect()
     }
 
     /// Locks the index for one meter at a time, because every send reads it.
     fn refresh_meters<'n>(&self, subjects: impl Iterator<Item = (QuotaKind, &'n str)>) {
-        let limits = &self.limits;
+        let limits = &self.access.limits;
         for (kind, name) in subjects {
             let mut index = limits.index.write();
             if kind == QuotaKind::DefaultUser {
@@ -242,7 +252,7 @@ impl Shared {
         changes: impl IntoIterator<Item = (QuotaKind, &'n str, T)>,
         edit: impl Fn(&mut StoredQuota, T),
     ) -> Result<(), Failure> {
-        let (_editing, table) = (self.limits.editing.lock(), &self.limits.table);
+        let (_editing, table) = (self.access.limits.editing.lock(), &self.access.limits.table);
         let mut records = BTreeMap::new();
         for (kind, name, change) in changes {
             let stored = || table.record(kind, name);

@@ -38,7 +38,7 @@ impl Shared {
         topic: &str,
         group: &str,
     ) -> Result<Reading, Failure> {
-        if !self.limits.has_any() {
+        if !self.access.limits.has_any() {
             return Ok(Reading::default());
         }
         let meters = self.meters(self.limited_user(call), light::owner(topic), Some(group));
@@ -78,13 +78,13 @@ impl Reading {
         resume: impl FnOnce(Turn) + Send + 'static,
     ) {
         let owned = Arc::clone(shared);
-        shared.workers.handle().spawn(async move {
+        shared.process.workers.handle().spawn(async move {
             resume(self.turn(&owned, messages, poll).await);
         });
     }
 
     async fn turn(&self, shared: &Shared, messages: u64, poll: Option<Duration>) -> Turn {
-        let (limits, now) = (&shared.limits, Instant::now());
+        let (limits, now) = (&shared.access.limits, Instant::now());
         let mut events = limits.events.subscribe();
         let wakes = *events.borrow();
         let Err((wait, cause)) = self.0.room(Flow::Read, now) else {

@@ -59,7 +59,7 @@ impl Replication {
         if self.waits() {
             shared.store.bound_reads(Some(upto));
         }
-        commit::answer_parked(shared, shared.parked.take_durable(upto));
+        commit::answer_parked(shared, shared.writes.parked.take_durable(upto));
         shared.each_subsystem(|it| it.committed(upto));
     }
 

@@ -3,6 +3,10 @@
 //! A queue is also new to a reader that began while this broker group was away, so a master that has just started asks
 //! about all its topics.
 //!
+//! A change of a topic gives its readers offset 0 in each new queue before the NameServers hear of it
+//! (`shared/readers.rs`). A stand-in group gets one too, and makes every group begin there until `new_queues.rs` has
+//! learned the readers of all other broker groups.
+//!
 //! **Invariant:** [`UNKNOWN_READERS`] leaves a queue only when every expected group of the cluster has responded.
 
 use std::{

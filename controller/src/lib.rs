@@ -4,6 +4,20 @@
 //! itself; `handler` has one function a request code. The replicated state and every decision are in
 //! `rmq-controller-fsm`, the consensus in `rmq-raft`.
 //!
+//! The leader's detector (`controller/fsm/src/detector`) gives a master up and asks the members to fence its epoch.
+//! Each member ends its role, stores the fence (`Membership` in `broker/replica`) and reports its log. `choose.rs`
+//! picks the winner or names what the group waits for; `enroll.rs` rebuilds a lost state from the claims that members
+//! register with. The values that they exchange are in `rmq-types` (`member.rs`). `detector/evidence.rs` weighs the
+//! reports before the leader proposes an election, and notices a record that is behind them.
+//! `docs/failures/durability.md` states the rules.
+//!
+//! The controllers' log holds commands, so a command must have the same effect on every controller. New commands and
+//! fields are proposed only after `Command::Upgrade`, which the leader proposes once every controller and broker reads
+//! format 2 (`format.rs`).
+//!
+//! Every request code of a controller or NameServer has a class: open, administrative or for servers only. Raft
+//! messages are requests of the last class. `crates/net/src/admission.rs` checks the class before a request is queued.
+//!
 //! **Invariant:** a heartbeat is answered with a lease only after a majority showed, in a round that
 //! began after its receipt, that this controller leads; and only by the detector that heard it.
 #![forbid(unsafe_code)]

@@ -17,6 +17,26 @@
 //! | `read` | serving messages that have left the volume |
 //! | `report`, `requests` | the status and the metrics; what tools ask |
 //!
+//! This module has one thread with a runtime of its own, which works only while its broker is master. It copies
+//! confirmed, verified records out of the store (on a single broker, flushed ones), hands them to `rmq-archive`'s
+//! `Writer`, and publishes a head after each interval. Beside that, and whether or not the bucket responds, it has
+//! snapshots of the tables written. Every member holds its log from the published end on (`broker/store/src/holds.rs`);
+//! replicas learn that end from a replicated table, whenever it reaches another file. Old objects are deleted only
+//! after a record of this master has reached the whole in-sync set. A Java master uploads nothing, and its replicas
+//! hold their logs.
+//!
+//! Before its first head, a master looks for history of its log under other lines, incarnations and URLs
+//! (`archive/takeover.rs`), which it then serves and copies like the source of a restore.
+//!
+//! Each step of the upload is followed by one of the compactor, under its own rate limit (`archive/compaction.rs`). Its
+//! first step changes the head's format, so it waits until every member has reported the capability. A shortened or
+//! lost retention reaches it only after the recovery window and the grace period. The source of a restore stays in the
+//! table until a published head needs it no more, so any master can finish the copy.
+//!
+//! A seal is part of the same table. It closes the role's gate and the store, except for the broker's own bookkeeping.
+//! The head is marked once the whole in-sync set has the seal and the end is uploaded, and the mark is cleared before
+//! writes resume (`archive/seal.rs`).
+//!
 //! **Invariant:** only this feature's own threads wait for the bucket. Without `archiveUrl` there is no thread,
 //! and a folder that never had an archive has no hold.
 

@@ -8,6 +8,15 @@
 //! | `search` | finding the master without the controllers, while this broker starts or stops |
 //! | `linger` | forwarding after the store is closed, until clients have moved |
 //!
+//! This module gives a client connection a relay task when one of its requests needs a master and this broker is none.
+//! The relay holds the requests, sends them in order over a connection of their own to the master, or serves them here
+//! once a fence is lifted. A broker that cannot serve a forwarded request returns it unexecuted, along with all that
+//! follow it, so no request takes two hops or overtakes another. A request whose connection has closed, or that waited
+//! through a pause of the process (`crates/net/src/pauses.rs`), is refused. A fence and a stop begin between two
+//! requests, never between the check and the append. A stopping member closes its store first and keeps only the relays
+//! (`app/stop.rs`). Queue locks are records in a second queue of the group's system topic, which only a new master
+//! reads (`replication/lock_log.rs`). `docs/failures/forwarding.md` states the rules.
+//!
 //! **Invariant:** a request crosses at most one link: a broker that cannot serve a forwarded request returns
 //! it unexecuted. While a connection has a relay, every write of that connection goes through the relay, so
 //! none overtakes another. A request that cannot be delivered in time gets this broker's own response, and

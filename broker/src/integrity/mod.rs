@@ -9,6 +9,12 @@
 //! | `retain` | whether a master hands over before it deletes unexpired files |
 //! | `requests` | what members and administrators ask, also about saved tails |
 //!
+//! The store verifies a record when it reads it from the disk, and lists damaged ranges (`broker/store/src/integrity`).
+//! This module runs the scrub and fetches a damaged range from a member that holds it in the same epoch, below both
+//! confirm offsets. Readers wait in front of damage while a repair may still come. `integrity/refill` restores the
+//! start of a log, and `integrity/retain` decides on early deletion. At every handshake a replica compares its last
+//! common record with the master's.
+//!
 //! **Invariant:** a damaged record is never served. It is skipped only when no repair can come or an
 //! administrator says so, and every skip is logged and counted.
 

@@ -7,6 +7,10 @@
 //! | `backup` | the other KV entries, on their way into the archive and back |
 //! | `servers` | the requests |
 //!
+//! Tools mark a deletion that is meant for the whole cluster. Each master records it in a replicated table and in the
+//! NameServers' KV configuration. A starting broker reads the records there and withholds those topics, and a master
+//! deletes them before it registers.
+//!
 //! **Invariant:** a NameServer may lose its entries at any time, and one that does not respond holds nothing up
 //! for long.
 

@@ -13,6 +13,16 @@
 //! | `inspect` | the requests of tools (200074 to 200079) |
 //! | `subsystem`, `metrics` | changes of role; metrics |
 //!
+//! A lite topic is the light queue `%LMQ%$parent$name`. The master keeps one machine (`broker/pop/src/lite`) for each
+//! lite group, behind one lock. An arrival puts the lite topic into the inboxes of its subscribers. A pop claims
+//! batches from its inbox, reads them without the lock, and gives back what it could not read. A pop that finds nothing
+//! continues in a task of its I/O thread. The proxy makes the dead letters.
+//!
+//! Only offsets are durable, and a group without one begins at the first message. A master that lacks a client's set
+//! says so in response to its next pop, and the proxy sends the set again. A fence writes the batches in flight to the
+//! log for the next master; after a crash they are delivered again. A thread deletes idle lite topics, unless one has
+//! grown meanwhile or has a batch in flight.
+//!
 //! **Invariant:** only a master has groups here, and they hold nothing that a consumer could lose: clients send their
 //! sets again, and delivery resumes at the replicated offsets. Nothing is read from the log or appended to it under a
 //! group's lock, which sends need.

@@ -3,6 +3,16 @@
 //! Kept in memory, written in Java's own file forms under `config/`. **Invariant:** a change is on
 //! disk (in a journal beside the file) before it is answered, so no acknowledged topic or group is
 //! lost to a crash; a broken file falls back to its `.bak`, never silently to an empty table.
+//!
+//! A change of a topic or group is one flushed line of a journal beside Java's JSON file, which is rewritten in the
+//! background. Offsets go to Java's JSON file every five seconds. `shared/history` remembers what resets skipped, which
+//! dead letters were resent and how members subscribe; it decides no delivery.
+//!
+//! With an archive, a single broker also writes its changes into the log, and a snapshot at every start; its files
+//! still decide what it starts with. A snapshot from which a restore begins adds queue ends, deleted topics and pop
+//! marks (`shared/change_log/snapshot.rs`). `app/rebuild.rs` opens the features without running them and replays a
+//! restored log into the files. Such a folder is marked by `config/unreplicatedTables`: as a group's first master it
+//! skips the changes in its log, and appends a snapshot that replaces them.
 
 mod changes;
 mod forbidden;

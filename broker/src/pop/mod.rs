@@ -19,6 +19,11 @@
 //! | `priority` | when a pop starts at the highest priority |
 //! | `wheel` | what a Java broker's timer still held |
 //!
+//! This module looks up the queue's state, the machine in `broker/pop` says what to read and what to give, the shell
+//! reads the store and carries the machine's actions out: records of the revive topic, copies into retry and
+//! dead-letter topics, the group's offset. A pop that finds nothing waits like a pull. One thread sleeps until the next
+//! invisible time ends.
+//!
 //! **Invariant:** no lock of a queue is held while another queue, a waiting pop or the log is
 //! touched; under it only leaves are taken (offset table, marks, alarms). `handler` has
 //! the requests and responses.

@@ -1,5 +1,10 @@
 //! Pull consumption: reading a queue, long polling, and the offsets of groups.
 //!
+//! A pull reads the queue's in-memory tail or its file, and copies the records once into the outgoing buffer. A pull
+//! that finds nothing waits in `pull/hold.rs`; the append that brings its message wakes it. If more than eight pulls or
+//! popping groups wait there, the append only notes the message, and a task on an I/O thread wakes them 32 at a time
+//! between other requests (`app/fan_out.rs`).
+//!
 //! **Invariant:** a pull that waits is answered once, by whoever takes it out of the table.
 
 mod archived;

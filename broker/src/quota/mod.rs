@@ -7,6 +7,16 @@
 //! | `sharing` | reads from replicas count against the same quota |
 //! | `requests`, `usage` | administration and metrics |
 //!
+//! `shared/limits` has a pure token bucket for each rate, which may go into debt: a request passes when there is none,
+//! and later ones wait. Admission charges sends once for each run of one user and topic (`quota/toll.rs`). A send that
+//! must wait is copied into its connection's line, behind the earlier ones of its producer, and a task on the same I/O
+//! thread admits it again when it is due. The connection is still read, so nothing else waits. A member that loses the
+//! right to write hands its lines to the relays first.
+//!
+//! A pull or pop is charged for what it returns. If it has messages while a quota is in debt, it reserves a turn and is
+//! served again then. The master exchanges read amounts with its replicas (`quota/sharing.rs`), and every member
+//! charges them to its own buckets.
+//!
 //! **Invariant:** a group that has never had a quota writes nothing about quotas to its log.
 
 mod lines;

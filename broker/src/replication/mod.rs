@@ -21,6 +21,20 @@
 //! | `migration` | the state of a migration at a replica, and a master that begins to serve after one |
 //! | `lock_log` | queue locks, as the next master takes them over |
 //!
+//! `controllers` tells every controller twice a second that the broker lives; the leader's response names the master
+//! and its epoch, and gives the master a lease of 3 s. While no controller answers, the master gets that lease from its
+//! replicas (`replication/vouch.rs`). A send on a master looks at one atomic time, is appended, and its answer waits
+//! (`shared/commit.rs`) until the machine in `broker/replica` has heard from enough replicas; readers see nothing above
+//! that place. The answer to a longer invisible time waits likewise. One thread (`replication/run.rs`) owns the port
+//! for replicas, all links and every change of role: bytes go from the log's mapping to the socket and from the socket
+//! into the replica's log, an action and its report are never parted. With mutual TLS, a connection becomes a link only
+//! after its handshake (`replication/port`).
+//!
+//! Changes of topics, groups, offsets, delays and the marks of young pops are records of a system topic in the same
+//! log; replicas take them over in its order and change no table by themselves. A fence writes every checkpoint that
+//! only memory holds before it closes the log. A new master truncates nothing: it reads its log to the end, writes its
+//! epoch down, brings pops back and registers as id 0 with a version that beats every earlier master's.
+//!
 //! **Invariant:** roles change on the replication thread alone, which also does every action of a
 //! replica and reports it before anything else happens there. The machine's lock is never held while
 //! something is waited for. A broker without controllers has none of this.

@@ -12,6 +12,14 @@
 //! | `folder`, `marker` | the log files, and the file that says how far the restore is |
 //! | `progress` | status and metrics |
 //!
+//! This module runs inside the start, before the store opens. It stores its plan in `restore.json`, writes several
+//! objects at a time into the log files, and records how much is durable; `app/rebuild.rs` then derives queues and
+//! tables in one pass. A standby replaces its plan at every poll, and `filling.rs` decides what it keeps. Before a
+//! restore begins, `guards.rs` asks the controllers and the cluster's own archive whether it has happened already;
+//! before it ends, it asks the NameServers whether the name is free. The other members of a group open their stores
+//! only once the controllers name a master, so the restored member does not wait for `expectedMembers` at the first
+//! election.
+//!
 //! **Invariant:** the source is only read. The marker is on the disk before the first byte of the log, and never
 //! claims a byte that is not; no broker opens a folder whose marker is not complete.
 

@@ -6,6 +6,11 @@
 //! | `holds` | the log that delayed messages and pop checkpoints need |
 //! | `change` | which changes are refused, and which are guarded |
 //!
+//! A retention is an attribute of the topic, so it is replicated and restored with it. On every member, this module
+//! searches the volume once a second for the first retained message of each queue whose cutoff has moved, and publishes
+//! those offsets in `shared/retention.rs`. With an archive, it also holds the log under delayed messages and pop
+//! checkpoints.
+//!
 //! **Invariant:** a retention deletes nothing from a volume and writes nothing to the log. Each member derives the
 //! same offsets from the replicated topics and its clock.
 

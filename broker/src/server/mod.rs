@@ -1,4 +1,11 @@
 //! The broker's ports: every request of a connection's buffer goes to its handler from here.
+//!
+//! `server/admit.rs` applies the rule of a request's row (`server/rule.rs`) before any handler runs. `shared/access`
+//! identifies the sender of each request from an immutable view of the users, which `users/` replaces after a change. A
+//! request that names a message by its offset is checked again once the record is read. A relay passes the client's
+//! signature on and marks the request, so the member that serves it checks the client, not the relay.
+//! `shared/namespace` resolves names for rules and handlers alike, and `shared/access/clients.rs` decides who holds a
+//! client id and what a client may receive.
 
 mod admit;
 mod route;

@@ -2,6 +2,13 @@
 //!
 //! One thread follows the timer topic in every role, so a new master has its index ready.
 //!
+//! A send or a recall appends a record in Java's form to the timer topic. On every member, one thread indexes the
+//! confirmed records by due time: the newest in memory, the others in sorted files that can be rebuilt from the log.
+//! The master appends the messages that are due to their topics, and behind them a progress record, from which every
+//! member, the master included, learns what is finished. It acts only after it has indexed all that was appended
+//! before, so a recall needs no lock. The log is pinned from the oldest pending record on; when the store wants to
+//! delete that file, the master copies its pending records to the end.
+//!
 //! **Invariant:** the log is pinned from the oldest pending record on. A fence, a demotion and a stop
 //! wait for the batch that is being delivered, so that its progress record follows it in the log.
 

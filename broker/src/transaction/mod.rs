@@ -11,6 +11,12 @@
 //! | `admin` | listing transactions, and resuming an abandoned one |
 //! | `metrics` | counters by topic |
 //!
+//! Half messages and op records have Java's forms. A commit appends the message and then the op record, under the lock
+//! of the master's ledger. A check appends nothing. At most once a second, the master appends a checkpoint of the open
+//! transactions to a second queue of the op topic. A new master reads the last checkpoint and the records after it, and
+//! looks at the ends of the real queues for a commit whose op record was lost. Open half messages are copied out of log
+//! files that are to be deleted. Java's two progress offsets are kept as well, so either broker can take over.
+//!
 //! **Invariant:** only a master has a ledger. A message leaves the half queue under the ledger's lock, before its
 //! transaction is marked as ended, so it leaves once.
 

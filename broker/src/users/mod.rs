@@ -1,5 +1,8 @@
 //! Changes, replicates and re-encrypts the users that `shared::access` checks requests against.
 //!
+//! Each part of a user has a time, and a deletion leaves a record. Masters merge the other groups' tables
+//! (`users/copy.rs`).
+//!
 //! **Invariant:** only a master with complete tables changes users, and only while every member can store them.
 
 pub(crate) mod acl;

@@ -3,6 +3,19 @@
 //! Layer 2: files and the store's own threads, behind [`MessageStore`]. Reads no configuration; time
 //! comes from the clock it is given. **Invariant:** `unsafe` stands in `mmap` only. The bytes on the
 //! disk are described in FORMAT.md.
+//!
+//! With async flush a record is stored into a mapping whose pages were made ready ahead. With sync flush the records of
+//! a group go to the file in one write call, because a flush of a mapping writes whole folios, which may be megabytes,
+//! while a write marks only the blocks that it changed.
+//!
+//! With async flush the log is flushed in small steps, behind the folio that is being written. With sync flush zeros
+//! are written and forced to the disk ahead of the records, so that the flush of a group changes no metadata of the
+//! file.
+//!
+//! Where fresh memory is expensive, each step of page preparation first frees the oldest cached log (`reuse.rs`).
+//!
+//! A replica's log takes whole records only: the beginning of one waits in memory for its rest. The truncation offset
+//! is checkpointed before data is deleted, and recovery finishes an interrupted truncation.
 #![warn(missing_docs)]
 
 mod any_queue;

@@ -5,6 +5,14 @@
 //! every call ends within a deadline, and an error names the address it is about. Several brokers
 //! are asked at once; one that fails never hides the answers of the others ([`Answers`]). Prints
 //! nothing and reads no configuration.
+//!
+//! NameServers keep a roster of the groups to expect (`controller/namesrv/src/server/roster.rs`), which the operator
+//! and `up` align with the manifest. `rmq-admin` adds missing groups to every fan-out, and its `ClusterView`
+//! (`view.rs`) lists what is expected and what responds. `problem.rs` judges it: a `Problem` makes a cluster not ready,
+//! and a `Fault` of a log needs a person. The operator, `up`, the CLI and the console only put these into words; the
+//! operator adds what Kubernetes knows about pods, rollouts and volumes. What a server reports about itself is parsed
+//! in `runtime.rs` and `endpoints.rs`, so a new run-time key is one field of `BrokerRuntime`. `archive/` does the same
+//! for the archive and a restore: `ArchiveView` and `RestoreView` decide what is behind, sealed or complete.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

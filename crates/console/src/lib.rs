@@ -3,6 +3,17 @@
 //! `frame` takes a request through the security checks to a handler and renders the result.
 //! `monitor` reads the cluster in the background, so that lists and plots cost the brokers nothing.
 //!
+//! `frame` checks the Host header, the CSRF token and the login, then calls a handler with an admin client that signs
+//! as the user. The handler's `View` becomes JSON, or a page through a template in `web/`. A change is a `Plan`, which
+//! the frame previews, or applies and audits. `monitor/` reads the map every second and one summary per master every
+//! ten, and sorts each list once. The brokers report which names a user may see, so the console evaluates no policy. A
+//! debug build reads `web/` from `$RMQ_CONSOLE_WEB`.
+//!
+//! A single sign-on (`oidc/`) ends in the same kind of session as a password: the console holds the passwords of the
+//! mapped users, and adds the person for the audit log. `oauth2` makes the code flow and `jsonwebtoken` checks the ID
+//! token, over the `reqwest` and `ring` that the binary has anyway. Until the browser returns from the provider, a
+//! login exists only in a signed cookie.
+//!
 //! **Invariant:** a user sees and changes only what the brokers allow that user to. Handlers sign
 //! with the user's credentials, and filter what the monitor has read with the console's own.
 #![forbid(unsafe_code)]

@@ -4,6 +4,8 @@
 //! *light*, and is served as soon as it is readable. The others are *heavy*: between two polls of the sockets they get
 //! one slice together. Beyond that they wait in a line, where the one that has had the least comes first.
 //!
+//! Slices are short only while the thread has light connections, so a flood that is alone keeps its large batches.
+//!
 //! Invariant: every poll of the sockets releases at least one waiting connection, and heavy connections get at least
 //! as much of a saturated thread as light ones. Nobody waits while the thread is idle.
 

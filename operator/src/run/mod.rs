@@ -1,5 +1,18 @@
 //! The operator as a process: watches, loops, lease, health.
 //!
+//! A reconcile has the steps dereference, validate, observe, plan, guard, apply and status. `plan` and `guard` are
+//! functions of values; every step is found again from what is observed, so a pass may end after any write. The
+//! controllers choose the master: the operator asks them to move that role before it takes a master's pod, and no
+//! failover waits for it. A second, faster loop (`run/cluster/stand_in.rs`) asks only the controllers, and points the
+//! Service of a lost member at the master.
+//!
+//! Here, `runtime/` has the watches, queues and leader election, `observe/` collects a cluster's facts, `cluster/`
+//! carries out its plan, and `operation/` runs Operations. Kinds that live on brokers implement `BrokerResource` in
+//! `resources/`. Each reconcile is a task. Periodic ones start one by one, and those of changed objects overtake them
+//! (`runtime/turns.rs`). A quota or a retention is removed from the brokers only if the status records that the spec
+//! had it (`managedSettings`). A shorter retention waits for an annotation: `resources/retention.rs` asks each master
+//! for a preview, and `cluster/default_retention.rs` compares with the groups' files.
+//!
 //! **Invariant:** whoever does not hold the lease writes nothing, and whoever loses it ends. What is
 //! decided, is decided by pure code elsewhere; here facts are fetched and steps carried out.
 

@@ -1,5 +1,9 @@
 //! What this master still holds for some queues, a topic, a consumer group or itself.
 //!
+//! This module takes `Features` apart field by field, so a new feature does not compile until it says what it holds.
+//! Each adds counts, or "unknown", to a `Tally`. `rmq-admin`'s `Remains` is the one verdict on such a list, for the
+//! operator, `up`, the CLI and the console.
+//!
 //! **Invariant:** places are counted in the order in which a message moves through them, so one that moves meanwhile
 //! counts twice rather than not at all.
 

@@ -8,6 +8,13 @@
 //! | `view` | one catalogue, and that of a restore's source |
 //! | `fetcher` | the bucket, with equal requests shared and counted |
 //!
+//! Clients' reads go through `shared/elsewhere`, which clamps them to the topic's retention and hands offsets below the
+//! volume to a `Tier`. That is this module, with one thread on every member. It responds from its cache or with a
+//! `Pending`, and never waits: equal questions share one job, which finds a queue's blocks and fetches those within the
+//! read-ahead side by side. A pull waits in a task, a pop is woken as by an arrival, and other requests repeat their
+//! lookups on their worker until all are answered. The start of a queue counts as 0 until it is known, and a catalogue
+//! is asked only about the log that had left the volume before it was opened.
+//!
 //! **Invariant:** only this module's thread waits for the bucket. It makes no request until somebody asks for a
 //! topic that has a retention and has lost messages from the volume.
 //!

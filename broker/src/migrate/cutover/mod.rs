@@ -9,6 +9,19 @@
 //! | `delays` | the delayed messages that fall due behind the fence |
 //! | `requests` | what tools ask, the status and the metrics |
 //!
+//! `machine.rs` decides each step from a saved record and a fresh look at the old master, so any master can continue.
+//! It closes the unordered topics that have another writable group, waits for a route refresh, and changes the settings
+//! in `keys.rs` in two steps: first those that keep timers and revivals from being dropped, then the fence. The old
+//! master keeps id 0 in the routes until ours replaces it. The promotion needs the same end of the fenced log before
+//! and after a comparison; a fence that leads nowhere for 30 s is undone. Afterwards the master checks the NameServers
+//! and the old master every second, until `migrateNamesrvAddr` is removed. Under a Java master in controller mode,
+//! `rmq-admin` (`migration/`) performs a switchover instead.
+//!
+//! Progress behind the fence is not trusted. The record holds the old master's offsets from just before it; beyond
+//! those, a delayed message counts as delivered only if the log has its copy (`delays.rs`). The promotion continues at
+//! the first one without, and an abort sends the skipped ones again. Java logs no deletion, so `compare.rs` derives
+//! deletions from the queues that the old master lacks, and `migration.json` carries them to the replicas.
+//!
 //! **Invariant:** only the group's master acts, one step at a time, and a new master begins from the saved record.
 
 mod compare;

@@ -12,6 +12,17 @@
 //! | `members` | waiting until the replicas have what this master has |
 //! | `promote` | the last copy, and the promotion |
 //!
+//! With `migrateNamesrvAddr`, the elected master is a *follower*: it appends the old master's bytes, in whole records,
+//! and its replicas copy them as usual. It refuses clients and every change but those of users, promotes no feature and
+//! is in no route. Each connection reports one old offset and repeats it, so it never acknowledges a send, and it
+//! begins by comparing the last 5 MiB. Tables are requested whole, from the old master by ours and from ours by its
+//! replicas.
+//!
+//! Such a log takes no record, so the stage and the cut-over's state are in `config/migration.json`
+//! (`shared/role/migration.rs`). A replica takes that file from its master before every link, and again when request
+//! 10989 asks it to. The promotion is stored on the whole in-sync set before the master leads its tables and promotes
+//! its features, within its epoch; a snapshot then puts the tables into the log.
+//!
 //! **Invariant:** the log and the tables change only under [`Follower::change`], so nothing of the old master
 //! arrives after a change of role or the promotion. No problem with the source deletes anything.
 

@@ -4,6 +4,10 @@
 //! read, and rests while the broker has other work. Its priority stays the same: a thread that the scheduler
 //! starves could hold a lock that an io thread needs.
 //!
+//! The store remembers the newest offset that was not in memory (`broker/store/src/cold.rs`), and an I/O thread reads
+//! nothing below it. Such pulls and pops, and the decoding of archived blocks, run on a few workers (`shared/cold`).
+//! These read ahead in small steps. Java's cold-read thresholds hold a read before it reaches them.
+//!
 //! **Invariant:** a read that was accepted runs once, in bounded time, whatever the load and the thresholds.
 
 mod accounts;

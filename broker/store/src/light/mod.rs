@@ -4,6 +4,11 @@
 //! links to older ones. The entries of all queues share a few files, in the order of the log. Now and then the slots
 //! are written to a snapshot, which makes the entries before it count.
 //!
+//! A record with `INNER_MULTI_DISPATCH` is stored once. The store writes its offset in each light queue into the
+//! record, so replicas and recovery derive these queues from the log alone. A record in the log deletes queues.
+//! Consumer offsets in light queues have a compact table of their own. Nothing walks all light queues on a request's
+//! path: scans go in slices, on workers.
+//!
 //! **Invariant:** the index is a function of the log, plus the ends of queues whose records have left it. A start, a
 //! truncation and a repair therefore all do the same: take a snapshot or nothing, and replay the log. The index changes
 //! only under the append lock. Locks are taken in the order rebuilding, rounds, writing, appender, shard, entries.

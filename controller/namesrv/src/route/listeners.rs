@@ -1,5 +1,9 @@
 //! Routes as the clients of an additional listener see them.
 //!
+//! A broker registers one address, which servers use, and one more per additional listener. A NameServer has a port per
+//! additional listener and swaps the addresses in its responses there. The operator pushes those addresses and the
+//! members' zones as live keys (`plan/placement.rs`), so neither is part of a pod's template.
+//!
 //! **Invariant:** such a client receives only addresses of its listener. A member that has none is left out,
 //! because the client could not reach it.
 

@@ -1,5 +1,9 @@
 //! `rocketmq migrate`: moves a Java cluster here.
 //!
+//! `rmq-admin`'s `inventory.rs` reads a Java cluster, and chooses its requests by version. `{check,manifests}` are pure
+//! functions of that inventory. `broker/store/src/dledger` converts a folder: it rewrites the log in one pass, and lets
+//! recovery derive the queues.
+//!
 //! **Invariant:** `check` and `manifests` only read the old cluster, and `convert` only reads the old folder.
 //! Standard output holds only what was asked for; progress and notes go to standard error.
 

@@ -1,5 +1,10 @@
 //! TLS for every port and client: certificates, their reload, handshakes and records.
 //!
+//! The first byte tells TLS from plaintext. The handshake runs on the connection's I/O thread (`accept.rs`) and decides
+//! once whether it is a peer. After that, the same task and the same batches serve it: `Session` sits between the
+//! socket calls and the frames, and holds no data back. A plaintext connection pays one branch per call. A thread
+//! reloads the certificate files, all together or not at all. `docs/secure/tls.md` states the rules.
+//!
 //! Invariant: a connection is a peer only if its certificate chains to the cluster's CA bundle and carries
 //! the peer name. Sessions are never resumed, so every connection is judged by the current files.
 

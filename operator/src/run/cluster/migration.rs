@@ -1,5 +1,9 @@
 //! Which groups migrate, and when `migrateFrom` may come and go.
 //!
+//! In a migration the brokers do the work. `GroupSeen::follows` makes a group neither writable nor readable, which
+//! keeps it out of the roster, the route checks and switchovers. It is opened once it copies, so that its promotion
+//! waits for no operator. `migrate_keys.rs` turns the spec into broker keys.
+//!
 //! **Invariant:** the groups' files say what their brokers were told, so a lost status changes neither answer.
 
 use super::addresses::file;

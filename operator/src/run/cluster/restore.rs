@@ -1,5 +1,9 @@
 //! Which groups of a cluster are restored, and with which settings: `status.restore` as a reconcile begins.
 //!
+//! A group's files order the restore until the group has a master, and only then is it opened. They name the source for
+//! as long as a master copies retained messages from it. Its template carries a hash of the restore settings, which
+//! restarts unready pods at once and stays fixed afterwards. `archive_keys.rs` turns the spec into broker keys.
+//!
 //! **Invariant:** a restore begins only on empty volumes and happens once. If the status is lost, the groups' templates
 //! say that there was a restore, and their files whether it is over.
 

@@ -1,5 +1,8 @@
 //! The first part of a cluster's reconcile: its Secrets, and the stage that its pod templates get.
 //!
+//! An ordinary rollout carries each stage out. Pods mount a copy of the issued certificate, which follows a new CA in
+//! three steps, confirmed by handshakes. The decisions are in `operator/src/security`, which `rocketmq up` shares.
+//!
 //! **Invariant:** templates are built only from a stage that is stored in the status, and that stage advances only
 //! when no pod is left at an earlier one. A Secret that cannot be provided stops the advance and nothing else.
 

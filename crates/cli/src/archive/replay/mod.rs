@@ -1,5 +1,10 @@
 //! `archive replay`: sends one topic's messages of a time range into a live topic.
 //!
+//! This module fixes the log offsets of the time range in a plan, which is also its state file, and reads only the
+//! topic's own queues. `rmq-admin`'s `Replayer` sends each step with one message in flight for each source queue, so no
+//! retry reorders a queue. The plan is saved after every step. It names logs by their branches (`archive/walk.rs`), so
+//! a later catalogue still locates them.
+//!
 //! **Invariant:** nothing is sent while the catalogue shows a gap in the range that was not accepted. Only the
 //! topic's own queues are read, so a delayed or transactional message is sent as it was delivered.
 

@@ -62,6 +62,11 @@ pub(crate) async fn run(features: Arc<Features>) {
                 return_freed_memory();
             }));
         }
+        if writing.is_none() && features.shared.tables.offsets().has_new_start() {
+            let shared = Arc::clone(&features.shared);
+            let save = move || shared.tables.offsets().save_starts(now);
+            writing = Some(tokio::task::spawn_blocking(save));
+        }
         if ticks.is_multiple_of(SLOW_TICKS) {
             expire(&features.shared);
             features.shared.stats.sample(now);

@@ -15,7 +15,7 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard};
 use rmq_protocol::body::{ConsumerOffsets, DataVersion};
-use rmq_types::{Timestamp, light};
+use rmq_types::{Timestamp, light, system};
 use rustc_hash::FxHashMap;
 
 use super::{Changes, Extents, LightOffsets, light::Position};
@@ -65,6 +65,8 @@ struct State {
     version: DataVersion,
     commits: u64,
     changed: bool,
+    /// A group has got its first offset in a queue since the last write began.
+    has_new_start: bool,
     /// The time in the file on the disk; 0 without a file.
     written_at: i64,
     /// Groups whose progress replicas have not heard of, as `topic@group`; none without replicas.
@@ -76,6 +78,8 @@ struct State {
 pub(crate) enum Pending {
     /// Stored.
     None,
+    /// Stored as the group's first offset in the queue, which waits for [`OffsetTable::save_starts`].
+    Start,
     /// Ignored: a reset is pending.
     Reset,
 }
@@ -166,10 +170,14 @@ impl OffsetTable {
         if progress.reset.is_some() {
             return Pending::Reset;
         }
-        if progress.committed != Some(offset) {
-            progress.committed = Some(offset);
+        let before = progress.committed.replace(offset);
+        if before != Some(offset) {
             state.note(topic, group);
             state.step();
+        }
+        if before.is_none() && !system::is_system_group(group) {
+            state.has_new_start = true;
+            return Pending::Start;
         }
         Pending::None
     }
@@ -537,6 +545,7 @@ impl OffsetTable {
     /// Writes the file if anything moved since the last time; waits for a write that is under way.
     pub(crate) fn flush(&self, now: Timestamp) -> Result<(), PersistError> {
         let path = self.path.lock();
+        self.lock().has_new_start = false;
         self.light.flush()?;
         {
             let mut state = self.lock();

@@ -14,7 +14,7 @@ use rmq_types::Timestamp;
 
 use crate::{
     metadata::Pending,
-    shared::{Answer, Call, Failure, Needs, Shared, light, namespace, success},
+    shared::{Answer, Call, Failure, Needs, Shared, change_log, light, namespace, success},
 };
 
 fn offset_answer(offset: i64) -> Command {
@@ -74,8 +74,8 @@ fn begins_at_0(shared: &Shared, header: &QueryConsumerOffset<'_>) -> Result<bool
     Ok(first.is_some_and(|first| end - first.get() < shared.reads.memory_window))
 }
 
-/// Code 15.
-pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+/// Code 15. A worker responds to a group's first offset in a queue, once it is saved.
+pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Result<Option<Command>, Failure> {
     let mut header: UpdateConsumerOffset<'_> = call.decode()?;
     namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     shared
@@ -107,8 +107,17 @@ pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         return Err(failure);
     }
     Ok(match outcome {
-        Pending::None => success(),
-        Pending::Reset => success().with_remark("Offset has been previously reset"),
+        Pending::Start if !call.header.is_oneway() => {
+            // The offset is stored even if the workers are busy, and the upkeep saves it then.
+            let queued = shared.serve_on_worker(call.kept(), Needs::Any, |shared, _| {
+                if shared.role.keeps_progress() { change_log::replicate_progress(shared); }
+                shared.tables.offsets().save_starts(shared.now());
+                Ok(success())
+            });
+            queued.is_err().then(success)
+        }
+        Pending::Start | Pending::None => Some(success()),
+        Pending::Reset => Some(success().with_remark("Offset has been previously reset")),
     })
 }
 

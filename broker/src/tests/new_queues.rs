@@ -81,6 +81,24 @@ async fn a_reader_begins_an_added_queue_at_its_first_message_even_after_a_kill()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_offset_of_a_group_outlasts_a_kill_whether_it_commits_or_pops() {
+    let lines = format!("{NO_WINDOW}\nflushConsumerOffsetInterval=86400000");
+    let mut broker = TestBroker::to_pop(1, &lines).await;
+    assert_eq!(popped(&broker, "poppers").await, 0);
+    let file = broker.folder().join("config/consumerOffset.json");
+    rmq_testing::eventually("the offset of the pop in the file", async || {
+        std::fs::read_to_string(&file).is_ok_and(|text| text.contains("T@poppers"))
+    })
+    .await;
+    broker.commit("G", ("T", 0), 0).await;
+    broker.kill();
+    broker.start_again().await;
+    fill(&broker, 0).await;
+    assert!(pulls_from_0(&broker, "G", "0").await);
+    assert_eq!(popped(&broker, "poppers").await, 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_on_another_broker_group_begins_a_new_topic_at_its_first_message() {
     let pair = Pair::start().await;
     pair.old.commit("G", ("T", 0), 0).await;

@@ -1,5 +1,7 @@
 //! The offsets with which groups begin new queues.
 
+use rmq_types::Timestamp;
+
 use super::OffsetTable;
 
 /// Has an offset in each new queue until the other broker groups have named the topic's readers. As a row of the
@@ -27,6 +29,23 @@ impl OffsetTable {
             state.step();
         }
         has_changed
+    }
+
+    /// Whether [`Self::save_starts`] has work.
+    pub(crate) fn has_new_start(&self) -> bool {
+        self.lock().has_new_start
+    }
+
+    /// Writes the file if it lacks a group's first offset in a queue. A crash that takes a later offset only repeats
+    /// messages, but without any the group would begin at the queue's end.
+    pub(crate) fn save_starts(&self, now: Timestamp) {
+        let is_due = {
+            let _no_write_is_under_way = self.path.lock();
+            self.has_new_start()
+        };
+        if is_due && let Err(error) = self.flush(now) {
+            tracing::warn!(%error, "cannot save where a consumer group begins; will retry");
+        }
     }
 
     /// Removes [`UNKNOWN_READERS`] from a topic.

@@ -110,7 +110,9 @@ pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Result<Option<Com
         Pending::Start if !call.header.is_oneway() => {
             // The offset is stored even if the workers are busy, and the upkeep saves it then.
             let queued = shared.serve_on_worker(call.kept(), Needs::Any, |shared, _| {
-                if shared.role.keeps_progress() { change_log::replicate_progress(shared); }
+                if shared.role.keeps_progress() {
+                    change_log::replicate_progress(shared);
+                }
                 shared.tables.offsets().save_starts(shared.now());
                 Ok(success())
             });

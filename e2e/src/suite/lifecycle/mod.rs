@@ -57,6 +57,9 @@ pub struct LifecycleOptions {
     /// Play these steps, as a failure prints them, instead of random ones; can be repeated
     #[arg(long, conflicts_with_all = ["seed", "changes"])]
     steps: Vec<String>,
+    /// Print the steps of each life on a line, for --steps, and play none
+    #[arg(long)]
+    list: bool,
     /// Draw no upgrade, which needs a build of the previous release
     #[arg(long)]
     no_upgrade: bool,
@@ -76,6 +79,12 @@ pub fn run_lifecycle(options: &LifecycleOptions) -> anyhow::Result<bool> {
     let mut lives = given.collect::<anyhow::Result<Vec<Life>>>()?;
     if lives.is_empty() {
         lives = draw.lives(options.changes);
+    }
+    if options.list {
+        for life in &lives {
+            writeln!(std::io::stdout(), "{life}")?;
+        }
+        return Ok(true);
     }
     let started = Instant::now();
     let results = play_all(&lives, !options.no_shrink)?;

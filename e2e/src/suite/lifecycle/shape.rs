@@ -53,6 +53,7 @@ pub(crate) struct Shape {
     pub(crate) archive: Option<u8>,
     pub(crate) retains_by_default: bool,
     pub(crate) has_quotas: bool,
+    pub(super) is_tuned: bool,
     pub(crate) is_secured: bool,
     /// Whether the previous release runs.
     pub(crate) is_earlier: bool,
@@ -81,6 +82,18 @@ impl Shape {
         })
     }
 
+    /// Whether a topic has a retention here, and none in `other`.
+    pub(super) fn retains_more_topics_than(&self, other: &Self) -> bool {
+        let has_own = |shape: &Self, topic| {
+            shape
+                .topic(topic)
+                .is_some_and(|it| it.retention != Retention::Inherited)
+        };
+        let loses_own = |topic| has_own(self, topic) && !has_own(other, topic);
+        !other.retains_by_default
+            && (self.retains_by_default || Topic::ALL.into_iter().any(loses_own))
+    }
+
     /// Its `Topic` and `ConsumerGroup` objects.
     pub(crate) fn objects(&self, cluster: &str) -> Vec<Value> {
         let common = |rate: &str| {
@@ -102,6 +115,8 @@ impl Shape {
             }
             if topic == Topic::Sessions {
                 spec["type"] = "Lite".into();
+            } else if topic == Topic::Orders && self.is_tuned {
+                spec["type"] = "Fifo".into();
             }
             Some(object("Topic", topic.name(), &spec))
         });
@@ -109,6 +124,8 @@ impl Shape {
             let mut spec = common("readMessagesPerSecond");
             if consumer == Consumer::Agents {
                 spec["lite"]["topic"] = Topic::Sessions.name().into();
+            } else if self.is_tuned {
+                spec["retryQueues"] = 2.into();
             }
             object("ConsumerGroup", consumer.name(), &spec)
         });
@@ -161,6 +178,7 @@ impl Shape {
             }
             Change::RetainByDefault => self.retains_by_default = is_archived,
             Change::Quota => self.has_quotas = !self.has_quotas,
+            Change::Tune => self.is_tuned = !self.is_tuned,
             Change::ArchiveOn => self.archive = self.archive.or(Some(0)),
             Change::ArchiveOff => {
                 (self.archive, self.retains_by_default) = (None, false);
@@ -212,6 +230,7 @@ impl Course {
             archive: None,
             retains_by_default: false,
             has_quotas: false,
+            is_tuned: false,
             is_secured: false,
             is_earlier,
             topics: [Some(TopicShape::NEW); 3],

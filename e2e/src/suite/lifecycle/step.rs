@@ -99,6 +99,8 @@ pub(crate) enum Change {
     RetainByDefault,
     /// Sets the quotas of topics and consumer groups, or removes them.
     Quota,
+    /// Changes settings that must affect no message, or puts them back.
+    Tune,
     ArchiveOn,
     ArchiveOff,
     MoveArchive,
@@ -122,6 +124,7 @@ impl Change {
             Self::RemoveGroup,
             Self::RetainByDefault,
             Self::Quota,
+            Self::Tune,
             Self::ArchiveOn,
             Self::ArchiveOff,
             Self::MoveArchive,

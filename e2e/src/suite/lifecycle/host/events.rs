@@ -56,34 +56,36 @@ impl Site {
     }
 
     pub(super) fn expire(&self, is_archived: bool) -> anyhow::Result<()> {
-        let newest = |member: &BrokerReport| {
-            let files = log_files(&self.volume(member))?;
-            Ok(files.last().map_or(0, |(start, _)| *start))
-        };
-        let members = &self.report.brokers;
-        let newest = members
-            .iter()
-            .map(newest)
-            .collect::<anyhow::Result<Vec<_>>>()?;
+        let mut old = Vec::new();
+        for members in self.report.brokers.chunk_by(|a, b| a.group == b.group) {
+            let mut newest = 0;
+            for member in members {
+                let files = log_files(&self.volume(member))?;
+                newest = newest.max(files.last().map_or(0, |(start, _)| *start));
+            }
+            old.extend(members.iter().map(|member| (member, newest)));
+        }
         // The file that is being written never expires, and the next may have been prepared.
         (0..7).try_for_each(|_| self.pad(FILE_BYTES / 3))?;
-        for (member, newest) in members.iter().zip(newest) {
-            let volume = self.volume(member);
-            until_every(
-                POLL,
-                LIMIT,
-                &format!("the end of {}'s old log", member.name),
-                || {
-                    if is_archived {
-                        self.flush()?;
-                    }
-                    backdate(&volume, newest + 1)?;
-                    let delete = Command::request(request_code::DELETE_EXPIRED_COMMITLOG);
-                    self.clients.ask(&member.address, delete, &[])?;
-                    Ok(log_start(&volume)? > newest)
-                },
-            )?;
-        }
+        // Time passes for all members at once: a replica keeps an open transaction until its master has moved it.
+        let mut late = Vec::new();
+        let waited = until_every(POLL, LIMIT, "the end of the old log", || {
+            if is_archived {
+                self.flush()?;
+            }
+            late.clear();
+            for &(member, newest) in &old {
+                let volume = self.volume(member);
+                backdate(&volume, newest + 1)?;
+                let delete = Command::request(request_code::DELETE_EXPIRED_COMMITLOG);
+                self.clients.ask(&member.address, delete, &[])?;
+                if log_start(&volume)? <= newest {
+                    late.push(&member.name);
+                }
+            }
+            Ok(late.is_empty())
+        });
+        waited.with_context(|| format!("on {late:?}"))?;
         self.expire_removed_replicas()
     }
 

@@ -1,6 +1,6 @@
 //! The file that `rocketmq up` gets for a shape.
 //!
-//! **Invariant:** only sizes and timers differ from the defaults, so that steps are quick.
+//! **Invariant:** unless a shape is tuned, only sizes and timers differ from the defaults, so that steps are quick.
 
 use super::super::shape::{Shape, object};
 use crate::access::ROOT;
@@ -31,7 +31,14 @@ pub(super) fn cluster(shape: &Shape, url: Option<&str>) -> Value {
         spec["controller"] = json!({"replicas": 1});
     }
     if let Some(url) = url {
-        spec["archive"] = json!({"url": url, "interval": "1s"});
+        let interval = if shape.is_tuned { "2s" } else { "1s" };
+        spec["archive"] = json!({"url": url, "interval": interval});
+    }
+    if shape.is_tuned {
+        spec["brokers"]["flush"] = "Sync".into();
+    }
+    if shape.is_tuned && shape.replicas > 0 {
+        spec["brokers"]["replication"] = json!({"ack": "AllInSync", "maxLagTime": "2s"});
     }
     if shape.retains_by_default {
         spec["archive"]["retention"] = "30d".into();

@@ -306,7 +306,11 @@ impl Driver for Host {
     fn restore(&mut self, moment: &Moment, to: &Shape) -> anyhow::Result<()> {
         self.site.stop()?;
         let source = self.root.url(to.archive.context("no archive")?);
+        let undoes_retention = self.shape.retains_more_topics_than(to);
         (self.site, self.shape) = (self.successor(to)?.restore(&source, moment)?, *to);
+        if undoes_retention {
+            self.site.leave_unretained(&moment.incarnation)?;
+        }
         self.site.pad(1)
     }
 

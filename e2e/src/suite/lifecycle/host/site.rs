@@ -11,7 +11,7 @@ use crate::process::{End, Process};
 use crate::report::ClusterReport;
 use crate::suite::fixtures::popping::now;
 use anyhow::Context as _;
-use rmq_admin::{AdminClient, AdminOptions};
+use rmq_admin::{AdminClient, AdminOptions, ConfigMap};
 use rmq_net::{ClientOptions, ClientSecurity};
 use rmq_protocol::body::ArchiveStatus;
 use rmq_types::BrokerName;
@@ -240,6 +240,28 @@ impl Site {
                 .block_on(self.admin.flush_archive(master))?)
         };
         self.masters()?.iter().map(flush).collect()
+    }
+
+    /// Waits until the source of a restore is copied, and gives up what the status says has no retention here.
+    pub(super) fn leave_unretained(&self, source: &str) -> anyhow::Result<()> {
+        let give_up = || {
+            let keys = ConfigMap::from([("archiveGiveUp".into(), source.into())]);
+            self.report.brokers.iter().try_for_each(|member| {
+                let set = self.admin.set_broker_config(&member.address, &keys);
+                self.clients.runtime.block_on(set)
+            })
+        };
+        until_done(LIMIT, "the copy of the source", || {
+            for status in self.flush()? {
+                let problem = status.problem.as_ref();
+                if problem.is_some_and(|it| it.reason == "RetentionMissing") {
+                    give_up()?;
+                }
+                let is_copied = status.source.as_ref().is_none_or(|it| it.may_be_deleted);
+                anyhow::ensure!(is_copied, "{status:?}");
+            }
+            Ok(())
+        })
     }
 
     /// Waits until every group calls the present recoverable.

@@ -27,7 +27,7 @@ const PULLS_MAX: u32 = 5;
 const INDEXED_INFLATED_BYTES_MAX: usize = 64 * 1024;
 
 /// The group that tools read with; every broker has it.
-pub const TOOLS_GROUP: &str = "TOOLS_CONSUMER";
+pub const TOOLS_GROUP: &str = rmq_types::system::TOOLS_GROUP;
 
 /// A place in a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -296,6 +296,15 @@ impl Redriver {
         let Some(parent) = self.admin.lite_parent_of(addr, &self.group).await? else {
             return Ok(false);
         };
+        // Whoever wrote the letter chose its properties.
+        let origin = letter.message.origin_topic();
+        if origin != parent {
+            return Err(NotSent(format!(
+                "the dead letter names topic {origin:?}, but group {} is bound to {parent}; if the letter belongs \
+                 there, resend to the topic",
+                self.group
+            )));
+        }
         let parent = TopicName::parse(&parent)?;
         let mut readers = self.admin.lite_parent_at(addr, &parent).await?.groups;
         readers.extend(self.admin.readers_at(addr, &parent).await?);
@@ -389,8 +398,8 @@ impl Redriver {
         }
         let mut kept = Vec::new();
         let mut dropped = DROPPED.to_vec();
-        if message.property(names::LITE_TOPIC).is_some() {
-            // The broker derives both from the name of the lite topic.
+        if !is_retry || message.property(names::LITE_TOPIC).is_some() {
+            // No broker has checked the queues that a dead letter lists, and a lite topic needs no list.
             dropped.extend([names::INNER_MULTI_DISPATCH, names::INNER_MULTI_QUEUE_OFFSET]);
         }
         properties::copy_without(record.properties, &dropped, &mut kept);

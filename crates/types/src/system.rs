@@ -59,14 +59,19 @@ const NO_SEND_TOPICS: [&str; 6] = [
     OFFSET_MOVED_TOPIC,
 ];
 
+/// Tools browse topics as this consumer group.
+pub const TOOLS_GROUP: &str = "TOOLS_CONSUMER";
+/// Tools send as this producer group, and so do Java consumers that return a message.
+pub const INNER_PRODUCER_GROUP: &str = "CLIENT_INNER_PRODUCER";
+
 const FIXED_GROUPS: [&str; 14] = [
     "DEFAULT_CONSUMER",
     "DEFAULT_PRODUCER",
-    "TOOLS_CONSUMER",
+    TOOLS_GROUP,
     "SCHEDULE_CONSUMER",
     "FILTERSRV_CONSUMER",
     "__MONITOR_CONSUMER",
-    "CLIENT_INNER_PRODUCER",
+    INNER_PRODUCER_GROUP,
     "SELF_TEST_P_GROUP",
     "SELF_TEST_C_GROUP",
     "CID_ONS-HTTP-PROXY",

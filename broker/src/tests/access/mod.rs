@@ -6,6 +6,7 @@ mod matrix;
 mod modes;
 mod names;
 mod quotas;
+mod teams;
 mod users;
 
 use std::{ops::Deref, time::Duration};

@@ -9,7 +9,7 @@ mod index;
 use std::{collections::BTreeSet, net::IpAddr};
 
 use rmq_protocol::body::PolicyInfo;
-use rmq_types::system::{DLQ_PREFIX, RETRY_PREFIX};
+use rmq_types::{light, system::{DLQ_PREFIX, RETRY_PREFIX}};
 
 use crate::{Actions, Denial, Resource, resource::Pattern};
 use entry::{Entry, PolicyType, parse_pattern};
@@ -45,6 +45,10 @@ pub enum AclError {
         "a Deny on {0} would have no effect, because a retry topic belongs to its group; deny Group:NAME instead"
     )]
     RetryTopic(String),
+    #[error(
+        "a Deny on {0} would have no effect, because a lite topic has the permissions of its parent; deny the parent topic instead"
+    )]
+    LiteTopic(String),
 }
 
 /// Validated and indexed policies. The default allows nothing.
@@ -132,18 +136,18 @@ impl Acl {
 
     /// Refuses a denial that would never apply. One that `old` has stays valid, so that applying it again works.
     pub fn check_effective(&self, old: &Self) -> Result<(), AclError> {
-        let is_useless = |entry: &&Entry| {
-            !entry.allows
-                && entry
-                    .pattern
-                    .topic_stem()
-                    .is_some_and(|stem| stem.starts_with(RETRY_PREFIX))
-                && old.entries.binary_search(entry).is_err()
-        };
-        let useless = self.entries.iter().find(is_useless);
-        useless.map_or(Ok(()), |entry| {
-            Err(AclError::RetryTopic(entry.pattern.to_string()))
-        })
+        let is_new = |entry: &&Entry| !entry.allows && old.entries.binary_search(entry).is_err();
+        for Entry { pattern, .. } in self.entries.iter().filter(is_new) {
+            let stem = pattern.topic_stem().unwrap_or_default();
+            if stem.starts_with(RETRY_PREFIX) {
+                return Err(AclError::RetryTopic(pattern.to_string()));
+            }
+            let is_prefix = matches!(pattern, Pattern::Prefix(..));
+            if light::split(stem).is_some() || (is_prefix && stem.starts_with("%LMQ%$")) {
+                return Err(AclError::LiteTopic(pattern.to_string()));
+            }
+        }
+        Ok(())
     }
 
     /// Whether some entry allows sending to a topic.

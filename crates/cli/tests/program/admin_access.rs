@@ -227,6 +227,8 @@ fn a_deletion_that_misses_a_group_says_so_and_reaches_it_when_it_returns() {
     });
     assert!(admin(&["user", "create", "billing", "--password-file", &key]).0);
 
+    assert!(admin(&["quota", "set", "--user", "billing", "--topics", "1"]).0);
+
     away.kill();
     let (succeeded, said) = admin(&["user", "delete", "billing"]);
     assert!(
@@ -245,4 +247,6 @@ fn a_deletion_that_misses_a_group_says_so_and_reaches_it_when_it_returns() {
     eventually("the warning is gone", || {
         !admin(&["status"]).1.contains("changes of users")
     });
+    let quotas = admin(&["quota", "list"]).1;
+    assert!(!quotas.contains("billing"), "{quotas}");
 }

@@ -168,3 +168,20 @@ fn a_user_sees_lite_topics_by_the_permissions_on_their_parent_and_on_each_group(
         assert_eq!(cluster.status(path), 403, "{path}");
     }
 }
+
+#[test]
+fn a_dead_letter_is_not_resent_into_the_queues_of_others_that_it_names() {
+    let (cluster, id) = with_session(false);
+    cluster.apply("/new-topic?name=theirs&queues=1&type=LITE", "yes");
+    send_back(&id, "-1");
+    let forge = |properties: &str| {
+        let line = format!("send %DLQ%billing forged -p RETRY_TOPIC={properties}");
+        eventually("the letter is stored", || cluster.admin(&line).is_ok());
+    };
+    forge("orders -p INNER_MULTI_DISPATCH=%LMQ%$orders$s1");
+    cluster.admin("dlq resend billing --all --destination topic").unwrap();
+    cluster.holds("s1", &["one", "<i>two", "one"]);
+    forge("theirs -p __LITE_TOPIC=s1");
+    let plan = cluster.view("/dead-letters/billing/resend?all=true").to_string();
+    assert!(plan.contains("is bound to orders"), "{plan}");
+}

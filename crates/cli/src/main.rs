@@ -110,7 +110,8 @@ fn main() -> ExitCode {
         Command::Migrate(args) => migrate::run(&args),
         Command::Bench { args, security } => security
             .resolve()
-            .and_then(|security| rmq_bench::run(args, security)),
+            .and_then(|security| rmq_bench::run(args, security))
+            .inspect(|()| note_debug_build()),
         Command::Health(args) => health::run(&args),
         Command::Crd(args) => crd::run(&args),
         Command::Completions(args) => completions::run(&args),
@@ -126,6 +127,15 @@ fn main() -> ExitCode {
             }
             ExitCode::FAILURE
         }
+    }
+}
+
+/// Keeps anybody from judging the speed of an unoptimised build.
+fn note_debug_build() {
+    if cfg!(debug_assertions) {
+        say!(
+            "note: this unoptimised build is for trying; for real use, run `cargo install --locked --path crates/cli`"
+        );
     }
 }
 

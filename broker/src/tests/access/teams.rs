@@ -49,7 +49,9 @@ async fn a_consumer_returns_free_only_as_much_as_it_has_read() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batches_that_fit_the_clients_time_limit_are_slowed_and_a_refusal_states_the_rule() {
     let broker = Secured::start("").await;
-    broker.quota(Topic, "T", &[(SendMessagesPerSecond, 100)]).await;
+    broker
+        .quota(Topic, "T", &[(SendMessagesPerSecond, 100)])
+        .await;
     for count in [250, 250, 30_000] {
         ok(broker.call(batch_of("T", count)).await);
     }
@@ -59,8 +61,13 @@ async fn batches_that_fit_the_clients_time_limit_are_slowed_and_a_refusal_states
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_user_bears_its_own_debt_at_a_topics_quota() {
     let broker = Secured::start("").await;
-    let (big, small) = (broker.user("big", OWN).await, broker.user("small", OWN).await);
-    broker.quota(Topic, "T", &[(SendBytesPerSecond, 1000)]).await;
+    let (big, small) = (
+        broker.user("big", OWN).await,
+        broker.user("small", OWN).await,
+    );
+    broker
+        .quota(Topic, "T", &[(SendBytesPerSecond, 1000)])
+        .await;
     let huge = send("T").with_body("x".repeat(1 << 20));
     ok(broker.call_as(&big, huge).await);
     for _ in 0..3 {

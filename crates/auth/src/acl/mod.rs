@@ -9,7 +9,10 @@ mod index;
 use std::{collections::BTreeSet, net::IpAddr};
 
 use rmq_protocol::body::PolicyInfo;
-use rmq_types::{light, system::{DLQ_PREFIX, RETRY_PREFIX}};
+use rmq_types::{
+    light,
+    system::{DLQ_PREFIX, RETRY_PREFIX},
+};
 
 use crate::{Actions, Denial, Resource, resource::Pattern};
 use entry::{Entry, PolicyType, parse_pattern};

@@ -169,6 +169,7 @@ fn claim(
     let passwords = cluster
         .provide_secrets(&objects.users, &objects.contents)
         .context("cannot prepare the certificates and passwords")?;
+    crate::note_debug_build();
     for note in cluster.remarks().iter().chain(&notes).chain(&passwords) {
         say!("note: {note}");
     }

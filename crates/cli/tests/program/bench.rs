@@ -44,6 +44,7 @@ impl Broker {
 fn document(output: &Output) -> Value {
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{said}");
+    assert_eq!(said.contains("is for trying"), cfg!(debug_assertions));
     serde_json::from_slice(&output.stdout).unwrap()
 }
 

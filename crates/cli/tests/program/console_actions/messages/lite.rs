@@ -179,9 +179,13 @@ fn a_dead_letter_is_not_resent_into_the_queues_of_others_that_it_names() {
         eventually("the letter is stored", || cluster.admin(&line).is_ok());
     };
     forge("orders -p INNER_MULTI_DISPATCH=%LMQ%$orders$s1");
-    cluster.admin("dlq resend billing --all --destination topic").unwrap();
+    cluster
+        .admin("dlq resend billing --all --destination topic")
+        .unwrap();
     cluster.holds("s1", &["one", "<i>two", "one"]);
     forge("theirs -p __LITE_TOPIC=s1");
-    let plan = cluster.view("/dead-letters/billing/resend?all=true").to_string();
+    let plan = cluster
+        .view("/dead-letters/billing/resend?all=true")
+        .to_string();
     assert!(plan.contains("is bound to orders"), "{plan}");
 }

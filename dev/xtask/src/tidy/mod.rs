@@ -9,6 +9,7 @@ mod fields;
 mod functions;
 mod layers;
 mod links;
+mod parts;
 mod source;
 mod tables;
 mod tokens;
@@ -68,6 +69,7 @@ pub(crate) fn run() -> anyhow::Result<bool> {
     findings.extend(imports.check());
     findings.extend(links::check(&files, &texts));
     findings.extend(tables::check(&texts));
+    findings.extend(parts::check(&texts));
     findings.extend(fields::check(&texts));
     findings.extend(version::check(VERSION)?);
     findings.extend(drift::check()?);

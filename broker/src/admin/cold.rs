@@ -8,13 +8,16 @@ use rmq_protocol::java_properties;
 use rmq_types::GroupName;
 
 use super::config;
-use crate::shared::{Answer, Call, Failure, Shared, success};
+use crate::{
+    config::LiveSettings,
+    shared::{Answer, Call, Failure, Shared, success},
+};
 
 /// All of them are one value of the configuration.
 const THRESHOLDS_MAX: usize = 10_000;
 
-fn thresholds(shared: &Shared) -> BTreeMap<String, i64> {
-    let settings = shared.settings.get();
+fn thresholds(settings: &LiveSettings) -> BTreeMap<String, i64> {
+    let settings = settings.get();
     let pairs = settings.cold_read_group_thresholds.iter();
     pairs.map(|(name, it)| (name.clone(), it.get())).collect()
 }
@@ -30,7 +33,7 @@ fn change_thresholds(
     change: impl FnOnce(&mut BTreeMap<String, i64>),
 ) -> Answer {
     let _one_at_a_time = shared.reads.cold.configuring.lock();
-    let mut all = thresholds(shared);
+    let mut all = thresholds(&shared.settings);
     change(&mut all);
     if all.len() > THRESHOLDS_MAX {
         return Err(Failure::parameter(format!(
@@ -73,7 +76,7 @@ pub(crate) fn info(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
     let accounts = shared.reads.cold.accounts(shared.now().millis());
     let info = serde_json::json!({
         "runtimeTable": accounts.groups,
-        "configTable": thresholds(shared),
+        "configTable": thresholds(&shared.settings),
         "cgColdReadThreshold": settings.cg_cold_read_threshold.get(),
         "globalColdReadThreshold": settings.global_cold_read_threshold.get(),
         "globalAcc": accounts.bytes,

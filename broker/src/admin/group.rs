@@ -22,7 +22,8 @@ use super::{
 use crate::{
     metadata::{GroupProblem, change_group_attributes},
     shared::{
-        Answer, Call, Capability, Failure, Shared, light::is_light_group, namespace, success,
+        Answer, Call, Capability, Failure, Shared, Tables, light::is_light_group, namespace,
+        success,
     },
 };
 
@@ -65,7 +66,7 @@ fn put(shared: &Shared, call: &Call<'_>, groups: Vec<SubscriptionGroupConfig>) -
 
 fn prepare(shared: &Shared, config: &mut SubscriptionGroupConfig) -> Result<(), Failure> {
     let current = shared.tables.groups().get(&config.group_name);
-    check(shared, config)?;
+    check(&shared.tables, config)?;
     let before = current.as_ref().map(|group| &group.attributes);
     config.attributes =
         change_group_attributes(&config.attributes, before).map_err(|problem| match problem {
@@ -82,11 +83,11 @@ fn is_lite(config: &SubscriptionGroupConfig) -> bool {
     Binding::of(&config.attributes).is_some()
 }
 
-fn check(shared: &Shared, config: &SubscriptionGroupConfig) -> Result<(), Failure> {
+fn check(tables: &Tables, config: &SubscriptionGroupConfig) -> Result<(), Failure> {
     let name = config.group_name.as_str();
     GroupName::check(name)?;
     // A store may hold longer names, because Java allowed 255 bytes in earlier releases.
-    if name.len() > limits::GROUP_BYTES_MAX && !shared.tables.groups().contains(name) {
+    if name.len() > limits::GROUP_BYTES_MAX && !tables.groups().contains(name) {
         return Err(Failure::parameter(format!(
             "the specified group is longer than group max length {}",
             limits::GROUP_BYTES_MAX

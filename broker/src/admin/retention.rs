@@ -17,7 +17,7 @@ use crate::{
     features::Features,
     metrics::{Page, gauge},
     retention::change,
-    shared::{Answer, Call, Failure, Queues, Shared, retention, success},
+    shared::{Answer, Call, Failure, Queues, Shared, Tables, retention, success},
 };
 
 /// Topics that have series of their own.
@@ -29,7 +29,7 @@ pub(crate) fn report(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let (shared, settings) = (&features.shared, features.shared.settings.get());
     let topics = match header.topic.as_deref() {
         Some(topic) => vec![shared.tables.topic(topic)?],
-        None => users_topics(shared),
+        None => users_topics(&shared.tables),
     };
     let mut topics = listed(features, &topics);
     for topic in &mut topics {
@@ -44,8 +44,8 @@ pub(crate) fn report(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     Ok(success().with_body(report.to_json()))
 }
 
-fn users_topics(shared: &Shared) -> Vec<Arc<TopicConfig>> {
-    let (_, mut topics) = shared.tables.topics().snapshot();
+fn users_topics(tables: &Tables) -> Vec<Arc<TopicConfig>> {
+    let (_, mut topics) = tables.topics().snapshot();
     topics.retain(|it| !system::is_system_topic(&it.topic_name));
     topics
 }
@@ -108,7 +108,7 @@ pub(crate) fn preview(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         let [current, next] = [before, &after].map(|it| retention::in_force(topic, it, &settings));
         (current, next, vec![Arc::clone(&config)])
     } else {
-        let mut topics = users_topics(shared);
+        let mut topics = users_topics(&shared.tables);
         topics.retain(|it| retention::stated(&it.attributes, &settings).is_none());
         (default, asked.filter(|_| settings.has_archive()), topics)
     };
@@ -161,7 +161,7 @@ pub(super) fn metrics(page: &mut Page, features: &Features) {
         return;
     }
     let settings = shared.settings.get();
-    let mut topics = users_topics(shared);
+    let mut topics = users_topics(&shared.tables);
     topics.retain(|it| retention::in_force(&it.topic_name, &it.attributes, &settings).is_some());
     let mut topics = listed(features, &topics);
     topics.sort_by_key(|it| {

@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use rmq_archive::Base;
-use rmq_store::StoreOptions;
+use rmq_store::{MessageStore, StoreOptions};
 use rmq_types::{CommitLogOffset, SystemClock, Timestamp, system};
 
 use super::open::{Opening, open_offline, store_options};
@@ -72,7 +72,7 @@ fn rebuild(features: &Features, base: &Base) -> Result<Vec<String>, StartError> 
     let shared = &*features.shared;
     let folder = startup::folder(&shared.settings.get());
     let log = ChangeLog::open(&folder, shared.identity.name.as_str());
-    check_log(shared, &log, base)?;
+    check_log(&shared.store, &log, base)?;
     let is_complete = replication::replay(shared, log.topic(), CommitLogOffset::new(base.from))?;
     shared.take_progress_back();
     // Before the tables leave the source's epoch, which tells whose marks count.
@@ -90,8 +90,8 @@ fn rebuild(features: &Features, base: &Base) -> Result<Vec<String>, StartError> 
     Ok(notes(shared, is_complete, guessed))
 }
 
-fn check_log(shared: &Shared, log: &ChangeLog, base: &Base) -> Result<(), StartError> {
-    let (min, end) = (shared.store.min_offset(), shared.store.max_offset());
+fn check_log(store: &MessageStore, log: &ChangeLog, base: &Base) -> Result<(), StartError> {
+    let (min, end) = (store.min_offset(), store.max_offset());
     if min.get() > base.from || end.get() < base.to {
         return Err(StartError::Setting(format!(
             "the restored log reaches from {min} to {end}, and lacks the snapshot of the tables from {} to {}; \
@@ -99,7 +99,7 @@ fn check_log(shared: &Shared, log: &ChangeLog, base: &Base) -> Result<(), StartE
             base.from, base.to
         )));
     }
-    let topics = shared.store.topics_on_disk();
+    let topics = store.topics_on_disk();
     let mut sources = topics
         .iter()
         .filter_map(|topic| topic.strip_prefix(system::SYNC_MEMBER_TOPIC_PREFIX));

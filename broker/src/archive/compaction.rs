@@ -11,15 +11,14 @@ use std::{
 
 use rmq_archive::{ArchiveError, Compacted, Next, Retention, Sizes, Step, Writer};
 use rmq_protocol::body::{ArchiveProblem, DataVersion};
+use rmq_types::{Backoff, Pacer};
 
 use super::{
     Archive, memory::retained_topics, takeover::Takeover, tenure::Tenure, watched::Watched,
 };
 use crate::shared::{Capability, Shared, retention};
 
-/// The pause after a failure doubles between these.
-const PAUSE_MIN: Duration = Duration::from_millis(500);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+const RETRY: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 
 /// What the compacted part holds of a topic, expired messages included.
 #[derive(Clone, Copy, Debug)]
@@ -50,10 +49,9 @@ pub(super) struct Compaction<'a> {
     /// The compacted part and the number of deleted topics by which the usages were read.
     measured: Option<(Option<Compacted>, usize)>,
     pub(super) takeover: Takeover<'a>,
-    /// When the last step began, and its bytes.
-    last_step: (Instant, u64),
-    /// When the last failure happened, and the pause after it.
-    failure: Option<(Instant, Duration)>,
+    pacer: Pacer,
+    retry: Backoff,
+    retry_at: Instant,
 }
 
 /// Whether every member could continue a compacted archive. Unlike most features this cannot be taken back, so a
@@ -73,8 +71,9 @@ impl<'a> Compaction<'a> {
             basis: None,
             measured: None,
             takeover: Takeover::new(archive, tenure),
-            last_step: (Instant::now(), 0),
-            failure: None,
+            pacer: Pacer::default(),
+            retry: RETRY,
+            retry_at: Instant::now(),
         }
     }
 
@@ -131,11 +130,10 @@ impl<'a> Compaction<'a> {
             .archive_compaction_bytes_per_second
             .get()
             .unsigned_abs();
-        let is_pausing = self.failure.is_some_and(|(at, pause)| at.elapsed() < pause);
-        if is_pausing || self.last_step.0.elapsed() < share_of(self.last_step.1, rate) {
+        let began = Instant::now();
+        if began < self.retry_at || !self.pacer.wait(rate, began).is_zero() {
             return Ok(Next::Idle);
         }
-        let began = Instant::now();
         let outcome = match self.compact(storage, writer).await {
             Ok(step) if step.next == Next::Copy => {
                 Box::pin(self.takeover.copy(storage, writer)).await
@@ -149,13 +147,12 @@ impl<'a> Compaction<'a> {
         };
         match outcome {
             Ok(step) => {
-                (self.last_step, self.failure) = ((began, step.bytes), None);
+                (self.pacer, self.retry) = (Pacer::after(began, step.bytes), RETRY);
                 self.archive.reports.note_compaction(None);
                 Ok(step.next)
             }
             Err((reason, message)) => {
-                let pause = self.failure.map_or(PAUSE_MIN, |(_, pause)| pause * 2);
-                self.failure = Some((Instant::now(), pause.min(PAUSE_MAX)));
+                self.retry_at = Instant::now() + self.retry.fail();
                 let problem = ArchiveProblem {
                     message,
                     reason: reason.to_owned(),
@@ -211,9 +208,4 @@ impl<'a> Compaction<'a> {
         self.measured = Some((line.compacted.clone(), deletions));
         Ok(())
     }
-}
-
-/// The time that so many bytes take at `rate` bytes per second; 0 stands for no limit.
-pub(super) fn share_of(bytes: u64, rate: u64) -> Duration {
-    Duration::from_millis(bytes.saturating_mul(1000).checked_div(rate).unwrap_or(0))
 }

@@ -128,7 +128,7 @@ impl Archive {
             let end = shared.store.max_offset().get();
             sealing.end = shared.store.flush().is_ok().then_some(end);
         }
-        sealing.is_settled |= sealing.end.is_some_and(|end| is_settled(shared, end));
+        sealing.is_settled |= sealing.end.is_some_and(|end| is_settled(&shared.role, end));
         sealing.is_settled
     }
 

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::{Archive, TICK, branches::History};
 use crate::{
     restore,
-    shared::{Shared, change_log},
+    shared::{RoleState, Shared, change_log},
 };
 
 /// Snapshots that wait for the bucket. The catalogue keeps no more.
@@ -57,13 +57,13 @@ pub(super) fn confirmed(shared: &Shared) -> u64 {
 }
 
 /// Whether no other member can be master yet.
-pub(super) fn has_lease(shared: &Shared) -> bool {
-    shared.role.member().is_none_or(|it| it.may_answer())
+pub(super) fn has_lease(role: &RoleState) -> bool {
+    role.member().is_none_or(|it| it.may_answer())
 }
 
 /// Whether every later master will hold the log up to `end`, even if sends wait for no replica.
-pub(super) fn is_settled(shared: &Shared, end: u64) -> bool {
-    shared.role.member().is_none_or(|replication| {
+pub(super) fn is_settled(role: &RoleState, end: u64) -> bool {
+    role.member().is_none_or(|replication| {
         let mark = replication.with_master(|master, _| master.confirmed_mark().offset);
         mark >= Some(end) && replication.may_answer()
     })
@@ -112,7 +112,7 @@ impl<'a> Tenure<'a> {
 
     /// Whether no other member has become master since it began.
     pub(super) fn leads(&self) -> bool {
-        has_lease(&self.archive.shared) && self.is_current()
+        has_lease(&self.archive.shared.role) && self.is_current()
     }
 
     /// Whether `end`, which was confirmed a moment ago, covers all that any member had confirmed by then.

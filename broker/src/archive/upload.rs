@@ -15,13 +15,13 @@ use rmq_archive::{ArchiveError, IDLE_MILLIS, Next, RoundTrip, Writer, survey};
 use rmq_bucket::Bucket;
 use rmq_protocol::message::record;
 use rmq_store::LogCopy;
-use rmq_types::CommitLogOffset;
+use rmq_types::{Backoff, CommitLogOffset, Pacer};
 use tokio::{task::yield_now, time::sleep};
 
 use super::{
     Archive, TICK,
     checking::{Checked, Checking},
-    compaction::{Compaction, share_of},
+    compaction::Compaction,
     rotation::Rotation,
     seal::log_changes,
     takeover::OwnVolume,
@@ -35,9 +35,7 @@ const OBJECT_BYTES: u64 = 16 << 20;
 const OBJECT_BYTES_MIN: u64 = 64 << 10;
 /// Objects after which a head is published, while there are more to upload.
 const OBJECTS_PER_HEAD: u32 = 4;
-/// The pause after a failure doubles between these.
-const PAUSE_MIN: Duration = Duration::from_millis(250);
-const PAUSE_MAX: Duration = Duration::from_secs(15);
+const RETRY: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(15));
 /// An idle group lists its heads this often, so that a broken bucket is named within a minute. It is longer
 /// than the default interval, so a busy group never does.
 const CHECK_EVERY: Duration = Duration::from_secs(35);
@@ -103,10 +101,9 @@ pub(super) struct Uploader<'a> {
     checked_at: Instant,
     /// The end of a published head that the hold has not followed yet.
     published_end: Option<u64>,
-    /// When the upload of the last object began, and its bytes of the log.
-    last_object: (Instant, u64),
+    pacer: Pacer,
     swept_at: Option<Instant>,
-    pause: Duration,
+    retry: Backoff,
 }
 
 fn interval(settings: &Settings) -> Duration {
@@ -138,9 +135,9 @@ impl<'a> Uploader<'a> {
             published_at: Instant::now(),
             checked_at: Instant::now(),
             published_end: None,
-            last_object: (Instant::now(), 0),
+            pacer: Pacer::default(),
             swept_at: None,
-            pause: PAUSE_MIN,
+            retry: RETRY,
         }
     }
 
@@ -169,8 +166,7 @@ impl<'a> Uploader<'a> {
                     }
                     reports.fail(error.reason(), error.to_string(), self.now());
                     reports.answer(ticket);
-                    reports.rest(self.pause).await;
-                    self.pause = (self.pause * 2).min(PAUSE_MAX);
+                    reports.rest(self.retry.fail()).await;
                 }
             }
         }
@@ -341,7 +337,7 @@ impl<'a> Uploader<'a> {
             Checked::Idle => return Ok(false),
             Checked::Same => {}
             Checked::Changed(bytes) => {
-                self.last_object = (began, bytes);
+                self.pacer = Pacer::after(began, bytes);
                 self.publish(storage, writer).await?;
             }
         }
@@ -386,8 +382,7 @@ impl<'a> Uploader<'a> {
 
     fn is_rate_used_up(&self, settings: &Settings) -> bool {
         let rate = settings.archive_max_bytes_per_second.get().unsigned_abs();
-        let (began, bytes) = self.last_object;
-        began.elapsed() < share_of(bytes, rate)
+        !self.pacer.wait(rate, Instant::now()).is_zero()
     }
 
     fn begin_round_if_due(&mut self, writer: &Writer, settings: &Settings, ticket: u64) {
@@ -459,7 +454,7 @@ impl<'a> Uploader<'a> {
                 self.tenure.brief(writer);
                 match writer.append(storage, &self.buffer, self.now()).await {
                     Ok(_) => {
-                        self.last_object = (began, writer.next() - from);
+                        self.pacer = Pacer::after(began, writer.next() - from);
                         self.unpublished_objects += 1;
                         self.is_changed = true;
                         return Ok(());
@@ -513,7 +508,7 @@ impl<'a> Uploader<'a> {
         Box::pin(self.end_round_trip(storage)).await;
 
         (self.is_changed, self.unpublished_objects) = (false, 0);
-        (self.published_at, self.pause) = (Instant::now(), PAUSE_MIN);
+        (self.published_at, self.retry) = (Instant::now(), RETRY);
         self.published_end = Some(writer.next());
         self.move_hold();
         reports.note_head(writer.head());
@@ -582,7 +577,7 @@ impl<'a> Uploader<'a> {
             return false;
         }
         let (end, began) = (shared.store.max_offset().get(), Instant::now());
-        while !tenure::is_settled(shared, end) {
+        while !tenure::is_settled(&shared.role, end) {
             if began.elapsed() >= CONFIRM_MAX {
                 return false;
             }

@@ -11,7 +11,11 @@ use std::{
 use tokio::time::sleep;
 
 use super::{Forwarding, search::Search};
-use crate::{register, shared::Shared};
+use crate::{
+    config::LiveSettings,
+    register,
+    shared::{Shared, session::Sessions},
+};
 
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// Without a master for this long the whole group is taken to be stopping.
@@ -32,11 +36,13 @@ pub(super) struct LastUse {
 pub(crate) fn has_clients_with_old_routes(forwarding: &Forwarding, shared: &Shared) -> bool {
     let led_until = shared.role.member().and_then(|one| one.led_until());
     let is_master = shared.role.elected().is_some();
-    !is_master && is_recent(led_until, route_lifetime(shared)) && has_clients(forwarding, shared)
+    !is_master
+        && is_recent(led_until, route_lifetime(&shared.settings))
+        && has_clients(forwarding, &shared.sessions)
 }
 
-fn route_lifetime(shared: &Shared) -> Duration {
-    let settings = shared.settings.get();
+fn route_lifetime(settings: &LiveSettings) -> Duration {
+    let settings = settings.get();
     let millis = settings.client_route_lifetime_millis.get().unsigned_abs();
     Duration::from_millis(if settings.forward_to_master {
         millis
@@ -49,8 +55,8 @@ fn is_recent(moment: Option<Instant>, within: Duration) -> bool {
     moment.is_some_and(|moment| moment.elapsed() < within)
 }
 
-fn has_clients(forwarding: &Forwarding, shared: &Shared) -> bool {
-    forwarding.relay_count() > 0 || !shared.sessions.is_empty()
+fn has_clients(forwarding: &Forwarding, sessions: &Sessions) -> bool {
+    forwarding.relay_count() > 0 || !sessions.is_empty()
 }
 
 /// The routes that name a stopping broker, and the search for the master that serves them in its place.
@@ -83,7 +89,9 @@ impl OldRoutes {
     /// Waits until another member is master, if clients are connected. Routes that name this broker serve
     /// them better than routes without a master.
     pub(crate) async fn await_successor(&self) {
-        while self.was_master && has_clients(&self.forwarding, &self.shared) && !self.is_hopeless()
+        while self.was_master
+            && has_clients(&self.forwarding, &self.shared.sessions)
+            && !self.is_hopeless()
         {
             if self.search.masterless_since().is_none() {
                 return sleep(register::HAND_OVER).await;
@@ -94,7 +102,7 @@ impl OldRoutes {
 
     /// Waits until clients have moved. To be called when the NameServers no longer list this broker.
     pub(crate) async fn await_clients(&self) {
-        let (began, lifetime) = (Instant::now(), route_lifetime(&self.shared));
+        let (began, lifetime) = (Instant::now(), route_lifetime(&self.shared.settings));
         let mut announced = false;
         while began.elapsed() < lifetime && self.is_in_use(lifetime) && !self.is_hopeless() {
             if !std::mem::replace(&mut announced, true) {
@@ -116,7 +124,7 @@ impl OldRoutes {
         let is_busy = is_recent(relayed, QUIET) || forwarding.pending_bytes() > 0;
         let led_until = shared.role.member().and_then(|one| one.led_until());
         let is_in_routes = self.was_master || is_recent(led_until.max(read), lifetime);
-        has_clients(forwarding, shared) && (is_busy || is_in_routes)
+        has_clients(forwarding, &shared.sessions) && (is_busy || is_in_routes)
     }
 
     fn is_hopeless(&self) -> bool {

@@ -16,6 +16,7 @@ use rmq_protocol::{
     remoting::{Command, FLAG_ONEWAY, response_code},
 };
 use rmq_requests::Class;
+use rmq_types::Backoff;
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
 use super::{
@@ -24,9 +25,8 @@ use super::{
 };
 use crate::shared::{Call, Failure};
 
-/// Held requests are tried again after this time at first, then at twice the interval up to the limit.
-const RETRY_FIRST: Duration = Duration::from_millis(4);
-const RETRY_MAX: Duration = Duration::from_millis(32);
+/// When held requests are tried again.
+const RETRY: Backoff = Backoff::new(Duration::from_millis(4), Duration::from_millis(32));
 /// How often a relay that holds nothing checks whether its link still leads to the master.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// How long a former master has to respond to what it was sent.
@@ -50,7 +50,7 @@ struct Relay {
     retiring: Option<Instant>,
     /// No link is opened before this time.
     retry_at: Instant,
-    retry_pause: Duration,
+    retry: Backoff,
     last_request: Instant,
     /// The connection is another member's link, and a request has been returned to it.
     returns: bool,
@@ -72,7 +72,7 @@ pub(super) async fn run(
         link: None,
         retiring: None,
         retry_at: Instant::now(),
-        retry_pause: RETRY_FIRST,
+        retry: RETRY,
         last_request: Instant::now(),
         returns: false,
     };
@@ -82,7 +82,7 @@ pub(super) async fn run(
         let pause = if relay.held.is_empty() {
             CHECK_EVERY
         } else {
-            relay.retry_pause
+            relay.retry.pause()
         };
         tokio::select! {
             biased;
@@ -229,8 +229,7 @@ impl Relay {
     }
 
     fn back_off(&mut self) {
-        self.retry_at = Instant::now() + self.retry_pause;
-        self.retry_pause = (self.retry_pause * 2).min(RETRY_MAX);
+        self.retry_at = Instant::now() + self.retry.fail();
     }
 
     fn send_held(&mut self) {
@@ -263,7 +262,7 @@ impl Relay {
             Ok(response) if !response.ext.is_true(NOT_EXECUTED_FIELD) => {
                 count(&self.forwarding.counters.forwarded);
                 self.forwarding.patience.lock().delivered();
-                self.retry_pause = RETRY_FIRST;
+                self.retry = RETRY;
                 self.respond(&pending, response);
                 return;
             }

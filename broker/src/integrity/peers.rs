@@ -13,28 +13,21 @@ use rmq_replica::PeerLog;
 use rmq_types::CommitLogOffset;
 use tokio::task::JoinSet;
 
-use crate::shared::Shared;
+use crate::shared::{Peers, Shared};
 
 const ASK_MAX: Duration = Duration::from_secs(3);
 
 /// `None` if the member does not answer.
-pub(super) async fn ask(shared: &Shared, address: &str) -> Option<PeerLog> {
+pub(super) async fn ask(peers: &Peers, address: &str) -> Option<PeerLog> {
     let request = Command::request(request_code::GET_BROKER_RUNTIME_INFO);
-    let answer = shared
-        .peers
-        .client
-        .call(address, request, ASK_MAX)
-        .await
-        .ok()?;
+    let answer = peers.client.call(address, request, ASK_MAX).await.ok()?;
     let info = KvTable::from_json(&answer.body).ok()?.table;
     let offset = |key: &str| Some(CommitLogOffset::new(info.get(key)?.parse().ok()?));
     let ratio: Option<f64> = info.get("commitLogDiskRatio").and_then(|r| r.parse().ok());
     let used = (ratio.unwrap_or(1.0) * 100.0).round() as u8;
     Some(PeerLog {
         log: offset("commitLogMinOffset")?..offset("commitLogMaxOffset")?,
-        room: limit_of(&shared.peers.client, address)
-            .await?
-            .saturating_sub(used),
+        room: limit_of(&peers.client, address).await?.saturating_sub(used),
     })
 }
 
@@ -52,7 +45,7 @@ async fn limit_of(peers: &Client, address: &str) -> Option<u8> {
 pub(super) async fn ask_all(shared: &Arc<Shared>, addresses: &[String]) -> Vec<Option<PeerLog>> {
     let asks = addresses.iter().cloned().enumerate().map(|(at, address)| {
         let shared = Arc::clone(shared);
-        async move { (at, ask(&shared, &address).await) }
+        async move { (at, ask(&shared.peers, &address).await) }
     });
     let mut answers = asks.collect::<JoinSet<_>>().join_all().await;
     answers.sort_by_key(|(at, _)| *at);

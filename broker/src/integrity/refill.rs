@@ -18,7 +18,7 @@ use rmq_protocol::{
     remoting::{Command, response_code},
 };
 use rmq_store::{DamagedRange, MessageStore};
-use rmq_types::CommitLogOffset;
+use rmq_types::{Backoff, CommitLogOffset};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep},
@@ -36,8 +36,8 @@ use crate::{
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Between two requests to a member that had no copy, and two reminders that readers wait.
 const REVISIT_AFTER: Duration = Duration::from_mins(1);
-/// The pause after a failure of this member's own disk doubles up to this.
-const PAUSE_MAX: Duration = Duration::from_mins(1);
+/// The pause after a failure of this member's own disk.
+const RETRY: Backoff = Backoff::new(LOOK_EVERY, Duration::from_mins(1));
 const SCRUB_BYTES: u64 = 8 * 1024 * 1024;
 
 /// The file before the first one, if this member should have it. May wait for the disk.
@@ -80,9 +80,9 @@ struct Refusals {
 
 /// The task; ends when it is cancelled.
 pub(super) async fn run(shared: &Arc<Shared>, replication: &Replication) {
-    abandon(shared).await;
+    abandon(&shared.store).await;
     let mut refusals = Refusals::default();
-    let (mut pause, mut reminded) = (LOOK_EVERY, Instant::now());
+    let (mut retry, mut reminded) = (RETRY, Instant::now());
     loop {
         let mut awaited = false;
         if let Some((file, has_room)) = look(shared).await {
@@ -101,17 +101,17 @@ pub(super) async fn run(shared: &Arc<Shared>, replication: &Replication) {
                 shared.reads.damage.await_refill(may_come(&refusals));
                 match fetch_file(shared, replication, &file, &mut refusals).await {
                     Ok(true) => {
-                        pause = LOOK_EVERY;
+                        retry = RETRY;
                         repair::wake_readers(shared).await;
                         continue;
                     }
-                    Ok(false) => pause = LOOK_EVERY,
+                    Ok(false) => retry = RETRY,
                     Err(error) => {
                         tracing::warn!(start = %file.start, %error, "cannot restore a log file");
-                        pause = (pause * 2).min(PAUSE_MAX);
+                        retry.fail();
                     }
                 }
-                abandon(shared).await;
+                abandon(&shared.store).await;
             }
             awaited = has_room && may_come(&refusals);
         }
@@ -127,20 +127,20 @@ pub(super) async fn run(shared: &Arc<Shared>, replication: &Replication) {
                  them wait: start all members of the group, or set skipDamagedRecords=true"
             );
         }
-        sleep(pause).await;
+        sleep(retry.pause()).await;
     }
 }
 
-async fn abandon(shared: &Shared) {
-    let store = shared.store.clone();
+async fn abandon(store: &MessageStore) {
+    let store = store.clone();
     let _ = spawn_blocking(move || store.abandon_refill()).await;
 }
 
 async fn on_disk<T: Send + 'static>(
-    shared: &Shared,
+    store: &MessageStore,
     work: impl FnOnce(&MessageStore) -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    let store = shared.store.clone();
+    let store = store.clone();
     let done = spawn_blocking(move || work(&store)).await;
     done.map_err(io::Error::other)?
 }
@@ -172,7 +172,10 @@ async fn fetch_file(
             match repair::ask_for(shared, replication, (&peer, None), rest, &mut Vec::new()).await {
                 Ok(bytes) => {
                     let next = at.advance(bytes.len() as u64);
-                    on_disk(shared, move |store| store.write_refill(base, at, &bytes)).await?;
+                    on_disk(&shared.store, move |store| {
+                        store.write_refill(base, at, &bytes)
+                    })
+                    .await?;
                     at = next;
                 }
                 Err(failure) => outcome = failure,
@@ -183,7 +186,7 @@ async fn fetch_file(
         } else if at >= end
             && let Some(ends) = queue_ends(&shared.peers.client, &peer, end).await
         {
-            on_disk(shared, move |store| adopt(store, base..end, &ends)).await?;
+            on_disk(&shared.store, move |store| adopt(store, base..end, &ends)).await?;
             tracing::warn!(start = %base, %end, peer, "restored an unexpired log file");
             return Ok(true);
         }

@@ -16,7 +16,7 @@ use std::{
 use parking_lot::Mutex;
 use rmq_protocol::body::Verification;
 use rmq_store::MessageStore;
-use rmq_types::CommitLogOffset;
+use rmq_types::{CommitLogOffset, Pacer};
 use serde::{Deserialize, Serialize};
 use tokio::{
     sync::Notify,
@@ -265,7 +265,7 @@ async fn compare_with_master(
     };
     let master = replication.elected_address();
     let master = master.ok_or("the group has no master")?;
-    let theirs = super::peers::ask(shared, &master).await;
+    let theirs = super::peers::ask(&shared.peers, &master).await;
     let theirs = theirs.ok_or_else(|| format!("the master {master} does not respond"))?;
     let confirmed = replication.state().confirmed();
     let mut at = theirs.log.start.max(shared.store.min_offset());
@@ -309,7 +309,7 @@ async fn step(
 
 /// The time that `bytes` take at `rate`.
 fn pace(bytes: u64, rate: u64) -> Duration {
-    Duration::from_micros(bytes.saturating_mul(1_000_000) / rate.max(1)).min(PAUSE_MAX)
+    Pacer::time_for(bytes, rate.max(1)).min(PAUSE_MAX)
 }
 
 async fn save(integrity: &Arc<Integrity>, progress: Progress) {

@@ -128,7 +128,7 @@ impl Deletions {
         self.judge();
         drop(deleting);
         // At once, because this group may stop before the other one returns. A later round repairs a failure.
-        let (servers, namespace) = (Server::all(shared), namespace(shared));
+        let (servers, namespace) = (Server::all(shared), namespace(&shared.identity));
         let puts = servers
             .iter()
             .map(|it| it.set(&namespace, &key, value.clone()));
@@ -171,7 +171,7 @@ impl Deletions {
     /// Reads the records of each NameServer that responds.
     async fn hear(&self) -> Vec<(Server<'_>, Records)> {
         let shared = &*self.shared;
-        let (servers, namespace) = (Server::all(shared), namespace(shared));
+        let (servers, namespace) = (Server::all(shared), namespace(&shared.identity));
         let responses = join_all(servers.iter().map(|it| it.list(&namespace))).await;
         let read =
             |(key, value): (String, String)| Record::read(shared, &key, &value).map(|it| (key, it));
@@ -189,7 +189,10 @@ impl Deletions {
 
     /// Gives a NameServer the records that it lacks, and removes those beyond the limit.
     async fn publish(&self, server: &Server<'_>, has: &Records) -> Option<()> {
-        let (all, namespace) = (merged(self.table.rows(), has), namespace(&self.shared));
+        let (all, namespace) = (
+            merged(self.table.rows(), has),
+            namespace(&self.shared.identity),
+        );
         for key in has.keys() {
             if !all.contains_key(key) {
                 server.set(&namespace, key, None).await?;

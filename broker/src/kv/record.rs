@@ -9,7 +9,7 @@ use ring::rand::SystemRandom;
 use rmq_auth::Sealer;
 use serde::{Deserialize, Serialize};
 
-use crate::{metadata::RowValue, shared::Shared};
+use crate::{config::Identity, metadata::RowValue, shared::Shared};
 
 /// The cluster's name follows.
 pub(super) const NAMESPACE_PREFIX: &str = "DELETED_IN_";
@@ -66,8 +66,8 @@ struct Published {
     proof: Option<String>,
 }
 
-pub(super) fn namespace(shared: &Shared) -> String {
-    format!("{NAMESPACE_PREFIX}{}", shared.identity.cluster)
+pub(super) fn namespace(identity: &Identity) -> String {
+    format!("{NAMESPACE_PREFIX}{}", identity.cluster)
 }
 
 impl Record {
@@ -83,7 +83,7 @@ impl Record {
     pub(super) fn write(self, shared: &Shared, key: &str) -> String {
         let (keys, random) = (&shared.access.directory().keys, &SystemRandom::new());
         let proof = Sealer { keys, random }
-            .prove(&namespace(shared), &self.claim(key))
+            .prove(&namespace(&shared.identity), &self.claim(key))
             .ok();
         serde_json::json!(Published {
             record: self,
@@ -97,7 +97,8 @@ impl Record {
         let Published { record, proof } = serde_json::from_str(value).ok()?;
         let keys = &shared.access.directory().keys;
         let is_open = keys.is_empty() && !shared.access.is_enforced();
-        let proves = |proof: String| keys.verifies(&namespace(shared), &record.claim(key), &proof);
+        let proves =
+            |proof: String| keys.verifies(&namespace(&shared.identity), &record.claim(key), &proof);
         (is_open || proof.is_some_and(proves)).then_some(record)
     }
 }

@@ -24,6 +24,7 @@ use rmq_types::{QueueOffset, pop::PopTopic, system::dlq_topic};
 use super::{Cell, Pops, step::locked};
 use crate::{
     config::FlushDiskType,
+    config::Identity,
     metadata::{PERM_READ, PERM_WRITE},
     metrics::{MessageType, Stat},
     shared::{Filter, Shared, change_log, copy},
@@ -132,7 +133,7 @@ fn prepare(shared: &Shared, cell: &Cell, copy: Copy) -> Result<Ready, Copied> {
     if target.perm & PERM_WRITE == 0 {
         return Err(Copied::Failed);
     }
-    let text = properties_of(shared, cell, &record, copy, dead);
+    let text = properties_of(&shared.identity, cell, &record, copy, dead);
     Ok(Ready {
         copy,
         reconsume_times: record.reconsume_times.saturating_add(counts.into()),
@@ -208,7 +209,7 @@ fn own_topic(shared: &Shared, cell: &Cell, topic: &str, dead: bool) -> Option<Ar
 }
 
 fn properties_of(
-    shared: &Shared,
+    identity: &Identity,
     cell: &Cell,
     record: &Record<'_>,
     copy: Copy,
@@ -224,7 +225,7 @@ fn properties_of(
         let time = message.pop_time.millis().to_string();
         properties::push(&mut text, names::FIRST_POP_TIME, time.as_bytes());
     }
-    copy::note_origin(&shared.identity, record, &mut text);
+    copy::note_origin(identity, record, &mut text);
     if dead {
         copy::note_dead(&mut text, cell.place.topic.as_str().as_bytes());
     }

@@ -20,7 +20,7 @@ use super::{
     marks::{BLOCKS_MAX, Former, Kept},
     orders::{self, Saved},
 };
-use crate::shared::{ReplicatedTable as _, Shared, change_log};
+use crate::shared::{ReplicatedTable as _, Shared, Tables, change_log};
 
 /// Stored topic, group, queue.
 type Key = (String, String, u32);
@@ -270,8 +270,8 @@ impl GroupMarks {
 }
 
 /// The epoch of the master that last wrote the tables. A single broker stays in the one that it found.
-pub(super) fn epoch_of_tables(shared: &Shared) -> MasterEpoch {
-    let state = shared.tables.topics().version().state_version;
+pub(super) fn epoch_of_tables(tables: &Tables) -> MasterEpoch {
+    let state = tables.topics().version().state_version;
     MasterEpoch::new(i32::try_from(state).unwrap_or(0))
 }
 
@@ -279,7 +279,7 @@ pub(super) fn epoch_of_tables(shared: &Shared) -> MasterEpoch {
 pub(super) fn epoch_to_report(shared: &Shared) -> Option<MasterEpoch> {
     match shared.role.member() {
         Some(replication) => replication.with_master(|master, _| master.epoch()),
-        None => Some(epoch_of_tables(shared)),
+        None => Some(epoch_of_tables(&shared.tables)),
     }
 }
 

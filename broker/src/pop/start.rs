@@ -94,7 +94,7 @@ pub(crate) fn recover(pops: &Pops) -> Result<(), LoadError> {
 pub(crate) fn save_inherited(pops: &Pops) -> Result<(), PersistError> {
     wheel::deliver(pops);
     let (epoch, end) = (
-        epoch_of_tables(&pops.shared),
+        epoch_of_tables(&pops.shared.tables),
         pops.shared.store.max_offset(),
     );
     pops.group_marks.inherit(Some(epoch), end);

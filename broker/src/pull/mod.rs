@@ -154,7 +154,11 @@ impl Pulls {
 
     fn serve_woken(&self, topic: &str, queue: u32, woken: Vec<Waiter<HeldPull>>) {
         for waiter in woken {
-            if throttle::must_wait(&self.shared, &waiter.what.reading, &waiter.what.header) {
+            if throttle::must_wait(
+                &self.shared.store,
+                &waiter.what.reading,
+                &waiter.what.header,
+            ) {
                 throttle::delay(self, waiter.what);
             } else if !self.keeps_waiting(topic, queue, &waiter) {
                 answer_pull(&self.shared, &waiter.what);

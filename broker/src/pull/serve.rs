@@ -115,7 +115,8 @@ fn answer(
     out: &mut BytesMut,
 ) {
     let shared = &pulls.shared;
-    if !admitted.has_turn && throttle::must_wait(shared, &admitted.reading, &admitted.header) {
+    if !admitted.has_turn && throttle::must_wait(&shared.store, &admitted.reading, &admitted.header)
+    {
         commit(shared, &admitted.header);
         throttle::delay(pulls, held(call, admitted));
         return;

@@ -9,18 +9,19 @@ use rmq_protocol::{
     header::{PULL_COMMIT_OFFSET, PULL_SUSPEND, PullMessage},
     remoting::{ResponseWriter, response_code},
 };
+use rmq_store::MessageStore;
 
 use super::{HeldPull, Pulls, serve};
 use crate::shared::{
-    Shared, commit,
+    commit,
     limits::{Reading, Turn},
     write_failure,
 };
 
 /// Whether a pull must go to [`delay`].
 #[inline]
-pub(super) fn must_wait(shared: &Shared, reading: &Reading, header: &PullMessage<'_>) -> bool {
-    let end = || (shared.store).max_queue_offset(&header.topic, header.queue_id as u32);
+pub(super) fn must_wait(store: &MessageStore, reading: &Reading, header: &PullMessage<'_>) -> bool {
+    let end = || store.max_queue_offset(&header.topic, header.queue_id as u32);
     reading.is_in_debt() && end().is_some_and(|end| end > header.queue_offset)
 }
 
@@ -64,16 +65,16 @@ fn resume(pulls: &Arc<Pulls>, held: &HeldPull, turn: Turn) {
             write_failure(&mut out, held.opaque, &failure);
             failure.code
         }
-        (Turn::Due | Turn::Missed, Ok(_)) => write_nothing(shared, held, &mut out),
+        (Turn::Due | Turn::Missed, Ok(_)) => write_nothing(&shared.store, held, &mut out),
     };
     let answered = commit::answered(held.code, code, &held.conn.send_frame(&out));
     shared.stats.answered(answered, held.since, 1);
 }
 
 /// Has the client ask again at the same offset. "Not found" would tell a tool that the queue ends here.
-fn write_nothing(shared: &Shared, held: &HeldPull, out: &mut BytesMut) -> i32 {
+fn write_nothing(store: &MessageStore, held: &HeldPull, out: &mut BytesMut) -> i32 {
     let (header, code) = (&held.header, response_code::PULL_RETRY_IMMEDIATELY);
-    let bounds = (shared.store).queue_bounds(&header.topic, header.queue_id as u32);
+    let bounds = store.queue_bounds(&header.topic, header.queue_id as u32);
     let bounds = bounds.unwrap_or_default();
     let mut writer = ResponseWriter::new(out, held.opaque, code);
     writer

@@ -61,7 +61,8 @@ pub(crate) async fn run(shared: Arc<Shared>, client: Client, mut asks: mpsc::Rec
             tokio::time::sleep(left).await;
             continue;
         }
-        let id = wire::route_id(&state.shared).filter(|_| !state.shared.peers.registrar.is_held());
+        let id =
+            wire::route_id(&state.shared.role).filter(|_| !state.shared.peers.registrar.is_held());
         if let Some(id) = id {
             state.start_due(id);
         }

@@ -11,7 +11,7 @@ use rmq_protocol::{
 };
 use tokio::task::JoinSet;
 
-use crate::shared::{Registrar, Shared};
+use crate::shared::{Registrar, RoleState, Shared};
 
 /// Says that the topics are all there are, so that a NameServer of ours drops those deleted while it
 /// could not be reached. Java's NameServer does not know the field.
@@ -41,9 +41,9 @@ pub(super) fn in_part<'a>(
 
 /// The id that routes have of this broker: 0 of a master; a replica's own. A member has none while it has no
 /// role, or is between two broker ids, and no broker has one before the end of its migration.
-pub(super) fn route_id(shared: &Shared) -> Option<i64> {
-    match shared.role.member() {
-        _ if shared.role.is_migrating() => None,
+pub(super) fn route_id(role: &RoleState) -> Option<i64> {
+    match role.member() {
+        _ if role.is_migrating() => None,
         None => Some(0),
         Some(replication) => replication.route_id().map(|id| id.get() as i64),
     }
@@ -102,7 +102,7 @@ pub(super) fn unregistration(shared: &Shared) -> Command {
         broker_addr: identity.advertised().into(),
         cluster_name: identity.cluster.as_str().into(),
         // NameServers remove a broker by its address.
-        broker_id: route_id(shared).unwrap_or_default(),
+        broker_id: route_id(&shared.role).unwrap_or_default(),
     })
 }
 

@@ -40,7 +40,7 @@ use crate::{
     files::{PersistError, write_json},
     metadata::TakeOverError,
     shared::{
-        NEXT_PAGE_FIELD, PAGE_FIELD, ReplicatedTable, Replication, Shared,
+        NEXT_PAGE_FIELD, PAGE_FIELD, ReplicatedTable, Replication, RoleState, Shared,
         change_log::{
             ChangeLog, MARK_FILE, Parts, Stamps, Taking, light_ends,
             old_queues::{Ends, OldQueues},
@@ -93,7 +93,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             continue;
         }
         if !replication.is_master()
-            && let Some((master, epoch)) = whom_to_ask(&shared, &replication)
+            && let Some((master, epoch)) = whom_to_ask(&shared.role, &replication)
         {
             if shared.role.is_migrating()
                 && let Err(error) = migration::refresh(&shared, &replication, &master, epoch).await
@@ -158,13 +158,13 @@ pub(super) fn forget_place(log: &ChangeLog) {
 }
 
 /// The master whose whole tables are wanted.
-fn whom_to_ask(shared: &Shared, replication: &Replication) -> Option<(String, MasterEpoch)> {
+fn whom_to_ask(role: &RoleState, replication: &Replication) -> Option<(String, MasterEpoch)> {
     let master = replication.master_address()?;
     let epoch = replication.epoch();
     let java = replication.follows_java.load(Ordering::Acquire);
     let mut taking = replication.metadata.taking.lock();
     let rest = match taking.whole_of == Some(epoch) {
-        true if java || shared.role.is_migrating() => ASK_JAVA_EVERY,
+        true if java || role.is_migrating() => ASK_JAVA_EVERY,
         true => return None,
         false => ASK_AGAIN,
     };

@@ -8,7 +8,7 @@ use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 
 use rmq_replica::{FOLLOWERS_MAX, MasterAction};
 use rmq_store::MessageStore;
-use rmq_types::MasterEpoch;
+use rmq_types::{Backoff, MasterEpoch};
 use tokio::{
     net::TcpListener,
     task::JoinSet,
@@ -24,11 +24,8 @@ use crate::shared::{
 const TICK: Duration = Duration::from_millis(50);
 /// Links and greetings at one time.
 const LINKS_MAX: usize = 2 * FOLLOWERS_MAX;
-/// Between two tries to reach the master.
-const DIAL_EVERY: Duration = Duration::from_millis(100);
-/// The first retry with a new master comes this soon, because it may have taken office a moment later. Each
-/// further one waits twice as long.
-const DIAL_AGAIN: Duration = Duration::from_millis(4);
+/// The first retry with a new master comes soon, because it may have taken office a moment later.
+const REDIAL: Backoff = Backoff::new(Duration::from_millis(4), Duration::from_millis(100));
 /// Rest after the system refused to accept.
 const ACCEPT_REST: Duration = Duration::from_millis(100);
 
@@ -110,7 +107,7 @@ async fn run(shared: Arc<Shared>, replication: Arc<Replication>, listener: TcpLi
 struct Pace {
     epoch: MasterEpoch,
     next: Instant,
-    pause: Duration,
+    retry: Backoff,
 }
 
 impl Pace {
@@ -118,7 +115,7 @@ impl Pace {
         Self {
             epoch,
             next: Instant::now(),
-            pause: DIAL_AGAIN,
+            retry: REDIAL,
         }
     }
 
@@ -130,8 +127,7 @@ impl Pace {
         let now = Instant::now();
         let due = now >= self.next;
         if due {
-            self.next = now + self.pause;
-            self.pause = (self.pause * 2).min(DIAL_EVERY);
+            self.next = now + self.retry.fail();
         }
         due
     }

@@ -2,11 +2,12 @@
 //!
 //! **Invariant:** attempts become rarer, a reason is logged once a minute, and a new master is dialled at once.
 
-use parking_lot::Mutex;
-use rmq_types::{MasterEpoch, Moment};
+use std::time::Duration;
 
-const PAUSE_MIN_MILLIS: u64 = 100;
-const PAUSE_MAX_MILLIS: u64 = 3200;
+use parking_lot::Mutex;
+use rmq_types::{Backoff, MasterEpoch, Moment};
+
+const RETRY: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_millis(3200));
 const REMIND_AFTER_MILLIS: u64 = 60_000;
 
 /// The last failure.
@@ -18,7 +19,7 @@ struct Failed {
     epoch: MasterEpoch,
     reason: String,
     at: Moment,
-    pause: u64,
+    repeats: u32,
     logged_at: Moment,
 }
 
@@ -29,9 +30,7 @@ impl Setback {
         let before = failed.take();
         let before = before.filter(|one| now.since(one.at) < REMIND_AFTER_MILLIS);
         let before = before.filter(|one| one.epoch == epoch);
-        let pause = before
-            .as_ref()
-            .map_or(PAUSE_MIN_MILLIS, |one| one.pause * 2);
+        let repeats = before.as_ref().map_or(0, |it| it.repeats.saturating_add(1));
         let logged = before.filter(|one| one.reason == reason);
         let logged_at = logged.map(|one| one.logged_at);
         let logged_at = logged_at.filter(|at| now.since(*at) < REMIND_AFTER_MILLIS);
@@ -39,7 +38,7 @@ impl Setback {
             epoch,
             reason,
             at: now,
-            pause: pause.min(PAUSE_MAX_MILLIS),
+            repeats,
             logged_at: logged_at.unwrap_or(now),
         });
         logged_at.is_none()
@@ -49,7 +48,8 @@ impl Setback {
     pub(super) fn is_over(&self, epoch: MasterEpoch, now: Moment) -> bool {
         let failed = self.0.lock();
         let failed = failed.as_ref().filter(|one| one.epoch == epoch);
-        failed.is_none_or(|one| now.since(one.at) >= one.pause)
+        failed
+            .is_none_or(|one| Duration::from_millis(now.since(one.at)) >= RETRY.after(one.repeats))
     }
 }
 

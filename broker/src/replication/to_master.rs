@@ -40,7 +40,7 @@ use crate::{
     config::Identity,
     files::PersistError,
     shared::{
-        Replication, Shared,
+        Peers, Replication, Shared,
         role::{Role, Stage},
     },
 };
@@ -225,7 +225,7 @@ async fn run(shared: &Shared, replication: &Replication, id: LinkId) -> Result<N
     let ours = told.is_some();
     replication.follows_java.store(!ours, Ordering::Release);
     let java_until = told.map_or(epoch, |told| told.max(replication.state().java_until));
-    let mut stream = dial(shared, address).await?;
+    let mut stream = dial(&shared.peers, address).await?;
     let me = replication.state().id.ok_or(End::Other)?;
     stream
         .write(&greeting(&shared.identity, replication, (me, epoch), &port))
@@ -261,16 +261,12 @@ async fn run(shared: &Shared, replication: &Replication, id: LinkId) -> Result<N
     })
 }
 
-async fn dial(shared: &Shared, address: &str) -> Result<Transport, End> {
+async fn dial(peers: &Peers, address: &str) -> Result<Transport, End> {
     let dialling = timeout(DIAL_MAX, TcpStream::connect(address)).await;
     let stream = dialling.map_err(|_| End::Silent)??;
     stream.set_nodelay(true)?;
     watch_for_silence(&stream, UNACKED_MAX)?;
-    let handshake = timeout(
-        HANDSHAKE_TIMEOUT,
-        Transport::connect(stream, &shared.peers.tls),
-    )
-    .await;
+    let handshake = timeout(HANDSHAKE_TIMEOUT, Transport::connect(stream, &peers.tls)).await;
     match handshake.map_err(|_| End::Silent)? {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(End::Closed),
         transport => Ok(transport?),

@@ -9,7 +9,7 @@ use rmq_archive::{ArchiveError, format_time};
 use rmq_bucket::Bucket;
 use rmq_net::{Client, tls::Tls};
 use rmq_protocol::body::{RestorePhase, RestoreStatus};
-use rmq_types::Clock;
+use rmq_types::{Backoff, Clock};
 
 use super::{
     Progress, Rebuild, RestoreError,
@@ -320,5 +320,5 @@ pub(super) fn pause_after(error: &RestoreError, failures: u32) -> Duration {
         _ if error.is_transient() => TRANSIENT_PAUSE,
         _ => LASTING_PAUSE,
     };
-    (FIRST_PAUSE * (1 << failures.min(10))).min(longest)
+    Backoff::new(FIRST_PAUSE, longest).after(failures)
 }

@@ -7,7 +7,7 @@
 //! is none.
 
 use rmq_pop::ReviveQueue;
-use rmq_store::Hold;
+use rmq_store::{Hold, MessageStore};
 use rmq_types::{
     CommitLogOffset, QueueOffset,
     pop::{REVIVE_GROUP, revive_topic},
@@ -27,14 +27,14 @@ pub(super) fn update(shared: &Shared, delays: &dyn ReplicatedTable) {
     }
     let count = parse_levels(&settings.message_delay_level).map_or(0, |it| it.len());
     let levels = delays.positions();
-    hold(shared, ("delays", SCHEDULE_TOPIC), |queue| {
+    hold(&shared.store, ("delays", SCHEDULE_TOPIC), |queue| {
         let level = levels.iter().find(|(_, id, _)| *id == queue);
         // The messages of a level that was removed are never delivered.
         let is_served = (queue as usize) < count;
         is_served.then(|| level.map_or(0, |(.., offset)| *offset))
     });
     let revive = revive_topic(shared.identity.cluster.as_str());
-    hold(shared, ("pops", &revive), |queue| {
+    hold(&shared.store, ("pops", &revive), |queue| {
         let stored = (shared.tables.offsets()).committed(&revive, REVIVE_GROUP, queue as i32);
         let stored = stored.and_then(|offset| u64::try_from(offset).ok());
         Some(ReviveQueue::from_java_offset(stored.map(QueueOffset::new)).get() as i64)
@@ -43,11 +43,10 @@ pub(super) fn update(shared: &Shared, delays: &dyn ReplicatedTable) {
 
 /// Holds the log from the first record of `topic` that is at or behind the `progress` of its queue.
 fn hold(
-    shared: &Shared,
+    store: &MessageStore,
     (holder, topic): (&'static str, &str),
     progress: impl Fn(u32) -> Option<i64>,
 ) {
-    let store = &shared.store;
     let first_pending = |queue: u32| {
         let bounds = store.queue_bounds(topic, queue)?;
         let first = progress(queue)?.max(bounds.min);

@@ -93,7 +93,7 @@ impl Prepared<'_> {
             return None;
         };
         Some(timer::request::recall_handle(
-            shared,
+            &shared.identity,
             &self.topic,
             slot,
             unique_key,

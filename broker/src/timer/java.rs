@@ -14,6 +14,7 @@ use rmq_types::{CommitLogOffset, pop::REVIVE_GROUP, system::TIMER_TOPIC};
 
 use super::{State, Timers, log};
 use crate::{
+    config::LiveSettings,
     files::{self, Checksum, PersistError},
     metadata::{Changes, TakeOverError},
     replication::FOR_REPLICA_FIELD,
@@ -23,14 +24,19 @@ use crate::{
     },
 };
 
-fn checkpoint_path(shared: &Shared) -> PathBuf {
-    Path::new(&shared.settings.get().store_path_root_dir).join("config/timercheck")
+fn checkpoint_path(settings: &LiveSettings) -> PathBuf {
+    Path::new(&settings.get().store_path_root_dir).join("config/timercheck")
 }
 
 /// The checkpoint of the Java broker that used this store or was its master.
 pub(crate) fn read_checkpoint(shared: &Shared) -> Option<TimerCheckpoint> {
     let decode = |bytes: &[u8]| TimerCheckpoint::decode(bytes).ok_or("the file is too short");
-    rmq_files::load(&checkpoint_path(shared), Checksum::Trailer, decode).unwrap_or_else(|error| {
+    rmq_files::load(
+        &checkpoint_path(&shared.settings),
+        Checksum::Trailer,
+        decode,
+    )
+    .unwrap_or_else(|error| {
         tracing::warn!(%error, "timer messages that a Java broker delivered may be repeated");
         None
     })
@@ -38,7 +44,7 @@ pub(crate) fn read_checkpoint(shared: &Shared) -> Option<TimerCheckpoint> {
 
 fn write_checkpoint(shared: &Shared, checkpoint: &TimerCheckpoint) -> Result<(), PersistError> {
     files::write(
-        &checkpoint_path(shared),
+        &checkpoint_path(&shared.settings),
         &checkpoint.encode(),
         Checksum::Trailer,
     )
@@ -67,7 +73,7 @@ pub(super) fn leave_checkpoint(shared: &Shared, state: &State) {
         .needs_log_from()
         .unwrap_or(state.timers.indexed());
     if !shared.role.is_member()
-        && log::bounds(shared, 0).next > 0
+        && log::bounds(&shared.store, 0).next > 0
         && let Some(checkpoint) = checkpoint_below(shared, state, oldest)
         && let Err(error) = shared
             .store
@@ -157,7 +163,7 @@ fn pop_import_position(tables: &Tables) -> i64 {
 
 /// Whether pop has searched the whole timer queue for Java's checkpoints, as it does at a promotion.
 pub(super) fn pop_import_is_complete(shared: &Shared) -> bool {
-    let bounds = log::bounds(shared, 0);
+    let bounds = log::bounds(&shared.store, 0);
     pop_import_position(&shared.tables).max(bounds.min) >= bounds.next
 }
 

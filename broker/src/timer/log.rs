@@ -54,7 +54,7 @@ impl Reader {
             min: mut low,
             next: mut high,
             ..
-        } = bounds(shared, 0);
+        } = bounds(&shared.store, 0);
         let mut guesses = [self.hint - 1, self.hint].into_iter();
         while low < high {
             let guess = guesses.find(|guess| (low..high).contains(guess));
@@ -91,9 +91,8 @@ impl Reader {
     }
 }
 
-pub(super) fn bounds(shared: &Shared, queue_id: u32) -> QueueBounds {
-    shared
-        .store
+pub(super) fn bounds(store: &MessageStore, queue_id: u32) -> QueueBounds {
+    store
         .queue_bounds(TIMER_TOPIC, queue_id)
         .unwrap_or_default()
 }
@@ -104,7 +103,7 @@ fn offset_of(store: &MessageStore, queue_id: u32, index: i64) -> Option<u64> {
 
 /// Where the timer records from a queue offset on start in the log, confirmed or not.
 pub(super) fn first_record_from(shared: &Shared, index: i64) -> Option<CommitLogOffset> {
-    let bounds = bounds(shared, 0);
+    let bounds = bounds(&shared.store, 0);
     let index = index.max(bounds.min);
     (index < bounds.next)
         .then(|| CommitLogOffset::new(offset_of(&shared.store, 0, index).unwrap_or(0)))
@@ -146,7 +145,7 @@ impl Log for TimerLog<'_> {
     }
 
     fn end(&self) -> u64 {
-        let end_of = |queue_id| match bounds(self.shared, queue_id) {
+        let end_of = |queue_id| match bounds(&self.shared.store, queue_id) {
             QueueBounds { min, next, .. } if min == next => 0,
             QueueBounds { next, .. } => offset_of(&self.shared.store, queue_id, next - 1)
                 .map_or_else(|| self.shared.store.max_offset().get(), |last| last + 1),
@@ -199,7 +198,7 @@ impl Log for TimerLog<'_> {
     }
 
     fn progress(&mut self) -> Result<Option<(Anchor, Progress)>, Unavailable> {
-        let bounds = bounds(self.shared, PROGRESS_QUEUE);
+        let bounds = bounds(&self.shared.store, PROGRESS_QUEUE);
         // If the last record is lost, the one before it repeats a single batch.
         for index in (bounds.min..bounds.max).rev() {
             let mut found = None;
@@ -221,7 +220,7 @@ impl Log for TimerLog<'_> {
     }
 
     fn inherited(&self) -> Option<Progress> {
-        let (checkpoint, bounds) = (self.java_checkpoint?, bounds(self.shared, 0));
+        let (checkpoint, bounds) = (self.java_checkpoint?, bounds(&self.shared.store, 0));
         let end = Some(checkpoint.queue_offset.min(bounds.next)).filter(|end| *end > bounds.min)?;
         Some(Progress::until(
             checkpoint.read_time,

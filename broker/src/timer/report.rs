@@ -56,7 +56,7 @@ impl State {
     }
 
     fn unindexed(&self, shared: &Shared) -> u64 {
-        (log::bounds(shared, 0).next - self.position(shared))
+        (log::bounds(&shared.store, 0).next - self.position(shared))
             .max(0)
             .unsigned_abs()
     }
@@ -73,7 +73,7 @@ impl Timers {
         let Some(mut state) = self.state.try_lock_for(LOCK_WAIT) else {
             return tally.unknown(HoldingKind::Timer, "their index is busy");
         };
-        let acknowledged = log::bounds(&self.shared, 0).max;
+        let acknowledged = log::bounds(&self.shared.store, 0).max;
         // The timer thread reports failures.
         let _ = self.step(&mut state);
         self.scheduler.wake();
@@ -137,7 +137,8 @@ fn describe(shared: &Shared, offset: u64) -> Option<PendingTimer> {
     };
     let unique_id = text(names::UNIQ_KEY).unwrap_or_default();
     let is_whole = unique_id.as_bytes() == timer.key;
-    let handle = is_whole.then(|| recall_handle(shared, timer.topic, timer.slot, &unique_id));
+    let handle =
+        is_whole.then(|| recall_handle(&shared.identity, timer.topic, timer.slot, &unique_id));
     Some(PendingTimer {
         due_at: timer.slot.due(),
         keys: text(names::KEYS),
@@ -157,7 +158,7 @@ fn describe(shared: &Shared, offset: u64) -> Option<PendingTimer> {
 /// The timers' rows of the runtime information (code 28).
 pub(crate) fn runtime(timers: &Timers) -> Vec<(String, u64)> {
     let shared = &*timers.shared;
-    let bounds = log::bounds(shared, 0);
+    let bounds = log::bounds(&shared.store, 0);
     let unknown = |count| (PENDING_TIMERS_PREFIX.to_owned(), count);
     let Some(state) = timers.state.try_lock_for(LOCK_WAIT) else {
         return vec![unknown(bounds.next.abs_diff(bounds.min))];

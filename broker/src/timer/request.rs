@@ -24,7 +24,7 @@ use super::{
     record::{find, number, push_number},
 };
 use crate::{
-    config::Settings,
+    config::{Identity, Settings},
     shared::{
         Call, Failure, Shared,
         commit::{self, Position},
@@ -92,10 +92,15 @@ pub(crate) fn push_target(text: &mut Vec<u8>, slot: Slot, topic: &str, queue_id:
 }
 
 /// The handle that recalls a message of this broker group.
-pub(crate) fn recall_handle(shared: &Shared, topic: &str, slot: Slot, unique_key: &str) -> String {
+pub(crate) fn recall_handle(
+    identity: &Identity,
+    topic: &str,
+    slot: Slot,
+    unique_key: &str,
+) -> String {
     RecallHandle {
         topic,
-        broker_name: shared.identity.name.as_str(),
+        broker_name: identity.name.as_str(),
         slot,
         unique_key,
     }

@@ -192,7 +192,7 @@ impl RaftNetwork<Types> for Link {
     }
 
     fn backoff(&self) -> Backoff {
-        let next = |wait: &Duration| Some((*wait * 2).min(BACKOFF_MAX));
-        Backoff::new(std::iter::successors(Some(BACKOFF), next))
+        let mut retry = rmq_types::Backoff::new(BACKOFF, BACKOFF_MAX);
+        Backoff::new(std::iter::repeat_with(move || retry.fail()))
     }
 }

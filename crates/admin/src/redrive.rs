@@ -3,7 +3,7 @@
 //! **Invariant:** a message is sent at most once for each call, and success is reported only when a
 //! broker or a consumer confirmed it. The body, keys, tag, unique ID and user properties are kept.
 
-use std::{fmt, num::NonZeroU32, time::Duration};
+use std::{fmt, num::NonZeroU32, time::Instant};
 
 use rmq_protocol::{
     header::{SendMessageResponse, ViewMessage},
@@ -13,8 +13,8 @@ use rmq_protocol::{
     },
     remoting::{Command, request_code, response_code},
 };
-use rmq_types::{GroupName, TopicName, java_hash, pop::PopTopic, system};
-use tokio::time::{Instant, sleep_until};
+use rmq_types::{GroupName, Pacer, TopicName, java_hash, pop::PopTopic, system};
+use tokio::time::sleep_until;
 
 use crate::{
     AdminClient, AskError, ConsumeError, Found, Queue, SendStatus,
@@ -154,7 +154,7 @@ pub struct Redriver {
     admin: AdminClient,
     group: GroupName,
     options: RedriveOptions,
-    next_at: Instant,
+    pacer: Pacer,
     /// A broker turned a retry into another dead letter, as it does for an orderly group.
     bounced: bool,
     /// Why the last letter was resent but not marked.
@@ -169,7 +169,7 @@ impl AdminClient {
             admin: self.clone(),
             group: group.clone(),
             options,
-            next_at: Instant::now(),
+            pacer: Pacer::default(),
             bounced: false,
             unmarked: None,
         }
@@ -195,9 +195,8 @@ impl Redriver {
             ));
         }
         if let Some(rate) = self.options.per_second.filter(|_| !self.options.dry_run) {
-            self.next_at = self.next_at.max(Instant::now());
-            sleep_until(self.next_at).await;
-            self.next_at += Duration::from_secs(1) / rate.get();
+            let due = self.pacer.reserve(1, rate.get().into(), Instant::now());
+            sleep_until(due.into()).await;
         }
         let outcome = match self.options.to {
             RedriveTo::Consumer => self.hand_over(letter).await,

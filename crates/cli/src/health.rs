@@ -27,9 +27,7 @@ pub(crate) fn run(args: &HealthArgs) -> anyhow::Result<()> {
         tls: args.tls.resolve()?,
         ..GetOptions::default()
     };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    let runtime = crate::runtime::single()?;
     loop {
         match runtime.block_on(ask(&args.url, &options)) {
             Ok(()) => return Ok(()),

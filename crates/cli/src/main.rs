@@ -21,6 +21,7 @@ mod observe;
 mod operator;
 mod proxy;
 mod role;
+mod runtime;
 mod say;
 mod security;
 mod text_table;

@@ -85,12 +85,7 @@ pub(crate) struct OperatorArgs {
 
 pub(crate) fn run(args: OperatorArgs) -> anyhow::Result<()> {
     init_log(args.log_format)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .thread_name("operator")
-        .enable_all()
-        .build()
-        .context("cannot start threads")?;
+    let runtime = crate::runtime::named("operator", 2)?;
     let result = runtime.block_on(Box::pin(serve(args)));
     runtime.shutdown_timeout(Duration::from_secs(1));
     result

@@ -22,7 +22,6 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
 
 /// Where Java's servers find their NameServers if nothing else names them.
 pub(crate) const NAMESRV_VARIABLE: &str = "NAMESRV_ADDR";
@@ -201,30 +200,11 @@ where
         tracing::warn!("{warning}");
     }
     take_all_open_files();
-    let runtime = runtime(R::threads()).context("cannot start threads")?;
+    let runtime = crate::runtime::named("control", R::threads())?;
     let result = runtime.block_on(Box::pin(live(args, place, start)));
     // Whatever a role left running on blocking threads does not hold the process.
     runtime.shutdown_timeout(Duration::from_secs(1));
     result
-}
-
-/// One thread runs its tasks in the order in which they were woken: a connection's task comes after all
-/// that have something for it, and sends that in one write. Each of several threads goes on with the task
-/// that was woken last, which is a write for every message.
-fn runtime(threads: usize) -> std::io::Result<Runtime> {
-    let mut builder = if threads == 1 {
-        Builder::new_current_thread()
-    } else {
-        Builder::new_multi_thread()
-    };
-    builder
-        .worker_threads(threads)
-        .thread_name("control")
-        // A worker's heap keeps what other threads have freed in it until the worker ends. With a longer time, periodic
-        // jobs would keep the workers of a burst alive.
-        .thread_keep_alive(Duration::from_secs(2))
-        .enable_all()
-        .build()
 }
 
 /// Takes as many open files as the system lets this process have, as Java does: most shells give it 1,024

@@ -32,9 +32,7 @@ impl Backoff {
         }
         let delay = match self.crashes {
             0 => Duration::ZERO,
-            past => FIRST
-                .saturating_mul(2_u32.saturating_pow(past - 1))
-                .min(self.longest),
+            past => rmq_types::Backoff::new(FIRST, self.longest).after(past - 1),
         };
         self.crashes = self.crashes.saturating_add(1);
         delay

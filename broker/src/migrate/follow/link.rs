@@ -13,7 +13,7 @@ use std::{
 
 use bytes::Bytes;
 use rmq_store::{AppendPartError, MessageStore};
-use rmq_types::CommitLogOffset;
+use rmq_types::{CommitLogOffset, Pacer};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{
@@ -128,7 +128,7 @@ impl Link<'_> {
                 self.append(at, records).await?;
             }
             if let Some(rate) = rate {
-                let due = Duration::from_secs_f64(read as f64 / rate as f64);
+                let due = Pacer::time_for(read as u64, rate as u64);
                 while began.elapsed() < due && self.rate() == Some(rate) {
                     sleep(due.saturating_sub(began.elapsed()).min(TICK)).await;
                 }

@@ -139,7 +139,7 @@ fn serve_alone(shared: &Shared) -> Result<(), Problem> {
         return Ok(());
     }
     for table in shared.replicated() {
-        tables::extend_empty_queues(shared, table.positions())?;
+        tables::extend_empty_queues(&shared.store, table.positions())?;
         let led = table.lead(MasterEpoch::default());
         led.map_err(Problem::storage)?;
     }

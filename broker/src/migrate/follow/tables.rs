@@ -9,6 +9,7 @@ use rmq_protocol::{
     body::TopicStatsTable,
     remoting::{Command, request_code as code, response_code},
 };
+use rmq_store::MessageStore;
 use rmq_types::CommitLogOffset;
 use tokio::time::sleep;
 
@@ -124,7 +125,7 @@ impl Follower {
             // A queue that is empty after this has no message on its way either.
             self.copy_rest(term, address).await?;
         }
-        self.change(term, move |shared| extend_empty_queues(shared, ends))
+        self.change(term, move |shared| extend_empty_queues(&shared.store, ends))
             .await?;
         self.live.lock().ends_of = Some(term);
         Ok(())
@@ -176,8 +177,10 @@ impl Follower {
 type QueueEnd = (Box<str>, u32, i64);
 
 /// Waits for the disk.
-pub(super) fn extend_empty_queues(shared: &Shared, ends: Vec<QueueEnd>) -> Result<(), Problem> {
-    let store = &shared.store;
+pub(super) fn extend_empty_queues(
+    store: &MessageStore,
+    ends: Vec<QueueEnd>,
+) -> Result<(), Problem> {
     for (topic, queue, end) in ends {
         if store.next_queue_offset(&topic, queue) <= Some(0) {
             let extended = store.extend_queue(&topic, queue, end);

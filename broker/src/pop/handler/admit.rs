@@ -17,6 +17,7 @@ use rmq_types::{
 };
 
 use crate::{
+    config::LiveSettings,
     metadata::PERM_READ,
     pop::{Pops, Wish, WishKind},
     shared::{Call, Failure, Filter, Shared, Tables, limits::Reading, namespace},
@@ -160,7 +161,7 @@ fn check(
     (topic, group): (&str, &str),
     (queue, messages): (i32, i32),
 ) -> Result<Found, Failure> {
-    check_broker(shared)?;
+    check_broker(&shared.settings)?;
     if !(1..=POP_MESSAGES_MAX as i32).contains(&messages) {
         return Err(Failure::parameter(format!(
             "maxMsgNums {messages} must be between 1 and {POP_MESSAGES_MAX}"
@@ -214,13 +215,13 @@ pub(crate) fn check_readable(
     topic: &TopicConfig,
     group: &SubscriptionGroupConfig,
 ) -> Result<(), Failure> {
-    check_broker(shared)?;
+    check_broker(&shared.settings)?;
     check_topic(topic)?;
     check_group(&shared.tables, group, &topic.topic_name)
 }
 
-fn check_broker(shared: &Shared) -> Result<(), Failure> {
-    let settings = shared.settings.get();
+fn check_broker(settings: &LiveSettings) -> Result<(), Failure> {
+    let settings = settings.get();
     if settings.broker_permission.get() as i32 & PERM_READ == 0 {
         return Err(Failure::no_permission(format!(
             "the broker[{}] pop message is forbidden",

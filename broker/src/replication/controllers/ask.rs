@@ -12,9 +12,12 @@ use rmq_protocol::{
 };
 use rmq_types::BrokerId;
 
-use crate::shared::{
-    Replication, Shared,
-    role::{Proposal, Report},
+use crate::{
+    config::Identity,
+    shared::{
+        Replication, Shared,
+        role::{Proposal, Report},
+    },
 };
 
 /// An id on the wire.
@@ -24,8 +27,11 @@ pub(super) fn wire_id(id: BrokerId) -> i64 {
 }
 
 /// 904 with what this broker says of itself.
-pub(super) fn heartbeat(shared: &Shared, replication: &Replication, report: &Report) -> Command {
-    let identity = &shared.identity;
+pub(super) fn heartbeat(
+    identity: &Identity,
+    replication: &Replication,
+    report: &Report,
+) -> Command {
     let settled = report.settled;
     let header = ControllerHeartbeat {
         cluster_name: Some(identity.cluster.as_str().into()),

@@ -18,7 +18,7 @@ use rmq_protocol::{
     },
     remoting::{Command, request_code, response_code},
 };
-use rmq_types::{BrokerId, MasterEpoch};
+use rmq_types::{Backoff, BrokerId, MasterEpoch};
 use tokio::{task::JoinSet, time::sleep};
 
 use super::{
@@ -31,8 +31,7 @@ use crate::{
     files::{LoadError, PersistError},
 };
 
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const RETRY: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 /// Allowance for the travel of a response, when the holder's silence is compared with this broker's wait.
 const TRAVEL_MILLIS: u64 = 250;
 
@@ -74,7 +73,7 @@ enum JoinError {
 impl Loop {
     /// Tries until this broker is in its group.
     pub(super) async fn join(&mut self) {
-        let mut pause = FIRST_PAUSE;
+        let mut retry = RETRY;
         let mut told = String::new();
         loop {
             match self.try_to_join().await {
@@ -97,8 +96,7 @@ impl Loop {
                     }
                 }
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            sleep(retry.fail()).await;
         }
     }
 

@@ -191,7 +191,7 @@ impl Loop {
         let Some(report) = self.replication.stamp(&self.shared) else {
             return;
         };
-        let command = ask::heartbeat(&self.shared, &self.replication, &report);
+        let command = ask::heartbeat(&self.shared.identity, &self.replication, &report);
         // A Java controller replaces no master that lives: one that declines has to be missed.
         let hides = report.declined.is_some() && report.declined == self.java_epoch;
         for address in self.addresses.all() {

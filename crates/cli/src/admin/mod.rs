@@ -40,7 +40,6 @@ mod truncated;
 mod verify;
 mod view;
 
-use anyhow::Context as _;
 use clap::Subcommand;
 
 use connect::ConnectArgs;
@@ -128,11 +127,7 @@ enum Verb {
 }
 
 pub(crate) fn run(args: AdminArgs) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the async runtime")?;
-    runtime.block_on(Box::pin(perform(args)))
+    crate::runtime::single()?.block_on(Box::pin(perform(args)))
 }
 
 async fn perform(args: AdminArgs) -> anyhow::Result<()> {

@@ -12,7 +12,6 @@ mod verify;
 mod walk;
 mod words;
 
-use anyhow::Context as _;
 use clap::Subcommand;
 
 use crate::admin::output::Output;
@@ -57,11 +56,7 @@ enum Verb {
 }
 
 pub(crate) fn run(args: &ArchiveArgs) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the async runtime")?;
-    runtime.block_on(Box::pin(perform(args)))
+    crate::runtime::single()?.block_on(Box::pin(perform(args)))
 }
 
 async fn perform(args: &ArchiveArgs) -> anyhow::Result<()> {

@@ -5,9 +5,11 @@
 use std::{cmp::Reverse, ops::Range, time::Duration};
 
 use rmq_archive::{ArchiveError, Branch, Compacted, Head, Line, Lineage, StorageFault};
+use rmq_types::Backoff;
 use serde::{Deserialize, Serialize};
 
 const ATTEMPTS_MAX: u32 = 5;
+const RETRY: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(16));
 /// For the indexes of a compacted part.
 pub(super) const CACHE_BYTES: usize = 16 << 20;
 
@@ -95,7 +97,7 @@ pub(super) async fn patiently<T, F: Future<Output = Result<T, ArchiveError>>>(
                 if error.fault == StorageFault::Unreachable && attempts < ATTEMPTS_MAX => {}
             outcome => return outcome,
         }
-        tokio::time::sleep(Duration::from_secs(1 << attempts)).await;
+        tokio::time::sleep(RETRY.after(attempts - 1)).await;
         attempts += 1;
     }
 }

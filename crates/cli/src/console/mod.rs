@@ -120,11 +120,7 @@ pub(crate) fn run(args: &ConsoleArgs) -> anyhow::Result<()> {
         anyhow::bail!("--allow-changes: {refusal}; set up a login with --login-dir instead");
     }
     init_log(args.log_format)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .context("cannot start the async runtime")?;
+    let runtime = crate::runtime::named("console", 2)?;
     let result = runtime.block_on(Box::pin(serve(args)));
     runtime.shutdown_background();
     result

@@ -137,11 +137,7 @@ fn words(error: &anyhow::Error) -> String {
 }
 
 fn run(cli: Cli) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the async runtime")?;
-    runtime.block_on(Box::pin(async {
+    crate::runtime::single()?.block_on(Box::pin(async {
         let context = cli.place.context.clone();
         let server = Server::find(cli.place).await?;
         let text = match cli.command {

@@ -107,11 +107,7 @@ fn advise_old(error: TargetError) -> anyhow::Error {
 }
 
 pub(crate) fn run(args: &MigrateArgs) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the async runtime")?;
-    runtime.block_on(Box::pin(perform(args)))
+    crate::runtime::single()?.block_on(Box::pin(perform(args)))
 }
 
 async fn perform(args: &MigrateArgs) -> anyhow::Result<()> {

@@ -107,10 +107,7 @@ pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
         .unwrap_or_else(|| default_data_dir(&given.cluster));
     let data_dir = std::path::absolute(&data_dir)
         .context("cannot determine the absolute path of the data directory")?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the async runtime")?;
+    let runtime = crate::runtime::single()?;
     let chosen = runtime.block_on(Box::pin(args.archive.choose(given, file, &data_dir)))?;
     let (manifest, mut objects) = manifest::check(chosen.manifest, &chosen.title)?;
     let access = console::Access::prepare(&manifest, &mut objects, args)?;

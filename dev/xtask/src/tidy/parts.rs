@@ -16,7 +16,10 @@ const COMMON: [&str; 4] = ["settings", "identity", "process", "role"];
 const OWNERS: [&str; 2] = ["shared", "app"];
 /// The further parts of each module.
 const USES: &[(&str, &str)] = &[
-    ("admin", "access peers reads sessions stats store tables writes"),
+    (
+        "admin",
+        "access peers reads sessions stats store tables writes",
+    ),
     ("archive", "reads store tables"),
     ("clients", "access sessions store tables"),
     ("delay", "stats store tables"),
@@ -31,7 +34,10 @@ const USES: &[(&str, &str)] = &[
     ("pull", "access reads sessions stats store tables"),
     ("quota", "access peers stats"),
     ("register", "peers tables"),
-    ("replication", "peers reads sessions stats store tables writes"),
+    (
+        "replication",
+        "peers reads sessions stats store tables writes",
+    ),
     ("retention", "reads store tables"),
     ("send", "access sessions stats store tables writes"),
     ("server", "tables"),
@@ -104,7 +110,9 @@ fn used<'a>(text: &str, parts: &[&'a str]) -> Vec<(usize, &'a str)> {
     let (code, last) = (tokens::code(text), source::production_lines(text));
     let found = code.match_indices("shared").filter_map(|(at, word)| {
         let rest = code[at + word.len()..].trim_start_matches(['(', ')', ' ', '\n']);
-        let mut words = rest.strip_prefix('.')?.split(|c: char| !c.is_alphanumeric() && c != '_');
+        let mut words = rest
+            .strip_prefix('.')?
+            .split(|c: char| !c.is_alphanumeric() && c != '_');
         let name = words.next()?;
         let part = parts.iter().find(|part| **part == name)?;
         Some((code[..at].matches('\n').count() + 1, *part))
@@ -122,7 +130,10 @@ mod tests {
         let shared = format!(
             "struct Shared {{\n    pub role: R,\n    pub store: S,\n    pub peers: P,\n    own: O,\n{more}}}\n    pub next: N,"
         );
-        let texts = [(DEFINITION, shared.as_str()), ("broker/src/pop/take.rs", pop)];
+        let texts = [
+            (DEFINITION, shared.as_str()),
+            ("broker/src/pop/take.rs", pop),
+        ];
         let texts = texts.map(|(path, text)| (PathBuf::from(path), text.to_owned()));
         compare(&texts.into(), &[("pop", "store")])
     }

@@ -15,8 +15,7 @@ pub(crate) const CONFLICT: Duration = Duration::from_millis(500);
 
 /// The wait after failure number `attempt`, counted from 1, of the object called `name`.
 pub(crate) fn wait(attempt: u32, name: &str) -> Duration {
-    let doublings = attempt.saturating_sub(1).min(10);
-    let plain = FIRST.saturating_mul(1 << doublings).min(LAST);
+    let plain = rmq_types::Backoff::new(FIRST, LAST).after(attempt.saturating_sub(1));
     spread(plain, attempt, name)
 }
 

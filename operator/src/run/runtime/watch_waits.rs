@@ -40,7 +40,7 @@ impl Iterator for WatchWaits {
         if self.until.is_some_and(|until| now > until + CALM) {
             self.failures = 0;
         }
-        let plain = FIRST.saturating_mul(1 << self.failures.min(6)).min(LAST);
+        let plain = rmq_types::Backoff::new(FIRST, LAST).after(self.failures);
         self.failures = self.failures.saturating_add(1);
         let wait = spread(plain, self.failures, &self.name);
         self.until = Some(now + wait);

@@ -6,7 +6,7 @@
 use std::{
     cell::{Cell, RefCell},
     num::NonZeroU32,
-    time::Duration,
+    time::Instant,
 };
 
 use anyhow::{Context as _, anyhow, bail};
@@ -15,7 +15,8 @@ use rmq_admin::{ReplayError, Replayed, Replayer};
 use rmq_archive::{ArchiveError, Catalogue, Incarnation, Object, Piece, Place};
 use rmq_bucket::Bucket;
 use rmq_protocol::{body::ArchiveGap, message::Record};
-use tokio::time::{Instant, sleep_until};
+use rmq_types::Pacer;
+use tokio::time::sleep_until;
 
 use super::{
     history,
@@ -47,8 +48,7 @@ pub(super) struct Drive<'a> {
     pub(super) accept_gaps: bool,
     pub(super) plan: RefCell<Plan>,
     pub(super) meter: RefCell<Meter>,
-    /// When the rate allows the next step.
-    pub(super) next_step: Cell<Instant>,
+    pub(super) pacer: RefCell<Pacer>,
     pub(super) is_stopping: Cell<bool>,
 }
 
@@ -305,10 +305,9 @@ impl Drive<'_> {
             });
         };
         if let Some(rate) = self.rate {
-            let at = self.next_step.get().max(Instant::now());
-            let length = Duration::from_secs(records.len() as u64) / rate.get();
-            self.next_step.set(at + length);
-            sleep_until(at).await;
+            let (count, rate) = (records.len() as u64, rate.get().into());
+            let due = self.pacer.borrow_mut().reserve(count, rate, Instant::now());
+            sleep_until(due.into()).await;
         }
         let target = self.with(index, |group| group.target.clone());
         let target = target.context("the state file names no target")?;

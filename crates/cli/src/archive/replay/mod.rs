@@ -236,7 +236,7 @@ pub(super) async fn run(source: &Source, args: &ReplayArgs, out: Output) -> anyh
         accept_gaps: args.accept_gaps,
         meter: RefCell::new(Meter::new(plan.bytes_left())),
         plan: RefCell::new(plan),
-        next_step: Cell::new(tokio::time::Instant::now()),
+        pacer: RefCell::default(),
         is_stopping: Cell::new(false),
     };
     let outcome = until_stopped(&drive).await;

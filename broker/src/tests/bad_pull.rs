@@ -135,7 +135,7 @@ async fn pulls_of_a_client_that_left_do_not_wait_on() {
         command.opaque = opaque;
         connection.send(&command).unwrap();
     }
-    while broker.runtime("pullThreadPoolQueueSize").await != "20" {}
+    broker.reports("pullThreadPoolQueueSize", "20").await;
     connection.close();
-    while broker.runtime("pullThreadPoolQueueSize").await != "0" {}
+    broker.reports("pullThreadPoolQueueSize", "0").await;
 }

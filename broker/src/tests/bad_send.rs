@@ -11,6 +11,7 @@ use rmq_protocol::{
     },
     remoting::{Command, Serializer, request_code as code},
 };
+use rmq_testing::eventually;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -77,8 +78,14 @@ async fn one_way_requests_are_done_and_get_no_frame() {
     socket.read_exact(&mut frame).await.unwrap();
     let text = String::from_utf8_lossy(&frame);
     assert!(text.contains("\"opaque\":4711"), "{text}");
-    while broker.pull("G", ("T", 0), 0).await.bodies != ["x"] {}
-    while broker.pull("G", ("made_by_it", 0), 0).await.bodies != ["x"] {}
+    eventually("the message arrives", async || {
+        broker.pull("G", ("T", 0), 0).await.bodies == ["x"]
+    })
+    .await;
+    eventually("the message arrives", async || {
+        broker.pull("G", ("made_by_it", 0), 0).await.bodies == ["x"]
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -19,13 +19,14 @@ use rmq_protocol::{
     remoting::{Command, request_code as code, response_code},
 };
 use rmq_store::{DiskAction, FaultHook};
+use rmq_testing::{eventually, soon};
 use tokio::task::JoinSet;
 
 use super::{
     TestBroker,
     disks::{DeadDisk, StalledDisk},
     fixture::heartbeat,
-    ok, refused, send_header, soon,
+    ok, refused, send_header,
 };
 
 /// Requests at once.
@@ -162,9 +163,7 @@ fn administration_that_waited_too_long_is_told_to_come_later_and_is_not_done() {
             // Answered on the same connection, so the request before it is waiting by now.
             broker.ask(code::GET_MIN_OFFSET).await;
             let then = broker.now();
-            while broker.now() < then + 3 {
-                tokio::task::yield_now().await;
-            }
+            eventually("the clock moves on", async || broker.now() >= then + 3).await;
             release.send(()).unwrap();
         };
         let late = broker.put_topic(TopicConfig::named("late"), None);
@@ -210,12 +209,15 @@ async fn a_full_disk_refuses_sends_with_code_14_and_nothing_else_until_there_is_
         stored += 1;
     };
     refused(&answer, response_code::SERVICE_NOT_AVAILABLE, "disk");
-    while broker.runtime("storeWritable").await != "false" {}
+    broker.reports("storeWritable", "false").await;
     let last = broker.pull("G", ("T", 0), stored - 1).await;
     assert_eq!(last.bodies, [body.as_str()]);
     broker.commit("G", ("T", 0), stored).await;
     disk.0.store(false, Ordering::SeqCst);
-    while broker.send_to(("T", 0), "again", &[]).await.code != 0 {}
+    eventually("sends succeed again", async || {
+        broker.send_to(("T", 0), "again", &[]).await.code == 0
+    })
+    .await;
     assert_eq!(broker.pull("G", ("T", 0), stored).await.bodies, ["again"]);
 }
 
@@ -287,12 +289,11 @@ async fn sends_behind_a_stalled_append_are_told_to_come_later() {
     let meanwhile = async {
         soon(disk.reached.notified()).await;
         // Refused for its empty body until the broker is busy: it never waits for the append.
-        let busy = loop {
+        let busy = eventually("the broker is busy", async || {
             let answer = broker.send_to(("T", 0), "", &[]).await;
-            if answer.code != response_code::MESSAGE_ILLEGAL {
-                break answer;
-            }
-        };
+            (answer.code != response_code::MESSAGE_ILLEGAL).then_some(answer)
+        })
+        .await;
         drop(release);
         busy
     };

@@ -11,9 +11,10 @@ use rmq_protocol::{
     body::{LockBatchResponse, TopicConfigAndQueueMapping},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::{eventually, soon};
 use tokio::sync::Notify;
 
-use super::{TestBroker, ok, pull_header, refused, send_header, soon};
+use super::{TestBroker, ok, pull_header, refused, send_header};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -216,7 +217,7 @@ async fn clients_that_come_and_go_all_at_once_leave_no_member_behind() {
         ended.unwrap();
         members().await;
     }
-    while members().await.code == 0 {}
+    eventually("the group is empty", async || members().await.code != 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -145,7 +145,7 @@ async fn no_more_pulls_wait_than_the_settings_say_now() {
     set("pullThreadPoolQueueCapacity=1").await;
     let waiting = broker.pull_for("G", ("T", 0), 0, 25_000);
     let second = async {
-        while broker.runtime("pullThreadPoolQueueSize").await != "1" {}
+        broker.reports("pullThreadPoolQueueSize", "1").await;
         let refused = broker.pull_for("G", ("T", 0), 0, 25_000).await;
         broker.send("T", "now").await;
         refused

@@ -7,8 +7,9 @@ use rmq_protocol::{
     header::{DELETE_SAVED_TAIL, FETCH_LOG_RANGE, READ_SAVED_TAIL, VERIFY_LOG},
     remoting::{request_code as code, response_code},
 };
+use rmq_testing::{eventually, soon};
 
-use super::{TestBroker, ok, pop_client::ASK, refused, soon};
+use super::{TestBroker, ok, pop_client::ASK, refused};
 
 const FIRST_FILE: &str = "commitlog/00000000000000000000";
 
@@ -44,14 +45,13 @@ pub(super) fn bodies(numbers: impl IntoIterator<Item = u32>) -> Vec<String> {
 pub(super) async fn verify(broker: &TestBroker, discard: bool) -> Verification {
     let discard = discard.to_string();
     let mut fields = vec![("start", "true"), ("discardLost", &discard)];
-    loop {
+    eventually("the verification ends", async || {
         let answer = ok(broker.ask_with(VERIFY_LOG, &fields).await);
         let report = Verification::from_json(&answer.body).unwrap();
-        if !report.running {
-            return report;
-        }
         fields.clear();
-    }
+        (!report.running).then_some(report)
+    })
+    .await
 }
 
 /// Pulls queue 0 of `T` to its end, or to the first refusal.
@@ -176,10 +176,9 @@ async fn the_background_scrub_resumes_where_it_was_before_a_restart() {
         .start_again_with("scrubBytesPerSecond=1000000\n")
         .await;
     broker.let_pass(Duration::from_mins(2));
-    let ended = || std::fs::read_to_string(&file).is_ok_and(|text| text.contains(r#""until":0"#));
-    while !ended() {
-        broker.runtime("damageFound").await;
-    }
+    let ended =
+        async || std::fs::read_to_string(&file).is_ok_and(|text| text.contains(r#""until":0"#));
+    eventually("the check ends", ended).await;
     assert_eq!(
         metric(&broker, "rocketmq_store_scrubbed_bytes_total"),
         until - next

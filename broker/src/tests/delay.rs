@@ -6,6 +6,7 @@ use rmq_protocol::{
     body::{BrokerStatsData, DelayOffsets, QueryConsumeQueueResponse},
     remoting::request_code as code,
 };
+use rmq_testing::eventually;
 use rmq_types::limits::PROPERTIES_BYTES_MAX;
 
 use super::{TestBroker, ok};
@@ -53,7 +54,10 @@ async fn a_delayed_message_comes_to_its_topic_after_its_level_and_not_before() {
         ("GROUP_GET_NUMS", "SCHEDULE_TOPIC_XXXX@SCHEDULE_CONSUMER", 1),
         ("BROKER_PUT_NUMS", "c", 3),
     ] {
-        while count(&broker, name, key).await != sum {}
+        eventually("the count is reached", async || {
+            count(&broker, name, key).await == sum
+        })
+        .await;
     }
 }
 
@@ -298,7 +302,7 @@ async fn a_backlog_of_several_reads_is_delivered_up_to_the_first_message_that_is
     broker.let_pass(Duration::from_hours(2));
     // Levels are served in order, so this one follows all that is due in the first.
     ok(broker.send_to(("T", 0), "last", &[("DELAY", "2")]).await);
-    while broker.runtime("scheduleMessageOffset_2").await != "1,1" {}
+    broker.reports("scheduleMessageOffset_2", "1,1").await;
     broker.restart().await;
     assert_eq!(broker.runtime("scheduleMessageOffset_1").await, "300,301");
     assert_eq!(
@@ -314,7 +318,7 @@ async fn a_delayed_message_whose_queue_was_removed_goes_to_a_remaining_queue() {
     ok(broker.send_to(("T", 3), "later", &[("DELAY", "1")]).await);
     broker.topic("T", 2).await;
     broker.let_pass(Duration::from_hours(2));
-    while broker.runtime("scheduleMessageOffset_1").await != "1,1" {}
+    broker.reports("scheduleMessageOffset_1", "1,1").await;
     assert_eq!(broker.pull("G", ("T", 1), 0).await.bodies, ["later"]);
 }
 
@@ -324,7 +328,7 @@ async fn progress_beyond_the_end_of_a_level_skips_neither_waiting_nor_new_messag
     broker.topic("T", 1).await;
     ok(broker.send_to(("T", 0), "first", &[("DELAY", "1")]).await);
     broker.let_pass(Duration::from_hours(2));
-    while broker.runtime("scheduleMessageOffset_1").await != "1,1" {}
+    broker.reports("scheduleMessageOffset_1", "1,1").await;
     ok(broker.send_to(("T", 0), "waiting", &[("DELAY", "1")]).await);
     broker.stop().await;
     let path = broker.folder().join("config/delayOffset.json");
@@ -335,7 +339,7 @@ async fn progress_beyond_the_end_of_a_level_skips_neither_waiting_nor_new_messag
     ok(broker.send_to(("T", 0), "new", &[("DELAY", "1")]).await);
     assert_eq!(broker.runtime("scheduleMessageOffset_1").await, "1,3");
     broker.let_pass(Duration::from_hours(2));
-    while broker.runtime("scheduleMessageOffset_1").await != "3,3" {}
+    broker.reports("scheduleMessageOffset_1", "3,3").await;
     let pulled = broker.pull("G", ("T", 0), 0).await;
     assert_eq!(pulled.bodies, ["first", "waiting", "new"]);
 }
@@ -359,7 +363,7 @@ async fn neither_later_messages_nor_a_changed_queue_entry_move_the_time_of_a_del
     std::fs::write(broker.folder().join(queue), entries).unwrap();
     broker.let_pass(Duration::from_mins(90));
     broker.start_again().await;
-    while broker.runtime("scheduleMessageOffset_2").await != "1,1" {}
+    broker.reports("scheduleMessageOffset_2", "1,1").await;
     assert_eq!(broker.runtime("scheduleMessageOffset_1").await, "7,14");
     assert_eq!(broker.pull("G", ("T", 0), 7).await.bodies, ["last"]);
 }

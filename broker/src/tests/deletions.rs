@@ -8,6 +8,7 @@ use rmq_protocol::{
     header::DELETED_EVERYWHERE_AT,
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 use rmq_types::SystemClock;
 use tempfile::TempDir;
 
@@ -15,7 +16,7 @@ use super::{
     TestBroker,
     archive::rig::{FILE, TestArchive, flush},
     ok, refused,
-    restore::rig::{Origin, Volume, numbers, until},
+    restore::rig::{Origin, Volume, numbers},
 };
 
 /// A NameServer, and the group `a` that stays.
@@ -137,7 +138,10 @@ async fn a_lost_record_is_published_again_and_spares_a_topic_with_later_messages
     away.let_pass(Duration::from_secs(1));
     away.send("T", "2").await;
     cluster.stays.start_again().await;
-    until(async || cluster.record(code::GET_KV_CONFIG).await.then_some(())).await;
+    eventually("the deletion is recorded", async || {
+        cluster.record(code::GET_KV_CONFIG).await
+    })
+    .await;
     away.restart().await;
     assert_eq!(numbers(&away, "T").await, [1, 2]);
 }
@@ -195,7 +199,10 @@ async fn a_late_record_spares_a_topic_whose_later_messages_are_only_in_the_archi
     away.empty_volume().await;
     assert!(away.shared().is_archived("T", 0, 0));
     cluster.stays.start_again().await;
-    until(async || cluster.record(code::GET_KV_CONFIG).await.then_some(())).await;
+    eventually("the deletion is recorded", async || {
+        cluster.record(code::GET_KV_CONFIG).await
+    })
+    .await;
     away.restart().await;
     assert!(has(&away, "T") && away.shared().is_archived("T", 0, 0));
 }

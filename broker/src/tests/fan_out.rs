@@ -5,6 +5,7 @@ use rmq_protocol::{
     header::PULL_SUSPEND,
     remoting::{Command, Serializer, request_code},
 };
+use rmq_testing::eventually;
 use tokio::{io::AsyncWriteExt, net::TcpStream, task::JoinSet};
 
 use super::{
@@ -58,7 +59,10 @@ async fn park_pulls(broker: &TestBroker, count: usize, tags: &str) -> Readers {
         let pull = Command::request(request_code::PULL_MESSAGE).with_header(&header);
         start_reader(broker, &mut readers, pull);
     }
-    while waiting_pulls(broker).await < before + count {}
+    eventually("the pulls wait", async || {
+        waiting_pulls(broker).await >= before + count
+    })
+    .await;
     readers
 }
 
@@ -80,13 +84,15 @@ async fn park_pops(broker: &TestBroker, count: usize, tags: &'static str) -> Rea
             ("topic", TOPIC),
             ("queueId", "-1"),
         ];
-        while broker
-            .ask_with(request_code::POLLING_INFO, &fields)
-            .await
-            .ext
-            .get("pollingNum")
-            != Some("1")
-        {}
+        eventually("the pop waits", async || {
+            broker
+                .ask_with(request_code::POLLING_INFO, &fields)
+                .await
+                .ext
+                .get("pollingNum")
+                == Some("1")
+        })
+        .await;
     }
     readers
 }

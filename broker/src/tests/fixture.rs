@@ -25,6 +25,7 @@ use rmq_protocol::{
     remoting::{Command, request_code as code},
 };
 use rmq_store::{FaultHook, OpenError};
+use rmq_testing::{blocking, eventually};
 use rmq_types::{Clock, SystemClock, Timestamp};
 
 use crate::{
@@ -81,17 +82,8 @@ impl Drop for TestBroker {
             let file = std::fs::File::open(&lock);
             file.is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
         };
-        let start = Instant::now();
-        while is_held() && start.elapsed() < PATIENCE {
-            std::thread::yield_now();
-        }
+        blocking::within(PATIENCE, Duration::from_millis(1), || !is_held());
     }
-}
-
-/// Waits for what must happen; a test that meets the limit fails.
-pub(super) async fn soon<T>(what: impl Future<Output = T>) -> T {
-    let outcome = tokio::time::timeout(LIFE, what).await;
-    outcome.expect("waits for what does not come")
 }
 
 /// A port that nobody else gets while its server is away.
@@ -216,6 +208,17 @@ impl TestBroker {
     pub(super) async fn restart(&mut self) {
         self.stop().await;
         self.start_again().await;
+    }
+
+    /// Waits until an entry of its runtime information has this value.
+    pub(super) async fn reports(&self, key: &str, value: &str) {
+        let what = format!("{key} is {value}");
+        eventually(&what, async || self.runtime(key).await == value).await;
+    }
+
+    /// Waits until its readiness probe passes.
+    pub(super) async fn ready(&self) {
+        eventually("the broker is ready", async || self.probe().ready().ok()).await;
     }
 
     /// Sets its clock forward.
@@ -683,27 +686,18 @@ async fn run(
     faults: Option<&Arc<dyn FaultHook>>,
     clock: &Arc<Ahead>,
 ) -> (Broker, Arc<Starting>) {
-    let starting = Arc::default();
-    let broker = soon(Box::pin(try_to_run(settings, faults, clock, &starting))).await;
-    (broker, starting)
-}
-
-async fn try_to_run(
-    settings: &str,
-    faults: Option<&Arc<dyn FaultHook>>,
-    clock: &Arc<Ahead>,
-    starting: &Arc<Starting>,
-) -> Broker {
-    loop {
+    let starting = Arc::<Starting>::default();
+    let broker = eventually("the broker starts", async || {
         let mut loaded = Loaded::default();
         parse_properties(&mut loaded, settings).unwrap();
-        let (clock, faults) = (Arc::clone(clock), faults.cloned());
-        match Broker::start_on(faults, loaded.settings, clock, Arc::clone(starting)).await {
-            // Another test took the free port before the broker did.
-            Err(StartError::Bind(_)) => {}
-            // The one that was killed still lets go of its folder.
-            Err(StartError::Store(OpenError::InUse(_))) => tokio::task::yield_now().await,
-            other => return other.unwrap(),
+        let (clock, starting) = (Arc::clone(clock), Arc::clone(&starting));
+        let start = Broker::start_on(faults.cloned(), loaded.settings, clock, starting);
+        match start.await {
+            // Another test took the free port first, or a killed broker still holds the folder.
+            Err(StartError::Bind(_) | StartError::Store(OpenError::InUse(_))) => None,
+            other => Some(other.unwrap()),
         }
-    }
+    });
+    let broker = Box::pin(broker).await;
+    (broker, starting)
 }

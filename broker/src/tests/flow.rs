@@ -36,7 +36,7 @@ async fn a_pull_that_waits_is_woken_by_the_message() {
     broker.group("G").await;
     let waiting = broker.pull_for("G", ("T", 0), 0, 25_000);
     let sending = async {
-        while broker.runtime("pullThreadPoolQueueSize").await != "1" {}
+        broker.reports("pullThreadPoolQueueSize", "1").await;
         broker.send("T", "now").await
     };
     let (pulled, _) = tokio::join!(waiting, sending);

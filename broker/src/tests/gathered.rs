@@ -10,9 +10,10 @@ use bytes::BytesMut;
 use rmq_protocol::remoting::{
     Command, Serializer, Split, request_code, response_code, split_frame,
 };
+use rmq_testing::soon;
 use tokio::runtime::Handle;
 
-use super::{TestBroker, disks::StalledDisk, fixture::PATIENCE, ok, refused, send_header, soon};
+use super::{TestBroker, disks::StalledDisk, fixture::PATIENCE, ok, refused, send_header};
 
 const PRODUCERS: usize = 12;
 

@@ -7,6 +7,7 @@ use rmq_protocol::{
     header::GET_HOLDINGS,
     remoting::{Command, request_code as code},
 };
+use rmq_testing::soon;
 
 use super::{
     TestBroker,
@@ -16,7 +17,7 @@ use super::{
     },
     ok,
     pop_client::{ASK, Ask},
-    refused, soon,
+    refused,
     transaction::{ROLLBACK, begin},
 };
 

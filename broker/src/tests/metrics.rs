@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use rmq_protocol::remoting::{Command, request_code as code};
+use rmq_testing::eventually;
 
 use super::{TestBroker, fixture::send_header, ok};
 
@@ -174,7 +175,10 @@ async fn the_time_of_requests_is_shown_by_code_answer_and_whether_they_waited() 
         r#"request_code="update_and_create_topic""#,
         r#"response_code="pull_not_found""#,
     ];
-    while !late.iter().all(|label| broker.metrics().contains(label)) {}
+    eventually("the late series appear", async || {
+        late.iter().all(|label| broker.metrics().contains(label))
+    })
+    .await;
     let page = broker.metrics();
     let name = "rocketmq_rpc_latency_count";
     let send = r#"protocol_type="remoting",request_code="send_message_v2""#;
@@ -230,7 +234,10 @@ async fn a_send_that_waits_for_the_disk_is_timed_until_its_answer() {
         r#"response_code="success""#,
     ];
     // The answer may be here before the broker has noted that it sent it.
-    while !broker.metrics().contains(labels[0]) {}
+    eventually("the series appears", async || {
+        broker.metrics().contains(labels[0])
+    })
+    .await;
     let found = value(&broker.metrics(), "rocketmq_rpc_latency_count", &labels);
     assert!((found - 1.0).abs() < 1e-9, "{found}");
 }

@@ -69,4 +69,4 @@ mod timer;
 mod topic;
 mod transaction;
 
-use fixture::{Consumer, Peer, TestBroker, ok, own_port, pull_header, refused, send_header, soon};
+use fixture::{Consumer, Peer, TestBroker, ok, own_port, pull_header, refused, send_header};

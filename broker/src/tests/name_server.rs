@@ -9,9 +9,10 @@ use rmq_protocol::{
     body::TopicRouteData,
     remoting::{Command, request_code as code},
 };
+use rmq_testing::soon;
 use rmq_types::SystemClock;
 
-use super::{TestBroker, ok, own_port, soon};
+use super::{TestBroker, ok, own_port};
 use crate::{config::Settings, in_force};
 
 /// Registers seldom: what arrives does so because of a change.

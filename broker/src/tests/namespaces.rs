@@ -8,6 +8,7 @@ use rmq_protocol::{
     message::{Record, properties},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::{eventually, soon};
 use tokio::sync::mpsc;
 
 use super::{
@@ -15,7 +16,7 @@ use super::{
     fixture::{Pulled, heartbeat},
     ok,
     pop_client::{self, ASK, Ask},
-    pull_header, refused, send_header, soon,
+    pull_header, refused, send_header,
     transaction::Checks,
 };
 
@@ -214,13 +215,9 @@ async fn pulls_retries_dead_letters_and_queries_show_the_names_that_the_client_u
             ("beginTimestamp", "0"),
             ("endTimestamp", "9000000000000"),
         ];
-        let found = soon(async {
-            loop {
-                let found = app.ask(code::QUERY_MESSAGE, &query).await;
-                if found.code == 0 {
-                    break found;
-                }
-            }
+        let found = eventually("the key is indexed", async || {
+            let found = app.ask(code::QUERY_MESSAGE, &query).await;
+            (found.code == 0).then_some(found)
         });
         assert_eq!(names_in(&found.await), ["T"]);
     }

@@ -3,6 +3,7 @@
 use rmq_namesrv::NameServer;
 use rmq_net::IoThreads;
 use rmq_protocol::{header::POP_INIT_MAX, remoting::request_code as code};
+use rmq_testing::soon;
 use tempfile::TempDir;
 
 use super::{
@@ -10,7 +11,6 @@ use super::{
     name_server::name_server,
     ok,
     pop_client::{ASK, Ask},
-    soon,
 };
 
 /// Every message counts as far back, so that a group without an offset begins at the end.

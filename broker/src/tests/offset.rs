@@ -1,6 +1,7 @@
 //! Offsets by time, and where a group that has none begins.
 
 use rmq_protocol::{body::ConsumerOffsets, remoting::request_code as code};
+use rmq_testing::eventually;
 
 use super::{TestBroker, ok, refused};
 
@@ -24,9 +25,7 @@ async fn three_apart(broker: &TestBroker) -> Vec<i64> {
     let mut times: Vec<i64> = Vec::new();
     for body in ["1", "2", "3"] {
         let earliest = times.last().map_or(0, |last| last + 2);
-        while broker.now() < earliest {
-            std::hint::spin_loop();
-        }
+        eventually("the clock moves on", async || broker.now() >= earliest).await;
         broker.send("T", body).await;
         times = broker.pull("G", ("T", 0), 0).await.stored_at;
     }

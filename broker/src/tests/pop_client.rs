@@ -14,6 +14,7 @@ use rmq_protocol::{
     pop::{ReceiptHandle, parse_message_offsets, parse_start_offsets},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 use rmq_types::pop::PopTopic;
 
 use super::{TestBroker, ok};
@@ -299,7 +300,10 @@ impl TestBroker {
 
     /// Waits until a group has come so far: a copy is there a moment before its original is done.
     pub(super) async fn comes_to(&self, topic: &str, offset: &str) {
-        while self.committed(GROUP, topic).await != offset {}
+        eventually("the offset is committed", async || {
+            self.committed(GROUP, topic).await == offset
+        })
+        .await;
     }
 
     /// How far a group has come in queue 0.

@@ -1,11 +1,11 @@
 //! What is seen from outside of a pop group: lag, messages in flight, statistics, metrics.
 
 use rmq_protocol::{body::ConsumeStats, remoting::request_code as code};
+use rmq_testing::eventually;
 
 use super::{
     TestBroker, ok,
     pop_client::{ASK, Ask, GROUP, TOPIC},
-    soon,
 };
 
 /// The value of a series of the group.
@@ -114,12 +114,7 @@ async fn an_acked_message_in_the_buffer_writes_nothing_and_a_redelivery_is_count
     broker.pop_waiting(&ASK).await;
     // The copy is there for the pop a moment before it is counted.
     let count = || figure(&broker, "rocketmq_pop_revive_retry_messages_total", TOPIC);
-    let counted = async {
-        while count().is_none() {
-            tokio::task::yield_now().await;
-        }
-    };
-    soon(counted).await;
+    eventually("the count appears", async || count().is_some()).await;
     assert_eq!(count(), Some(1));
     let timed = plain(
         &broker,
@@ -142,7 +137,10 @@ async fn what_waits_in_a_retry_topic_is_lag_while_a_consumer_is_online() {
             poll: 20_000,
             ..ASK
         };
-        while !broker.has_message(&waiting).await.has_msg {}
+        eventually("a message is announced", async || {
+            broker.has_message(&waiting).await.has_msg
+        })
+        .await;
         broker.beat("c", GROUP, &[TOPIC]).await;
         let lag = figure(&broker, "rocketmq_consumer_lag_messages", retry);
         assert_eq!(lag, Some(1));

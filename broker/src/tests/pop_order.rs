@@ -4,6 +4,7 @@ use rmq_protocol::{
     pop::{OrderInfoFile, parse_order_counts},
     remoting::request_code as code,
 };
+use rmq_testing::eventually;
 
 use super::{
     TestBroker, ok,
@@ -119,12 +120,11 @@ async fn a_waiting_ordered_pop_is_woken_by_the_ack_of_the_batch_before_it() {
             ("topic", TOPIC),
             ("queueId", "-1"),
         ];
-        loop {
+        eventually("the pop waits", async || {
             let answer = ok(broker.ask_with(code::POLLING_INFO, &fields).await);
-            if answer.ext.get("pollingNum") == Some("1") {
-                break;
-            }
-        }
+            answer.ext.get("pollingNum") == Some("1")
+        })
+        .await;
         broker.ack_all(&first).await;
     };
     let (next, ()) = tokio::join!(broker.pop(&long), acking);

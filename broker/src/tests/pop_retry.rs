@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use rmq_protocol::{message::properties::names, remoting::request_code as code};
+use rmq_testing::{eventually, soon};
 use rmq_types::limits::PROPERTIES_BYTES_MAX;
 
 use super::{
     TestBroker, ok,
     pop_client::{ASK, Ask, GROUP, TOPIC},
-    soon,
 };
 
 /// Invisible for the shortest time there is.
@@ -85,7 +85,10 @@ async fn one_answer_may_hold_normal_and_retried_messages_and_each_is_acked_by_it
         poll: 20_000,
         ..ASK
     };
-    while !broker.has_message(&waiting).await.has_msg {}
+    eventually("a message is announced", async || {
+        broker.has_message(&waiting).await.has_msg
+    })
+    .await;
     for body in ["n1", "n2", "n3"] {
         broker.send(TOPIC, body).await;
     }
@@ -115,21 +118,22 @@ async fn after_as_many_redeliveries_as_its_group_allows_a_message_is_a_dead_lett
         let popped = broker.pop_waiting(&SHORT).await;
         assert_eq!(popped.messages[0].reconsume_times, count);
     }
-    let dead = loop {
+    let dead = eventually("the dead letter arrives", async || {
         let pulled = broker.pull_for("tool", ("%DLQ%G", 0), 0, 10_000).await;
-        if pulled.answer.code == 0 {
-            break pulled;
-        }
-    };
+        (pulled.answer.code == 0).then_some(pulled)
+    })
+    .await;
     assert_eq!(dead.bodies, ["poison"]);
     assert_eq!(dead.property(0, names::DLQ_ORIGIN_TOPIC), Some(TOPIC));
     assert_eq!(dead.property(0, names::DLQ_ORIGIN_MESSAGE_ID), Some("ID"));
     assert_eq!(broker.pop(&ASK).await.command.code, 210);
     // Counted a moment after it can be read.
-    while !broker
-        .metrics()
-        .contains("rocketmq_send_to_dlq_messages_total{")
-    {}
+    eventually("the dead letter is counted", async || {
+        broker
+            .metrics()
+            .contains("rocketmq_send_to_dlq_messages_total{")
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -182,12 +186,11 @@ async fn with_retries(max: u32) -> TestBroker {
 
 /// Waits for the first dead letter.
 async fn dead_letter(broker: &TestBroker) -> String {
-    loop {
+    eventually("the dead letter arrives", async || {
         let mut pulled = broker.pull_for("tool", ("%DLQ%G", 0), 0, 10_000).await;
-        if pulled.answer.code == 0 {
-            return pulled.bodies.remove(0);
-        }
-    }
+        (pulled.answer.code == 0).then(|| pulled.bodies.remove(0))
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,6 +8,7 @@ use rmq_protocol::{
     header::{DecodeHeader, PollingInfoResponse},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 
 use super::{
     TestBroker, ok,
@@ -37,6 +38,11 @@ async fn waiting_of(broker: &TestBroker, group: &str, queue: &str) -> i32 {
         .polling_num
 }
 
+async fn pops_wait(broker: &TestBroker, count: i32) {
+    let what = format!("{count} pops wait");
+    eventually(&what, async || waiting(broker, "-1").await == count).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_asks_how_many_wait_hears_the_time_that_handles_go_by() {
     let broker = TestBroker::to_pop(1, "").await;
@@ -61,7 +67,7 @@ async fn an_arrival_wakes_one_waiting_pop_and_a_filter_sleeps_on() {
         ..LONG
     };
     let sending = async {
-        while waiting(&broker, "-1").await != 1 {}
+        pops_wait(&broker, 1).await;
         ok(broker.send_to((TOPIC, 0), "other", &[("TAGS", "B")]).await);
         assert_eq!(waiting(&broker, "-1").await, 1);
         ok(broker.send_to((TOPIC, 0), "mine", &[("TAGS", "A")]).await);
@@ -105,7 +111,7 @@ async fn a_wait_ends_in_time_without_a_message() {
 async fn a_notification_says_that_there_is_something_and_takes_nothing() {
     let broker = TestBroker::to_pop(1, "").await;
     let sending = async {
-        while waiting(&broker, "-1").await != 1 {}
+        pops_wait(&broker, 1).await;
         broker.send(TOPIC, "a").await;
     };
     let (asked, ()) = tokio::join!(broker.has_message(&LONG), sending);
@@ -130,7 +136,7 @@ async fn waiting_pops_are_bounded_and_one_more_is_refused() {
             client.call(&address, request(&LONG), patience).await
         });
     }
-    while waiting(&broker, "-1").await != 1000 {}
+    pops_wait(&broker, 1000).await;
     refused(&broker.pop(&LONG).await.command, 209, "1000");
     let asked = broker.has_message(&LONG).await;
     assert!(asked.polling_full && !asked.has_msg);
@@ -165,9 +171,9 @@ async fn clients_that_go_away_while_they_wait_take_no_message_with_them() {
             client.call(&address, request(&LONG), patience).await
         });
     }
-    while waiting(&broker, "-1").await != 50 {}
+    pops_wait(&broker, 50).await;
     pops.shutdown().await;
-    while waiting(&broker, "-1").await != 0 {}
+    pops_wait(&broker, 0).await;
     broker.send(TOPIC, "a").await;
     assert_eq!(broker.pop(&ASK).await.bodies(), ["a"]);
 }
@@ -193,7 +199,7 @@ async fn a_message_that_becomes_visible_again_wakes_a_waiting_pop_with_both_form
 async fn a_deleted_topic_and_a_stopping_broker_answer_who_waits() {
     let mut broker = TestBroker::to_pop(1, "").await;
     let deleting = async {
-        while waiting(&broker, "-1").await != 1 {}
+        pops_wait(&broker, 1).await;
         ok(broker
             .ask_with(code::DELETE_TOPIC_IN_BROKER, &[("topic", TOPIC)])
             .await);
@@ -204,7 +210,7 @@ async fn a_deleted_topic_and_a_stopping_broker_answer_who_waits() {
     let (client, address) = (broker.client(), broker.address().to_owned());
     let patience = Duration::from_mins(1);
     let (answer, ()) = tokio::join!(client.call(&address, request(&LONG), patience), async {
-        while waiting(&broker, "-1").await != 1 {}
+        pops_wait(&broker, 1).await;
         broker.stop().await;
     });
     assert_eq!(answer.unwrap().code, 210);
@@ -217,7 +223,7 @@ async fn a_reset_wakes_a_waiting_pop() {
     let popped = broker.pop(&ASK).await;
     broker.ack_all(&popped).await;
     let resetting = async {
-        while waiting(&broker, "-1").await != 1 {}
+        pops_wait(&broker, 1).await;
         let fields = [
             ("topic", TOPIC),
             ("group", GROUP),
@@ -245,7 +251,10 @@ async fn woken_pops_that_find_no_room_on_their_connection_take_nothing_and_close
             let answer = client.call(&address, pop, Duration::from_mins(1)).await;
             (group, answer.unwrap())
         });
-        while waiting_of(&broker, group, "-1").await != 1 {}
+        eventually("the pop waits", async || {
+            waiting_of(&broker, group, "-1").await == 1
+        })
+        .await;
     }
     broker.send(TOPIC, &"x".repeat(4_000_000)).await;
     for (group, answer) in pops.join_all().await {
@@ -262,7 +271,7 @@ async fn a_pop_that_was_forbidden_while_it_waited_gets_no_message() {
     for what in ["broker", "topic", "group"] {
         let broker = TestBroker::to_pop(1, "").await;
         let forbidding = async {
-            while waiting(&broker, "-1").await != 1 {}
+            pops_wait(&broker, 1).await;
             let write_only = TopicConfig {
                 perm: 2,
                 ..TopicConfig::named(TOPIC)

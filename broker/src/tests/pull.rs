@@ -8,6 +8,7 @@ use rmq_protocol::{
     header::{PULL_COMMIT_OFFSET, PULL_SUSPEND},
     remoting::{Command, request_code as code, response_code},
 };
+use rmq_testing::eventually;
 
 use super::{TestBroker, ok, pull_header, send_header};
 
@@ -52,7 +53,7 @@ async fn the_first_pull_of_a_group_waits_for_a_message_like_any_other() {
     header.sys_flag |= PULL_SUSPEND;
     header.suspend_timeout_millis = 25_000;
     let sending = async {
-        while broker.runtime("pullThreadPoolQueueSize").await != "1" {}
+        broker.reports("pullThreadPoolQueueSize", "1").await;
         broker.send("T", "now").await
     };
     let (pulled, _) = tokio::join!(broker.pull_as(&header), sending);
@@ -109,12 +110,12 @@ async fn a_consumer_that_waited_through_a_restart_goes_on_at_the_same_address() 
     let pull = Command::request(code::PULL_MESSAGE).with_header(&header);
     let long = Duration::from_mins(1);
     let (answer, ()) = tokio::join!(client.call(&address, pull.clone(), long), async {
-        while !broker
-            .metrics()
-            .contains("\nrocketmq_held_pulls{cluster=\"c\",node_type=\"broker\",node_id=\"b\"} 1\n")
-        {
-            tokio::task::yield_now().await;
-        }
+        eventually("the pull waits", async || {
+            broker.metrics().contains(
+                "\nrocketmq_held_pulls{cluster=\"c\",node_type=\"broker\",node_id=\"b\"} 1\n",
+            )
+        })
+        .await;
         broker.stop().await;
     });
     assert_eq!(
@@ -161,7 +162,7 @@ async fn pulls_woken_beyond_the_room_of_their_connection_ask_again_and_get_the_m
             pulled.bodies.len()
         });
     }
-    while broker.runtime("pullThreadPoolQueueSize").await != "9" {}
+    broker.reports("pullThreadPoolQueueSize", "9").await;
     broker.send("T", &"x".repeat(4_000_000)).await;
     assert_eq!(pulls.join_all().await, [1; 9]);
 }

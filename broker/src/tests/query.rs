@@ -7,6 +7,7 @@ use rmq_protocol::{
     message::{OffsetId, Record},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 
 use super::{TestBroker, ok, refused};
 
@@ -31,7 +32,7 @@ fn bodies(answer: &Command) -> Vec<String> {
 
 /// The key index follows the log in the background: asks until it has come so far.
 async fn found(broker: &TestBroker, query: impl Fn() -> Command, count: usize) -> Vec<String> {
-    loop {
+    eventually("the keys are indexed", async || {
         let answer = broker.call(query()).await;
         let bodies = if answer.code == 0 {
             bodies(&answer)
@@ -40,10 +41,12 @@ async fn found(broker: &TestBroker, query: impl Fn() -> Command, count: usize) -
         };
         if bodies.len() >= count {
             assert!(answer.ext.get("indexLastUpdateTimestamp").is_some());
-            return bodies;
+            return Some(bodies);
         }
         assert!(matches!(answer.code, 0 | 22), "{:?}", answer.remark);
-    }
+        None
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -22,6 +22,7 @@ use rmq_protocol::{
     message::batch::{self, BatchItem},
     remoting::{Command, FLAG_ONEWAY, request_code as code},
 };
+use rmq_testing::{eventually, soon};
 use tempfile::TempDir;
 
 use super::{
@@ -31,7 +32,7 @@ use super::{
     pop_client::{self, ASK, Ask},
     pull_header,
     rebuild::{archive_in, base_of, delete_topic, moment_of, rebuilt},
-    refused, send_header, soon,
+    refused, send_header,
 };
 
 pub(super) const HOLDS_LONG: &str = "quotaHoldMillis=60000\n";
@@ -104,7 +105,10 @@ impl TestBroker {
 
     /// Waits until a quota holds a request.
     pub(super) async fn holds(&self) {
-        while self.usage().await.held_bytes == 0 {}
+        eventually("a send is held", async || {
+            self.usage().await.held_bytes != 0
+        })
+        .await;
     }
 
     pub(super) async fn connection(&self) -> Arc<Connection> {
@@ -321,7 +325,10 @@ async fn held_sends_keep_their_producers_order_and_nothing_else_waits_behind_the
         broker.bodies_from(LONG_DEBT).await,
         ["first", "one-way", "last"]
     );
-    while broker.usage().await.held_bytes > 0 {}
+    eventually("no send is held", async || {
+        broker.usage().await.held_bytes == 0
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -361,12 +368,14 @@ async fn a_held_one_way_send_outlives_its_connection_and_a_stop_while_an_abandon
     ok(start(&conn, Command::request(code::HEART_BEAT).with_body(beat)).await);
     conn.close();
     let group = [("consumerGroup", "G")];
-    while broker
-        .ask_with(code::GET_CONSUMER_LIST_BY_GROUP, &group)
-        .await
-        .code
-        == 0
-    {}
+    eventually("the group is empty", async || {
+        broker
+            .ask_with(code::GET_CONSUMER_LIST_BY_GROUP, &group)
+            .await
+            .code
+            != 0
+    })
+    .await;
     broker.restart().await;
     assert_eq!(broker.bodies_from(LONG_DEBT).await, ["one-way"]);
 }
@@ -418,7 +427,10 @@ async fn long_polls_that_a_message_wakes_wait_for_the_quota_too() {
     broker.holds().await;
     let one = broker.usage().await.held_bytes;
     broker.send("U", "popped").await;
-    while broker.usage().await.held_bytes == one {}
+    eventually("another send is held", async || {
+        broker.usage().await.held_bytes != one
+    })
+    .await;
     broker
         .quota(ConsumerGroup, "G", &[(ReadBytesPerSecond, 1 << 20)])
         .await;

@@ -12,6 +12,7 @@ use rmq_protocol::{
     header::{LIST_TIMERS, LIST_TRANSACTIONS},
     remoting::request_code as code,
 };
+use rmq_testing::eventually;
 use tempfile::TempDir;
 
 use super::{
@@ -250,9 +251,11 @@ async fn queues_whose_records_have_expired_go_on_at_their_offsets() {
     source.let_pass(Duration::from_hours(100));
     // The last file stays, so no file goes while the log is copied.
     let store = &source.shared().store;
-    while store.state().log_files > 1 {
+    eventually("one log file is left", async || {
         ok(source.ask(code::DELETE_EXPIRED_COMMITLOG).await);
-    }
+        store.state().log_files <= 1
+    })
+    .await;
     let base = base_of(&source);
     assert!(base.log_start > 0);
 
@@ -365,7 +368,10 @@ async fn pending_timers_delays_and_transactions_come_back_and_finished_ones_do_n
     let committed = begin(&source, "transaction done", &[]).await;
     ok(source.call(committed.end(COMMIT)).await);
     let open = begin(&source, "transaction open", &[]).await;
-    while pending_timers(&source).await != Some(1) || delay_progress(&source, 1).await != Some(1) {}
+    eventually("timers and delays advance", async || {
+        pending_timers(&source).await == Some(1) && delay_progress(&source, 1).await == Some(1)
+    })
+    .await;
     let late = base_of(&source);
 
     for base in [early, late] {
@@ -373,9 +379,10 @@ async fn pending_timers_delays_and_transactions_come_back_and_finished_ones_do_n
         assert!(broker.folder().join("config/timercheck").exists());
         broker.let_pass(Duration::from_hours(1));
         broker.start_again().await;
-        while pending_timers(&broker).await != Some(0)
-            || delay_progress(&broker, 2).await != Some(1)
-        {}
+        eventually("timers and delays advance", async || {
+            pending_timers(&broker).await == Some(0) && delay_progress(&broker, 2).await == Some(1)
+        })
+        .await;
         let listed = ok(broker
             .ask_with(LIST_TRANSACTIONS, &[("max", "10"), ("abandoned", "false")])
             .await);

@@ -7,9 +7,10 @@ use rmq_protocol::{
     body::{RegisterBrokerBody, TopicConfigWrapper},
     remoting::{Command, request_code as code, response_code},
 };
+use rmq_testing::soon;
 use tokio::{sync::mpsc, task::JoinSet};
 
-use super::{Peer, TestBroker, ok, own_port, soon};
+use super::{Peer, TestBroker, ok, own_port};
 
 /// A registration: is it the whole table, and its topics.
 struct Seen {

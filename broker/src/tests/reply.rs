@@ -8,9 +8,10 @@ use rmq_protocol::{
     message::properties,
     remoting::{Command, request_code as code, response_code},
 };
+use rmq_testing::soon;
 use tokio::{sync::mpsc, task::JoinSet};
 
-use super::{TestBroker, fixture::heartbeat, ok, refused, soon};
+use super::{TestBroker, fixture::heartbeat, ok, refused};
 
 fn reply(asker: &str) -> SendMessageV1<'static> {
     let mut text = Vec::new();

@@ -67,7 +67,7 @@ async fn a_pull_that_waits_hears_of_the_reset_at_once() {
     let broker = TestBroker::with_backlog().await;
     let waiting = broker.pull_for("G", ("T", 0), 3, 25_000);
     let resetting = async {
-        while broker.runtime("pullThreadPoolQueueSize").await != "1" {}
+        broker.reports("pullThreadPoolQueueSize", "1").await;
         ok(broker.call(reset(&[("timestamp", "0")])).await)
     };
     let (pulled, _) = tokio::join!(waiting, resetting);

@@ -9,10 +9,11 @@ use std::{
 };
 
 use rmq_protocol::remoting::{Command, request_code as code, response_code};
+use rmq_testing::eventually;
 use rmq_types::SystemClock;
 use tokio::{sync::Notify, task::JoinSet};
 
-use super::{Peer, TestBroker, refused, send_header, soon};
+use super::{Peer, TestBroker, refused, send_header};
 use crate::{
     Broker, StartError,
     config::{Loaded, parse_properties},
@@ -47,10 +48,8 @@ async fn no_send_that_was_taken_while_the_broker_stops_is_lost() {
             None
         });
     }
-    soon(async {
-        while taken.lock().unwrap().len() < 200 {
-            tokio::task::yield_now().await;
-        }
+    eventually("200 sends succeed", async || {
+        taken.lock().unwrap().len() >= 200
     })
     .await;
     broker.stop().await;
@@ -89,9 +88,7 @@ async fn while_a_name_server_hangs_in_a_stop_sends_are_told_to_go_elsewhere_and_
     broker.topic("T", 1).await;
     broker.group("G").await;
     broker.send("T", "1").await;
-    while broker.probe().ready().is_err() {
-        tokio::task::yield_now().await;
-    }
+    broker.ready().await;
     let mut stop = Box::pin(broker.begin_stop());
     // The stop goes no further until it is awaited again, however slow the computer.
     tokio::select! {

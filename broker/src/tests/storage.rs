@@ -14,8 +14,9 @@ use rmq_protocol::{
     remoting::request_code as code,
 };
 use rmq_store::{DiskAction, FaultHook};
+use rmq_testing::soon;
 
-use super::{TestBroker, ok, soon};
+use super::{TestBroker, ok};
 
 /// Deletes a table's file with its backup and its journal.
 pub(super) fn remove_table(store: &Path, name: &str) {

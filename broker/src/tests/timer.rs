@@ -11,6 +11,7 @@ use rmq_protocol::{
     remoting::{Command, request_code as code},
     timer::{RecallHandle, Slot, TimerCheckpoint},
 };
+use rmq_testing::eventually;
 
 use super::{
     TestBroker, busy::FullDisk, disks::StalledDisk, fixture::Pulled, ok, refused, storage::Volume,
@@ -43,13 +44,12 @@ impl TestBroker {
     }
 
     async fn timers(&self) -> PendingTimers {
-        loop {
+        eventually("the timers are indexed", async || {
             let listed = ok(self.ask_with(LIST_TIMERS, &[("maxNum", "10")]).await);
             let pending = PendingTimers::from_json(&listed.body).unwrap();
-            if pending.unindexed == 0 && pending.buckets[0].count == 0 {
-                return pending;
-            }
-        }
+            (pending.unindexed == 0 && pending.buckets[0].count == 0).then_some(pending)
+        })
+        .await
     }
 
     /// Restarts later, and returns all that queue 0 holds once nothing is overdue.
@@ -219,9 +219,11 @@ async fn a_timer_and_a_recall_outlive_the_log_file_that_held_them() {
         ok(broker.send_to(("T", 1), &"x".repeat(1 << 20), &[]).await);
     }
     assert!(broker.delivered_after(2 * HOUR).await.bodies.is_empty());
-    while broker.runtime("commitLogMinOffset").await == "0" {
+    eventually("the first file is deleted", async || {
         ok(broker.ask(code::DELETE_EXPIRED_COMMITLOG).await);
-    }
+        broker.runtime("commitLogMinOffset").await != "0"
+    })
+    .await;
     ok(broker.recall("T", &after).await);
     let pulled = broker.delivered_after(8 * HOUR).await;
     assert_eq!(pulled.bodies, ["kept"]);
@@ -427,9 +429,11 @@ async fn identical_timers_all_outlive_their_log_file_and_a_rebuild_of_the_index(
         broker.send("U", &"x".repeat(1 << 20)).await;
     }
     broker.delivered_after(2 * HOUR).await;
-    while broker.runtime("commitLogMinOffset").await == "0" {
+    eventually("the first file is deleted", async || {
         ok(broker.ask(code::DELETE_EXPIRED_COMMITLOG).await);
-    }
+        broker.runtime("commitLogMinOffset").await != "0"
+    })
+    .await;
     broker.stop().await;
     std::fs::remove_dir_all(broker.folder().join("timerindex")).unwrap();
     broker.start_again().await;
@@ -452,7 +456,7 @@ async fn a_new_topic_gets_no_timer_or_delayed_message_of_a_deleted_one_of_that_n
         assert_eq!(broker.timers().await.total(), 1, "{body}");
     }
     broker.delivered_after(2 * HOUR).await;
-    while broker.runtime("scheduleMessageOffset_1").await != "2,2" {}
+    broker.reports("scheduleMessageOffset_1", "2,2").await;
     assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["new", "new"]);
 }
 

@@ -243,7 +243,7 @@ async fn a_pull_that_waits_is_answered_when_its_topic_is_deleted() {
     broker.topic("T", 1).await;
     let waiting = broker.pull_for("G", ("T", 0), 0, 25_000);
     let deleting = async {
-        while broker.runtime("pullThreadPoolQueueSize").await != "1" {}
+        broker.reports("pullThreadPoolQueueSize", "1").await;
         ok(broker
             .ask_with(code::DELETE_TOPIC_IN_BROKER, &[("topic", "T")])
             .await)

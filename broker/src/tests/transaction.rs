@@ -14,13 +14,14 @@ use rmq_protocol::{
     remoting::{Command, request_code as code},
 };
 use rmq_store::{MessageStore, NoListener, StoreOptions};
+use rmq_testing::{eventually, soon};
 use rmq_types::{CommitLogOffset, SystemClock, system::TRANS_OP_HALF_TOPIC};
 use tokio::sync::mpsc;
 
 use super::{
     TestBroker,
     fixture::{PATIENCE, heartbeat},
-    ok, refused, send_header, soon,
+    ok, refused, send_header,
     storage::Volume,
 };
 
@@ -329,11 +330,10 @@ async fn an_undecided_transaction_is_abandoned_and_can_be_resumed() {
     let open = list(&broker, false).await.transactions.remove(0);
     let mut producer = Producer::join(&broker).await;
     assert_eq!(producer.asked().await, (half.clone(), 2));
-    let abandoned = loop {
-        if let Some(found) = list(&broker, true).await.transactions.pop() {
-            break found;
-        }
-    };
+    let abandoned = eventually("the transaction is abandoned", async || {
+        list(&broker, true).await.transactions.pop()
+    })
+    .await;
     refused(&broker.call(half.end(COMMIT)).await, 604, "abandoned");
     ok(broker
         .ask_body(
@@ -438,9 +438,11 @@ async fn an_open_transaction_outlives_the_log_file_that_held_it() {
         for _ in 0..4 {
             broker.send("U", &"x".repeat(1 << 20)).await;
         }
-        while broker.runtime("commitLogMinOffset").await == first {
+        eventually("the first file is deleted", async || {
             ok(broker.ask(code::DELETE_EXPIRED_COMMITLOG).await);
-        }
+            broker.runtime("commitLogMinOffset").await != first
+        })
+        .await;
         broker.kill();
         broker.start_again().await;
         assert_eq!(list(&broker, false).await.transactions.len(), 2);

@@ -9,9 +9,10 @@ use rmq_protocol::{
     header::{ADD_CONTROLLER, REMOVE_CONTROLLER},
     remoting::{Command, request_code, response_code},
 };
+use rmq_testing::eventually;
 use tempfile::TempDir;
 
-use super::rig::{Rig, WITHIN, eventually};
+use super::rig::{Rig, WITHIN};
 use crate::handler::class_of;
 
 const OPEN: &[i32] = &[1004, 1005, 1006];
@@ -65,7 +66,7 @@ async fn assert_replicates(rig: &Rig) {
             .map(|it| it.probe().figures())
     };
     let newest = all().map(|it| it.applied).max().unwrap();
-    eventually("all apply the change", || {
+    eventually("all apply the change", async || {
         all().all(|it| it.votes && it.applied >= newest)
     })
     .await;

@@ -5,8 +5,9 @@ use rmq_protocol::{
     header::{DecodeHeader, ElectMasterResponse},
     remoting::{Command, request_code, response_code},
 };
+use rmq_testing::eventually;
 
-use super::rig::{FakeBroker, GROUP, Rig, WITHIN, alter, elect, eventually};
+use super::rig::{FakeBroker, GROUP, Rig, WITHIN, alter, elect};
 
 /// A group of two in one set; the first is master.
 async fn pair(rig: &Rig) -> (FakeBroker, FakeBroker) {
@@ -99,7 +100,7 @@ async fn a_change_of_leader_keeps_the_master_and_followers_say_who_leads() {
     let second = rig.leader().await;
     assert_ne!(first, second);
     let follower = 3 - first - second;
-    eventually("the follower knows the leader", || {
+    eventually("the follower knows the leader", async || {
         rig.controllers[follower]
             .as_ref()
             .unwrap()

@@ -21,14 +21,13 @@ use rmq_protocol::{
     },
     remoting::{Command, request_code, response_code},
 };
+use rmq_testing::eventually;
 use rmq_types::SystemClock;
 use tempfile::TempDir;
 
 use crate::{Controller, ControllerOptions, Peer, StartError};
 
 pub(super) const WITHIN: Duration = Duration::from_secs(10);
-/// Far more than anything takes; a failure, not a measurement.
-const PATIENCE: Duration = Duration::from_mins(1);
 
 pub(super) struct Rig {
     ports: Vec<ReservedPort>,
@@ -73,7 +72,7 @@ impl Rig {
 
     pub(super) async fn restart(&mut self, id: usize) {
         self.controllers[id].take().unwrap().shutdown().await;
-        eventually("its file is released", || self.try_start(id).is_ok()).await;
+        eventually("its file is released", async || self.try_start(id).is_ok()).await;
     }
 
     fn try_start(&mut self, id: usize) -> Result<(), StartError> {
@@ -104,53 +103,25 @@ impl Rig {
 
     /// The controller that leads, once one does.
     pub(super) async fn leader(&self) -> usize {
-        let mut found = None;
-        eventually("a controller leads", || {
-            let leads =
-                |c: &Option<Controller>| c.as_ref().is_some_and(|c| c.probe().figures().leads);
-            found = self.controllers.iter().position(leads);
-            found.is_some()
-        })
-        .await;
-        found.unwrap()
+        let leads = |it: &Option<Controller>| it.iter().any(|it| it.probe().figures().leads);
+        let leader = async || self.controllers.iter().position(leads);
+        eventually("a controller leads", leader).await
     }
 
     /// Asks whoever leads, until somebody does.
     pub(super) async fn ask(&self, command: Command) -> Command {
-        let ask = async {
-            loop {
-                let leader = self.leader().await;
-                let answer = self
-                    .client
-                    .call(&self.address(leader), command.clone(), WITHIN)
-                    .await;
-                match answer {
-                    Ok(answer)
-                        if answer.code != response_code::CONTROLLER_NOT_LEADER
-                            && answer.code != response_code::SYSTEM_BUSY =>
-                    {
-                        return answer;
-                    }
-                    _ => tokio::time::sleep(Duration::from_millis(20)).await,
-                }
-            }
-        };
-        tokio::time::timeout(PATIENCE, ask)
-            .await
-            .expect("no answer")
+        use response_code::{CONTROLLER_NOT_LEADER, SYSTEM_BUSY};
+        eventually("the leader answers", async || {
+            let leader = self.address(self.leader().await);
+            let answer = self
+                .client
+                .call(&leader, command.clone(), WITHIN)
+                .await
+                .ok();
+            answer.filter(|it| ![CONTROLLER_NOT_LEADER, SYSTEM_BUSY].contains(&it.code))
+        })
+        .await
     }
-}
-
-pub(super) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
-    let poll = async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    assert!(
-        tokio::time::timeout(PATIENCE, poll).await.is_ok(),
-        "never: {what}"
-    );
 }
 
 /// A broker as the controllers see one. Its connections are its own, as a process' are.
@@ -226,18 +197,10 @@ impl FakeBroker {
 
     /// Beats until the lease is as wanted.
     pub(super) async fn beat_until(&self, rig: &Rig, lease: bool) {
-        let beat = async {
-            loop {
-                let leader = rig.leader().await;
-                if self.beat(&rig.address(leader), 0).await == Some(lease) {
-                    return;
-                }
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        tokio::time::timeout(PATIENCE, beat)
-            .await
-            .expect("no such lease");
+        eventually("the lease is as wanted", async || {
+            self.beat(&rig.address(rig.leader().await), 0).await == Some(lease)
+        })
+        .await;
     }
 }
 

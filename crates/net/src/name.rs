@@ -115,9 +115,10 @@ mod tests {
         let again = name.ask(move || Ok(answer)).await.unwrap();
         assert_eq!(again, first, "a second look-up began beside one that hangs");
         answers.send(second.clone()).unwrap();
-        while name.ask(fails).await.unwrap() != second {
-            tokio::task::yield_now().await;
-        }
+        rmq_testing::eventually("the new address is known", async || {
+            name.ask(fails).await.unwrap() == second
+        })
+        .await;
         let gone = || Err(io::Error::other(NO_SUCH_NAME[0]));
         name.ask(gone).await.unwrap_err();
         name.ask(fails).await.unwrap_err();

@@ -9,6 +9,7 @@ use crate::common::{
 use rmq_protocol::body::SubscriptionGroupConfig;
 use rmq_proxy::proto::v2::{self, Code, FilterExpression, FilterType};
 use rmq_proxy::{Clocks, Options, Proxy, RemotingPort, Upstream};
+use rmq_testing::eventually;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -203,9 +204,7 @@ async fn messages_of_a_client_that_went_away_while_it_waited_are_given_back() {
         text.contains(&format!("rocketmq_proxy_receives_waiting {waiting}\n"))
     };
     // The gateway hears of it by its socket.
-    while !waits(0) {
-        tokio::task::yield_now().await;
-    }
+    eventually("no receive waits", async || waits(0)).await;
     stage
         .fake
         .set(|state| state.waiting.push_back(record(3, "", b"late")));
@@ -238,9 +237,10 @@ async fn a_stream_that_stands_still_loses_the_messages_that_it_has_not_begun_to_
         }
     };
     assert_eq!(end.code(), tonic::Code::DeadlineExceeded);
-    while delivery_bytes(&stage) > 0 {
-        tokio::task::yield_now().await;
-    }
+    eventually("the memory is released", async || {
+        delivery_bytes(&stage) == 0
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -259,9 +259,10 @@ async fn the_last_message_of_a_stream_takes_room_until_it_is_written_or_its_stre
     let refused = received(&mut stage.client, call(receive("g", "t"))).await;
     assert_eq!(refused.unwrap().code(), Code::TooManyRequests);
     drop(stream);
-    while delivery_bytes(&stage) > 0 {
-        tokio::task::yield_now().await;
-    }
+    eventually("the memory is released", async || {
+        delivery_bytes(&stage) == 0
+    })
+    .await;
     one_message(&mut stage, false).await;
 }
 

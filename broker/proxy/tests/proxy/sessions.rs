@@ -4,6 +4,7 @@ use crate::common::{Client, Stage, call, connect, consumer, named, receive, rece
 use rmq_proxy::proto::v2::settings::PubSub;
 use rmq_proxy::proto::v2::telemetry_command::Command;
 use rmq_proxy::proto::v2::{self, ClientType, Code, Settings, TelemetryCommand};
+use rmq_testing::eventually;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -194,9 +195,7 @@ async fn a_stop_ends_streams_and_waiting_receives_and_frees_the_port() {
     let receive = received(&mut waiting, call(receive("g", "t")));
     let stop = async {
         stage.fake.until(|state| state.pops_now == 1).await;
-        while probe.ready().is_err() {
-            tokio::task::yield_now().await;
-        }
+        eventually("it is ready", async || probe.ready().is_ok()).await;
         let stop = stage.proxy.shutdown();
         let end = async {
             let answer = stream.answers.message().await;

@@ -9,7 +9,7 @@ mod quotas;
 mod teams;
 mod users;
 
-use std::{ops::Deref, time::Duration};
+use std::ops::Deref;
 
 use rmq_auth::Credentials;
 use rmq_net::{
@@ -22,7 +22,7 @@ use rmq_protocol::{
 };
 use tempfile::TempDir;
 
-use super::{TestBroker, fixture::PATIENCE, ok, pull_header, send_header, soon};
+use super::{TestBroker, fixture::PATIENCE, ok, pull_header, send_header};
 
 pub(super) const PASSWORD: &str = "correct-horse";
 const KEY: &str = "the first key, which is long enough";
@@ -132,16 +132,6 @@ impl TestBroker {
             .unwrap();
         line.rsplit(' ').next().unwrap().parse().unwrap()
     }
-}
-
-async fn until(condition: impl Fn() -> bool) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(20));
-    soon(async {
-        while !condition() {
-            ticks.tick().await;
-        }
-    })
-    .await;
 }
 
 pub(super) fn anonymous() -> Client {

@@ -13,6 +13,7 @@ use rmq_protocol::{
     header::{GET_QUOTA_USAGE, LIST_QUOTAS},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 
 use super::{PASSWORD, Secured, login, pull, send, user_request};
 use crate::tests::{
@@ -98,9 +99,10 @@ async fn a_connection_too_many_neither_sends_nor_reads_until_another_one_closes(
     ok(broker.call_as(&second, beat).await);
     assert_eq!(broker.usage_of("app", Connections).await.used as u64, 1);
     first.connection(broker.address()).await.unwrap().close();
-    while broker.call_as(&second, send("T")).await.code != 0 {
-        broker.now();
-    }
+    eventually("the second client may send", async || {
+        broker.call_as(&second, send("T")).await.code == 0
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

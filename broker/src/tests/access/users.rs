@@ -7,10 +7,10 @@ use rmq_protocol::{
     header::PULL_SUSPEND,
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 
 use super::{
-    INNER, KEY, PASSWORD, Secured, acl_request, login, pull, send, until, user_request,
-    with_password,
+    INNER, KEY, PASSWORD, Secured, acl_request, login, pull, send, user_request, with_password,
 };
 use crate::tests::{TestBroker, fixture::PATIENCE, ok, pull_header, refused};
 
@@ -104,7 +104,10 @@ async fn the_old_password_works_until_the_overlap_ends() {
         ok(broker.call_as(&new, send("T")).await);
     }
     broker.let_pass(Duration::from_hours(2));
-    until(|| broker.series("rocketmq_auth_revoked_connections_total") == 1).await;
+    eventually("the connection is revoked", async || {
+        broker.series("rocketmq_auth_revoked_connections_total") == 1
+    })
+    .await;
     refused(
         &broker.call_as(&login("app", PASSWORD), send("T")).await,
         16,
@@ -120,7 +123,10 @@ async fn keys_rotate_without_a_restart_and_a_wrong_key_loses_nothing() {
     secured.user("app", &["*=Pub"]).await;
     let file = secured.folder().join("config/users.json");
     secured.secrets.write_keys(NEXT);
-    until(|| secured.series("rocketmq_auth_key_reload_failing") == 1).await;
+    eventually("the key fails to reload", async || {
+        secured.series("rocketmq_auth_key_reload_failing") == 1
+    })
+    .await;
     ok(secured.call_as(&login("app", PASSWORD), send("T")).await);
 
     secured.broker.restart().await;
@@ -133,7 +139,10 @@ async fn keys_rotate_without_a_restart_and_a_wrong_key_loses_nothing() {
 
     let before = fs::read(&file).unwrap();
     secured.secrets.write_keys(&format!("{NEXT}\n{KEY}\n"));
-    until(|| fs::read(&file).is_ok_and(|now| now != before)).await;
+    eventually("the file is rewritten", async || {
+        fs::read(&file).is_ok_and(|now| now != before)
+    })
+    .await;
     // A byte order mark is not part of the key.
     secured.secrets.write_keys(&format!("\u{feff}{NEXT}\r\n"));
     secured.broker.restart().await;

@@ -20,12 +20,14 @@ use rmq_protocol::{
         },
     },
 };
+use rmq_testing::eventually;
 
 use super::{
     FillingDisk,
     rig::{FILE, TestArchive, flush, status_when},
     set,
 };
+use crate::tests::fixture::Pulled;
 use crate::tests::{
     TestBroker, ok,
     pop_client::{ASK, Ask},
@@ -68,18 +70,21 @@ pub(in crate::tests) async fn move_to_archive(broker: &TestBroker) {
     let end = broker.shared().store.max_offset().get();
     add_file(broker).await;
     broker.let_pass(Duration::from_hours(100));
-    while broker.clean().await < end {
+    eventually("the archived files are deleted", async || {
         flush(broker).await;
-    }
+        broker.clean().await >= end
+    })
+    .await;
 }
 
 /// What a consumer gets that pulls `T` from `header`'s offset to the end, and asks again after an error.
 async fn pull_to_end(broker: &TestBroker, mut header: PullMessage<'_>) -> Vec<i64> {
     let mut all = Vec::new();
     loop {
-        let pulled = broker.pull_as(&header).await;
+        let is_read = |it: &Pulled| it.answer.code != SERVICE_NOT_AVAILABLE;
+        let pull = async || Some(broker.pull_as(&header).await).filter(is_read);
+        let pulled = eventually("the bucket is read", pull).await;
         match pulled.answer.code {
-            SERVICE_NOT_AVAILABLE => continue,
             0 | PULL_RETRY_IMMEDIATELY => all.extend(numbers(&pulled.bodies)),
             _ => return all,
         }
@@ -98,12 +103,11 @@ pub(in crate::tests) async fn ask(
     fields: &[(&'static str, &str)],
 ) -> Command {
     let fields = [&[("topic", "T"), ("queueId", "0")], fields].concat();
-    loop {
+    eventually("the bucket is read", async || {
         let response = broker.ask_with(code, &fields).await;
-        if response.code != SERVICE_NOT_AVAILABLE {
-            return response;
-        }
-    }
+        (response.code != SERVICE_NOT_AVAILABLE).then_some(response)
+    })
+    .await
 }
 
 pub(in crate::tests) fn number(response: &Command, name: &str) -> i64 {
@@ -140,12 +144,11 @@ async fn tiered() -> (TestArchive, TestBroker) {
 
 /// The log offset and the store time of a message.
 async fn place_of(broker: &TestBroker, offset: i64) -> (String, i64) {
-    loop {
+    eventually("the message is read", async || {
         let pulled = broker.pull("G", ("T", 0), offset).await;
-        if let Some(at) = pulled.offsets.first() {
-            return (at.to_string(), pulled.stored_at[0]);
-        }
-    }
+        Some((pulled.offsets.first()?.to_string(), pulled.stored_at[0]))
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -363,12 +366,11 @@ async fn a_popped_message_that_is_no_longer_cached_comes_again_and_becomes_a_dea
     };
     assert_eq!(numbers(&[&again.body]), [0]);
     ok(broker.change(&again, 0).await.0);
-    let dead = loop {
+    let dead = eventually("the dead letter arrives", async || {
         let pulled = broker.pull_for("G", ("%DLQ%G", 0), 0, 1000).await;
-        if !pulled.bodies.is_empty() {
-            break pulled.bodies;
-        }
-    };
+        Some(pulled.bodies).filter(|it| !it.is_empty())
+    })
+    .await;
     assert_eq!(numbers(&dead), [0]);
 }
 
@@ -392,9 +394,10 @@ async fn while_the_bucket_is_away_only_its_readers_wait_and_none_is_moved() {
     send_numbers(&broker, 110..111).await;
     assert_eq!(pull_from(&broker, 100).await, list(100..111));
     ok(broker.ask_with(code::GET_TOPIC_STATS_INFO, &queue).await);
-    while metric(&broker, "failures_total") == 0 {
-        tokio::task::yield_now().await;
-    }
+    eventually("a read fails", async || {
+        metric(&broker, "failures_total") != 0
+    })
+    .await;
 
     let (all, popped, ()) = tokio::join!(pull_from(&broker, 0), broker.pop_waiting(&ASK), async {
         archive.bring_back();
@@ -418,7 +421,10 @@ async fn a_recorded_gap_is_skipped_and_counted() {
     add_file(&broker).await;
     disk.0.store(100, Ordering::SeqCst);
     set(&broker, "archiveWhenFull=Gap").await;
-    while broker.clean().await < end {}
+    eventually("the archived files are deleted", async || {
+        broker.clean().await >= end
+    })
+    .await;
     disk.0.store(0, Ordering::SeqCst);
     set(&broker, "archiveWhenFull=Gap").await;
     send_numbers(&broker, 100..110).await;
@@ -438,12 +444,14 @@ async fn a_missing_object_is_named_and_its_readers_wait() {
     let folder = archive.url().replace("file://", "") + "/c/first/b/compacted";
     std::fs::remove_dir_all(folder).unwrap();
     broker.start_again().await;
-    while metric(&broker, "failures_total") == 0 {
+    eventually("a read fails", async || {
         assert_eq!(
             broker.pull("G", ("T", 0), 0).await.answer.code,
             SERVICE_NOT_AVAILABLE
         );
-    }
+        metric(&broker, "failures_total") != 0
+    })
+    .await;
     let pulled = broker.pull("G", ("T", 0), 0).await;
     refused(&pulled.answer, SERVICE_NOT_AVAILABLE, "is missing");
     assert_eq!(metric(&broker, "skipped_messages_total"), 0);
@@ -460,10 +468,12 @@ async fn a_reader_goes_on_after_compaction_has_replaced_the_objects_of_its_catal
         "archiveRecoveryWindowMillis=1000\narchiveGraceMillis=0",
     )
     .await;
-    while first.exists() {
+    eventually("the first file is deleted", async || {
         broker.let_pass(Duration::from_secs(2));
         flush(&broker).await;
-    }
+        !first.exists()
+    })
+    .await;
     all.extend(pull_from(&broker, all.len() as i64).await);
     assert_eq!(all, list(0..110));
     assert_eq!(metric(&broker, "skipped_messages_total"), 0);

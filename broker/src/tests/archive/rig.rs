@@ -1,6 +1,6 @@
 //! An archive in a folder, read as a restore reads it.
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{fs, path::PathBuf};
 
 use rmq_archive::{Catalogue, Head, Object, Piece, Place};
 use rmq_bucket::{Bucket, BucketSettings};
@@ -8,10 +8,11 @@ use rmq_protocol::{
     body::ArchiveStatus,
     header::{FLUSH_ARCHIVE, GET_ARCHIVE_STATUS},
 };
+use rmq_testing::eventually;
 use rmq_types::CommitLogOffset;
 use tempfile::TempDir;
 
-use crate::tests::{TestBroker, ok, soon};
+use crate::tests::{TestBroker, ok};
 
 /// The size of a log file.
 pub(in crate::tests) const FILE: u64 = 65_536;
@@ -184,29 +185,16 @@ pub(in crate::tests) async fn status_when(
     broker: &TestBroker,
     accept: impl Fn(&ArchiveStatus) -> bool,
 ) -> ArchiveStatus {
-    soon(async {
-        let mut tick = tokio::time::interval(Duration::from_millis(20));
-        loop {
-            tick.tick().await;
-            let status = ask(broker, GET_ARCHIVE_STATUS).await;
-            if accept(&status) {
-                return status;
-            }
-        }
-    })
-    .await
+    let fits = async || Some(ask(broker, GET_ARCHIVE_STATUS).await).filter(&accept);
+    eventually("the archive's status fits", fits).await
 }
 
 /// Waits until the whole log is archived, a snapshot included.
 pub(in crate::tests) async fn flush(broker: &TestBroker) -> ArchiveStatus {
-    soon(async {
-        loop {
-            let status = ask(broker, FLUSH_ARCHIVE).await;
-            let end = broker.shared().store.max_offset().get();
-            if status.archived_offset == end && status.window.is_some() {
-                return status;
-            }
-        }
+    eventually("the whole log is archived", async || {
+        let status = ask(broker, FLUSH_ARCHIVE).await;
+        let end = broker.shared().store.max_offset().get();
+        (status.archived_offset == end && status.window.is_some()).then_some(status)
     })
     .await
 }

@@ -7,6 +7,7 @@ use rmq_protocol::{
     header::{GET_ARCHIVE_STATUS, SEAL_ARCHIVE, UNSEAL_ARCHIVE},
     remoting::{request_code as code, response_code::SERVICE_NOT_AVAILABLE},
 };
+use rmq_testing::eventually;
 
 use super::{Group, durability::PAIR, repair::whole_log::force};
 use crate::tests::{
@@ -63,17 +64,19 @@ async fn a_replica_deletes_only_the_files_that_its_master_has_archived() {
         ok(replica.ask(code::DELETE_EXPIRED_COMMITLOG).await);
         replica.shared().store.min_offset().get()
     };
-    group
-        .until(async || (start().await >= archived).then_some(()))
-        .await;
+    eventually("the archived files are deleted", async || {
+        start().await >= archived
+    })
+    .await;
     assert_eq!(start().await, archived);
     assert!(!ask(replica, GET_ARCHIVE_STATUS).await.is_uploading);
 
     archive.bring_back();
     flush(master).await;
-    group
-        .until(async || (start().await >= archived + 3 * FILE).then_some(()))
-        .await;
+    eventually("the archived files are deleted", async || {
+        start().await >= archived + 3 * FILE
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -104,7 +107,7 @@ async fn a_group_is_not_sealed_while_a_member_would_ignore_it() {
     let group = pair(&archive, "archiveUrl=").await;
     let role = &group.brokers[0].shared().role;
     let lacks_it = async || role.require(crate::shared::Capability::Archive).err();
-    group.until(lacks_it).await;
+    eventually("the group cannot archive", lacks_it).await;
     let response = group.brokers[0].ask(SEAL_ARCHIVE).await;
     refused(&response, SERVICE_NOT_AVAILABLE, "finish the rollout");
     group.send("T", "still open").await;
@@ -130,9 +133,9 @@ async fn objects_that_no_moment_of_the_window_needs_are_deleted() {
     let is_deleted = async || {
         master.let_pass(Duration::from_secs(2));
         flush(master).await;
-        (!first.exists()).then_some(())
+        !first.exists()
     };
-    group.until(is_deleted).await;
+    eventually("the first file is deleted", is_deleted).await;
     let line = archive.head().await.line;
     assert!(line.start > 0 && line.gaps.is_empty());
     assert_eq!(archive.pieces().await[0].0, line.start);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rmq_protocol::remoting::request_code as code;
+use rmq_testing::eventually;
 
 use super::{Group, durability::PAIR, popping::buffers_none};
 use crate::tests::{
@@ -31,9 +32,9 @@ async fn late_pair(archive: &TestArchive) -> Group {
     assert_eq!(group.in_sync(1).await, 0);
     let knows_end = async || {
         let max = ask(&group.brokers[1], code::GET_MAX_OFFSET, &[]).await;
-        (number(&max, "offset") == 100).then_some(())
+        number(&max, "offset") == 100
     };
-    group.until(knows_end).await;
+    eventually("the replica knows the queue's end", knows_end).await;
     group
 }
 
@@ -54,9 +55,9 @@ async fn a_new_member_serves_a_queue_of_which_it_has_copied_nothing() {
     );
     let is_named = async || {
         let answer = master.pull("G", ("T", 0), 0).await.answer;
-        (answer.code == 0 && number(&answer, "suggestWhichBrokerId") != 0).then_some(())
+        answer.code == 0 && number(&answer, "suggestWhichBrokerId") != 0
     };
-    group.until(is_named).await;
+    eventually("the master suggests a replica", is_named).await;
 
     group.send("T", "100").await;
     group.has_all(1, "T", 100..101).await;
@@ -68,8 +69,8 @@ async fn a_successor_continues_pops_from_the_archive_and_brings_back_what_was_in
     let archive = TestArchive::new();
     let mut group = late_pair(&archive).await;
     let first = group.brokers[0].pop_waiting(&Ask { max: 1, ..ASK }).await;
-    let is_recorded = async || buffers_none(&group.brokers[0]).then_some(());
-    group.until(is_recorded).await;
+    let is_recorded = async || buffers_none(&group.brokers[0]);
+    eventually("the pops are recorded", is_recorded).await;
     let (response, in_flight) = group.brokers[0].change(&first.messages[0], 700_000).await;
     ok(response);
     group

@@ -11,9 +11,7 @@ async fn no_member_serves_a_topic_that_was_deleted_meanwhile_and_a_successor_kee
     let lines = format!("allAckInSyncStateSet=true\n{}", cluster.lines);
     let mut group = Group::start(2, &lines, &[]).await;
     let first = group.in_sync(1).await;
-    group
-        .until(async || group.brokers[first].probe().ready().ok())
-        .await;
+    group.brokers[first].ready().await;
     group.brokers[first].topic("T", 1).await;
     group.send("T", "deleted").await;
     for member in [1 - first, first] {
@@ -26,9 +24,7 @@ async fn no_member_serves_a_topic_that_was_deleted_meanwhile_and_a_successor_kee
     }
 
     let master = group.in_sync(1).await;
-    group
-        .until(async || group.brokers[master].probe().ready().ok())
-        .await;
+    group.brokers[master].ready().await;
     assert!(!has(&group.brokers[master], "T"));
     group.brokers[master].topic("T", 1).await;
     group.brokers[master].stop().await;

@@ -11,11 +11,12 @@ use rmq_protocol::{
     header::ElectMaster,
     remoting::{Command, request_code as code, response_code},
 };
+use rmq_testing::{eventually, soon};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
 use super::{
-    super::{Peer, disks::DeadDisk, soon},
+    super::{Peer, disks::DeadDisk},
     Group,
 };
 
@@ -34,7 +35,7 @@ pub(super) async fn pair(seeds: &[(&str, &str)]) -> Group {
         let record: rmq_replica::Record = serde_json::from_slice(&fs::read(&file).ok()?).ok()?;
         (record.members.len() == 2).then_some(())
     };
-    group.until(knows_both).await;
+    eventually("both members are recorded", knows_both).await;
     group
 }
 
@@ -48,7 +49,7 @@ pub(super) async fn told(group: &Group, accept: impl Fn(&ReplicasInfo) -> bool) 
             .replicas_info_table;
         groups.remove("b").filter(&accept)
     };
-    group.until(ask).await
+    eventually("the group's state fits", ask).await
 }
 
 fn member_that_is(info: &ReplicasInfo, trust: LogTrust) -> Option<i64> {
@@ -122,9 +123,9 @@ async fn a_master_that_served_without_controllers_is_adopted_by_ones_that_lost_t
         let away = |line: &str| {
             line.starts_with("rocketmq_replication_controllers_reachable") && line.ends_with(" 0")
         };
-        page.lines().any(away).then_some(())
+        page.lines().any(away)
     };
-    group.until(page).await;
+    eventually("no controller is reachable", page).await;
     group.send_all("T", 5..10).await;
     group.wipe_controller();
     group.start_controller().await;
@@ -172,7 +173,7 @@ async fn an_empty_broker_does_not_start_a_group_that_empty_controllers_have_forg
         let answer = group.ask_controller(forget.clone()).await?;
         (answer.code == response_code::SUCCESS).then_some(())
     };
-    group.until(forgotten).await;
+    eventually("the member is forgotten", forgotten).await;
     assert_eq!(group.in_sync(1).await, 1);
     group.has_all(1, "T", 0..5).await;
 }

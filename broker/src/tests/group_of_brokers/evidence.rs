@@ -3,6 +3,7 @@
 use std::fs;
 
 use rmq_protocol::body::{ReplicasInfo, WaitCause};
+use rmq_testing::eventually;
 use tempfile::TempDir;
 
 use super::{
@@ -125,7 +126,7 @@ async fn members_that_restart_on_full_volumes_get_one_master_that_serves_reads()
         }
         None
     };
-    let master = group.until(leads).await;
+    let master = eventually("a broker leads", leads).await;
     let epoch = told(&group, |_| true).await.master_epoch;
     group.has_all(master, "T", 0..5).await;
     assert_ne!(group.try_send(master, "T", "refused").await, Some(0));

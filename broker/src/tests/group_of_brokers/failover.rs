@@ -4,6 +4,7 @@ use rmq_protocol::{
     body::{DelayOffsets, EpochEntryCache, TopicConfig},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 
 use super::{
     super::{ok, pull_header, send_header},
@@ -46,9 +47,10 @@ async fn a_former_master_comes_back_as_a_replica_with_the_same_log() {
         let starts = starts.map(|entry| (entry.epoch, entry.start_offset));
         (starts.collect::<Vec<_>>(), cache.max_offset)
     };
-    group
-        .until(async || (epochs(first).await == epochs(second).await).then_some(()))
-        .await;
+    eventually("the epochs agree", async || {
+        epochs(first).await == epochs(second).await
+    })
+    .await;
     group.stop().await;
 }
 
@@ -62,12 +64,11 @@ async fn a_replica_writes_down_which_delayed_messages_were_delivered() {
     ok(delayed.await);
     let folder = group.brokers[1 - master].folder();
     let file = folder.join("config/delayOffset.json");
-    group
-        .until(async || {
-            let kept = DelayOffsets::from_json(&std::fs::read(&file).ok()?).ok()?;
-            (kept.offset_table.get(&1) == Some(&1)).then_some(())
-        })
-        .await;
+    eventually("the delay offset is saved", async || {
+        let kept = DelayOffsets::from_json(&std::fs::read(&file).ok()?).ok()?;
+        (kept.offset_table.get(&1) == Some(&1)).then_some(())
+    })
+    .await;
     group.stop().await;
 }
 
@@ -93,9 +94,10 @@ async fn what_a_group_committed_is_there_after_a_failover() {
         let answer = group.ask(broker, ask).await?;
         answer.ext.get("offset").map(str::to_owned)
     };
-    group
-        .until(async || stored(other).await.filter(|offset| offset == "7"))
-        .await;
+    eventually("the offset is saved", async || {
+        stored(other).await.filter(|offset| offset == "7")
+    })
+    .await;
     group.brokers[first].kill();
     assert_eq!(group.master().await, other);
     assert_eq!(stored_at(&group, other).await, "7");
@@ -150,7 +152,7 @@ pub(super) async fn placed(group: &Group, broker: usize, topic: &str) -> i64 {
     let command = Command::request(code::SEND_MESSAGE_V2)
         .with_header(&send_header((topic, 0)))
         .with_body("x");
-    let answer = group.until(async || {
+    let answer = eventually("the request succeeds", async || {
         let answer = group.ask(broker, command.clone()).await?;
         (answer.code == 0).then_some(answer)
     });
@@ -189,7 +191,7 @@ async fn a_queue_whose_messages_a_new_replica_never_got_goes_on_where_its_reader
         let answer = group.ask(1, ask).await?;
         (answer.ext.get("offset")? == "5").then_some(())
     };
-    group.until(committed).await;
+    eventually("the replica has the offset", committed).await;
     group.brokers[0].kill();
     assert_eq!(group.master().await, 1);
     assert_eq!(placed(&group, 1, "Old").await, 5);

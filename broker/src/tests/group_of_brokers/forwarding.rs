@@ -16,12 +16,11 @@ use rmq_protocol::{
     remoting::{Command, FLAG_ONEWAY, request_code as code, response_code},
 };
 use rmq_store::{DiskAction, FaultHook};
+use rmq_testing::{eventually, soon};
 use tokio::{sync::mpsc, task::JoinSet};
 
 use super::{
-    super::{
-        TestBroker, fixture::heartbeat, ok, own_port, pull_header, refused, send_header, soon,
-    },
+    super::{TestBroker, fixture::heartbeat, ok, own_port, pull_header, refused, send_header},
     Group,
     pop_handover::switch_over,
 };
@@ -46,9 +45,7 @@ async fn running(members: usize, lines: &str) -> (Group, usize) {
     let lines = format!("allAckInSyncStateSet=true\n{lines}");
     let group = Group::start(members, &lines, &[]).await;
     let master = group.in_sync(members as i32 - 1).await;
-    group
-        .until(async || group.brokers[master].probe().ready().ok())
-        .await;
+    group.brokers[master].ready().await;
     group.brokers[master].topic("T", 1).await;
     group.brokers[master].group("G").await;
     (group, master)
@@ -98,7 +95,7 @@ fn requests(broker: &TestBroker, outcome: &str) -> u64 {
 
 async fn holds_requests(group: &Group, broker: usize) {
     let pending = || metric(&group.brokers[broker], "rocketmq_forward_pending_bytes", "");
-    group.until(async || (pending() > 0).then_some(())).await;
+    eventually("requests are held", async || pending() > 0).await;
 }
 
 async fn fence(master: &TestBroker, millis: i64) {
@@ -203,11 +200,11 @@ async fn held_requests_of_a_closed_connection_are_dropped_unless_they_are_one_wa
     let status = Command::request(code::GET_BROKER_HA_STATUS);
     ok(conn.call(status, WITHIN).await.unwrap());
     drop(client);
-    let is_forgotten = || metric(broker, "rocketmq_forward_connections", "") == 0;
-    group.until(async || is_forgotten().then_some(())).await;
+    let is_forgotten = async || metric(broker, "rocketmq_forward_connections", "") == 0;
+    eventually("the connection is forgotten", is_forgotten).await;
     fence(broker, 0).await;
     let is_empty = || metric(broker, "rocketmq_forward_pending_bytes", "") == 0;
-    group.until(async || is_empty().then_some(())).await;
+    eventually("no request is held", async || is_empty()).await;
     group.send("T", "1").await;
     assert_eq!(group.read(master, "T").await, numbers(0..2));
     assert!(!locks(broker, code::LOCK_BATCH_MQ, "rival").await);
@@ -226,11 +223,11 @@ async fn an_abandoned_send_is_dropped_even_behind_one_that_must_arrive() {
     let status = Command::request(code::GET_BROKER_HA_STATUS);
     ok(conn.call(status, WITHIN).await.unwrap());
     drop(client);
-    let is_forgotten = || metric(broker, "rocketmq_forward_connections", "") == 0;
-    group.until(async || is_forgotten().then_some(())).await;
+    let is_forgotten = async || metric(broker, "rocketmq_forward_connections", "") == 0;
+    eventually("the connection is forgotten", is_forgotten).await;
     fence(broker, 0).await;
     let is_empty = || metric(broker, "rocketmq_forward_pending_bytes", "") == 0;
-    group.until(async || is_empty().then_some(())).await;
+    eventually("no request is held", async || is_empty()).await;
     group.send("T", "2").await;
     assert_eq!(group.read(master, "T").await, numbers(0..3));
     assert_eq!(requests(broker, "expired"), 1);
@@ -245,9 +242,9 @@ async fn without_a_master_a_send_gets_the_retryable_code_after_the_hold() {
     let expired = async || {
         let response = replica.call(send("lost")).await;
         assert_eq!(response.code, response_code::SERVICE_NOT_AVAILABLE);
-        (requests(replica, "expired") > 0).then_some(())
+        requests(replica, "expired") > 0
     };
-    group.until(expired).await;
+    eventually("a request expires", expired).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -316,14 +313,16 @@ async fn a_consumer_that_only_a_replica_knows_is_a_member_at_the_master_and_hear
             .ok()
             .map(|list| list.consumer_id_list)
     };
-    assert_eq!(group.until(members).await, ["old-route"]);
+    let listed = eventually("the members are listed", members).await;
+    assert_eq!(listed, ["old-route"]);
     while noticed.try_recv().is_ok() {}
     master.beat("new-route", "G", &["T"]).await;
     assert_eq!(
         soon(noticed.recv()).await,
         Some(code::NOTIFY_CONSUMER_IDS_CHANGED)
     );
-    assert_eq!(group.until(members).await, ["new-route", "old-route"]);
+    let listed = eventually("the members are listed", members).await;
+    assert_eq!(listed, ["new-route", "old-route"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -429,12 +428,12 @@ async fn a_member_that_restarts_forwards_sends_before_its_store_is_open() {
         group.brokers[1].address().to_owned(),
         group.brokers[1].folder().join("membership.json"),
     );
-    let knows_master = || {
+    let knows_master = async || {
         std::fs::read_to_string(&file)
             .unwrap()
             .contains(group.brokers[master].address())
     };
-    group.until(async || knows_master().then_some(())).await;
+    eventually("the master is known", knows_master).await;
     // The response waits until the replica has the log up to here.
     group.brokers[master].topic("U", 1).await;
     group.brokers[1].stop().await;
@@ -443,12 +442,10 @@ async fn a_member_that_restarts_forwards_sends_before_its_store_is_open() {
     disk.pause(true);
     let client = Client::new(ClientOptions::default());
     let while_opening = async {
-        let conn = loop {
-            match client.connection(&address).await {
-                Ok(conn) => break conn,
-                Err(_) => tokio::task::yield_now().await,
-            }
-        };
+        let conn = eventually("the port is open", async || {
+            client.connection(&address).await.ok()
+        })
+        .await;
         let mut calls = JoinSet::new();
         pipeline(&conn, 0..10, &mut calls);
         all_succeed(calls).await;

@@ -1,6 +1,7 @@
 //! A replica whose log begins later than its master's.
 
 use rmq_protocol::{header::PULL_SUSPEND, remoting::response_code};
+use rmq_testing::eventually;
 
 use super::{super::pull_header, Group, failover::placed};
 
@@ -23,7 +24,7 @@ async fn late_pair() -> Group {
     // Then it knows of both what it lacks.
     for topic in ["Old", "Both"] {
         let back = async || (told(&group, 1, (topic, 2), 0).await? == SENT_BACK).then_some(());
-        group.until(back).await;
+        eventually("the reader is sent back", back).await;
     }
     group
 }
@@ -59,7 +60,7 @@ async fn a_reader_of_what_a_replica_never_got_stays_in_place_and_with_the_master
             .await
             .filter(|told| *told == (0, 5, 2))
     };
-    group.until(named).await;
+    eventually("the master suggests a replica", named).await;
     assert_eq!(told(&group, 0, ("Both", 2), 0).await, Some((0, 3, 0)));
     // Without a master it is not told to ask again at once, but after a wait.
     group.stop_controller().await;
@@ -70,7 +71,7 @@ async fn a_reader_of_what_a_replica_never_got_stays_in_place_and_with_the_master
             .await
             .filter(|told| *told == nothing)
     };
-    group.until(waits).await;
+    eventually("the replica has nothing new", waits).await;
     assert_eq!(told(&group, 1, ("Both", 2), 300_000).await, Some(SENT_BACK));
 }
 

@@ -4,12 +4,13 @@ use super::{
     super::light::{A, DEVICE, QUEUE},
     Group,
 };
+use rmq_testing::eventually;
 
 /// Waits until a member's own table has this offset.
 async fn has_offset(group: &Group, member: usize, (reader, queue): (&str, &str), offset: i64) {
     let offsets = group.brokers[member].shared().tables.offsets();
-    let has_it = async || (offsets.committed(queue, reader, 0) == Some(offset)).then_some(());
-    group.until(has_it).await;
+    let has_it = async || offsets.committed(queue, reader, 0) == Some(offset);
+    eventually("the replica has the offset", has_it).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -7,6 +7,7 @@ use rmq_protocol::{
     body::LiteAction,
     remoting::{Command, request_code as code},
 };
+use rmq_testing::{eventually, soon};
 use tokio::sync::mpsc;
 
 use super::{
@@ -14,7 +15,7 @@ use super::{
         TestBroker,
         fixture::PATIENCE,
         lite::{control, messages, pop_header, pop_request, shown},
-        ok, refused, soon,
+        ok, refused,
     },
     Group,
     pop_handover::{fail_over, switch_over},
@@ -25,7 +26,10 @@ async fn bound(lines: &str, attributes: &str) -> (Group, usize) {
     let group = Group::start(2, &format!("forwardToMaster=true\n{lines}"), &[]).await;
     let master = group.in_sync(1).await;
     let role = &group.brokers[master].shared().role;
-    (group.until(async || role.require(Capability::LightQueues).ok())).await;
+    eventually("light queues are on", async || {
+        role.require(Capability::LightQueues).ok()
+    })
+    .await;
     group.brokers[master].bind(attributes).await;
     (group, master)
 }

@@ -12,6 +12,7 @@ use std::{
 
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::remoting::{Command, request_code as code};
+use rmq_testing::eventually;
 use tokio::task::JoinSet;
 
 use super::{super::send_header, Group};
@@ -89,9 +90,7 @@ async fn no_acknowledged_message_is_lost_while_masters_end_under_load() {
     }
     for round in 0..ROUNDS {
         let wanted = ledger.count() + 100;
-        group
-            .until(async || (ledger.count() > wanted).then_some(()))
-            .await;
+        eventually("more sends succeed", async || ledger.count() > wanted).await;
         let master = group.in_sync(2).await;
         if round % 2 == 0 {
             group.brokers[master].kill();
@@ -102,9 +101,7 @@ async fn no_acknowledged_message_is_lost_while_masters_end_under_load() {
         *shared.lock().unwrap() = addresses(&group);
     }
     let wanted = ledger.count() + 100;
-    group
-        .until(async || (ledger.count() > wanted).then_some(()))
-        .await;
+    eventually("more sends succeed", async || ledger.count() > wanted).await;
     ledger.over.store(true, Ordering::Relaxed);
     while let Some(ended) = producers.join_next().await {
         ended.unwrap();

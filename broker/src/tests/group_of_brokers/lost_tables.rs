@@ -3,6 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use rmq_protocol::remoting::{request_code as code, response_code};
+use rmq_testing::eventually;
 
 use super::{
     super::{
@@ -51,8 +52,8 @@ async fn has_tables(broker: &TestBroker) -> bool {
 }
 
 async fn until_it_has_tables(group: &Group, broker: usize) {
-    let has = async || has_tables(&group.brokers[broker]).await.then_some(());
-    group.until(has).await;
+    let has = async || has_tables(&group.brokers[broker]).await;
+    eventually("the broker has the tables", has).await;
 }
 
 /// Leaves broker 0 as the only member that can be elected, and stopped.
@@ -126,8 +127,8 @@ async fn tables_are_rebuilt_from_a_snapshot_when_their_changes_have_expired() {
     master.let_pass(Duration::from_hours(100));
     ok(master.ask(code::DELETE_EXPIRED_COMMITLOG).await);
     assert_ne!(master.runtime("commitLogMinOffset").await, "0");
-    let has_snapshot = async || log_holds(master.folder(), b"snapshotEnd").then_some(());
-    group.until(has_snapshot).await;
+    let has_snapshot = async || log_holds(master.folder(), b"snapshotEnd");
+    eventually("the log has a snapshot", has_snapshot).await;
     let lose = |store: &Path| fs::remove_dir_all(store.join("config")).unwrap();
     rebuilds_from_its_log(group, lose).await;
 }
@@ -164,9 +165,10 @@ async fn a_master_whose_log_cannot_supply_its_tables_takes_them_from_a_replica_a
     until_it_has_tables(&group, 0).await;
     group.send("New", "created by a send").await;
     ok(group.brokers[0].send_to(("T", 6), "x", &[]).await);
-    group
-        .until(async || queues_of(&group.brokers[1], "New").await)
-        .await;
+    eventually("the topic is copied", async || {
+        queues_of(&group.brokers[1], "New").await
+    })
+    .await;
     assert!(has_tables(&group.brokers[1]).await);
 }
 

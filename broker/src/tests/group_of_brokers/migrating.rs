@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rmq_testing::eventually;
 use serde_json::json;
 
 use super::{
@@ -17,9 +18,7 @@ use crate::migrate::follow::Stage;
 /// The one of these members that copies, once it has the whole log.
 async fn leader(group: &Group, old: &OldMaster, among: &[usize]) -> usize {
     let leads = |index: &usize| follower(&group.brokers[*index]).is_leading();
-    let leader = group
-        .until(async || among.iter().copied().find(leads))
-        .await;
+    let leader = eventually("a broker leads", async || among.iter().copied().find(leads)).await;
     let broker = &group.brokers[leader];
     progress(broker, |it| it.keeps_up && it.copied_offset == old.end()).await;
     leader
@@ -42,7 +41,7 @@ async fn a_migration_survives_failovers_before_and_after_the_promotion() {
     let note = json!({"notes": ["kept"]});
     let saving = follower(&group.brokers[first]);
     saving.save_note(note.clone()).await.unwrap();
-    group.until(async || saving.catch_up().await.ok()).await;
+    eventually("it has caught up", async || saving.catch_up().await.ok()).await;
 
     group.brokers[first].kill();
     old.broker.send("T", "1").await;
@@ -61,27 +60,30 @@ async fn a_migration_survives_failovers_before_and_after_the_promotion() {
     assert_eq!(old.route().await, [old.broker.address()]);
 
     let promoting = follower(&group.brokers[second]);
-    let end = group.until(async || promoting.catch_up().await.ok()).await;
+    let end = eventually("it has caught up", async || promoting.catch_up().await.ok()).await;
     old.stop().await;
     promoting.promote(end, Duration::ZERO).await.unwrap();
     let is_promoted = |broker: &TestBroker| follower(broker).stage() == Stage::Promoted;
     assert!(group.brokers.iter().all(is_promoted));
     assert_eq!(placed(&group, second, "T").await, 2);
     let address = group.brokers[second].address().to_owned();
-    let is_in_route = async || (old.route().await.first() == Some(&address)).then_some(());
-    group.until(is_in_route).await;
+    let is_in_route = async || old.route().await.first() == Some(&address);
+    eventually("the new broker is routed", is_in_route).await;
     let log = &group.brokers[second]
         .shared()
         .role
         .member()
         .unwrap()
         .metadata;
-    group.until(async || log.snapshot.lock().map(drop)).await;
+    eventually("the log has a snapshot", async || {
+        log.snapshot.lock().map(drop)
+    })
+    .await;
 
     group.brokers[second].stop().await;
     let is_third =
         |index: &usize| *index != second && follower(&group.brokers[*index]).is_leading();
-    let third = group.until(async || (0..3).find(is_third)).await;
+    let third = eventually("a third broker leads", async || (0..3).find(is_third)).await;
     assert_eq!(placed(&group, third, "Old").await, 1);
     group.has_all(third, "T", 0..2).await;
     let offsets = group.brokers[third].shared().tables.offsets();

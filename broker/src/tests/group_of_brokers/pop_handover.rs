@@ -7,12 +7,12 @@ use rmq_protocol::{
     header::{ElectMaster, FENCE_WRITES, FenceWrites},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::{eventually, soon};
 
 use super::{
     super::{
         TestBroker, ok,
         pop_client::{ASK, Ask, GROUP, Message, TOPIC},
-        soon,
     },
     Group,
     popping::buffers_none,
@@ -64,7 +64,7 @@ pub(super) async fn switch_over(group: &Group, first: usize) -> usize {
     let elect = Command::request(code::CONTROLLER_ELECT_MASTER).with_header(&elect);
     group.control(elect).await;
     let moved = async || Some(group.master().await).filter(|now| *now != first);
-    group.until(moved).await
+    eventually("another broker leads", moved).await
 }
 
 /// Returns when the replica has the master's progress: a deletion is answered only then.
@@ -160,7 +160,7 @@ async fn a_replica_that_was_started_after_an_ordered_pop_is_told_of_its_batch_at
         let (end, mark) = (ok(end.await), std::fs::read_to_string(&file).ok()?);
         (end.ext.get("offset") == Some(&mark)).then_some(())
     };
-    group.until(passed).await;
+    eventually("the mark reaches the end", passed).await;
     group.brokers[1 - first].restart().await;
     assert_eq!(group.in_sync(1).await, first);
     replicate_progress(&group.brokers[first]).await;
@@ -212,9 +212,9 @@ async fn a_pop_that_waited_since_before_a_fence_gets_nothing_behind_it() {
         ];
         let waits = async || {
             let answer = broker.ask_with(code::POLLING_INFO, &fields).await;
-            (answer.ext.get("pollingNum") == Some("1")).then_some(())
+            answer.ext.get("pollingNum") == Some("1")
         };
-        group.until(waits).await;
+        eventually("the pop waits", waits).await;
         let fence = FenceWrites {
             operation: "test".into(),
             master_epoch: 1,

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use rmq_protocol::remoting::response_code;
+use rmq_testing::{eventually, soon};
 
 use super::{
     super::{
         TestBroker, ok,
         pop_client::{ASK, Ask, GROUP, TOPIC},
-        soon,
     },
     Group,
 };
@@ -28,8 +28,8 @@ pub(super) fn buffers_none(broker: &TestBroker) -> bool {
 
 /// Waits until every checkpoint is in the log.
 async fn all_recorded(group: &Group, broker: usize) {
-    let recorded = async || buffers_none(&group.brokers[broker]).then_some(());
-    group.until(recorded).await;
+    let recorded = async || buffers_none(&group.brokers[broker]);
+    eventually("the pops are recorded", recorded).await;
 }
 
 /// Two brokers with these settings and `count` messages, all popped for 5 s and every other one acked; also
@@ -109,15 +109,15 @@ async fn a_master_that_lost_its_replica_goes_on_with_what_was_acked_meanwhile() 
         values.sum::<u32>()
     };
     let written = "rocketmq_pop_revive_in_message_total{";
-    let all = async || (figures(written) >= MESSAGES).then_some(());
-    group.until(all).await;
+    let all = async || figures(written) >= MESSAGES;
+    eventually("all records are written", all).await;
     for message in &popped {
         ok(group.brokers[master].ack_of(message).await);
     }
     assert_eq!(group.in_sync(0).await, master);
     group.send(TOPIC, "last").await;
-    let none = async || (figures("rocketmq_pop_revive_lag{") == 0).then_some(());
-    group.until(none).await;
+    let none = async || figures("rocketmq_pop_revive_lag{") == 0;
+    eventually("nothing is left to revive", none).await;
     assert_eq!(
         group.brokers[master].pop_waiting(&ASK).await.bodies(),
         ["last"]

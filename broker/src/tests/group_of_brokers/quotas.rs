@@ -4,6 +4,7 @@ use rmq_protocol::body::{
     QuotaKind::{ConsumerGroup, Topic},
     QuotaLimit::{ReadBytesPerSecond, SendMessagesPerSecond},
 };
+use rmq_testing::eventually;
 
 use super::{
     super::{
@@ -23,7 +24,7 @@ async fn running(members: usize, lines: &str) -> (Group, usize) {
     let group = Group::start(members, &lines, &[]).await;
     let master = group.in_sync(members as i32 - 1).await;
     let broker = &group.brokers[master];
-    group.until(async || broker.probe().ready().ok()).await;
+    broker.ready().await;
     broker.topic("T", 1).await;
     broker.group("G").await;
     broker.group("H").await;
@@ -54,10 +55,11 @@ async fn a_quota_counts_forwarded_sends_and_holds_after_a_failover() {
     let quotas = master.quotas().await;
     group.brokers[first].start_again().await;
     let returned = &group.brokers[first];
-    group.until(async || returned.probe().ready().ok()).await;
-    group
-        .until(async || (returned.quotas().await == quotas).then_some(()))
-        .await;
+    returned.ready().await;
+    eventually("the quotas are copied", async || {
+        returned.quotas().await == quotas
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -91,37 +93,36 @@ async fn reads_from_one_replica_use_up_the_quota_on_every_member() {
         .quota(ConsumerGroup, "G", &[(ReadBytesPerSecond, 1)])
         .await;
     for replica in [reader, other] {
-        group
-            .until(async || (replica.quotas().await.len() == 2).then_some(()))
-            .await;
-        let is_current = || replica.shared().role.member().unwrap().has_caught_up();
-        group.until(async || is_current().then_some(())).await;
+        eventually("the quotas are copied", async || {
+            replica.quotas().await.len() == 2
+        })
+        .await;
+        let is_current = async || replica.shared().role.member().unwrap().has_caught_up();
+        eventually("the quotas are copied", is_current).await;
     }
     let is_used = async |broker: &super::super::TestBroker, name| {
         let usage = broker.usage_of(name, ReadBytesPerSecond).await;
         (usage.used > 0.0).then_some(())
     };
-    group
-        .until(async || {
-            reader.pull("H", ("T", 0), 0).await;
-            is_used(other, "H").await
-        })
-        .await;
+    eventually("the usage is shared", async || {
+        reader.pull("H", ("T", 0), 0).await;
+        is_used(other, "H").await
+    })
+    .await;
     assert_eq!(reader.pull("G", ("T", 0), 0).await.bodies.len(), 1);
     for broker in [master, other, reader] {
-        group.until(async || is_used(broker, "G").await).await;
+        eventually("the usage is shared", async || is_used(broker, "G").await).await;
         let pulled = broker.pull("G", ("T", 0), 0).await;
         refused(&pulled.answer, 215, "the consumer group G");
     }
     let refusals = async || master.usage_of("G", ReadBytesPerSecond).await.refused;
-    group
-        .until(async || (refusals().await == 3).then_some(()))
-        .await;
+    eventually("three refusals are counted", async || refusals().await == 3).await;
 
     let gone = other.address().to_owned();
     group.brokers[(first + 2) % 3].kill();
     let unreached = async || group.brokers[first].usage().await.unreached;
-    group
-        .until(async || unreached().await.contains(&gone).then_some(()))
-        .await;
+    eventually("the lost member is named", async || {
+        unreached().await.contains(&gone)
+    })
+    .await;
 }

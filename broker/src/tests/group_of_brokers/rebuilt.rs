@@ -1,5 +1,6 @@
 //! A new group whose first member has the log of another group, or of a single broker with an archive.
 
+use rmq_testing::eventually;
 use tempfile::TempDir;
 
 use super::{
@@ -21,7 +22,7 @@ async fn leads_a_new_group(mut first: TestBroker, tables: &str) {
     group.in_sync(0).await;
     assert_eq!(tables_of(&group.brokers[0]), tables);
     let marker = group.brokers[0].folder().join("config/unreplicatedTables");
-    group.until(async || (!marker.exists()).then_some(())).await;
+    eventually("the marker is gone", async || !marker.exists()).await;
 
     group.join("").await;
     group.in_sync(1).await;
@@ -29,7 +30,7 @@ async fn leads_a_new_group(mut first: TestBroker, tables: &str) {
     let tables = tables_of(&group.brokers[0]);
     group.brokers[0].stop().await;
     let leads = async || group.status(1).await.filter(|status| status.master);
-    group.until(leads).await;
+    eventually("the second broker leads", leads).await;
     let heir = &group.brokers[1];
     assert_eq!(tables_of(heir), tables);
     assert_eq!(heir.shared().store.queues("Gone"), [0; 0]);

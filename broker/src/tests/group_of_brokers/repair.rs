@@ -7,6 +7,7 @@ use rmq_protocol::{
     header::FETCH_LOG_RANGE,
     remoting::{request_code as code, response_code},
 };
+use rmq_testing::eventually;
 
 use super::{
     super::{
@@ -38,16 +39,16 @@ async fn pair() -> Group {
 }
 
 async fn until_it_serves(group: &Group, broker: usize, wanted: &[String]) {
-    let serves = async || (pull_all(&group.brokers[broker]).await.0 == wanted).then_some(());
-    group.until(serves).await;
+    let serves = async || pull_all(&group.brokers[broker]).await.0 == wanted;
+    eventually("all messages are served", serves).await;
 }
 
 /// Starts broker 0 again, and waits until it is master and has its lease.
 pub(super) async fn return_alone(group: &mut Group) {
     group.brokers[0].start_again().await;
     let master = &group.brokers[0];
-    let writable = async || (master.runtime("replicationWritable").await == "true").then_some(());
-    group.until(writable).await;
+    let writable = async || master.runtime("replicationWritable").await == "true";
+    eventually("the group is writable", writable).await;
 }
 
 /// Restarts the master alone with a damaged third message, which it has not noticed yet.
@@ -137,9 +138,8 @@ async fn readers_move_on_when_no_member_has_a_good_copy_and_a_new_replica_once_i
     assert_eq!(group.brokers[0].runtime("damagedRecordsSkipped").await, "1");
     group.join(LINES).await;
     for broker in 0..2 {
-        let clean =
-            async || (verify(&group.brokers[broker], true).await.damaged_ranges == 0).then_some(());
-        group.until(clean).await;
+        let clean = async || verify(&group.brokers[broker], true).await.damaged_ranges == 0;
+        eventually("the damage is repaired", clean).await;
     }
     group.in_sync(2).await;
     until_it_serves(&group, 2, &good).await;

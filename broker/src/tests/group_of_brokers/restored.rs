@@ -1,6 +1,7 @@
 //! A group that forms from a restore.
 
 use rmq_protocol::body::RestorePhase;
+use rmq_testing::eventually;
 
 use super::{
     super::{
@@ -53,9 +54,9 @@ async fn the_member_that_restores_is_the_first_master_and_the_others_copy_its_wh
     group.send("Old", "6").await;
     let has_new = async || {
         let bodies = group.brokers[0].pull("G", ("Old", 0), 6).await.bodies;
-        (bodies == ["6"]).then_some(())
+        bodies == ["6"]
     };
-    group.until(has_new).await;
+    eventually("the message arrives", has_new).await;
     let restored = group.brokers[master].pull("G", ("T", 0), 49).await;
     assert_eq!(restored.bodies[0].trim(), "49");
     group.stop().await;

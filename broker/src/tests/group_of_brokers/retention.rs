@@ -8,6 +8,7 @@ use crate::tests::{
     ok,
     retention::compaction::compacted,
 };
+use rmq_testing::eventually;
 
 /// Broker 0 is master, and broker 1 is in sync.
 async fn pair(lines: &str) -> Group {
@@ -28,8 +29,8 @@ async fn a_replica_hides_what_its_master_hides_and_still_does_as_master() {
     }
     group.send("T", "new").await;
     ok(group.brokers[0].retain("T", "+retention=1h").await);
-    let hides = async || (group.brokers[1].shared().retained_start("T", 0) == 1).then_some(());
-    group.until(hides).await;
+    let hides = async || group.brokers[1].shared().retained_start("T", 0) == 1;
+    eventually("the expired message is hidden", hides).await;
     assert!(
         group.brokers[1]
             .pull("G", ("T", 0), 0)
@@ -87,6 +88,6 @@ async fn the_format_of_the_archive_changes_only_when_every_member_has_said_that_
     assert_eq!(archive.head().await.version(), 1);
 
     group.brokers[1].start_again().await;
-    let has_changed = async || (archive.head().await.version() == 2).then_some(());
-    group.until(has_changed).await;
+    let has_changed = async || archive.head().await.version() == 2;
+    eventually("the head has version 2", has_changed).await;
 }

@@ -14,14 +14,14 @@ use rmq_protocol::{
     remoting::{Command, request_code as code},
 };
 use rmq_store::FaultHook;
+use rmq_testing::eventually;
 use rmq_types::SystemClock;
 use tempfile::TempDir;
 
-use super::super::{TestBroker, ok, pull_header, send_header, soon};
+use super::super::{TestBroker, ok, pull_header, send_header};
 
 /// Longest wait for one answer; whoever does not answer is asked again.
 const WITHIN: Duration = Duration::from_secs(5);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 pub(super) struct Group {
     pub(super) brokers: Vec<TestBroker>,
@@ -107,7 +107,7 @@ impl Group {
     /// Starts it again.
     pub(super) async fn start_controller(&mut self) {
         self.controller = Some(
-            self.until(async || {
+            eventually("the controller starts", async || {
                 let options = self.options.clone();
                 // The one before lets go of its file a moment later.
                 Controller::start(&self.io, options, Arc::new(SystemClock)).ok()
@@ -129,19 +129,6 @@ impl Group {
         HaRuntimeInfo::from_json(&answer.body).ok()
     }
 
-    /// Repeats a question until it has an answer.
-    pub(super) async fn until<T>(&self, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-        soon(async {
-            loop {
-                if let Some(found) = ask().await {
-                    return found;
-                }
-                tokio::time::sleep(LOOK_EVERY).await;
-            }
-        })
-        .await
-    }
-
     /// Another test may have taken the port of a broker that has stopped.
     fn running(&self) -> Vec<usize> {
         let all = 0..self.brokers.len();
@@ -150,7 +137,7 @@ impl Group {
 
     /// The broker that takes messages.
     pub(super) async fn master(&self) -> usize {
-        self.until(async || {
+        eventually("a master takes messages", async || {
             for broker in self.running() {
                 let status = self.status(broker).await;
                 if status.is_some_and(|status| status.master)
@@ -166,7 +153,7 @@ impl Group {
 
     /// Waits until a master has so many replicas in sync.
     pub(super) async fn in_sync(&self, replicas: i32) -> usize {
-        self.until(async || {
+        eventually("the replicas are in sync", async || {
             for broker in self.running() {
                 let status = self.status(broker).await;
                 if status.is_some_and(|one| one.master && one.in_sync_slave_nums == replicas) {
@@ -188,7 +175,7 @@ impl Group {
 
     /// Sends until somebody acknowledges.
     pub(super) async fn send(&self, topic: &str, body: &str) {
-        self.until(async || {
+        eventually("a send is acknowledged", async || {
             for broker in 0..self.brokers.len() {
                 if self.try_send(broker, topic, body).await == Some(0) {
                     return Some(());
@@ -224,9 +211,9 @@ impl Group {
     /// Waits until a broker shows every one of these.
     pub(super) async fn has_all(&self, broker: usize, topic: &str, numbers: std::ops::Range<u32>) {
         let wanted: BTreeSet<String> = numbers.map(|number| number.to_string()).collect();
-        self.until(async || {
+        eventually("all messages are readable", async || {
             let read: BTreeSet<String> = self.read(broker, topic).await.into_iter().collect();
-            wanted.is_subset(&read).then_some(())
+            wanted.is_subset(&read)
         })
         .await;
     }

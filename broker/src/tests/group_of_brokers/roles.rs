@@ -7,6 +7,7 @@ use rmq_protocol::{
     header::{ElectMaster, FENCE_WRITES, FenceWrites, QueryConsumerOffset},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::{eventually, soon};
 use rmq_types::BrokerName;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -14,7 +15,7 @@ use tokio::{
 };
 
 use super::{
-    super::{ok, pull_header, refused, soon},
+    super::{ok, pull_header, refused},
     Group,
 };
 
@@ -61,13 +62,12 @@ async fn a_fenced_master_refuses_sends_serves_readers_and_goes_on_when_the_fence
     };
     let fence = Command::request(FENCE_WRITES).with_header(&fence);
     // It may be over before the send arrives.
-    let answer = group
-        .until(async || {
-            ok(group.brokers[master].call(fence.clone()).await);
-            let answer = group.brokers[master].send_to(("T", 0), "x", &[]).await;
-            (answer.code != 0).then_some(answer)
-        })
-        .await;
+    let answer = eventually("sends are refused", async || {
+        ok(group.brokers[master].call(fence.clone()).await);
+        let answer = group.brokers[master].send_to(("T", 0), "x", &[]).await;
+        (answer.code != 0).then_some(answer)
+    })
+    .await;
     refused(&answer, 14, "fenced");
     group.has_all(master, "T", 0..5).await;
     group.send_all("T", 5..6).await;
@@ -84,9 +84,10 @@ async fn a_master_that_neither_controllers_nor_replicas_confirm_takes_nothing_an
     group.has_all(master, "T", 0..5).await;
     group.stop_controller().await;
     group.brokers[1 - master].kill();
-    group
-        .until(async || (group.try_send(master, "T", "late").await == Some(14)).then_some(()))
-        .await;
+    eventually("sends are refused", async || {
+        group.try_send(master, "T", "late").await == Some(14)
+    })
+    .await;
     group.brokers[1 - master].start_again().await;
     group.has_all(master, "T", 0..5).await;
     group.start_controller().await;

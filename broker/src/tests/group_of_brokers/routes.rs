@@ -8,6 +8,7 @@ use rmq_protocol::{
     body::{KvTable, TopicRouteData},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 use rmq_types::SystemClock;
 use std::sync::Arc;
 
@@ -40,14 +41,13 @@ async fn a_new_master_takes_the_place_of_the_old_one_in_every_route() {
     let address = |group: &Group, broker: usize| group.brokers[broker].address().to_owned();
     let shows = async |group: &Group, master: usize| {
         let wanted = address(group, master);
-        group
-            .until(async || {
-                let found = members(group, &server, "T").await?;
-                let others = found.iter().filter(|(id, _)| **id != 0);
-                let alone = others.clone().all(|(_, address)| *address != wanted);
-                (found.get(&0) == Some(&wanted) && alone).then_some(found.len())
-            })
-            .await
+        eventually("the route names the master", async || {
+            let found = members(group, &server, "T").await?;
+            let others = found.iter().filter(|(id, _)| **id != 0);
+            let alone = others.clone().all(|(_, address)| *address != wanted);
+            (found.get(&0) == Some(&wanted) && alone).then_some(found.len())
+        })
+        .await
     };
     shows(&group, first).await;
     group.brokers[first].kill();
@@ -57,13 +57,12 @@ async fn a_new_master_takes_the_place_of_the_old_one_in_every_route() {
     group.in_sync(1).await;
     // The former master is there as a replica.
     let former = address(&group, first);
-    group
-        .until(async || {
-            let found = members(&group, &server, "T").await?;
-            let replica = found.iter().find(|(_, address)| **address == former);
-            replica.filter(|(id, _)| **id != 0).map(|_| ())
-        })
-        .await;
+    eventually("the former master is routed as a replica", async || {
+        let found = members(&group, &server, "T").await?;
+        let replica = found.iter().find(|(_, address)| **address == former);
+        replica.filter(|(id, _)| **id != 0).map(|_| ())
+    })
+    .await;
     shows(&group, second).await;
     group.stop().await;
 }
@@ -72,16 +71,15 @@ async fn a_new_master_takes_the_place_of_the_old_one_in_every_route() {
 async fn a_master_tells_how_far_behind_each_replica_is() {
     let group = Group::start(2, "", &[]).await;
     let master = group.in_sync(1).await;
-    let said = group
-        .until(async || {
-            let ask = Command::request(code::GET_BROKER_RUNTIME_INFO);
-            let answer = group.ask(master, ask).await?;
-            let table = KvTable::from_json(&answer.body).ok()?.table;
-            let mut lines = table.into_iter();
-            let (_, said) = lines.find(|(key, _)| key.starts_with("replicaLag_"))?;
-            said.ends_with(",true").then_some(said)
-        })
-        .await;
+    let said = eventually("the replica is reported in sync", async || {
+        let ask = Command::request(code::GET_BROKER_RUNTIME_INFO);
+        let answer = group.ask(master, ask).await?;
+        let table = KvTable::from_json(&answer.body).ok()?.table;
+        let mut lines = table.into_iter();
+        let (_, said) = lines.find(|(key, _)| key.starts_with("replicaLag_"))?;
+        said.ends_with(",true").then_some(said)
+    })
+    .await;
     assert_eq!(said.split(',').count(), 3, "{said}");
     group.stop().await;
 }

@@ -13,6 +13,7 @@ use rmq_protocol::{
     ha::{ReplicaFrame, Taken, take_from_replica},
     remoting::request_code as code,
 };
+use rmq_testing::eventually;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
@@ -89,7 +90,7 @@ async fn named_by(group: &Group, broker: usize) -> Option<i64> {
 
 /// Which of these has the id: a replica that is read from names itself.
 async fn with_id(group: &Group, replicas: &[usize], id: i64) -> usize {
-    let find = group.until(async || {
+    let find = eventually("a replica has the id", async || {
         for replica in replicas {
             if named_by(group, *replica).await == Some(id) {
                 return Some(*replica);
@@ -109,7 +110,7 @@ async fn readers_of_a_killed_replica_are_sent_to_another_one_and_then_to_the_mas
     let mut living: Vec<usize> = (0..3).filter(|broker| *broker != master).collect();
     let mut gone = 0;
     while !living.is_empty() {
-        let named = group.until(async || {
+        let named = eventually("another replica is suggested", async || {
             let named = named_by(&group, master).await;
             named.filter(|named| *named != 0 && *named != gone)
         });
@@ -120,7 +121,9 @@ async fn readers_of_a_killed_replica_are_sent_to_another_one_and_then_to_the_mas
         living.retain(|broker| *broker != replica);
         gone = named;
     }
-    let back = group.until(async || (named_by(&group, master).await == Some(0)).then_some(()));
+    let back = eventually("no replica is suggested", async || {
+        named_by(&group, master).await == Some(0)
+    });
     back.await;
     group.has_all(master, "T", 0..5).await;
 }
@@ -160,7 +163,7 @@ async fn a_slow_replica_leaves_the_set_and_sends_go_on_until_it_has_caught_up() 
     let behind = status.ha_connection_info.iter().filter(|one| !one.in_sync);
     assert_eq!(behind.count(), 1, "it is still linked: {status:?}");
     // Readers are sent to the other one, which keeps them and shows everything.
-    let suggested = group.until(async || {
+    let suggested = eventually("the master suggests a replica", async || {
         let named = named_by(&group, master).await;
         named.filter(|named| *named != 0)
     });
@@ -169,9 +172,10 @@ async fn a_slow_replica_leaves_the_set_and_sends_go_on_until_it_has_caught_up() 
     let replica = with_id(&group, &replicas, suggested).await;
     group.has_all(replica, "T", 0..5).await;
     // The slow one gives back those that it has.
-    group
-        .until(async || named_by(&group, slow_one).await.filter(|named| *named == 0))
-        .await;
+    eventually("the reader is sent back", async || {
+        named_by(&group, slow_one).await.filter(|named| *named == 0)
+    })
+    .await;
     links.slow.store(0, Ordering::Release);
     assert_eq!(group.in_sync(2).await, master);
     group.has_all(master, "T", 0..5).await;

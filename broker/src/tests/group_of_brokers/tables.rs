@@ -7,6 +7,7 @@ use rmq_protocol::{
     header::{ElectMaster, FENCE_WRITES, FenceWrites, GET_DELIVERY},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 
 use super::{
     super::{ok, pull_header, refused},
@@ -35,8 +36,8 @@ async fn committed(group: &Group, broker: usize) -> Option<i64> {
 }
 
 async fn replica_learns(group: &Group, offset: i64) {
-    let knows = async || (committed(group, 1).await == Some(offset)).then_some(());
-    group.until(knows).await;
+    let knows = async || committed(group, 1).await == Some(offset);
+    eventually("the replica has the offset", knows).await;
 }
 
 async fn queues_of(group: &Group, broker: usize, topic: &str) -> Option<i32> {
@@ -48,7 +49,10 @@ async fn queues_of(group: &Group, broker: usize, topic: &str) -> Option<i32> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_replica_whose_permission_was_changed_misses_no_topic_that_is_made_afterwards() {
     let mut group = pair("").await;
-    group.until(async || queues_of(&group, 1, "T").await).await;
+    eventually("the topic is copied", async || {
+        queues_of(&group, 1, "T").await
+    })
+    .await;
     for permission in [4, 6] {
         let line = format!("brokerPermission={permission}");
         let replica = &group.brokers[1];
@@ -66,7 +70,10 @@ async fn a_replica_whose_permission_was_changed_misses_no_topic_that_is_made_aft
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_replica_that_is_started_with_other_settings_adds_no_topic_of_its_own() {
     let mut group = pair("").await;
-    group.until(async || queues_of(&group, 1, "T").await).await;
+    eventually("the topic is copied", async || {
+        queues_of(&group, 1, "T").await
+    })
+    .await;
     group.brokers[1].stop().await;
     // So that nobody mends its table.
     group.stop_controller().await;
@@ -141,7 +148,7 @@ async fn the_last_commit_before_a_fence_is_known_to_the_next_master() {
         let replica = group.status(1).await?.ha_client_runtime_info?;
         (replica.max_offset >= end).then_some(())
     };
-    group.until(copied).await;
+    eventually("the log is copied", copied).await;
     group.brokers[0].kill();
     assert_eq!(group.master().await, 1);
     assert_eq!(committed(&group, 1).await, Some(3));
@@ -171,7 +178,7 @@ async fn a_group_that_had_read_what_a_failover_lost_skips_none_of_the_new_messag
         group.ask_controller(elect.clone()).await?;
         group.status(1).await?.master.then_some(())
     };
-    group.until(elected).await;
+    eventually("the second broker leads", elected).await;
     group.send_all("T", 10..18).await;
     let from = committed(&group, 1).await.unwrap();
     let pulled = group.brokers[1]
@@ -211,7 +218,7 @@ async fn a_replica_too_far_behind_keeps_its_log_until_that_expires_and_then_copi
             .map(|link| link.slave_ack_offset)
             .filter(|end| *end > 0)
     };
-    assert!(group.until(linked).await < 1 << 20);
+    assert!(eventually("the replica acknowledges", linked).await < 1 << 20);
     assert_eq!(group.read(1, "T").await, ["0", "1", "2"]);
     group.brokers[1].let_pass(Duration::from_hours(2));
     group.in_sync(1).await;
@@ -219,14 +226,13 @@ async fn a_replica_too_far_behind_keeps_its_log_until_that_expires_and_then_copi
     group.send_all("T", 9..10).await;
     // Until it has noted that it is whole again, nobody could follow this master.
     let boot = group.brokers[1].folder().join("boot");
-    group
-        .until(async || {
-            std::fs::read_to_string(&boot)
-                .ok()?
-                .contains("whole")
-                .then_some(())
-        })
-        .await;
+    eventually("the boot file says that the log is whole", async || {
+        std::fs::read_to_string(&boot)
+            .ok()?
+            .contains("whole")
+            .then_some(())
+    })
+    .await;
     group.brokers[0].kill();
     assert_eq!(group.master().await, 1);
     group.send_all("T", 10..11).await;
@@ -304,7 +310,10 @@ async fn whole_tables_bring_a_reset_that_no_reader_has_taken_and_only_a_master_g
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_topic_that_is_made_while_the_masters_disk_is_too_full_is_known_to_the_next_one() {
     let mut group = pair("").await;
-    group.until(async || queues_of(&group, 1, "T").await).await;
+    eventually("the topic is copied", async || {
+        queues_of(&group, 1, "T").await
+    })
+    .await;
     let master = &group.brokers[0];
     let limit = master.ask_body(code::UPDATE_BROKER_CONFIG, "diskSpaceWarningLevelRatio=1");
     ok(limit.await);

@@ -4,6 +4,7 @@ use rmq_protocol::{
     body::KvTable,
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 use tokio::time::timeout;
 
 use super::{
@@ -73,10 +74,11 @@ async fn a_master_asks_again_what_its_members_can_do_when_a_replica_connects() {
         let send = async || {
             let response = group.brokers[0].send_to(("T", 0), "x", &timer).await;
             let remark = response.remark.as_deref().unwrap_or_default();
-            (remark.contains("without timers") == wanted).then_some(())
+            remark.contains("without timers") == wanted
         };
         // Shorter than the minute after which a member is asked again anyway.
-        timeout(PATIENCE, group.until(send)).await.unwrap();
+        let knows = eventually("the master knows whether all members have timers", send);
+        timeout(PATIENCE, knows).await.unwrap();
     };
     until_refused(&group, true).await;
     release.send("timers,transactions,users").unwrap();

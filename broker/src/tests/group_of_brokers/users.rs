@@ -9,6 +9,7 @@ use rmq_protocol::{
     header::ACTING_USER,
     remoting::{Command, request_code as code},
 };
+use rmq_testing::{eventually, soon};
 
 use super::Group;
 use crate::shared::Needs;
@@ -17,7 +18,7 @@ use crate::tests::{
     access::{INNER, PASSWORD, Secrets, anonymous, login, send, user_request},
     fixture::heartbeat,
     migrate::source::{OldMaster, follower, progress},
-    ok, refused, soon,
+    ok, refused,
     storage::remove_table,
     transaction::Checks,
 };
@@ -42,7 +43,7 @@ async fn secured_pair(secrets: &Secrets, peers: PeerMode, lines: &str) -> Group 
                 .check_role(Needs::Users)
                 .and(first.check_tables_complete())
         };
-        group.until(async || takes_users().ok()).await;
+        eventually("the group takes users", async || takes_users().ok()).await;
         group.brokers[0].user("early", &["Topic:T=Pub"]).await;
     }
     group.in_sync(1).await;
@@ -101,9 +102,10 @@ async fn keeps_users(peers: PeerMode, lines: &str) {
     remove_table(group.brokers[0].folder(), "users.json");
     group.brokers[0].start_again().await;
     let list = async |member: usize| group.brokers[member].ask(code::AUTH_LIST_USER).await.body;
-    group
-        .until(async || (list(0).await == list(1).await).then_some(()))
-        .await;
+    eventually("the users are the same", async || {
+        list(0).await == list(1).await
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -153,18 +155,17 @@ async fn users_cannot_change_while_a_member_runs_an_older_release() {
     }
     let mut types = ["Super", "Normal"].into_iter().cycle();
     let master = &group.brokers[0];
-    group
-        .until(async || {
-            let info = UserInfo {
-                user_type: types.next().map(str::to_owned),
-                ..UserInfo::default()
-            };
-            let response = master
-                .call(user_request(code::AUTH_UPDATE_USER, "early", &info))
-                .await;
-            (response.code != 0).then_some(())
-        })
-        .await;
+    eventually("a change is refused", async || {
+        let info = UserInfo {
+            user_type: types.next().map(str::to_owned),
+            ..UserInfo::default()
+        };
+        let response = master
+            .call(user_request(code::AUTH_UPDATE_USER, "early", &info))
+            .await;
+        response.code != 0
+    })
+    .await;
     let delete = || user_request(code::AUTH_DELETE_USER, "early", &UserInfo::default());
     refused(
         &master.call(delete()).await,
@@ -174,9 +175,10 @@ async fn users_cannot_change_while_a_member_runs_an_older_release() {
     ok(master.call_as(&login("early", PASSWORD), send("T")).await);
 
     upgrade.send("timers,transactions,users").unwrap();
-    group
-        .until(async || (group.brokers[0].call(delete()).await.code == 0).then_some(()))
-        .await;
+    eventually("the deletion succeeds", async || {
+        group.brokers[0].call(delete()).await.code == 0
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -193,9 +195,10 @@ async fn a_replica_passes_on_only_the_transaction_checks_that_its_client_may_see
     groups.consumer_data_set.clear();
     let mut join = Command::request(code::HEART_BEAT).with_body(groups.to_json());
     Credentials::new("early", PASSWORD).sign(&mut join);
-    group
-        .until(async || (replica.call_as(&client, join.clone()).await.code == 0).then_some(()))
-        .await;
+    eventually("the replica admits the client", async || {
+        replica.call_as(&client, join.clone()).await.code == 0
+    })
+    .await;
     // This opens a link on which the master has seen no signature.
     refused(&replica.call_as(&client, send("T")).await, 16, "not signed");
     for topic in ["Secret", "T"] {
@@ -216,7 +219,7 @@ async fn a_group_that_follows_an_old_master_takes_users_and_serves_them_from_its
     let mut group = secured_pair(&secrets, PeerMode::Dial, &old.key()).await;
     group.brokers[0].user("late", &["Topic:T=Pub"]).await;
     let first = follower(&group.brokers[0]);
-    group.until(async || first.catch_up().await.ok()).await;
+    eventually("it has caught up", async || first.catch_up().await.ok()).await;
     assert_eq!(first.progress().copied_offset, old.end());
 
     group.brokers[0].kill();
@@ -225,12 +228,12 @@ async fn a_group_that_follows_an_old_master_takes_users_and_serves_them_from_its
     group.brokers[0].start_again().await;
     group.in_sync(1).await;
     group.brokers[1].user("gone", &["*=All"]).await;
-    let end = group.until(async || second.catch_up().await.ok()).await;
+    let end = eventually("it has caught up", async || second.catch_up().await.ok()).await;
     let delete = user_request(code::AUTH_DELETE_USER, "gone", &UserInfo::default());
     ok(group.brokers[1].call(delete).await);
     let early = second.promote(end, Duration::ZERO).await;
     assert_eq!(early.unwrap_err().reason, "NotCaughtUp");
-    let end = group.until(async || second.catch_up().await.ok()).await;
+    let end = eventually("it has caught up", async || second.catch_up().await.ok()).await;
     second.promote(end, Duration::ZERO).await.unwrap();
     check_rights(&group.brokers[1]).await;
 

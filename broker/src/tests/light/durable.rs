@@ -3,6 +3,7 @@
 use std::fs;
 
 use rmq_protocol::{body::ConsumerOffsets, remoting::request_code as code};
+use rmq_testing::eventually;
 use tempfile::TempDir;
 
 use super::{A, DEVICE, QUEUE, with_parent};
@@ -87,9 +88,11 @@ async fn a_restore_has_the_messages_offsets_deletions_and_ends_of_light_queues()
         source.send("T", &"x".repeat(30_000)).await;
     }
     source.let_pass(std::time::Duration::from_hours(100));
-    while source.shared().store.state().log_files > 1 {
+    eventually("one log file is left", async || {
         source.clean().await;
-    }
+        source.shared().store.state().log_files <= 1
+    })
+    .await;
     source
         .dispatch(&format!("{A},%LMQ%gone"), &["1", "2"])
         .await;

@@ -8,6 +8,7 @@ use rmq_protocol::{
     pop::{ReceiptHandle, parse_message_offsets},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 use rmq_types::pop::PopTopic;
 
 use super::{A, DEVICE, QUEUE, offset_in, with_parent};
@@ -17,7 +18,7 @@ use crate::tests::{
     pull_header,
     quota::entry,
     rebuild::delete_topic,
-    refused, soon,
+    refused,
 };
 
 const POP: Ask = Ask {
@@ -59,15 +60,6 @@ async fn consume(broker: &TestBroker, ask: &Ask) -> Vec<i64> {
     offsets
 }
 
-async fn until(is_so: impl Fn() -> bool) {
-    soon(async {
-        while !is_so() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    })
-    .await;
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_device_waits_for_a_queue_that_does_not_exist_yet_and_leaves_only_its_offset() {
     let broker = with_parent("autoCreateSubscriptionGroup=false\n").await;
@@ -76,7 +68,10 @@ async fn a_device_waits_for_a_queue_that_does_not_exist_yet_and_leaves_only_its_
     let before = sizes();
     assert_eq!(broker.light_offset(DEVICE, QUEUE).await, None);
     let send = async {
-        until(|| broker.features().pulls.waiting() == 1).await;
+        eventually("the pull waits", async || {
+            broker.features().pulls.waiting() == 1
+        })
+        .await;
         broker.dispatch(QUEUE, &["1"]).await;
     };
     let (pulled, ()) = tokio::join!(
@@ -158,7 +153,7 @@ async fn a_popped_queue_keeps_only_its_offset_once_everything_is_acknowledged() 
         broker.send("T", "other").await;
         broker.dispatch(QUEUE, &["1", "2"]).await;
         assert_eq!(consume(&broker, &ask).await, [0, 1]);
-        until(|| {
+        eventually("the pop state is dropped", async || {
             broker.features().checkpoint();
             broker.features().pops.cell(QUEUE, "G", 0).is_none()
         })
@@ -166,7 +161,10 @@ async fn a_popped_queue_keeps_only_its_offset_once_everything_is_acknowledged() 
         assert_eq!(broker.light_offset("G", QUEUE).await, Some(2));
 
         let send = async {
-            until(|| broker.features().pops.waits.count() == 1).await;
+            eventually("the pop waits", async || {
+                broker.features().pops.waits.count() == 1
+            })
+            .await;
             broker.dispatch(QUEUE, &["3"]).await;
         };
         let waiting = Ask {

@@ -9,8 +9,9 @@ use rmq_protocol::{
     message::{Record, properties},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::{eventually, soon};
 
-use super::{TestBroker, ok, soon};
+use super::{TestBroker, ok};
 
 /// A popped message.
 #[derive(Clone, Debug)]
@@ -169,11 +170,7 @@ impl TestBroker {
     }
 
     pub(super) async fn lite_metric_reaches(&self, name: &str, value: &str) {
-        soon(async {
-            while self.lite_metric(name) != value {
-                ok(self.ask(code::GET_BROKER_LITE_INFO).await);
-            }
-        })
-        .await;
+        let what = format!("{name} is {value}");
+        eventually(&what, async || self.lite_metric(name) == value).await;
     }
 }

@@ -16,8 +16,9 @@ use rmq_protocol::{
     java_properties,
     remoting::{Command, request_code as code, response_code},
 };
+use rmq_testing::eventually;
 
-use super::source::{OldMaster, until};
+use super::source::OldMaster;
 use crate::tests::{
     Peer, TestBroker,
     fixture::PATIENCE,
@@ -166,7 +167,7 @@ impl Rig {
     }
 
     async fn status(&self, wanted: impl Fn(&MigrationStatus) -> bool) -> MigrationStatus {
-        until(async || {
+        eventually("the migration's status fits", async || {
             let response = ok(self.new.ask(GET_MIGRATION_STATUS).await);
             Some(MigrationStatus::from_json(&response.body).unwrap()).filter(&wanted)
         })
@@ -179,7 +180,7 @@ impl Rig {
             ordered_topics: ordered.iter().map(ToString::to_string).collect(),
             route_refresh_millis: Some(refresh_millis),
         };
-        until(async || {
+        eventually("the broker takes the request", async || {
             let response = self.new.ask_body(code, wanted.to_json()).await;
             (response.code != response_code::SERVICE_NOT_AVAILABLE).then_some(response)
         })
@@ -187,11 +188,8 @@ impl Rig {
     }
 
     async fn java(&self, wanted: impl Fn(&Java) -> bool) {
-        until(async || {
-            self.java
-                .try_lock()
-                .is_some_and(|it| wanted(&it))
-                .then_some(())
+        eventually("the Java broker's state fits", async || {
+            self.java.try_lock().is_some_and(|it| wanted(&it))
         })
         .await;
     }
@@ -214,7 +212,10 @@ async fn a_cut_over_takes_the_route_merges_offsets_and_reports_what_an_unfenced_
     rig.new.restart().await;
     rig.old.broker.commit("G", ("T", 0), 1).await;
     let offsets = rig.new.shared().tables.offsets();
-    until(async || offsets.committed("T", "G", 0).filter(|it| *it == 1)).await;
+    eventually("the offset is copied", async || {
+        offsets.committed("T", "G", 0).filter(|it| *it == 1)
+    })
+    .await;
 
     let stray = rig.old.broker.send("T", "stray").await;
     rig.java.lock().settings = original();
@@ -284,7 +285,10 @@ async fn skipped_delays_arrive_deleted_messages_stay_away_and_ordered_pops_wait(
     };
     assert!(new.pop(&ordered).await.messages.is_empty());
     new.let_pass(Duration::from_hours(3));
-    until(async || (new.pull("G", ("T", 0), 1).await.bodies == ["delayed"]).then_some(())).await;
+    eventually("the message arrives", async || {
+        new.pull("G", ("T", 0), 1).await.bodies == ["delayed"]
+    })
+    .await;
     assert_eq!(new.pop(&ordered).await.bodies(), ["first", "delayed"]);
 }
 
@@ -292,9 +296,9 @@ async fn skipped_delays_arrive_deleted_messages_stay_away_and_ordered_pops_wait(
 async fn a_difference_is_found_before_the_old_master_is_changed() {
     let rig = Rig::following().await;
     rig.java.lock().differs = true;
-    until(async || {
+    eventually("the cut-over names the difference", async || {
         let remark = rig.new.ask_body(CUT_OVER, "{}").await.remark.unwrap();
-        remark.contains("ends at 1 and not at 7").then_some(())
+        remark.contains("ends at 1 and not at 7")
     })
     .await;
     rig.java(|it| it.perm == 6 && it.settings == original())

@@ -6,9 +6,10 @@ use rmq_protocol::{
     body::LockBatchResponse,
     remoting::{request_code as code, response_code},
 };
+use rmq_testing::eventually;
 use serde_json::json;
 
-use super::source::{OldMaster, follower, progress, until};
+use super::source::{OldMaster, follower, progress};
 use crate::{
     config::Settings,
     migrate::follow::{Progress, Stage, begin},
@@ -28,7 +29,10 @@ async fn problem(broker: &TestBroker, reason: &str) -> String {
 }
 
 async fn promote(broker: &TestBroker) {
-    let end = until(async || follower(broker).catch_up().await.ok()).await;
+    let end = eventually("it has caught up", async || {
+        follower(broker).catch_up().await.ok()
+    })
+    .await;
     follower(broker)
         .promote(end, Duration::from_hours(1))
         .await
@@ -96,15 +100,21 @@ async fn a_follower_serves_nobody_and_after_its_promotion_goes_on_where_the_old_
     new.kill();
     new.start_again().await;
     assert_eq!(follower(&new).stage(), Stage::Promoted);
-    until(async || (old.route().await == [new.address()]).then_some(())).await;
+    eventually("the new broker is routed", async || {
+        old.route().await == [new.address()]
+    })
+    .await;
     assert!(!gets_lock(&new).await);
     new.let_pass(Duration::from_hours(2));
     assert!(gets_lock(&new).await);
-    until(async || (new.pull("G", ("T", 0), 4).await.bodies == ["late"]).then_some(())).await;
+    eventually("the message arrives", async || {
+        new.pull("G", ("T", 0), 4).await.bodies == ["late"]
+    })
+    .await;
     ok(new
         .ask_body(code::UPDATE_BROKER_CONFIG, "migrateNamesrvAddr=")
         .await);
-    until(async || old.route().await.is_empty().then_some(())).await;
+    eventually("the route is empty", async || old.route().await.is_empty()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

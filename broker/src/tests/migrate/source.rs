@@ -11,6 +11,7 @@ use rmq_protocol::{
     remoting::{Command, request_code as code},
 };
 use rmq_store::MessageStore;
+use rmq_testing::eventually;
 use rmq_types::{CommitLogOffset, SystemClock};
 use tempfile::TempDir;
 use tokio::{
@@ -22,25 +23,12 @@ use tokio::{
 
 use crate::{
     migrate::follow::{Follower, Progress},
-    tests::{TestBroker, fixture::PATIENCE, ok, soon},
+    tests::{TestBroker, fixture::PATIENCE, ok},
 };
 
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// Not a divisor of any record, so pieces end anywhere.
 const PIECE_BYTES: usize = 32_771;
-
-/// Repeats a question until it has an answer.
-pub(in crate::tests) async fn until<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    soon(async {
-        loop {
-            if let Some(found) = ask().await {
-                return found;
-            }
-            sleep(LOOK_EVERY).await;
-        }
-    })
-    .await
-}
 
 pub(in crate::tests) fn follower(broker: &TestBroker) -> &Arc<Follower> {
     &broker.features().follower
@@ -51,7 +39,10 @@ pub(in crate::tests) async fn progress(
     broker: &TestBroker,
     wanted: impl Fn(&Progress) -> bool,
 ) -> Progress {
-    until(async || Some(follower(broker).progress()).filter(&wanted)).await
+    eventually("the progress fits", async || {
+        Some(follower(broker).progress()).filter(&wanted)
+    })
+    .await
 }
 
 #[derive(Default)]

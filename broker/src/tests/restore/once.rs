@@ -8,7 +8,7 @@ use rmq_types::SystemClock;
 
 use super::{
     super::{TestBroker, own_port},
-    rig::{Origin, Volume, until},
+    rig::{Origin, Volume},
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -64,7 +64,7 @@ async fn a_restore_waits_while_another_broker_has_its_name_or_no_name_server_can
     let names = NameServer::start(&io, options, Arc::new(SystemClock)).unwrap();
     let line = format!("namesrvAddr={}", names.local_addr());
     let mut live = TestBroker::start_with(&line).await;
-    until(async || live.probe().ready().ok()).await;
+    live.ready().await;
     let drill = volume.begin(&origin.keys(&line));
     assert!(drill.problem("NameInUse").await.contains(live.address()));
     live.stop().await;

@@ -11,11 +11,12 @@ use std::{
 use rmq_archive::{Branch, Lineage, Piece, Place, Policy, Source, Writer};
 use rmq_bucket::{Bucket, BucketSettings};
 use rmq_protocol::body::{RestorePhase, RestoreStatus};
+use rmq_testing::eventually;
 use rmq_types::{Clock as _, SystemClock};
 use tempfile::TempDir;
 use tokio::task::{JoinSet, block_in_place};
 
-use super::super::{TestBroker, fixture::SMALL, soon};
+use super::super::{TestBroker, fixture::SMALL};
 use crate::{
     Broker, StartError, Starting,
     config::{Loaded, Settings, parse_properties},
@@ -33,18 +34,6 @@ const POLICY: Policy = Policy {
 
 pub(in crate::tests) fn now() -> i64 {
     SystemClock.now().millis()
-}
-
-pub(in crate::tests) async fn until<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    soon(async {
-        loop {
-            if let Some(found) = look().await {
-                return found;
-            }
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    })
-    .await
 }
 
 /// The log files of a store folder from the first one on, with the offset of their first byte.
@@ -184,7 +173,10 @@ impl Origin {
         let time = now();
         self.writer.note_complete(time);
         self.publish().await;
-        until(async || (now() > time).then_some(time)).await
+        eventually("the clock moves on", async || {
+            (now() > time).then_some(time)
+        })
+        .await
     }
 
     pub(in crate::tests) async fn publish(&mut self) {
@@ -302,7 +294,7 @@ impl Pending {
         &self,
         holds: impl Fn(&RestoreStatus) -> bool,
     ) -> RestoreStatus {
-        until(async || {
+        eventually("the restore's status fits", async || {
             let status = self.starting.restore_status()?;
             let is_over = status.phase == RestorePhase::Completed;
             assert!(holds(&status) || !is_over, "it has completed: {status:?}");

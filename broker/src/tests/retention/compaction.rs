@@ -7,12 +7,13 @@ use std::{
 };
 
 use rmq_protocol::{body::ArchiveStatus, remoting::request_code as code};
+use rmq_testing::eventually;
 
 use crate::tests::{
     TestBroker,
     archive::rig::{TestArchive, fill, flush, status_when},
     ok,
-    restore::rig::{Volume, numbers, until},
+    restore::rig::{Volume, numbers},
 };
 
 pub(in crate::tests) const COUNT: u32 = 40;
@@ -31,14 +32,14 @@ impl TestBroker {
     pub(in crate::tests) async fn empty_volume(&self) {
         let (store, long_ago) = (&self.shared().store, Duration::from_hours(100));
         let last = store.max_offset().get() / super::FILE * super::FILE;
-        until(async || {
+        eventually("the old files are deleted", async || {
             for file in fs::read_dir(self.folder().join("commitlog")).unwrap() {
                 if let Ok(file) = fs::File::open(file.unwrap().path()) {
                     file.set_modified(SystemTime::now() - long_ago).unwrap();
                 }
             }
             self.features().checkpoint();
-            (self.clean().await >= last).then_some(())
+            self.clean().await >= last
         })
         .await;
     }
@@ -46,7 +47,10 @@ impl TestBroker {
     /// Waits until a consumer gets exactly these messages of `Audit`.
     pub(in crate::tests) async fn serves_audit(&self, all: Range<u32>) {
         let all: Vec<_> = all.collect();
-        until(async || (numbers(self, "Audit").await == all).then_some(())).await;
+        eventually("all messages are readable", async || {
+            numbers(self, "Audit").await == all
+        })
+        .await;
     }
 
     async fn set(&self, lines: &'static str) {
@@ -60,7 +64,7 @@ pub(in crate::tests) async fn compacted(
     archive: &TestArchive,
 ) -> ArchiveStatus {
     let start = broker.shared().store.min_offset().get();
-    until(async || {
+    eventually("the archive is compacted", async || {
         archive
             .head()
             .await
@@ -122,9 +126,9 @@ async fn only_retained_topics_are_compacted_and_a_shorter_retention_frees_their_
     assert_eq!(broker.retention_of("Audit").await.oldest_message_at, None);
     let is_freed = async || {
         broker.let_pass(Duration::from_millis(200));
-        (archive.count("seg") == 0).then_some(())
+        archive.count("seg") == 0
     };
-    until(is_freed).await;
+    eventually("the segments are deleted", is_freed).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -144,9 +148,9 @@ async fn a_topic_that_loses_its_retention_keeps_its_history_for_the_recovery_win
     ok(broker.retain("Audit", "-retention").await);
     let is_removed = async || {
         broker.let_pass(Duration::from_hours(24));
-        (flush(&broker).await.compacted_bytes == 0).then_some(())
+        flush(&broker).await.compacted_bytes == 0
     };
-    until(is_removed).await;
+    eventually("the compacted data is removed", is_removed).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -170,7 +174,7 @@ pub(super) async fn has_base(broker: &TestBroker, source: &TestArchive) {
         let last = line.bases_until(line.end).next_back().copied();
         last.filter(|base| base.log_start == start)
     };
-    until(has_base).await;
+    eventually("a base starts with the log", has_base).await;
 }
 
 /// A broker that was restored from `source` into `own`, and has read no more than one object of the history.

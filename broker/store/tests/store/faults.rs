@@ -13,6 +13,7 @@ use std::{
 
 use crate::common::*;
 use rmq_store::*;
+use rmq_testing::blocking::eventually;
 
 /// Makes one kind of action fail while it is switched on.
 struct Fault {
@@ -70,12 +71,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() {
     assert_eq!(store.state().not_writable, Some(NotWritable::NoSpace));
     assert_eq!(bodies(&store, "T", 0).len(), stored);
     fault.set(false);
-    for _ in 0..6_000 {
-        if store.is_writable() {
-            break;
-        }
-        std::thread::park_timeout(Duration::from_millis(10));
-    }
+    eventually("the store is writable", || store.is_writable());
     put(&store, "T", 0, b"again");
     assert_eq!(bodies(&store, "T", 0).len(), stored + 1);
     store.shutdown().unwrap();

@@ -13,6 +13,7 @@ use std::{
 use crate::common::*;
 use proptest::prelude::*;
 use rmq_store::*;
+use rmq_testing::blocking::eventually;
 use rmq_types::CommitLogOffset;
 
 const SEGMENT: u64 = 4096;
@@ -203,13 +204,10 @@ fn a_replica_whose_disk_is_full_goes_on_where_it_stopped_when_there_is_room() {
     assert_eq!(refused, Err(AppendPartError::Store(AppendError::DiskFull)));
     full.0.store(false, Ordering::SeqCst);
     let before = end(&replica);
-    for _ in 0..6_000 {
+    eventually("the replica appends again", || {
         let part = master.log_part(at(before), 5_000).unwrap();
-        if replica.append_part(at(before), &part).is_ok() {
-            break;
-        }
-        std::thread::park_timeout(Duration::from_millis(10));
-    }
+        replica.append_part(at(before), &part).is_ok()
+    });
     stream(&master, &replica, || 10_000);
     assert_eq!(entries(&master), entries(&replica));
 }

@@ -1,12 +1,13 @@
 //! Every request code against every kind of caller.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use rmq_net::{
     Client, ClientOptions, ClientSecurity, Credentials,
     tls::{PeerMode, TestCluster},
 };
 use rmq_protocol::remoting::{Command, request_code as code, response_code};
+use rmq_testing::eventually;
 use tempfile::TempDir;
 
 use crate::rig::Rig;
@@ -163,15 +164,8 @@ async fn a_changed_file_replaces_the_passwords_without_a_restart() {
         r#"[{"accessKey":"root","secretKey":"second"},{"accessKey":"root","secretKey":"third"}]"#;
     std::fs::write(server.folder.path().join("administrators.json"), both).unwrap();
     let read = |password| as_root(Command::request(code::GET_NAMESRV_CONFIG), password);
-    let revoked = async {
-        let mut polls = tokio::time::interval(Duration::from_millis(50));
-        while server.rig.call(read("first")).await.code == 0 {
-            polls.tick().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_mins(1), revoked)
-        .await
-        .unwrap();
+    let revoked = async || server.rig.call(read("first")).await.code != 0;
+    eventually("the first key is refused", revoked).await;
     server.rig.done(read("second")).await;
     server.rig.done(read("third")).await;
 }

@@ -7,10 +7,9 @@ use rmq_protocol::{
     body::{BrokerMemberGroupResponse, DataVersion, KvTable},
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 
-use crate::rig::{
-    Rig, body, broker, connection, eventually, registration, registration_of, route_query,
-};
+use crate::rig::{Rig, body, broker, connection, registration, registration_of, route_query};
 
 fn deflate(parts: &[&[u8]]) -> Vec<u8> {
     let mut encoder = ZlibEncoder::new(Vec::new(), Compression::best());

@@ -116,7 +116,7 @@ async fn a_new_scan_interval_takes_effect_at_once() {
     let registration = registration("a", 0).with_ext("heartbeatTimeoutMillis", "50");
     assert_eq!(rig.call_over(&silent, registration).await.code, 0);
     assert_eq!(update(&rig, "scanNotActiveBrokerInterval=10").await.code, 0);
-    crate::rig::eventually("the silent broker is found", async || {
+    rmq_testing::eventually("the silent broker is found", async || {
         rig.clock.advance(15);
         rig.route("T").await.is_none()
     })

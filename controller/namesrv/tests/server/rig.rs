@@ -128,18 +128,6 @@ pub(crate) fn connection() -> Client {
     Client::new(ClientOptions::default())
 }
 
-/// Polls until the condition holds.
-pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    tokio::time::timeout(WITHIN, poll)
-        .await
-        .unwrap_or_else(|_| panic!("never: {what}"));
-}
-
 pub(crate) fn route_query(topic: &str) -> Command {
     Command::request(code::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic)
 }

@@ -3,9 +3,10 @@
 use rmq_controller_fsm::Outcome;
 use rmq_net::{Client, ClientOptions};
 use rmq_raft::{Node, NodeOptions, OpenError};
+use rmq_testing::eventually;
 use rmq_types::BrokerId;
 
-use crate::rig::{Rig, apply_id, eventually, next_id};
+use crate::rig::{Rig, apply_id, next_id};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_controllers_elect_one_and_apply_the_same_commands() {
@@ -26,7 +27,7 @@ async fn three_controllers_elect_one_and_apply_the_same_commands() {
         assert!(rig.node(id).votes());
     }
     // An election may be under way.
-    eventually("one of them leads", || {
+    eventually("one of them leads", async || {
         let leaders = (0..3).filter(|id| rig.node(*id).leadership().is_some());
         leaders.count() == 1
     })
@@ -90,7 +91,10 @@ async fn a_controller_alone_founds_its_group_and_finds_it_again() {
     rig.propose(apply_id("a", 1)).await;
     rig.stop(0).await;
     rig.start(0);
-    eventually("the id is there again", || next_id(rig.node(0), "a") == 2).await;
+    eventually("the id is there again", async || {
+        next_id(rig.node(0), "a") == 2
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -102,7 +106,10 @@ async fn a_leader_that_is_started_again_leads_in_a_new_term_and_with_its_whole_l
     for id in 1..=15 {
         rig.propose(apply_id("a", id)).await;
     }
-    eventually("there is a snapshot", || rig.node(0).log_range().1 > 0).await;
+    eventually("there is a snapshot", async || {
+        rig.node(0).log_range().1 > 0
+    })
+    .await;
     let before = rig.node(0).leadership();
     rig.stop(0).await;
     rig.start(0);

@@ -1,8 +1,9 @@
 //! Controllers that come and go while the others serve.
 
 use rmq_raft::{MemberError, Node};
+use rmq_testing::eventually;
 
-use crate::rig::{Rig, apply_id, eventually, next_id};
+use crate::rig::{Rig, apply_id, next_id};
 
 async fn group(ports: usize) -> Rig {
     let mut rig = Rig::new(ports);
@@ -62,10 +63,13 @@ async fn a_controller_that_is_gone_for_good_is_replaced_by_a_new_one() {
     rig.change(3, true).await;
     rig.change(gone, false).await;
     let third = 3 - leader - gone;
-    eventually("the new one votes", || rig.node(3).votes()).await;
+    eventually("the new one votes", async || rig.node(3).votes()).await;
     rig.stop(third).await;
     rig.propose(apply_id("a", 41)).await;
-    eventually("it has everything", || next_id(rig.node(3), "a") == 42).await;
+    eventually("it has everything", async || {
+        next_id(rig.node(3), "a") == 42
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

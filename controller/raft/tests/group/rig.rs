@@ -9,12 +9,10 @@ use rmq_net::{
 };
 use rmq_protocol::remoting::Command as Frame;
 use rmq_raft::{MemberError, Node, NodeOptions, ProposeError};
+use rmq_testing::eventually;
 use rmq_types::{BrokerId, BrokerName, ClusterName};
 use tempfile::TempDir;
 use tokio::{runtime::Handle, task::JoinHandle};
-
-/// Far more than anything takes; a failure, not a measurement.
-const PATIENCE: Duration = Duration::from_mins(1);
 
 struct Serve {
     node: Arc<Node>,
@@ -126,7 +124,7 @@ impl Rig {
         let _ = running.task.await;
         running.listener.shutdown().await;
         let node = running.node;
-        eventually("the node is let go", || Arc::strong_count(&node) == 1).await;
+        eventually("the node is let go", async || Arc::strong_count(&node) == 1).await;
         drop(node);
         // Raft's state machine task holds the file too, and ends a little later.
         let file = self.dirs[id].path().join("raft.redb");
@@ -136,7 +134,7 @@ impl Rig {
                 Err(redb::DatabaseError::DatabaseAlreadyOpen)
             )
         };
-        eventually("the file is closed", || !is_open()).await;
+        eventually("the file is closed", async || !is_open()).await;
     }
 
     pub(crate) fn empty_disk(&mut self, id: usize) {
@@ -150,87 +148,53 @@ impl Rig {
     /// Lets a controller in, or lets one go, asking whoever leads again and again.
     pub(crate) async fn change(&self, id: usize, comes: bool) {
         let address = self.ports[id].addr().to_string();
-        let change = async {
-            loop {
-                for running in self.nodes.iter().flatten() {
-                    let node = &running.node;
-                    let changed = if comes {
-                        node.add_member(id as u64, &address).await
-                    } else {
-                        node.remove_member(id as u64).await
-                    };
-                    match changed {
-                        Ok(()) => return,
-                        Err(MemberError::Taken { .. } | MemberError::Last(_)) => {
-                            panic!("{changed:?}")
-                        }
-                        Err(_) => {}
-                    }
+        eventually("the members change", async || {
+            for Running { node, .. } in self.nodes.iter().flatten() {
+                let changed = if comes {
+                    node.add_member(id as u64, &address).await
+                } else {
+                    node.remove_member(id as u64).await
+                };
+                match changed {
+                    Ok(()) => return true,
+                    Err(MemberError::Taken { .. } | MemberError::Last(_)) => panic!("{changed:?}"),
+                    Err(_) => {}
                 }
-                tokio::time::sleep(Duration::from_millis(20)).await;
             }
-        };
-        let changed = tokio::time::timeout(PATIENCE, change).await;
-        changed.expect("the members stay as they were");
+            false
+        })
+        .await;
     }
 
     /// Proposes to whoever leads, again and again.
     pub(crate) async fn propose(&self, command: Command) -> Outcome {
-        let decide = async {
-            loop {
-                for running in self.nodes.iter().flatten() {
-                    match running.node.propose(command.clone()).await {
-                        Ok(outcome) => return outcome,
-                        Err(ProposeError::NotLeader | ProposeError::Unknown) => {}
-                        Err(error) => panic!("{error}"),
-                    }
+        eventually("a leader decides", async || {
+            for running in self.nodes.iter().flatten() {
+                match running.node.propose(command.clone()).await {
+                    Ok(outcome) => return Some(outcome),
+                    Err(ProposeError::NotLeader | ProposeError::Unknown) => {}
+                    Err(error) => panic!("{error}"),
                 }
-                tokio::time::sleep(Duration::from_millis(20)).await;
             }
-        };
-        tokio::time::timeout(PATIENCE, decide)
-            .await
-            .expect("nobody leads")
+            None
+        })
+        .await
     }
 
     /// Who leads once one of them does.
     pub(crate) async fn leader(&self) -> usize {
-        let mut leader = 0;
-        eventually("somebody leads", || {
-            let leads = |running: &Option<Running>| {
-                running
-                    .as_ref()
-                    .is_some_and(|r| r.node.leadership().is_some())
-            };
-            let found = self.nodes.iter().position(leads);
-            leader = found.unwrap_or(leader);
-            found.is_some()
-        })
-        .await;
-        leader
+        let leads = |it: &Option<Running>| it.iter().any(|it| it.node.leadership().is_some());
+        eventually("somebody leads", async || self.nodes.iter().position(leads)).await
     }
 
     /// Waits until a controller has the same state as another one.
     pub(crate) async fn same_state(&self, a: usize, b: usize) {
-        eventually("the states are the same", || {
+        eventually("the states are the same", async || {
             let of_b = self.node(b).state(Clone::clone);
             self.node(a).state(|of_a| *of_a == of_b)
         })
         .await;
     }
-}
-
-/// Waits for a condition.
-pub(crate) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
-    let poll = async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    assert!(
-        tokio::time::timeout(PATIENCE, poll).await.is_ok(),
-        "never: {what}"
-    );
 }
 
 /// A broker takes an id.

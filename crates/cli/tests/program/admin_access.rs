@@ -1,6 +1,7 @@
 //! `rocketmq admin user` and `acl` against a cluster of two groups that enforces permissions.
 
-use crate::program::{Running, eventually, rocketmq, run, write};
+use crate::program::{Running, rocketmq, run, write};
+use rmq_testing::blocking::eventually;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

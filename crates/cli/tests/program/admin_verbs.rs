@@ -1,90 +1,12 @@
 //! `rocketmq admin` against a real local cluster, as a user types it.
 
-use crate::program::{Running, eventually, refusal, rocketmq, run};
+use crate::cluster::{Cluster, assert_success, lines};
+use crate::program::{Running, refusal, rocketmq, run};
+use rmq_testing::blocking::eventually;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Output, Stdio};
-use tempfile::TempDir;
-
-const QUICKSTART: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../examples/quickstart.yaml"
-);
-
-/// A running cluster and how to reach it.
-struct Cluster {
-    name_server: String,
-    _running: Running,
-    _dir: TempDir,
-}
-
-impl Cluster {
-    fn start() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let data = dir.path().to_str().unwrap();
-        let args = [
-            "up", QUICKSTART, "--ports", "free", "-o", "json", "--data", data,
-        ];
-        let mut running = Running::start(&args);
-        let report = running.json();
-        let name_server = report["nameServers"][0]["address"].as_str().unwrap();
-        Self {
-            name_server: name_server.to_owned(),
-            _running: running,
-            _dir: dir,
-        }
-    }
-
-    fn args<'a>(&'a self, args: &[&'a str]) -> Vec<&'a str> {
-        let mut all = vec!["admin", "--timeout", "30", "-n", &self.name_server];
-        all.extend(args);
-        all
-    }
-
-    /// Runs a verb with `-o json`, wants success, and gives its lines.
-    #[track_caller]
-    fn json(&self, args: &[&str]) -> Vec<Value> {
-        let mut all = self.args(args);
-        all.extend(["-o", "json"]);
-        lines(&run(&all))
-    }
-
-    /// The first line of [`Self::json`].
-    #[track_caller]
-    fn one(&self, args: &[&str]) -> Value {
-        self.json(args).into_iter().next().expect("one line")
-    }
-
-    /// Runs a verb for people and gives what it writes.
-    #[track_caller]
-    fn text(&self, args: &[&str]) -> String {
-        let output = run(&self.args(args));
-        assert_success(&output);
-        String::from_utf8(output.stdout).unwrap()
-    }
-
-    /// Runs a verb that fails without an answer, and gives its one line.
-    #[track_caller]
-    fn refusal(&self, args: &[&str]) -> String {
-        refusal(&self.args(args))
-    }
-}
-
-#[track_caller]
-fn assert_success(output: &Output) {
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
-}
-
-#[track_caller]
-fn lines(output: &Output) -> Vec<Value> {
-    assert_success(output);
-    let text = std::str::from_utf8(&output.stdout).unwrap();
-    text.lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect()
-}
+use std::process::Stdio;
 
 #[track_caller]
 fn outcomes(change: &Value) -> Vec<&str> {

@@ -1,11 +1,11 @@
 //! The loads of `bench` against a broker of this program: counts only, never time or speed.
 
+use crate::cluster::FREE;
 use crate::program::{Running, run, write};
 use serde_json::{Value, json};
 use std::process::Output;
 use tempfile::TempDir;
 
-const FREE: &str = "127.0.0.1:0";
 /// On a busy computer an append may take long: no send is refused for that.
 const PATIENT: &str = "osPageCacheBusyTimeOutMills=60000\nwaitTimeMillsInSendQueue=60000\n\
                        waitTimeMillsInAdminBrokerQueue=60000\n";

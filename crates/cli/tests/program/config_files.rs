@@ -1,11 +1,9 @@
 //! Configuration files and start lines as people write them for Java, given to every role.
 
-use crate::program::{
-    Running, assert_reference_is_current, eventually, refusal, rocketmq, run, write,
-};
+use crate::cluster::FREE;
+use crate::program::{Running, assert_reference_is_current, refusal, rocketmq, run, write};
+use rmq_testing::blocking::eventually;
 use std::fmt::Write as _;
-
-const FREE: &str = "127.0.0.1:0";
 
 /// The result of `--print-config`.
 #[derive(Debug)]

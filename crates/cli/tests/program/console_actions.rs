@@ -2,76 +2,48 @@
 
 mod messages;
 
-use crate::program::{Running, eventually, run, write};
+use crate::cluster::{Cluster, FREE, http, serve};
+use crate::program::{Running, run, write};
+use rmq_testing::blocking::eventually;
 use serde_json::{Value, json};
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
-use tempfile::TempDir;
-
-const SMALL: &str = "brokerName=b\nmappedFileSizeCommitLog=1048576\nmaxHashSlotNum=1000\n\
-    maxIndexNum=4000\ndiskMaxUsedSpaceRatio=99\ndiskSpaceCleanForciblyRatio=99\n\
-    diskSpaceWarningLevelRatio=99\n";
 
 /// HTTP Basic for `root:root-password`.
 const ROOT: &str = "cm9vdDpyb290LXBhc3N3b3Jk";
 /// HTTP Basic for `app:app-password`.
 const APP: &str = "YXBwOmFwcC1wYXNzd29yZA==";
 
-struct Cluster {
-    name_server: String,
+/// A console in front of one broker.
+struct Console {
     address: String,
     user: &'static str,
     console: Running,
-    /// The broker and the NameServer.
-    servers: [Running; 2],
-    _dir: TempDir,
+    servers: Cluster,
 }
 
-fn start(args: &[&str]) -> (Running, String) {
-    let mut running = Running::start(&[args, &["--ready-line", "--listen=127.0.0.1:0"]].concat());
-    let address = running.json()["address"].as_str().unwrap().to_owned();
-    (running, address)
-}
-
-impl Cluster {
+impl Console {
     fn start(acl: bool) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path();
-        let data = |role: &str| format!("--data={}", path.join(role).display());
-        let (namesrv, name_server) = start(&["namesrv", &data("namesrv"), "--http=127.0.0.1:0"]);
+        let mut servers = Cluster::without_brokers();
+        let path = servers.dir.path();
         let key = write(path, "key", "0123456789abcdefghijklmnopqrstuvwxyz");
         let root = json!({ "username": "root", "password": "root-password" });
         let config = format!(
-            "{SMALL}authenticationEnabled={acl}\nauthorizationEnabled={acl}\nauthKeyFile={key}\ninitAuthenticationUser={root}\n"
+            "brokerName=b\nauthenticationEnabled={acl}\nauthorizationEnabled={acl}\nauthKeyFile={key}\ninitAuthenticationUser={root}\n"
         );
-        let config = write(path, "broker.conf", &config);
-        let (broker, _) = start(&[
-            "broker",
-            &data("broker"),
-            "--http=127.0.0.1:0",
-            "-c",
-            &config,
-            "-n",
-            &name_server,
-        ]);
         let secret = write(path, "secret", "root-password");
-        let (console, address) = start(&[
-            "console",
-            "-n",
-            &name_server,
-            "--allow-changes",
+        servers.brokers.push(servers.broker("b", &config, &[]).0);
+        let args = ["console", "-n", &servers.name_server, "--allow-changes"];
+        let more = [
             "--refresh=1",
             "--access-key=root",
             "--secret-key-file",
             &secret,
-        ]);
+        ];
+        let (console, address) = serve(&[args, more].concat(), FREE);
         let cluster = Self {
-            name_server,
             address,
             user: ROOT,
             console,
-            servers: [broker, namesrv],
-            _dir: dir,
+            servers,
         };
         eventually("the console lists topics", || {
             cluster.status("/topics") == 200
@@ -80,21 +52,8 @@ impl Cluster {
     }
 
     fn request(&self, line: &str, body: &str) -> (u16, String) {
-        let mut stream = TcpStream::connect(&self.address).unwrap();
-        let request = format!(
-            "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nAuthorization: Basic {}\r\n\
-             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-            self.user,
-            body.len()
-        );
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        let (head, body) = response.split_once("\r\n\r\n").unwrap();
-        (
-            head.split(' ').nth(1).unwrap().parse().unwrap(),
-            body.to_owned(),
-        )
+        let user = format!("Authorization: Basic {}\r\n", self.user);
+        http(&self.address, line, &user, body)
     }
 
     fn status(&self, path: &str) -> u16 {
@@ -140,7 +99,7 @@ impl Cluster {
         let args: Vec<_> = line
             .split(' ')
             .skip(1)
-            .chain(["-n", self.name_server.as_str()])
+            .chain(["-n", self.servers.name_server.as_str()])
             .collect();
         let output = run(&args);
         assert!(output.status.success(), "{line}: {output:?}");
@@ -154,7 +113,7 @@ impl Cluster {
 
 #[test]
 fn the_cluster_map_shows_the_version_that_a_broker_reports() {
-    let cluster = Cluster::start(false);
+    let cluster = Console::start(false);
     let version = env!("CARGO_PKG_VERSION");
     eventually("the map has the broker's version", || {
         let (_, json) = cluster.request("GET /api/v1/overview", "");
@@ -167,7 +126,7 @@ fn the_cluster_map_shows_the_version_that_a_broker_reports() {
 
 #[test]
 fn a_reset_previews_what_it_skips_and_repeats_and_only_a_post_applies_it() {
-    let mut cluster = Cluster::start(false);
+    let mut cluster = Console::start(false);
     cluster.create_topic("orders");
     cluster.apply("/new-group?name=billing", "yes");
     for _ in 0..3 {
@@ -197,7 +156,7 @@ fn a_reset_previews_what_it_skips_and_repeats_and_only_a_post_applies_it() {
 
 #[test]
 fn the_command_line_of_a_preview_makes_the_same_change() {
-    let cluster = Cluster::start(false);
+    let cluster = Console::start(false);
     cluster.run_command_of("/new-topic?name=orders&queues=2&type=FIFO");
     cluster.run_command_of("/new-group?name=billing&retryMaxTimes=3");
     for (there, back) in [
@@ -234,7 +193,7 @@ fn the_command_line_of_a_preview_makes_the_same_change() {
 
 #[test]
 fn lists_follow_the_permissions_that_the_console_grants_and_revokes() {
-    let mut cluster = Cluster::start(true);
+    let mut cluster = Console::start(true);
     cluster.create_topic("orders");
     cluster.create_topic("salaries");
     cluster.apply("/new-group?name=payroll", "yes");

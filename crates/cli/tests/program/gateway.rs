@@ -1,8 +1,7 @@
 //! The gateway of gRPC clients within a broker's process.
 
+use crate::cluster::FREE;
 use crate::program::{Running, rocketmq, run, write};
-
-const FREE: &str = "127.0.0.1:0";
 
 #[test]
 fn a_broker_with_a_gateway_serves_grpc_clients_from_one_process() {

@@ -1,102 +1,32 @@
 //! `admin verify` and `admin truncated` against real processes whose files the test damages.
 
-use crate::program::{Running, eventually, refusal, run, write};
+use crate::cluster::{Cluster, FREE, json_lines, role};
+use crate::program::refusal;
 use rmq_net::ReservedPort;
+use rmq_testing::blocking::eventually;
 use serde_json::Value;
-use std::path::{Path, PathBuf};
-use std::process::Output;
-use tempfile::TempDir;
+use std::path::Path;
 
-const FREE: &str = "127.0.0.1:0";
-const SMALL: &str = "brokerName=b\nmappedFileSizeCommitLog=1048576\nmaxHashSlotNum=1000\n\
-    maxIndexNum=4000\ndiskMaxUsedSpaceRatio=99\ndiskSpaceCleanForciblyRatio=99\n\
-    diskSpaceWarningLevelRatio=99\n";
-
-/// A NameServer, and brokers that the test starts and stops.
-struct Cluster {
-    name_server: String,
-    _name_server: Running,
-    dir: TempDir,
-}
-
-fn start(role: &str, data: &Path, listen: &str, more: &[&str]) -> (Running, String) {
-    let data = data.to_str().unwrap();
-    let mut args = vec![
-        role,
-        "--ready-line",
-        "--data",
-        data,
-        "--listen",
-        listen,
-        "--http",
-        FREE,
-    ];
-    args.extend(more);
-    let mut running = Running::start(&args);
-    let address = running.json()["address"].as_str().unwrap().to_owned();
-    (running, address)
-}
-
-fn lines(output: &Output) -> Vec<Value> {
-    let text = std::str::from_utf8(&output.stdout).unwrap();
-    text.lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect()
-}
+const GROUP: &str = "brokerName=b";
 
 fn column<'a>(rows: &'a [Value], name: &str) -> Vec<&'a str> {
     rows.iter().map(|row| row[name].as_str().unwrap()).collect()
 }
 
 impl Cluster {
-    fn start() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let (running, name_server) = start("namesrv", &dir.path().join("namesrv"), FREE, &[]);
-        Self {
-            name_server,
-            _name_server: running,
-            dir,
-        }
-    }
-
-    fn store(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
-
-    fn broker(&self, name: &str, more: &[&str]) -> (Running, String) {
-        let config = write(self.dir.path(), "broker.conf", SMALL);
-        let args = [&["-c", &config, "-n", &self.name_server], more].concat();
-        start("broker", &self.store(name), FREE, &args)
-    }
-
-    fn admin(&self, args: &[&str]) -> Output {
-        run(&[&["admin", "--timeout", "30", "-n", &self.name_server], args].concat())
-    }
-
     /// The exit code and the JSON lines of a command.
-    fn json(&self, args: &[&str]) -> (i32, Vec<Value>) {
-        let output = self.admin(&[args, &["-o", "json"]].concat());
-        (output.status.code().unwrap(), lines(&output))
-    }
-
-    #[track_caller]
-    fn ok(&self, args: &[&str]) -> Vec<Value> {
-        let output = self.admin(&[args, &["-o", "json"]].concat());
-        assert!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        lines(&output)
+    fn outcome(&self, args: &[&str]) -> (i32, Vec<Value>) {
+        let output = self.output(&[args, &["-o", "json"]].concat());
+        (output.status.code().unwrap(), json_lines(&output))
     }
 
     #[track_caller]
     fn until_ok(&self, args: &[&str]) {
-        eventually(&args.join(" "), || self.admin(args).status.success());
+        eventually(&args.join(" "), || self.output(args).status.success());
     }
 
     fn consume(&self) -> Vec<Value> {
-        self.ok(&["consume", "T", "--from", "first", "--no-follow"])
+        self.json(&["consume", "T", "--from", "first", "--no-follow"])
     }
 }
 
@@ -112,14 +42,14 @@ fn flip(store: &Path, text: &str) {
 
 #[test]
 fn a_flipped_byte_is_reported_offline_and_online_and_the_other_messages_are_consumed() {
-    let cluster = Cluster::start();
-    let (broker, _) = cluster.broker("a", &[]);
+    let cluster = Cluster::without_brokers();
+    let (broker, _) = cluster.broker("a", GROUP, &[]);
     cluster.until_ok(&["topic", "create", "T", "-q", "1"]);
     let mut bodies: Vec<_> = (0..9).map(|number| format!("message-{number}")).collect();
     for body in &bodies {
-        cluster.ok(&["send", "T", body]);
+        cluster.json(&["send", "T", body]);
     }
-    let intact = &cluster.ok(&["verify"])[0]["logs"][0];
+    let intact = &cluster.json(&["verify"])[0]["logs"][0];
     assert_eq!(
         (&intact["result"], &intact["records"]),
         (&"intact".into(), &9.into())
@@ -128,53 +58,49 @@ fn a_flipped_byte_is_reported_offline_and_online_and_the_other_messages_are_cons
     let offline = ["verify", "--store", store.to_str().unwrap()];
     assert!(refusal(&[&["admin"], &offline[..]].concat()).contains("in use"));
     assert!(broker.terminate().success());
-    cluster.ok(&offline);
+    cluster.json(&offline);
 
     flip(&store, &bodies.remove(4));
     std::fs::remove_dir_all(store.join("consumequeue")).unwrap();
-    let (code, found) = cluster.json(&offline);
+    let (code, found) = cluster.outcome(&offline);
     assert_eq!(
         (code, &found[0]["logs"][0]["result"]),
         (1, &"damaged".into())
     );
-    let (_broker, address) = cluster.broker("a", &[]);
+    let (_broker, address) = cluster.broker("a", GROUP, &[]);
     cluster.until_ok(&["topic", "route", "T"]);
     assert_eq!(column(&cluster.consume(), "body"), bodies);
-    let (code, online) = cluster.json(&["verify", "--group", "b"]);
+    let (code, online) = cluster.outcome(&["verify", "--group", "b"]);
     assert_eq!(code, 1);
     assert_eq!(
         online[0]["logs"][0]["damaged"],
         found[0]["logs"][0]["damaged"]
     );
-    let table = String::from_utf8(cluster.admin(&["verify", "--broker", &address]).stdout).unwrap();
+    let table =
+        String::from_utf8(cluster.output(&["verify", "--broker", &address]).stdout).unwrap();
     assert!(
         table.starts_with("GROUP") && table.contains("are damaged"),
         "{table}"
     );
 
     let discard = ["verify", "--discard-damaged", "--acknowledge-data-loss"];
-    assert_eq!(cluster.admin(&discard[..2]).status.code(), Some(2));
-    assert_eq!(cluster.ok(&discard)[0]["logs"][0]["result"], "discarded");
+    assert_eq!(cluster.output(&discard[..2]).status.code(), Some(2));
+    assert_eq!(cluster.json(&discard)[0]["logs"][0]["result"], "discarded");
     assert_eq!(column(&cluster.consume(), "body"), bodies);
 }
 
 #[test]
 fn what_a_forced_election_truncated_is_listed_resent_and_deleted() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::without_brokers();
     let port = ReservedPort::take(FREE.parse().unwrap()).unwrap();
     let controllers = port.addr().to_string();
-    let peers = ["--peers", &format!("n0-{controllers}")];
-    let _controller = start(
-        "controller",
-        &cluster.store("controller"),
-        &controllers,
-        &peers,
-    );
+    let peers = ["controller", "--peers", &format!("n0-{controllers}")];
+    let _controller = role(&peers, &cluster.store("controller"), &controllers);
     let member = ["--controllers", &controllers];
-    let (first, _) = cluster.broker("a", &member);
+    let (first, _) = cluster.broker("a", GROUP, &member);
     cluster.until_ok(&["topic", "create", "T", "-q", "1"]);
-    cluster.ok(&["send", "T", "on both"]);
-    let (second, _) = cluster.broker("b", &member);
+    cluster.json(&["send", "T", "on both"]);
+    let (second, _) = cluster.broker("b", GROUP, &member);
     // Only a member in sync can take over.
     cluster.until_ok(&["switchover", "--group", "b", "--to", "2"]);
     assert!(first.terminate().success());
@@ -190,10 +116,10 @@ fn what_a_forced_election_truncated_is_listed_resent_and_deleted() {
         "color=blue",
     ];
     cluster.until_ok(&["send", "BenchmarkTest", "the set has shrunk"]);
-    let id = cluster.ok(&tail)[0]["uniqueId"].clone();
+    let id = cluster.json(&tail)[0]["uniqueId"].clone();
     second.kill();
 
-    let _first = cluster.broker("a", &member);
+    let _first = cluster.broker("a", GROUP, &member);
     let elect = [
         "elect",
         "--group",
@@ -203,10 +129,10 @@ fn what_a_forced_election_truncated_is_listed_resent_and_deleted() {
         "--acknowledge-data-loss",
     ];
     cluster.until_ok(&[&elect[..], &member].concat());
-    let (_second, address) = cluster.broker("b", &member);
+    let (_second, address) = cluster.broker("b", GROUP, &member);
     let mut tails = Vec::new();
     eventually("the tail is saved", || {
-        let listed = cluster.json(&["truncated", "list"]).1;
+        let listed = cluster.outcome(&["truncated", "list"]).1;
         tails = listed
             .first()
             .and_then(|list| list["tails"].as_array())
@@ -219,7 +145,7 @@ fn what_a_forced_election_truncated_is_listed_resent_and_deleted() {
     cluster.until_ok(&["send", "BenchmarkTest", "the new master is known"]);
 
     let of_topic = |args: &[&str]| {
-        let mut rows = cluster.ok(&[&["truncated", "resend", &tail], args].concat());
+        let mut rows = cluster.json(&[&["truncated", "resend", &tail], args].concat());
         rows.retain(|row| row["topic"] == "T");
         rows
     };
@@ -236,14 +162,7 @@ fn what_a_forced_election_truncated_is_listed_resent_and_deleted() {
     );
     assert_eq!(resent["properties"]["color"], "blue");
 
-    cluster.ok(&["truncated", "delete", &tail]);
-    let again = [
-        "admin",
-        "-n",
-        &cluster.name_server,
-        "truncated",
-        "resend",
-        &tail,
-    ];
-    assert!(refusal(&again).contains("no broker has a saved tail"));
+    cluster.json(&["truncated", "delete", &tail]);
+    let again = cluster.refusal(&["truncated", "resend", &tail]);
+    assert!(again.contains("no broker has a saved tail"));
 }

@@ -1,5 +1,6 @@
 //! Memory of a whole server process under bad input: it grows to what a burst needs, and then no more.
 
+use crate::cluster::FREE;
 use crate::program::{Running, write};
 use bytes::BytesMut;
 use rmq_protocol::header::PullMessage;
@@ -8,7 +9,6 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
-const FREE: &str = "127.0.0.1:0";
 const MIB: usize = 1024 * 1024;
 const TOPIC: &str = "large";
 /// Rounds after which a server has all the buffers and threads that it will have.

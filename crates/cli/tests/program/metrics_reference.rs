@@ -3,13 +3,14 @@
 //! Types, labels and help texts are scraped from running servers. The tables below supply only what
 //! a scrape cannot show, and the sources are searched for metric names so that none is left out.
 
-use crate::program::{Running, assert_reference_is_current, eventually, get, run, write};
+use crate::cluster::FREE;
+use crate::program::{Running, assert_reference_is_current, get, run, write};
+use rmq_testing::blocking::eventually;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
-const FREE: &str = "127.0.0.1:0";
 
 const HEAD: &str = "\
 <!-- Generated from running servers: RMQ_GOLDEN=write cargo test --test program metrics_reference -->

@@ -4,12 +4,12 @@ use std::{fs, path::Path};
 
 use rmq_broker::dledger::{INCOMPLETE, frame};
 use rmq_protocol::message::{Record, body_crc};
+use rmq_testing::blocking::eventually;
 use rmq_types::{Clock as _, SystemClock};
 use serde_json::Value;
 
-use crate::program::{Running, eventually, refusal, run};
-
-const FREE: &str = "127.0.0.1:0";
+use crate::cluster::FREE;
+use crate::program::{Running, refusal, run};
 
 fn put(root: &Path, name: &str, bytes: &[u8]) {
     let path = root.join(name);

@@ -1,41 +1,9 @@
 //! The CLI and the console after the NameServer has dropped one of two broker groups.
 
-use crate::program::{Running, eventually, run, write};
+use crate::cluster::{Cluster, FREE, http, role, serve};
+use crate::program::{Running, run};
+use rmq_testing::blocking::eventually;
 use serde_json::Value;
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
-use tempfile::TempDir;
-
-const SMALL: &str = "mappedFileSizeCommitLog=1048576\nmaxHashSlotNum=1000\nmaxIndexNum=4000\n\
-    diskMaxUsedSpaceRatio=99\ndiskSpaceCleanForciblyRatio=99\ndiskSpaceWarningLevelRatio=99\n";
-
-/// The groups `alive` and `lost`. Topic `both` is on both, and the others are named after theirs.
-struct Cluster {
-    address: String,
-    _alive: Running,
-    name_server: Running,
-    dir: TempDir,
-}
-
-fn start(args: &[&str], listen: &str) -> (Running, String) {
-    let mut running = Running::start(&[args, &["--ready-line", "--listen", listen]].concat());
-    let address = running.json()["address"].as_str().unwrap().to_owned();
-    (running, address)
-}
-
-fn start_name_server(dir: &TempDir) -> (Running, String) {
-    let data = format!("--data={}", dir.path().join("namesrv").display());
-    start(&["namesrv", &data, "--http=127.0.0.1:0"], "127.0.0.1:0")
-}
-
-fn start_broker(dir: &TempDir, name: &str, name_server: &str) -> Running {
-    let config = format!("{SMALL}brokerName={name}\n");
-    let config = write(dir.path(), &format!("{name}.conf"), &config);
-    let data = format!("--data={}", dir.path().join(name).display());
-    let http = "--http=127.0.0.1:0";
-    let args = ["broker", &data, http, "-c", &config, "-n", name_server];
-    start(&args, "127.0.0.1:0").0
-}
 
 /// Whether the command succeeded, and what it wrote to standard output and standard error.
 fn admin(name_server: &str, line: &str) -> (bool, String, String) {
@@ -47,39 +15,23 @@ fn admin(name_server: &str, line: &str) -> (bool, String, String) {
     (output.status.success(), out, err)
 }
 
-/// The status and the body of the response to a request.
-fn http(address: &str, line: &str, body: &str) -> (String, String) {
-    let mut stream = TcpStream::connect(address).unwrap();
-    let request = format!(
-        "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
-             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    let (head, body) = response.split_once("\r\n\r\n").unwrap();
-    (head.split(' ').nth(1).unwrap().to_owned(), body.to_owned())
-}
-
 impl Cluster {
+    fn group(&self, name: &str) -> Running {
+        self.broker(name, &format!("brokerName={name}"), &[]).0
+    }
+
+    /// The groups `alive` and `lost`. Topic `both` is on both, and the others are named after theirs.
     fn with_a_lost_group() -> Self {
         Self::losing_a_group_after(&[])
     }
 
     /// Runs these commands while both groups are there.
     fn losing_a_group_after(commands: &[&str]) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let (name_server, address) = start_name_server(&dir);
-        let lost = start_broker(&dir, "lost", &address);
-        let cluster = Self {
-            _alive: start_broker(&dir, "alive", &address),
-            address,
-            name_server,
-            dir,
-        };
+        let mut cluster = Self::without_brokers();
+        let lost = cluster.group("lost");
+        cluster.brokers.push(cluster.group("alive"));
         eventually("both groups are writable", || {
-            cluster.admin("status").1.contains("2 of 2")
+            cluster.said("status").1.contains("2 of 2")
         });
         for line in [
             "topic create both -q 1",
@@ -95,26 +47,26 @@ impl Cluster {
         }
         lost.kill();
         eventually("the NameServer has dropped the group", || {
-            let status = cluster.admin("status -o json").1;
+            let status = cluster.said("status -o json").1;
             serde_json::from_str::<Value>(&status).unwrap()["nameServers"][0]["brokers"] == 1
         });
         cluster
     }
 
-    fn admin(&self, line: &str) -> (bool, String, String) {
-        admin(&self.address, line)
+    fn said(&self, line: &str) -> (bool, String, String) {
+        admin(&self.name_server, line)
     }
 
     #[track_caller]
     fn succeeds(&self, line: &str) -> String {
-        let (ok, out, err) = self.admin(line);
+        let (ok, out, err) = self.said(line);
         assert!(ok, "{line}: {out}{err}");
         out
     }
 
     #[track_caller]
     fn fails(&self, line: &str) -> String {
-        let (ok, out, err) = self.admin(line);
+        let (ok, out, err) = self.said(line);
         assert!(!ok && err.contains("lost"), "{line}: {out}{err}");
         out
     }
@@ -158,7 +110,7 @@ fn every_command_that_fans_out_fails_and_names_a_group_that_the_name_server_drop
         "group delete writers",
         "topic delete both",
     ] {
-        let (ok, table, _) = cluster.admin(line);
+        let (ok, table, _) = cluster.said(line);
         assert!(!ok && table.contains("lost"), "{line}: {table}");
     }
     // The group is known not to hold this topic, so nothing is missing.
@@ -172,8 +124,9 @@ fn every_command_that_fans_out_fails_and_names_a_group_that_the_name_server_drop
 #[test]
 fn a_lost_group_is_still_expected_after_the_name_server_restarts() {
     let cluster = Cluster::with_a_lost_group();
-    assert!(cluster.name_server.terminate().success());
-    let (_name_server, address) = start_name_server(&cluster.dir);
+    let data = cluster.store("namesrv");
+    assert!(cluster.process.terminate().success());
+    let (_name_server, address) = role(&["namesrv"], &data, FREE);
     for line in ["status", "topic status onlyLost", "dlq list readers"] {
         let (ok, out, err) = admin(&address, line);
         assert!(!ok && out.contains("lost"), "{line}: {out}{err}");
@@ -184,11 +137,11 @@ fn a_lost_group_is_still_expected_after_the_name_server_restarts() {
 fn a_group_that_returns_between_two_pages_of_a_search_is_searched() {
     let cluster = Cluster::with_a_lost_group();
     cluster.succeeds("send both other --count 2");
-    let (_, _, said) = cluster.admin("message -t both --from 1h --max 1");
+    let (_, _, said) = cluster.said("message -t both --from 1h --max 1");
     let mut words = said.split_whitespace();
     let cursor = words.find(|word| word.contains("lost:")).unwrap();
-    let _lost = start_broker(&cluster.dir, "lost", &cluster.address);
-    eventually("the group is back", || cluster.admin("status").0);
+    let _lost = cluster.group("lost");
+    eventually("the group is back", || cluster.said("status").0);
     let rest = cluster.succeeds(&format!("message -t both --from 1h --cursor {cursor}"));
     assert!(rest.contains("hello") && rest.contains("other"), "{rest}");
 }
@@ -196,9 +149,8 @@ fn a_group_that_returns_between_two_pages_of_a_search_is_searched() {
 #[test]
 fn a_name_server_that_has_just_started_hides_no_group_that_another_one_knows() {
     let cluster = Cluster::with_a_lost_group();
-    let empty = tempfile::tempdir().unwrap();
-    let (_name_server, fresh) = start_name_server(&empty);
-    let both = format!("{fresh};{}", cluster.address);
+    let fresh = Cluster::without_brokers();
+    let both = format!("{};{}", fresh.name_server, cluster.name_server);
     // Waiting for a second NameServer has a short limit, which a busy host may exceed.
     eventually("both groups are reported", || {
         let (ok, out, _) = admin(&both, "topic status both");
@@ -209,11 +161,11 @@ fn a_name_server_that_has_just_started_hides_no_group_that_another_one_knows() {
 #[test]
 fn the_console_marks_reads_as_partial_refuses_exports_and_audits_what_a_change_left_out() {
     let cluster = Cluster::with_a_lost_group();
-    let args = ["console", "-n", &cluster.address, "--allow-changes"];
-    let (mut console, address) = start(&args, "127.0.0.1:0");
-    let request = |line: &str, body: &str| http(&address, line, body);
+    let args = ["console", "-n", &cluster.name_server, "--allow-changes"];
+    let (mut console, address) = serve(&args, FREE);
+    let request = |line: &str, body: &str| http(&address, line, "", body);
     eventually("the console lists topics", || {
-        request("GET /api/v1/topics", "").0 == "200"
+        request("GET /api/v1/topics", "").0 == 200
     });
     for path in [
         "/messages?q=order-1",
@@ -239,14 +191,14 @@ fn the_console_marks_reads_as_partial_refuses_exports_and_audits_what_a_change_l
     }
     for path in ["/messages/export?topic=both", "/groups/unknown"] {
         let (status, text) = request(&format!("GET /api/v1{path}"), "");
-        assert!(status == "503" && text.contains("lost"), "{path}: {text}");
+        assert!(status == 503 && text.contains("lost"), "{path}: {text}");
     }
     for path in [
         "/groups/readers/reset?topic=both&to=earliest",
         "/new-topic?name=another",
     ] {
         let (status, text) = request(&format!("POST /api/v1{path}"), r#"{"confirm":"yes"}"#);
-        assert!(status == "207" && text.contains("lost"), "{path}: {text}");
+        assert!(status == 207 && text.contains("lost"), "{path}: {text}");
         let audit = console.said("console change");
         assert!(audit.contains("1 failed; left out: lost"), "{audit}");
     }
@@ -255,10 +207,10 @@ fn the_console_marks_reads_as_partial_refuses_exports_and_audits_what_a_change_l
 #[test]
 fn the_status_and_the_console_agree_about_every_group() {
     let cluster = Cluster::with_a_lost_group();
-    let (_console, address) = start(&["console", "-n", &cluster.address], "127.0.0.1:0");
+    let (_console, address) = serve(&["console", "-n", &cluster.name_server], FREE);
     let mut map = Value::Null;
     eventually("the console has a map", || {
-        let overview = http(&address, "GET /api/v1/overview", "").1;
+        let overview = http(&address, "GET /api/v1/overview", "", "").1;
         map = serde_json::from_str::<Value>(&overview).unwrap()["cluster"].take();
         map.is_object()
     });
@@ -296,16 +248,16 @@ fn a_resend_names_the_group_whose_dead_letters_it_left_out_and_a_second_one_send
     // Finding nothing more to resend is no success while the group is away.
     assert_eq!(cluster.fails(resend).lines().count(), 1);
 
-    let args = ["console", "-n", &cluster.address, "--allow-changes"];
-    let (mut console, address) = start(&args, "127.0.0.1:0");
+    let args = ["console", "-n", &cluster.name_server, "--allow-changes"];
+    let (mut console, address) = serve(&args, FREE);
     let line = "POST /api/v1/dead-letters/readers/resend?all=true&destination=topic";
-    let (status, text) = http(&address, line, r#"{"confirm":"yes"}"#);
-    assert!(status == "207" && text.contains("lost"), "{status}: {text}");
+    let (status, text) = http(&address, line, "", r#"{"confirm":"yes"}"#);
+    assert!(status == 207 && text.contains("lost"), "{status}: {text}");
     let audit = console.said("console change");
     assert!(audit.contains("left out: lost"), "{audit}");
 
-    let _lost = start_broker(&cluster.dir, "lost", &cluster.address);
-    eventually("the group is back", || cluster.admin("status").0);
+    let _lost = cluster.group("lost");
+    eventually("the group is back", || cluster.said("status").0);
     assert_eq!(cluster.succeeds(resend).lines().count(), 1);
     let bodies = cluster.succeeds("consume onlyAlive --from first --no-follow --body-only");
     // The console was not asked to skip what had been resent.

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, ChildStderr, ChildStdout, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Longest wait for anything; only a failing test waits that long.
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -169,10 +169,8 @@ impl Drop for Running {
             // A test may have failed while it held the process.
             let _ = kill_process(pid(self.child.id()), Signal::CONT);
         }
-        let start = Instant::now();
-        while matches!(self.child.try_wait(), Ok(None)) && start.elapsed() < PATIENCE {
-            std::thread::park_timeout(Duration::from_millis(5));
-        }
+        let has_ended = || !matches!(self.child.try_wait(), Ok(None));
+        rmq_testing::blocking::within(PATIENCE, Duration::from_millis(1), has_ended);
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -194,16 +192,6 @@ pub(crate) fn is_alive(process: u32) -> bool {
         .next()
         .and_then(|rest| rest.trim().chars().next());
     test_kill_process(pid(process)).is_ok() && state != Some('Z')
-}
-
-/// Waits until it is so.
-#[track_caller]
-pub(crate) fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !is_so() {
-        assert!(start.elapsed() < PATIENCE, "never came true: {what}");
-        std::thread::park_timeout(Duration::from_millis(5));
-    }
 }
 
 /// Code and body of an answer of a health page.

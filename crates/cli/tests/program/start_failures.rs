@@ -1,13 +1,11 @@
 //! What cannot start says why in one line and ends with an error code; it is never ready before.
 
-use crate::program::{
-    Running, eventually, get, is_alive, refusal, refusal_of, rocketmq, run, signal, write,
-};
+use crate::cluster::FREE;
+use crate::program::{Running, get, is_alive, refusal, refusal_of, rocketmq, run, signal, write};
+use rmq_testing::blocking::eventually;
 use rustix::process::Signal;
 use std::net::TcpListener;
 use tempfile::TempDir;
-
-const FREE: &str = "127.0.0.1:0";
 
 fn dir() -> TempDir {
     tempfile::tempdir().unwrap()

@@ -3,10 +3,11 @@
 use std::fmt::Write as _;
 
 use rmq_net::tls::{PeerMode, TestCluster};
+use rmq_testing::blocking::eventually;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::program::{Running, eventually, get, refusal, rocketmq, run, write};
+use crate::program::{Running, get, refusal, rocketmq, run, write};
 
 /// Each connection sends one request however short the time is.
 const SHORT: &str = "-c 2 --warmup 0s -d 20ms";

@@ -8,18 +8,15 @@ mod manifests;
 mod recovery;
 mod security;
 
-use crate::program::{Running, eventually, get, is_alive, refusal, run, signal, write};
+use crate::cluster::QUICKSTART;
+use crate::program::{Running, get, is_alive, refusal, run, signal, write};
 use rmq_admin::{AdminClient, AdminOptions, MessagePlace, Outgoing, SendTo};
+use rmq_testing::blocking::eventually;
 use rmq_types::TopicName;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::time::Duration;
 use tempfile::TempDir;
-
-const QUICKSTART: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../examples/quickstart.yaml"
-);
 
 const PRODUCTION: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use crate::common::{ECHO, IGNORE, LARGE, LONG, PANIC, Server, Toy, frame};
 use rmq_net::{CallError, Client, ClientOptions, ReservedPort, SendError};
 use rmq_protocol::remoting::Command;
+use rmq_testing::eventually;
 
 fn client() -> Client {
     Client::new(ClientOptions::default())
@@ -262,9 +263,10 @@ async fn dropping_the_client_closes_its_connections() {
         .await
         .unwrap();
     drop(client);
-    while server.listener.stats().open > 0 {
-        tokio::task::yield_now().await;
-    }
+    eventually("the connection ends", async || {
+        server.listener.stats().open == 0
+    })
+    .await;
 }
 
 #[tokio::test]

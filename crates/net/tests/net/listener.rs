@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::common::{self, ECHO, IGNORE, KEEP, LARGE, PANIC, Peer, Server, block_on, frame, until};
+use crate::common::{self, ECHO, IGNORE, KEEP, LARGE, PANIC, Peer, Server, block_on, frame};
 use proptest::prelude::*;
 use rmq_net::{BindError, IoThreads, ListenOptions, Listener, ReservedPort, SendError};
 use rmq_protocol::remoting::{Command, Serializer};
+use rmq_testing::blocking::eventually;
 
 #[test]
 fn many_frames_in_one_write_are_served_in_order() {
@@ -75,7 +76,7 @@ fn lone_requests_of_many_peers_get_whole_replies_in_order_even_beyond_what_a_soc
             request.ext.push("n", size_of(index).to_string());
             peer.send(&request);
         }
-        until("all are served", || served() == before + peers.len());
+        eventually("all are served", || served() == before + peers.len());
         // The others bring nothing new that would wake their tasks.
         for peer in peers.iter_mut().step_by(2) {
             peer.send(&Command::request(ECHO).with_body("behind it"));
@@ -262,7 +263,7 @@ fn large_replies_end_their_group_and_the_rest_is_served_once_they_are_read() {
         .flat_map(|cmd| frame(cmd).to_vec())
         .collect();
     lazy.write(&bytes);
-    until("the first is served", || {
+    eventually("the first is served", || {
         server.toy.served.load(Ordering::SeqCst) > 0
     });
     let mut other = server.peer();
@@ -288,12 +289,12 @@ fn a_peer_that_asks_and_never_reads_is_closed_for_its_silence() {
     let mut lazy = server.peer();
     let request = frame(&Command::request(LARGE).with_ext("n", "4000000"));
     lazy.write(&request.repeat(20));
-    until("it is closed", || {
+    eventually("it is closed", || {
         let stats = server.listener.stats();
         (stats.idle, stats.open) == (1, 0)
     });
     // The service hears of it a moment after the table.
-    until("closed is called", || {
+    eventually("closed is called", || {
         server.toy.closed.load(Ordering::SeqCst) > 0
     });
     assert_eq!(server.toy.closed.load(Ordering::SeqCst), 1);
@@ -307,13 +308,9 @@ fn replies_from_elsewhere_to_a_peer_that_does_not_read_are_bounded() {
     lazy.assert_works();
     let conn = server.toy.any_connection().unwrap();
     let reply = Command::success(1).with_body(vec![0; 64 * 1024]);
-    let mut outcome = Ok(());
-    until("the bound is reached", || {
-        outcome = conn.send(&reply);
-        outcome.is_err()
-    });
+    let outcome = (0..10_000).try_for_each(|_| conn.send(&reply));
     assert_eq!(outcome, Err(SendError::Full { bytes_max: 1 << 20 }));
-    until("the connection is closed", || {
+    eventually("the connection is closed", || {
         server.listener.stats().open == 0
     });
     assert_eq!(conn.send(&reply), Err(SendError::Closed));
@@ -327,7 +324,7 @@ fn replies_from_another_thread_arrive() {
         peer.send(&Command::request(KEEP));
     }
     let mut answered = 0;
-    until("all kept requests are there", || {
+    eventually("all kept requests are there", || {
         answered += server.toy.answer_kept();
         answered == 10
     });
@@ -345,7 +342,7 @@ fn replies_from_other_threads_reach_every_connection_however_they_interleave() {
             peer.send(&Command::request(KEEP));
         }
         let mut answered = 0;
-        until("all kept requests of the round are answered", || {
+        eventually("all kept requests of the round are answered", || {
             let halves = std::thread::scope(|scope| {
                 let other = scope.spawn(|| server.toy.answer_kept());
                 server.toy.answer_kept() + other.join().unwrap()
@@ -366,11 +363,11 @@ fn the_end_of_a_peer_is_told_to_the_service_once() {
     let mut peer = server.peer();
     peer.assert_works();
     drop(peer);
-    until("closed is called", || {
+    eventually("closed is called", || {
         server.toy.closed.load(Ordering::SeqCst) == 1
     });
     assert!(server.toy.any_connection().is_none());
-    until("the table is empty", || server.listener.stats().open == 0);
+    eventually("the table is empty", || server.listener.stats().open == 0);
 }
 
 #[test]
@@ -384,7 +381,7 @@ fn silent_connections_are_reaped() {
     for peer in &mut peers {
         assert!(peer.receive().is_none());
     }
-    until("none is open", || server.listener.stats().open == 0);
+    eventually("none is open", || server.listener.stats().open == 0);
     assert_eq!(server.listener.stats().idle, 100);
 }
 
@@ -396,7 +393,7 @@ fn connections_beyond_the_bound_are_closed_at_once() {
     assert!(server.peer().receive().is_none());
     assert_eq!(server.listener.stats().refused, 1);
     drop(kept.pop());
-    until("a place is free", || server.listener.stats().open == 2);
+    eventually("a place is free", || server.listener.stats().open == 2);
     server.peer().assert_works();
 }
 
@@ -419,12 +416,12 @@ fn pause_lets_answers_leave_and_shutdown_closes() {
     let server = Server::start();
     let mut peer = server.peer();
     peer.send(&Command::request(KEEP));
-    until("the request is kept", || {
+    eventually("the request is kept", || {
         !server.toy.kept.lock().unwrap().is_empty()
     });
     server.listener.pause();
     let addr = server.listener.local_addr();
-    until("the port is closed", || {
+    eventually("the port is closed", || {
         std::net::TcpStream::connect(addr).is_err()
     });
     server.toy.answer_kept();
@@ -441,7 +438,7 @@ fn shutdown_does_not_wait_for_a_peer_that_does_not_read() {
     let server = Server::start();
     let mut lazy = server.peer();
     lazy.send(&Command::request(LARGE).with_ext("n", "14000000"));
-    until("served", || server.toy.served.load(Ordering::SeqCst) == 1);
+    eventually("served", || server.toy.served.load(Ordering::SeqCst) == 1);
     block_on(server.listener.shutdown());
     assert_eq!(server.toy.closed.load(Ordering::SeqCst), 1);
 }
@@ -451,7 +448,7 @@ fn shutdown_sends_a_large_reply_whole_even_with_requests_unread() {
     let server = Server::start();
     let mut peer = server.peer();
     peer.send(&Command::request(LARGE).with_ext("n", "14000000"));
-    until("served", || server.toy.served.load(Ordering::SeqCst) == 1);
+    eventually("served", || server.toy.served.load(Ordering::SeqCst) == 1);
     for _ in 0..100 {
         peer.send(&Command::request(IGNORE));
     }
@@ -492,10 +489,10 @@ fn two_hundred_sockets_that_open_and_close_at_random_leave_nothing_behind() {
     for thread in threads {
         thread.join().unwrap();
     }
-    until("all are gone", || {
+    eventually("all are gone", || {
         server.toy.closed.load(Ordering::SeqCst) == 200
     });
-    until("none is open", || server.listener.stats().open == 0);
+    eventually("none is open", || server.listener.stats().open == 0);
     assert_eq!(server.listener.stats().accepted, 200);
     server.peer().assert_works();
 }
@@ -590,7 +587,7 @@ fn a_peer_whose_unfinished_frame_keeps_others_waiting_is_closed_and_they_go_on()
     let bytes = large_then_echo();
     let mut stuck = server.peer();
     stuck.write(&bytes[..500_000]);
-    until("it is read", || {
+    eventually("it is read", || {
         server.listener.stats().unfinished_bytes == 500_000
     });
     server.peer().assert_works();
@@ -632,7 +629,7 @@ fn a_port_that_resets_on_a_crash_still_ends_an_orderly_close_with_every_response
 
     let (server, mut peer) = start();
     peer.send(&Command::request(LARGE).with_ext("n", "100000"));
-    until("served", || server.toy.served.load(Ordering::SeqCst) == 2);
+    eventually("served", || server.toy.served.load(Ordering::SeqCst) == 2);
     // The peer reads nothing until the server is gone.
     block_on(server.listener.shutdown());
     drop(server.io);

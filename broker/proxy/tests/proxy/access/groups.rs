@@ -3,9 +3,10 @@
 use rmq_auth::Credentials;
 use rmq_protocol::remoting::request_code as code;
 use rmq_proxy::proto::v2::Code;
+use rmq_testing::eventually;
 use serde_json::json;
 
-use super::rig::{Managed, PASSWORD, Rig, SECURED, Setup, Trust, eventually};
+use super::rig::{Managed, PASSWORD, Rig, SECURED, Setup, Trust};
 
 const TWO_GROUPS: Setup = Setup {
     groups: &["a", "b"],
@@ -15,7 +16,10 @@ const NEW: &str = "battery-staple";
 const DENIED: i32 = 16;
 
 async fn until_in_step(broker: &Managed, groups: &str) {
-    eventually(async || broker.runtime("usersCopiedTo").await.as_deref() == Some(groups)).await;
+    eventually("the users are copied", async || {
+        broker.runtime("usersCopiedTo").await.as_deref() == Some(groups)
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -64,7 +68,10 @@ async fn a_group_that_was_away_gets_every_change_before_it_serves_again() {
         b.change_user(code::AUTH_CREATE_USER, "alice", json!({"password": NEW}))
             .await;
         b.grant("alice", &["Topic:secret Pub"]).await;
-        eventually(async || a.send_as("alice", NEW, "secret").await == 0).await;
+        eventually("the new password works", async || {
+            a.send_as("alice", NEW, "secret").await == 0
+        })
+        .await;
         assert_eq!(a.send_as("alice", NEW, "t").await, DENIED);
         rig.brokers.push(b);
         rig.stop().await;
@@ -119,7 +126,7 @@ async fn the_proxy_follows_the_newest_version_of_a_user_while_groups_disagree() 
     b.delete("guest").await;
     b.grant("bob", &["Group:g Sub"]).await;
     // On a busy host, the proxy may leave a slow master out for a while.
-    eventually(async || {
+    eventually("the changes to users apply", async || {
         !is_admitted("alice", PASSWORD).await
             && is_admitted("alice", NEW).await
             && !is_admitted("guest", PASSWORD).await
@@ -128,7 +135,7 @@ async fn the_proxy_follows_the_newest_version_of_a_user_while_groups_disagree() 
     .await;
 
     // Nothing is taken from a group without the key, and the runtime table says why.
-    eventually(async || {
+    eventually("the broker names the missing key file", async || {
         let problem = a.runtime("usersCopyProblem").await;
         problem.is_some_and(|text| text.contains("authKeyFile"))
     })

@@ -5,11 +5,10 @@ use rmq_auth::Credentials;
 use rmq_protocol::pop::ReceiptHandle;
 use rmq_protocol::remoting::request_code as code;
 use rmq_proxy::proto::v2::{self, Code};
+use rmq_testing::eventually;
 
 use super::calls::Caller;
-use super::rig::{
-    AUDITED, ENFORCED, PASSWORD, Rig, SECURED, Setup, Trust, WITHIN, eventually, send,
-};
+use super::rig::{AUDITED, ENFORCED, PASSWORD, Rig, SECURED, Setup, Trust, WITHIN, send};
 use crate::common::{consumer, message, named};
 
 const LOCATING: &[&str] = &["QueryRoute"];
@@ -210,7 +209,10 @@ async fn streams_and_polls_end_when_their_user_is_deleted_or_loses_a_permission(
         let user = rig.user(name).await;
         let mut stream = user.stream(consumer()).await.unwrap();
         let revoke = async {
-            eventually(async || rig.has_metric("rocketmq_proxy_receives_waiting 1")).await;
+            eventually("the receive waits", async || {
+                rig.has_metric("rocketmq_proxy_receives_waiting 1")
+            })
+            .await;
             match name {
                 "alice" => rig.brokers[0].delete(name).await,
                 _ => rig.brokers[0].grant(name, &["Group:g Sub"]).await,
@@ -377,7 +379,7 @@ async fn a_proxy_that_has_not_noticed_enforcement_lends_no_rights() {
 
         let is_denied = |code| matches!(code, Code::Forbidden | Code::Unauthorized);
         // The broker has a new port, which the proxy must find first.
-        eventually(async || {
+        eventually("the stranger is denied", async || {
             let code = stranger.send("t").await;
             assert_ne!(code, Code::Ok);
             is_denied(code)
@@ -397,7 +399,7 @@ async fn a_proxy_that_has_not_noticed_enforcement_lends_no_rights() {
         assert!(is_denied(rig.user("guest").await.send("t").await));
         if broker == AUDITED {
             let alice = rig.user("alice").await;
-            eventually(async || alice.send("t").await == Code::Ok).await;
+            eventually("alice may send", async || alice.send("t").await == Code::Ok).await;
         }
         rig.stop().await;
     }

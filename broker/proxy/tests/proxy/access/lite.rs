@@ -4,10 +4,11 @@ use rmq_auth::Credentials;
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::remoting::{Command, request_code as code, response_code};
 use rmq_proxy::proto::v2::{self, Code, telemetry_command::Command as Told};
+use rmq_testing::eventually;
 use serde_json::json;
 
 use super::calls::Caller;
-use super::rig::{PASSWORD, Rig, SECURED, WITHIN, eventually};
+use super::rig::{PASSWORD, Rig, SECURED, WITHIN};
 use crate::common::{consumer, message, named};
 
 /// The topic `t` is a parent, and `g` is its exclusive group.
@@ -75,7 +76,10 @@ async fn a_subscription_needs_the_parents_permission_and_outlasts_a_broker_resta
     assert_eq!(consume(&alice).await, Some(("x".into(), 0)));
     let restarted = rig.brokers.remove(0).restart_with("").await;
     rig.brokers.push(restarted);
-    eventually(async || send(&alice, "x").await == Code::Ok).await;
+    eventually("alice may send", async || {
+        send(&alice, "x").await == Code::Ok
+    })
+    .await;
     assert_eq!(consume(&alice).await, Some(("x".into(), 1)));
     rig.stop().await;
 }
@@ -89,7 +93,10 @@ async fn a_remoting_client_takes_a_lite_topic_over_and_the_grpc_client_is_told()
         ..consumer()
     };
     let mut told = alice.stream(settings).await.unwrap();
-    eventually(async || rig.brokers[0].has_consumers("g").await).await;
+    eventually("the group has a consumer", async || {
+        rig.brokers[0].has_consumers("g").await
+    })
+    .await;
     assert_eq!(subscribe(&alice, "x").await, Code::Ok);
     assert_eq!(send(&alice, "x").await, Code::Ok);
     let change = json!({"action": "PARTIAL_ADD", "clientId": "bob", "group": "g", "topic": "t", "liteTopicSet": ["x"]});

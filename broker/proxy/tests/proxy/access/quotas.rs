@@ -6,10 +6,11 @@ use rmq_protocol::body::{QuotaList, QuotaUsageList};
 use rmq_protocol::header::{GET_QUOTA_USAGE, SET_QUOTAS};
 use rmq_protocol::remoting::{Command, response_code};
 use rmq_proxy::proto::v2::Code;
+use rmq_testing::eventually;
 use serde_json::{Value, json};
 
 use super::calls::Caller;
-use super::rig::{PASSWORD, Rig, SECURED, Setup, Trust, WITHIN, eventually, send};
+use super::rig::{PASSWORD, Rig, SECURED, Setup, Trust, WITHIN, send};
 use crate::common::message;
 
 async fn set(rig: &Rig, kind: &str, name: &str, quota: Value) {
@@ -20,7 +21,7 @@ async fn set(rig: &Rig, kind: &str, name: &str, quota: Value) {
 }
 
 async fn holds(rig: &Rig) {
-    eventually(async || {
+    eventually("the send is held", async || {
         let usage = rig.brokers[0].done(Command::request(GET_QUOTA_USAGE)).await;
         QuotaUsageList::from_json(&usage.body).unwrap().held_bytes > 0
     })

@@ -7,8 +7,9 @@ use rmq_protocol::remoting::response_code::{
     NO_PERMISSION, REQUEST_CODE_NOT_SUPPORTED, SUCCESS, SYSTEM_ERROR,
 };
 use rmq_protocol::remoting::{Command, request_code as code};
+use rmq_testing::eventually;
 
-use super::rig::{ENFORCED, PASSWORD, Rig, SECURED, Setup, Trust, WITHIN, eventually};
+use super::rig::{ENFORCED, PASSWORD, Rig, SECURED, Setup, Trust, WITHIN};
 
 fn request(code: i32, fields: &'static str) -> Command {
     let fields = fields.split(' ').filter_map(|field| field.split_once('='));
@@ -105,7 +106,7 @@ async fn a_long_poll_ends_when_its_user_is_deleted() {
     broker.done(group.with_body(r#"{"groupName":"g"}"#)).await;
     let pop = signed(request(code::POP_MESSAGE, POP), "alice");
     let revoke = async {
-        eventually(async || {
+        eventually("the pop waits", async || {
             let polling = broker.done(request(code::POLLING_INFO, POP)).await;
             polling.ext.get("pollingNum") == Some("1")
         })

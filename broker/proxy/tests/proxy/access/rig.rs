@@ -14,6 +14,7 @@ use rmq_net::{Client, ClientOptions, IoThreads};
 use rmq_protocol::body::KvTable;
 use rmq_protocol::remoting::{Command, request_code as code};
 use rmq_proxy::{Options, Proxy, RemotingPort};
+use rmq_testing::eventually;
 use rmq_types::SystemClock;
 use serde_json::json;
 use tempfile::TempDir;
@@ -111,7 +112,7 @@ impl Rig {
             brokers.push(Managed::start(&text, peer.clone()).await);
             for topic in ["t", "secret"] {
                 let route = Command::request(code::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
-                eventually(async || {
+                eventually("the broker is in the route", async || {
                     let route = peer.call(&names, route.clone(), WITHIN).await.unwrap();
                     String::from_utf8_lossy(&route.body).contains(&format!("\"{name}\""))
                 })
@@ -316,14 +317,4 @@ pub(crate) fn send(topic: &str, properties: &str) -> Command {
     fields.into_iter().fold(request, |request, (name, value)| {
         request.with_ext(name, value.to_owned())
     })
-}
-
-pub(crate) async fn eventually(mut holds: impl AsyncFnMut() -> bool) {
-    let mut polls = tokio::time::interval(Duration::from_millis(20));
-    let reached = async {
-        while !holds().await {
-            polls.tick().await;
-        }
-    };
-    tokio::time::timeout(WITHIN, reached).await.unwrap();
 }

@@ -6,6 +6,7 @@ use rmq_protocol::{
     body::KvTable,
     remoting::{Command, request_code as code},
 };
+use rmq_testing::eventually;
 
 use super::{
     Group,
@@ -44,7 +45,7 @@ async fn truncation_fault(group: &Group) -> String {
         info.remove("storageFault")
             .filter(|fault| fault.contains("truncat"))
     };
-    group.until(fault).await
+    eventually("the fault is reported", fault).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -113,7 +114,7 @@ async fn a_member_repairs_the_last_record_of_a_queue_before_it_leads_and_gives_n
             .contains(&address)
             .then_some(())
     };
-    group.until(registered).await;
+    eventually("the second broker registers", registered).await;
     group.brokers[0].start_again().await;
     group.send("T", "next").await;
     assert_eq!(group.in_sync(1).await, 0);

@@ -15,6 +15,7 @@ use rmq_protocol::{
     remoting::{Command, request_code as code, response_code},
 };
 use rmq_store::{DiskAction, FaultHook};
+use rmq_testing::{eventually, soon};
 use tokio::sync::Notify;
 
 use super::Group;
@@ -23,7 +24,7 @@ use crate::tests::{
     damage::{find, verify},
     ok,
     pop_client::ASK,
-    refused, soon,
+    refused,
 };
 
 const FILE: u64 = 256 * 1024;
@@ -108,7 +109,7 @@ pub(in crate::tests) async fn force(group: &Group, broker_id: i64) {
         let answer = group.ask_controller(elect.clone()).await?;
         (answer.code == response_code::SUCCESS).then_some(())
     };
-    group.until(elected).await;
+    eventually("the election succeeds", elected).await;
 }
 
 async fn log_start(broker: &TestBroker) -> u64 {
@@ -119,8 +120,8 @@ async fn set_usage(group: &Group, (broker, volume): (usize, &Volume), percent: u
     volume.used.store(percent, SeqCst);
     let ratio = (f64::from(percent) / 100.0).to_string();
     let broker = &group.brokers[broker];
-    let seen = async || (broker.runtime("commitLogDiskRatio").await == ratio).then_some(());
-    group.until(seen).await;
+    let seen = async || broker.runtime("commitLogDiskRatio").await == ratio;
+    eventually("the disk's usage is seen", seen).await;
 }
 
 /// Runs the clean-up until a broker has deleted the first file.
@@ -128,9 +129,9 @@ async fn until_it_deletes(group: &Group, broker: usize) {
     let broker = &group.brokers[broker];
     let deleted = async || {
         broker.ask(code::DELETE_EXPIRED_COMMITLOG).await;
-        (log_start(broker).await > 0).then_some(())
+        log_start(broker).await > 0
     };
-    group.until(deleted).await;
+    eventually("the first file is deleted", deleted).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -233,7 +234,8 @@ async fn a_member_that_took_sends_alone_has_diverged_and_saves_exactly_those_whe
     group.send_all("T", 5..50).await;
     send_alone(group.brokers[1].folder(), &["a", "b"]).await;
     group.brokers[1].start_again().await;
-    assert!(group.until(async || has_diverged(&group).await).await);
+    let verdict = async || has_diverged(&group).await;
+    assert!(eventually("the logs are compared", verdict).await);
     force(&group, 1).await;
     assert_eq!(group.in_sync(1).await, 0);
     group.has_all(1, "T", 0..50).await;

@@ -15,6 +15,7 @@ use std::{
 
 use rmq_protocol::message::{Record, properties};
 use rmq_store::*;
+use rmq_testing::blocking::eventually;
 use rmq_types::{Clock, CommitLogOffset, Timestamp};
 
 /// A clock the test sets.
@@ -217,13 +218,7 @@ fn copy(from: &Path, to: &Path) {
 
 /// Waits until the index has seen the whole log.
 pub(crate) fn indexed(store: &MessageStore) {
-    for _ in 0..6_000 {
-        if store.state().index_behind == 0 {
-            return;
-        }
-        std::thread::park_timeout(Duration::from_millis(10));
-    }
-    assert_eq!(store.state().index_behind, 0, "the index does not follow");
+    eventually("the index follows", || store.state().index_behind == 0);
 }
 
 /// Bodies that a key query gives.

@@ -240,7 +240,8 @@ impl Cluster {
         let member = &mut self.members[index];
         member.listener = None;
         // Its port is closed a moment later.
-        while std::net::TcpStream::connect(&member.addr).is_ok() {}
+        let is_closed = || std::net::TcpStream::connect(&member.addr).is_err();
+        rmq_testing::blocking::eventually("the port is closed", is_closed);
     }
 
     /// The group has no master at the NameServer.

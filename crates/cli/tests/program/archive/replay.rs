@@ -2,54 +2,28 @@
 
 use super::bucket::{Archive, BEGIN, Stored, damage, order};
 use super::{json, said};
-use crate::program::{Running, eventually, refusal};
+use crate::cluster::Cluster;
+use crate::program::{Running, refusal};
+use rmq_testing::blocking::eventually;
 use rmq_types::{limits, system};
 use serde_json::Value;
-use tempfile::TempDir;
 
-/// A running cluster with the topic `copy`, which has two queues.
-struct Cluster {
-    name_server: String,
-    state: String,
-    _running: Running,
-    _dir: TempDir,
+/// A cluster with the topic `copy`, which has two queues.
+fn with_copy() -> Cluster {
+    let cluster = Cluster::start();
+    cluster.admin("topic create copy -q2 -amessage.type=DELAY");
+    cluster
 }
 
 impl Cluster {
-    fn start() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let data = format!("--data={}/data", dir.path().display());
-        let mut running = Running::start(&["up", "--ports=free", "--no-console", "-ojson", &data]);
-        let report = running.json();
-        let address = report["nameServers"][0]["address"].as_str().unwrap();
-        let cluster = Self {
-            name_server: format!("--namesrv={address}"),
-            state: format!("--state={}/state", dir.path().display()),
-            _running: running,
-            _dir: dir,
-        };
-        cluster.admin(&["topic", "create", "copy", "-q2", "-amessage.type=DELAY"]);
-        cluster
-    }
-
-    fn admin(&self, args: &[&str]) -> Vec<Value> {
-        let first = ["admin", "--timeout=30", self.name_server.as_str()];
-        json(&[&first, args].concat(), true)
-    }
-
     fn replay<'a>(&'a self, archive: &'a Archive, args: &[&'a str]) -> Vec<&'a str> {
-        let first = [
-            "replay",
-            "--topic=orders",
-            "--timeout=30",
-            self.name_server.as_str(),
-            self.state.as_str(),
-        ];
-        archive.args(&[&first, args].concat())
+        let state: &str = self.store("state").display().to_string().leak();
+        let first = ["replay", "--topic=orders", "--timeout=30", "--state", state];
+        archive.args(&[&first[..], &["--namesrv", &self.name_server], args].concat())
     }
 
     fn queue(&self, id: &str) -> Vec<Value> {
-        self.admin(&["consume", "copy", "--from=first", "--no-follow", "-q", id])
+        self.json(&["consume", "copy", "--from=first", "--no-follow", "-q", id])
     }
 
     fn bodies(&self, queue: &str) -> Vec<String> {
@@ -85,7 +59,7 @@ async fn a_replay_sends_the_range_of_all_groups_once_in_order_and_as_it_was_deli
     };
     second.upload(&[elsewhere]).await;
 
-    let cluster = Cluster::start();
+    let cluster = with_copy();
     let absent = refusal(&cluster.replay(&archive, &["--from=first"]));
     assert!(absent.contains("topic create orders"), "{absent}");
     let from = format!("--from={}", BEGIN + 10);
@@ -121,14 +95,14 @@ async fn a_replay_keeps_the_order_of_a_lite_topic_that_spans_queues() {
         .await
         .upload(&stored)
         .await;
-    let cluster = Cluster::start();
-    cluster.admin(&["topic", "create", "sessions", "--lite"]);
+    let cluster = with_copy();
+    cluster.json(&["topic", "create", "sessions", "--lite"]);
     json(
         &cluster.replay(&archive, &["--from=first", "--to-topic=sessions"]),
         true,
     );
     eventually("the lite topic has its messages", || {
-        let messages = cluster.admin(&["lite", "messages", "sessions", "s1"]);
+        let messages = cluster.json(&["lite", "messages", "sessions", "s1"]);
         messages
             .iter()
             .map(|it| &it["body"])
@@ -147,7 +121,7 @@ async fn a_replay_that_is_interrupted_or_meets_damage_resumes_without_a_repeat()
     group.upload(&messages[1990..]).await;
     damage(&group.files("log")[1]);
 
-    let cluster = Cluster::start();
+    let cluster = with_copy();
     let replay = cluster.replay(&archive, &ALL);
     let slow = Running::start(&[&replay[..], &["--rate=5"]].concat());
     eventually("a message is sent", || !cluster.queue("0").is_empty());
@@ -171,7 +145,7 @@ async fn a_refused_message_is_not_overtaken_and_other_queues_are_not_sent_again(
     };
     let messages = [order("a", 1), order(&large, 2), order("b", 3), other];
     group.upload(&messages).await;
-    let cluster = Cluster::start();
+    let cluster = with_copy();
     for _ in 0..2 {
         let refused = refusal(&cluster.replay(&archive, &ALL));
         assert!(refused.contains("maxMessageSize"), "{refused}");

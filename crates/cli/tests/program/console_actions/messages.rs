@@ -10,15 +10,16 @@ use rmq_protocol::{
     message::OffsetId,
     remoting::{Command, request_code},
 };
+use rmq_testing::blocking::eventually;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
-use super::{APP, Cluster};
-use crate::program::{eventually, run};
+use super::{APP, Console};
+use crate::program::run;
 
-fn with_orders(acl: bool) -> Cluster {
-    let cluster = Cluster::start(acl);
+fn with_orders(acl: bool) -> Console {
+    let cluster = Console::start(acl);
     cluster.create_topic("orders");
     cluster.apply("/new-group?name=billing", "yes");
     cluster.apply("/groups/billing/reset?topic=orders&to=earliest", "yes");
@@ -39,7 +40,7 @@ fn column(rows: &Value, name: &str) -> Value {
         .collect()
 }
 
-impl Cluster {
+impl Console {
     #[track_caller]
     fn confirm(&self, path: &str, expected: u16) -> Value {
         let (status, body) = self.request(&format!("POST /api/v1{path}"), r#"{"confirm":"yes"}"#);
@@ -56,7 +57,7 @@ impl Cluster {
 
     /// Runs `rocketmq admin` and returns what it printed, or its error.
     fn admin(&self, line: &str) -> Result<String, String> {
-        let args = ["admin", "-n", &self.name_server];
+        let args = ["admin", "-n", &self.servers.name_server];
         let output = run(&args.into_iter().chain(line.split(' ')).collect::<Vec<_>>());
         if output.status.success() {
             Ok(String::from_utf8(output.stdout).unwrap())

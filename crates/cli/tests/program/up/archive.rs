@@ -1,7 +1,8 @@
 //! An archive in a folder, restores from it and a standby, with the flags of `up` and `admin archive`.
 
 use super::{TOPIC, body_at, send, text};
-use crate::program::{Running, eventually, refusal, run, signal, write};
+use crate::program::{Running, refusal, run, signal, write};
+use rmq_testing::blocking::eventually;
 use rmq_types::{Clock as _, SystemClock};
 use rustix::process::Signal;
 use serde_json::Value;

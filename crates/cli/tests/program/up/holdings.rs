@@ -1,6 +1,7 @@
 //! Fewer queues, fewer groups and deletions, while messages are unread.
 
-use super::{data, limits::Cluster, text};
+use super::{data, text};
+use crate::cluster::Cluster;
 use crate::program::{Running, run, write};
 use rmq_admin::{Scope, TopicChange};
 use serde_json::{Value, json};

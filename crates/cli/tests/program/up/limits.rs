@@ -1,9 +1,8 @@
 //! Retention and quotas, from a manifest and from `rocketmq admin`.
 
-use super::text;
-use crate::program::{Running, eventually, run, write};
+use crate::cluster::Cluster;
+use rmq_testing::blocking::eventually;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
 const MANIFEST: &str = "\
 apiVersion: rocketmq.rs/v1alpha1
@@ -26,50 +25,7 @@ metadata: {name: billing}
 spec: {cluster: shop, deadLetterRetention: 2d, quota: {readMessagesPerSecond: 7}}
 ";
 
-pub(super) struct Cluster {
-    report: Value,
-    _up: Running,
-    _dir: TempDir,
-}
-
 impl Cluster {
-    pub(super) fn of(manifest: &str) -> Self {
-        let dir = TempDir::new().unwrap();
-        let file = write(dir.path(), "cluster.yaml", manifest);
-        let data = format!("--data={}", dir.path().join("data").display());
-        let mut up =
-            Running::start(&["up", &file, "--ports=free", "--no-console", "-ojson", &data]);
-        Self {
-            report: up.json(),
-            _up: up,
-            _dir: dir,
-        }
-    }
-
-    /// What a command printed, and its error.
-    pub(super) fn attempt(&self, words: &str) -> (Value, Option<String>) {
-        let mut args = vec!["admin", "-ojson", "--timeout=30", "-n"];
-        args.push(text(&self.report, "/nameServers/0/address"));
-        args.extend(words.split(' '));
-        let output = run(&args);
-        let error = String::from_utf8_lossy(&output.stderr).into_owned();
-        let printed = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        (printed, (!output.status.success()).then_some(error))
-    }
-
-    #[track_caller]
-    pub(super) fn admin(&self, words: &str) -> Value {
-        let (printed, error) = self.attempt(words);
-        assert_eq!(error, None, "{words}");
-        printed
-    }
-
-    #[track_caller]
-    pub(super) fn assert_refused(&self, words: &str, why: &str) {
-        let error = self.attempt(words).1.unwrap_or_default();
-        assert!(error.contains(why), "{words}: {error}");
-    }
-
     fn hours(&self, topic: &str) -> Vec<i64> {
         let list = self.admin("topic retention");
         let rows = list["topics"].as_array().unwrap().iter();

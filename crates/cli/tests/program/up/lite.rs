@@ -1,7 +1,8 @@
 //! Lite topics, from a manifest and from `rocketmq admin`.
 
-use super::limits::Cluster;
-use crate::program::{eventually, refusal, write};
+use crate::cluster::Cluster;
+use crate::program::{refusal, write};
+use rmq_testing::blocking::eventually;
 use rmq_types::light::LITE_BYTES_MAX;
 use serde_json::{Value, json};
 

@@ -1,6 +1,7 @@
 //! `up` on data folders that were emptied or copied, and what `admin status` says about them.
 
 use super::*;
+use rmq_testing::blocking::eventually;
 use std::path::{Path, PathBuf};
 
 fn folder(dir: &TempDir, process: &str) -> PathBuf {

@@ -183,15 +183,6 @@ pub(crate) fn frame(cmd: &Command) -> BytesMut {
     bytes
 }
 
-/// Waits for a condition without a sleep.
-pub(crate) fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let start = std::time::Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < LONG, "never came: {what}");
-        std::thread::yield_now();
-    }
-}
-
 pub(crate) fn block_on<F: Future>(future: F) -> F::Output {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -1,6 +1,7 @@
 //! Who gets a connection, who is a peer, and the bounds on handshakes.
 
 use rmq_net::tls::{ClientAuth, HANDSHAKE_TIMEOUT, Protocol, TlsMode};
+use rmq_testing::blocking::eventually;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -76,7 +77,7 @@ async fn a_peer_needs_the_clusters_ca_and_the_exact_name() {
             reason,
         );
     }
-    common::until("both are counted", || {
+    eventually("both are counted", || {
         rig.metrics().contains("failures_total 2\n")
     });
 }

@@ -4,6 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::process::{Child, Command as Process, Stdio};
 
 use rmq_net::tls::ClientAuth;
+use rmq_testing::blocking::eventually;
 
 use super::*;
 
@@ -49,7 +50,7 @@ impl Rig {
     /// Sends a request. Returns whether the server took the client for a peer, or the client's error.
     fn visit_with_openssl(&self, flags: &str) -> Result<bool, String> {
         let toy = &self.server.toy;
-        common::until("no client is left", || toy.any_connection().is_none());
+        eventually("no client is left", || toy.any_connection().is_none());
         let mut client = self.spawn_client(&format!("-quiet {flags}"));
         let request = common::frame(&Command::request(common::ECHO));
         let sent = client.stdin.as_mut().unwrap().write_all(&request);

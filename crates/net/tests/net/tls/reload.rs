@@ -1,6 +1,7 @@
 //! Certificate files that change, or are unusable, while a server runs.
 
 use super::*;
+use rmq_testing::blocking::eventually;
 
 const RENEWED: Validity = Validity {
     not_after: 2_500_000_000,
@@ -13,7 +14,7 @@ async fn a_renewal_applies_by_itself_and_open_connections_stay() {
     let client = Client::secured(rig.cluster.client());
     let open = client.connection(&rig.server.addr()).await.unwrap();
     rig.install(&issue(&rig.cluster.ca, PEER_NAME, RENEWED));
-    common::until("the renewal", || {
+    eventually("the renewal", || {
         rig.tls.expiry() == Some(RENEWED.not_after)
     });
     assert_contains(&rig.metrics(), "{certificate=\"peer\"} 2500000000\n");
@@ -165,7 +166,7 @@ async fn optional_tls_starts_without_its_files_and_begins_when_they_appear() {
     assert_contains(&rig.refusal(rig.cluster.client()).await, "see its log");
     assert_contains(&rig.metrics(), "reload_failing 1\n");
     rig.install(&issue(&rig.cluster.ca, "127.0.0.1", RENEWED));
-    common::until("the files are loaded", || rig.tls.offers_certificate());
+    eventually("the files are loaded", || rig.tls.offers_certificate());
     assert_eq!(
         rig.visit(rig.cluster.client()).await.unwrap(),
         Seen::Encrypted

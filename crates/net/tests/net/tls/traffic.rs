@@ -7,6 +7,7 @@ use common::{ECHO, LARGE, Peer, frame};
 use rmq_auth::Signed;
 use rmq_net::tls::Session;
 use rmq_net::{Connection, Credentials, ListenOptions, Listener, Outbox, Request, Service};
+use rmq_testing::blocking::eventually;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -81,11 +82,11 @@ fn a_record_may_arrive_byte_by_byte_and_a_damaged_one_ends_the_connection() {
         peer.stream.write_all(&[byte]).unwrap();
     }
     let toy = &rig.server.toy;
-    common::until("the first is served", || {
+    eventually("the first is served", || {
         !toy.kept.lock().unwrap().is_empty()
     });
     peer.write(&[!last]);
-    common::until("the connection ends", || toy.any_connection().is_none());
+    eventually("the connection ends", || toy.any_connection().is_none());
     assert_eq!(toy.kept.lock().unwrap().len(), 1);
 }
 
@@ -99,7 +100,7 @@ fn a_proxy_header_may_precede_the_handshake() {
     let mut peer = server.peer();
     peer.write(b"PROXY TCP4 192.0.2.7 192.0.2.1 4000 10911\r\n");
     connect(&rig, &mut peer);
-    common::until("it is open", || server.toy.any_connection().is_some());
+    eventually("it is open", || server.toy.any_connection().is_some());
     let conn = server.toy.any_connection().unwrap();
     assert_eq!(conn.peer_addr().to_string(), "192.0.2.7:4000");
     assert!(conn.is_encrypted());

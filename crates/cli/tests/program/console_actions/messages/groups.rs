@@ -1,10 +1,10 @@
 //! What the console and the CLI say about a group: its subscriptions, resets and dead letters.
 
 use rmq_protocol::remoting::{Command, request_code};
+use rmq_testing::blocking::eventually;
 use serde_json::{Value, json};
 
-use super::{Application, Cluster, column, send_back, text, with_orders};
-use crate::program::eventually;
+use super::{Application, Console, column, send_back, text, with_orders};
 
 /// Connects a consumer of `billing` to the broker that stored a message.
 fn subscriber(at: &str, client: &str, model: &str, kind: &str, expression: &str) -> Application {
@@ -24,7 +24,7 @@ fn subscriber(at: &str, client: &str, model: &str, kind: &str, expression: &str)
     application
 }
 
-impl Cluster {
+impl Console {
     fn state_of(&self, id: &str) -> Value {
         self.view(&format!("/message?id={id}"))["groups"][0]["state"].clone()
     }
@@ -76,7 +76,7 @@ fn members_that_subscribe_differently_are_named_in_the_page_the_cli_and_the_log(
             assert!(shown.contains(part), "{part}: {shown}");
         }
     }
-    let line = cluster.servers[0].said("subscribe differently");
+    let line = cluster.servers.brokers[0].said("subscribe differently");
     assert!(line.contains("three") && line.contains("paid"), "{line}");
 
     drop(other);
@@ -111,7 +111,7 @@ fn progress_names_client_versions_and_claims_no_lag_for_a_broadcast_group() {
 
 #[test]
 fn a_message_that_a_reset_skipped_is_not_called_consumed() {
-    let cluster = Cluster::start(false);
+    let cluster = Console::start(false);
     cluster.create_topic("orders");
     cluster.apply("/new-group?name=billing", "yes");
     let ids = ["read", "unread"].map(|body| cluster.send(&format!("body={body}")));

@@ -1,9 +1,9 @@
 //! Field filters, the reset of one queue, retention and quotas, in the console and by its command lines.
 
+use rmq_testing::blocking::eventually;
 use serde_json::json;
 
-use super::{APP, Cluster, column, text, with_orders};
-use crate::program::eventually;
+use super::{APP, Console, column, text, with_orders};
 
 #[test]
 fn the_console_and_the_cli_select_the_same_messages_by_a_json_field() {
@@ -86,7 +86,7 @@ fn a_shorter_retention_needs_the_name_and_the_permission_to_delete() {
     assert_eq!(cluster.view("/topics/orders")["retention"]["source"], "Log");
 }
 
-fn quotas(cluster: &Cluster) -> serde_json::Value {
+fn quotas(cluster: &Console) -> serde_json::Value {
     column(&cluster.view("/quotas")["quotas"], "quota")
 }
 

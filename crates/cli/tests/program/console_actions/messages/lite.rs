@@ -1,6 +1,7 @@
 //! Lite topics in the console, and their dead letters.
 
 use rmq_protocol::body::{LiteSubscription, LiteSubscriptionCtl};
+use rmq_testing::blocking::eventually;
 
 use super::*;
 
@@ -9,8 +10,8 @@ const CLIENT: &str = "<b>agent</b>";
 
 /// The parent `orders` with the lite group `billing`, and two messages in the lite topic `s1`. Returns the offset ID
 /// of the first.
-fn with_session(acl: bool) -> (Cluster, String) {
-    let cluster = Cluster::start(acl);
+fn with_session(acl: bool) -> (Console, String) {
+    let cluster = Console::start(acl);
     cluster.apply(
         "/new-topic?name=orders&queues=4&type=LITE&liteExpiry=12h",
         "yes",
@@ -25,7 +26,7 @@ fn with_session(acl: bool) -> (Cluster, String) {
     (cluster, id)
 }
 
-impl Cluster {
+impl Console {
     #[track_caller]
     fn holds(&self, lite: &str, bodies: &[&str]) {
         let path = format!("/topics/orders/lite?name={lite}");

@@ -6,12 +6,13 @@ use std::{
 };
 
 use rmq_protocol::remoting::{Command, request_code};
+use rmq_testing::blocking::eventually;
 use serde_json::json;
 
-use super::{APP, Application, Cluster, column, text, with_orders};
-use crate::program::{eventually, write};
+use super::{APP, Application, Console, column, text, with_orders};
+use crate::program::write;
 
-impl Cluster {
+impl Console {
     /// Posts a form as a browser does, and returns the whole response.
     fn submit(&self, path: &str, form: &str) -> String {
         let mut stream = TcpStream::connect(&self.address).unwrap();

@@ -275,7 +275,7 @@ pub(crate) fn program() -> anyhow::Result<PathBuf> {
         .iter()
         .map(|path| target.join(path))
         .find(|path| path.is_file())
-        .context("no rocketmq binary: run `cargo build --release`, or set ROCKETMQ_BIN")
+        .context("no rocketmq binary: run `cargo build`, or set ROCKETMQ_BIN")
 }
 
 /// The folder of the workspace.

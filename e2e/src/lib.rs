@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a fixture ends every process that it started, by its pid, when it is dropped. The
 //! same suites run against our cluster and against the Java server, which is the judge. What the
-//! suites check stands in `java/` and `go/`; here they are only started, counted and given a cluster.
+//! suites check stands in `clients/`; here they are only started, counted and given a cluster.
 #![forbid(unsafe_code)]
 
 mod access;

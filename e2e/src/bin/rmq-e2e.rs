@@ -1,7 +1,7 @@
 //! The runner of the suites: starts a cluster, runs one suite of official clients against it, and
 //! says what came of it.
 //!
-//! **Invariant:** the last line is `N passed, N failed`, with the skipped ones when there are some;
+//! **Invariant:** the last line of `run` is `N passed, N failed`, with the skipped ones when there are some;
 //! the exit code is 0 only if nothing failed.
 
 use anyhow::Context as _;
@@ -23,6 +23,8 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// List or run tests of all suites, with the options and the output of `cargo test`
+    Test(libtest_mimic::Arguments),
     /// Run one suite
     Run {
         /// Which one
@@ -108,6 +110,7 @@ enum Command {
 
 fn main() -> ExitCode {
     let result = match Cli::parse().command {
+        Command::Test(arguments) => suite::test(arguments),
         Command::Restart { socket, how } => send_command(&socket, &how).map(|()| true),
         Command::CompareJava(options) => compare_java(&options),
         Command::CompareQuotas(options) => rmq_e2e::compare_quotas(&options),

@@ -2,9 +2,9 @@
 //!
 //! **Invariant:** helm itself judges; nothing of its work is repeated here.
 
-use super::command::{self, Progress, Said};
+use super::command::{self, Said};
 use super::tools;
-use crate::suite::{Case, NotHere, Outcome};
+use crate::suite::{Case, Chosen, table};
 use anyhow::Context as _;
 use serde_json::Value;
 use std::path::PathBuf;
@@ -21,31 +21,18 @@ pub(super) struct Charts {
     folder: tempfile::TempDir,
 }
 
-/// Tries every check whose name contains `only`.
-pub(crate) fn run(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    let progress = Progress::start();
+pub(crate) fn tests() -> Vec<String> {
+    table::names(checks::ALL)
+}
+
+pub(crate) fn run(chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
     let charts = Charts {
         helm: tools::helm()?,
         folder: tempfile::tempdir().context("no temporary folder")?,
     };
-    let mut cases = Vec::new();
-    for (name, check) in checks::ALL {
-        if only.is_none_or(|only| name.contains(only)) {
-            progress.say(name);
-            let (outcome, detail) = match check(&charts) {
-                Ok(()) => (Outcome::Passed, String::new()),
-                Err(error) if error.is::<NotHere>() => (Outcome::Skipped, error.to_string()),
-                Err(error) => (Outcome::Failed, format!("{error:#}")),
-            };
-            let name = (*name).to_owned();
-            cases.push(Case {
-                name,
-                outcome,
-                detail,
-            });
-        }
-    }
-    Ok(cases)
+    Ok(chosen.in_turn(checks::ALL, |(_, check)| {
+        check(&charts).map(|()| String::new())
+    }))
 }
 
 impl Charts {

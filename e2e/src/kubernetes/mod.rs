@@ -4,7 +4,7 @@
 //! in namespaces of its own or of its stage, and says the figure that it found.
 
 mod api;
-mod charts;
+pub(crate) mod charts;
 mod cluster;
 mod command;
 mod container;
@@ -29,7 +29,7 @@ mod tools;
 mod writes;
 
 use crate::lanes::side_by_side;
-use crate::suite::{Case, NotHere, Outcome};
+use crate::suite::{Case, Chosen, NotHere, Outcome, Suite};
 use cluster::KubeCluster;
 use promises::{Promise, Shared};
 use source::Source;
@@ -37,39 +37,42 @@ use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::time::Instant;
 
-pub(crate) use charts::run as run_charts;
-
 /// What came of a promise: figures of a success.
 type Found = anyhow::Result<String>;
 
-/// Gets a cluster and tries every promise that `only` means, else `E2E_PROMISES`; without both, all. With
-/// `E2E_OFFER`, all of them are skipped where no cluster can be had.
-pub(crate) fn run(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    try_all(only, [promises::EARLY, promises::TOGETHER, promises::LATE])
+/// The tests after the first ones; those in the middle run side by side. Soaks take too long for every run.
+fn turns(suite: Suite) -> [&'static [Promise]; 3] {
+    if suite == Suite::KubernetesSoak {
+        [&[], promises::SOAKS, &[]]
+    } else {
+        [promises::EARLY, promises::TOGETHER, promises::LATE]
+    }
 }
 
-/// As [`run`], with the promises that take too long for every run.
-pub(crate) fn soak(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    try_all(only, [&[], promises::SOAKS, &[]])
-}
-
-/// Those of the second turn are tried side by side.
-fn try_all(only: Option<&str>, turns: [&[Promise]; 3]) -> anyhow::Result<Vec<Case>> {
-    let words = std::env::var("E2E_PROMISES").unwrap_or_default();
-    let words = words.replace(',', "|");
-    let only = only.or(Some(words.as_str()).filter(|words| !words.is_empty()));
-    let chosen = |promise: &Promise| only.is_none_or(|only| promise.is_meant_by(only));
+/// The tests that one of the words means, which are separated by `|`; without words, all.
+pub(crate) fn tests(suite: Suite, words: &str) -> anyhow::Result<Vec<String>> {
+    let all = || {
+        promises::FIRST
+            .iter()
+            .chain(turns(suite).into_iter().flatten())
+    };
     // Each word by itself: one that a renamed test left behind would shrink the run in silence.
-    for word in only.into_iter().flat_map(|only| only.split('|')) {
-        let mut all = promises::FIRST.iter().chain(turns.into_iter().flatten());
+    for word in words.split_terminator('|') {
         anyhow::ensure!(
-            all.any(|promise| promise.is_meant_by(word)),
+            all().any(|promise| promise.is_meant_by(word)),
             "no test has {word} in its name or sentence"
         );
     }
+    let meant = all().filter(|promise| words.is_empty() || promise.is_meant_by(words));
+    Ok(meant.map(Promise::title).collect())
+}
+
+/// Gets a cluster and runs the chosen tests. With `E2E_OFFER`, they are skipped where no cluster can be had.
+pub(crate) fn run(suite: Suite, chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
     let first: Vec<&Promise> = promises::FIRST.iter().collect();
+    let is_chosen = |promise: &&Promise| chosen.has(&promise.title());
     let [early, together, late]: [Vec<&Promise>; 3] =
-        turns.map(|turn| turn.iter().filter(|promise| chosen(promise)).collect());
+        turns(suite).map(|turn| turn.iter().filter(is_chosen).collect());
     let cluster = match KubeCluster::ready(&Source::from_environment()?) {
         Ok(cluster) => cluster,
         Err(error) if std::env::var_os("E2E_OFFER").is_some() => {

@@ -4,7 +4,7 @@
 //! checks what is printed, where and with which exit code. The cases go on from each other: one
 //! server, one topic, one group.
 
-use super::{Case, Outcome};
+use super::{Case, Chosen, table};
 use crate::cluster::program;
 use crate::java::{JavaServer, JavaTools};
 use crate::poll;
@@ -45,8 +45,12 @@ const CASES: &[(&str, Check)] = &[
     ),
 ];
 
-/// Runs the cases whose names hold `only`; a case needs those before it, so all run up to it.
-pub(super) fn run(only: Option<&str>, log: &Path) -> anyhow::Result<Vec<Case>> {
+pub(super) fn tests() -> Vec<String> {
+    table::names(CASES)
+}
+
+/// Runs the chosen cases; a case needs those before it, so all run up to it.
+pub(super) fn run(chosen: &Chosen, log: &Path) -> anyhow::Result<Vec<Case>> {
     let server = JavaServer::start(&JavaTools::prepare()?)?;
     let admin = Admin {
         name_server: server.name_servers().to_owned(),
@@ -54,25 +58,13 @@ pub(super) fn run(only: Option<&str>, log: &Path) -> anyhow::Result<Vec<Case>> {
         cluster: server.cluster(),
         log,
     };
-    let wanted = |name: &str| only.is_none_or(|part| name.contains(part));
-    let last = CASES.iter().rposition(|(name, _)| wanted(name));
+    let last = CASES.iter().rposition(|(name, _)| chosen.has(name));
     let mut cases = Vec::new();
     for (name, check) in CASES.iter().take(last.map_or(0, |last| last + 1)) {
         let result = check(&admin);
-        if !wanted(name) {
-            continue;
+        if chosen.has(name) {
+            cases.push(Case::of(name, result.map(|()| String::new())));
         }
-        let outcome = if result.is_ok() {
-            Outcome::Passed
-        } else {
-            Outcome::Failed
-        };
-        let detail = result.err().map_or_else(String::new, |e| format!("{e:#}"));
-        cases.push(Case {
-            name: (*name).to_owned(),
-            outcome,
-            detail,
-        });
     }
     Ok(cases)
 }

@@ -3,10 +3,9 @@
 //! **Invariant:** the examples run from their own files, with nothing but addresses in their environment.
 //! Each one gets a new cluster, so it cannot depend on what another one created.
 
-use super::Case;
+use super::{Case, Chosen};
 use crate::cluster::{Cluster, program, project_root};
 use crate::java::SHORT_LIVED;
-use crate::lanes::side_by_side;
 use crate::maven;
 use crate::poll::until_done;
 use crate::process::{End, Process, output};
@@ -28,7 +27,7 @@ const SEND: &[&str] = &["send", "hello", BODY];
 /// A test, which gets an empty directory.
 type Test = fn(&Path) -> anyhow::Result<()>;
 
-const TESTS: [(&str, Test); 7] = [
+pub(super) const TESTS: [(&str, Test); 7] = [
     (
         "the binary of the release archive runs a cluster outside the checkout",
         release_archive,
@@ -56,14 +55,10 @@ const TESTS: [(&str, Test); 7] = [
     }),
 ];
 
-/// Runs the tests whose names contain `only`.
-pub(super) fn run(only: Option<&str>) -> Vec<Case> {
-    let mut tests = TESTS.to_vec();
-    tests.retain(|(name, _)| name.contains(only.unwrap_or_default()));
-    side_by_side(&tests, |(name, test)| {
-        let scratch = tempfile::tempdir().context("cannot create a temporary directory");
-        let outcome = scratch.and_then(|scratch| test(scratch.path()));
-        Case::of(name, outcome.map(|()| String::new()))
+pub(super) fn run(chosen: &Chosen) -> Vec<Case> {
+    chosen.side_by_side(&TESTS, |(_, test)| {
+        let scratch = tempfile::tempdir().context("cannot create a temporary directory")?;
+        test(scratch.path()).map(|()| String::new())
     })
 }
 

@@ -11,6 +11,7 @@ mod failover;
 mod first_run;
 pub(crate) mod fixtures;
 mod go;
+mod harness;
 mod junit;
 mod kill;
 pub(crate) mod lifecycle;
@@ -21,7 +22,7 @@ mod quotas;
 mod security;
 mod sql;
 mod swap;
-mod table;
+pub(crate) mod table;
 pub(crate) mod unnoticed;
 
 pub use archive::retention::{RetentionOptions, compare_retention};
@@ -31,13 +32,18 @@ pub use durability::{CampaignOptions, CostOptions, compare_cost, run_campaign};
 pub use failover::compare::compare_failover;
 pub(crate) use failover::{Endurance, Said};
 pub(crate) use fixtures::trio::Trio;
+pub use harness::test;
 pub use lifecycle::{LifecycleOptions, run_lifecycle};
+pub(crate) use table::Chosen;
 pub use unnoticed::{GapsOptions, compare_gaps};
 
+use crate::kubernetes;
 use crate::target::Against;
+use archive::retention;
 use serde::Serialize;
 use std::path::Path;
 use std::time::Instant;
+use table::names;
 
 /// A suite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -209,64 +215,127 @@ pub fn run(
     log: &Path,
 ) -> anyhow::Result<Results> {
     let started = Instant::now();
-    let cases = match suite {
-        Suite::Java => clients::java(against, only.unwrap_or("rmq.e2e.clients.*Test"), &[], log)?,
-        Suite::JavaBinary => {
-            let tests = "SyncSendTest,BatchSendTest,PushConsumerTest,LitePullConsumerTest,\
-                         RetryDeadLetterTest,TagsTest,PropertiesTest";
-            let options = &["-Drocketmq.serialize.type=ROCKETMQ"];
-            clients::java(against, only.unwrap_or(tests), options, log)?
-        }
-        Suite::Mqadmin => {
-            clients::java(against, only.unwrap_or("rmq.e2e.mqadmin.*Test"), &[], log)?
-        }
-        Suite::AdminJava => admin_java::run(only, log)?,
-        Suite::Sql => sql::run(rounds, log)?,
-        Suite::Go => clients::go(against, only, log)?,
-        Suite::JavaGrpc => clients::java_grpc(against, only, log)?,
-        Suite::PythonGrpc => clients::python_grpc(against, only, log)?,
-        Suite::NodeGrpc => clients::node_grpc(against, only, log)?,
-        Suite::GoGrpc => clients::go_grpc(against, only, log)?,
-        Suite::RustGrpc => clients::rust_grpc(against, only, log)?,
-        Suite::LiteLimits => lite_limits::run(against, only, log)?,
-        Suite::Security => security::java(against, only, log)?,
-        Suite::SecurityOthers => security::others(against, only, log)?,
-        Suite::FirstRun => first_run::run(only),
-        Suite::Console => console::run(only, log)?,
-        Suite::Swap => swap::run(against, only, log)?,
-        Suite::SwapTimers => swap::timers::run(against, only, log)?,
-        Suite::SwapTransactions => swap::transactions::run(against, log)?,
-        Suite::SwapLight => swap::light::run(against, log)?,
-        Suite::Kill => kill::run(against, only, rounds)?,
-        Suite::Failover => failover::run(against, only, rounds)?,
-        Suite::FailoverNetwork => failover::run_network(against, only, rounds)?,
-        Suite::FailoverJava => failover::run_java(against, only)?,
-        Suite::Unnoticed => unnoticed::run(against, only)?,
-        Suite::Durability => durability::run(against, only)?,
-        Suite::Upgrade => durability::run_upgrade(against, only)?,
-        Suite::Archive => archive::run(against, only)?,
-        Suite::ArchiveOthers => archive::run_others(against, only)?,
-        Suite::Retention => archive::retention::run(against, only)?,
-        Suite::RetentionOthers => archive::retention::run_others(against, only)?,
-        Suite::Lifecycle => lifecycle::run(only)?,
-        Suite::LifecycleOthers => lifecycle::run_others(only)?,
-        Suite::Quotas => quotas::run(against, only)?,
-        Suite::Lite => lite::run(against, only)?,
-        Suite::LiteOthers => lite::run_others(against, only)?,
-        Suite::Migrate => migration::run(against, only)?,
-        Suite::MigrateOthers => migration::run_others(against, only)?,
-        Suite::Charts => crate::kubernetes::run_charts(only)?,
-        Suite::Kubernetes => crate::kubernetes::run(only)?,
-        Suite::KubernetesSoak => crate::kubernetes::soak(only)?,
-        Suite::KubernetesTools => crate::kubernetes::prepare()?,
-    };
-    anyhow::ensure!(
-        !cases.is_empty(),
-        "the suite ran no test; see {}",
-        log.display()
-    );
+    let cases = suite.play(against, &suite.choose(only)?, only, rounds, log)?;
     Ok(Results {
         cases,
         seconds: started.elapsed().as_secs(),
     })
+}
+
+impl Suite {
+    /// The names of its tests, unless it is a single test or another language's tool finds them.
+    fn tests(self) -> anyhow::Result<Option<Vec<String>>> {
+        Ok(Some(match self {
+            Self::AdminJava => admin_java::tests(),
+            Self::Security => security::tests(),
+            Self::SecurityOthers => security::other_tests(),
+            Self::FirstRun => names(&first_run::TESTS),
+            Self::Swap => swap::tests(),
+            Self::SwapTimers => swap::timers::tests(),
+            Self::Kill => kill::tests(),
+            Self::Failover => names(failover::CASES),
+            Self::FailoverNetwork => failover::network::tests(),
+            Self::FailoverJava => names(failover::java::CASES),
+            Self::Unnoticed => unnoticed::tests(),
+            Self::Durability => names(durability::CASES),
+            Self::Upgrade => names(durability::upgrade::CASES),
+            Self::Archive => names(archive::CORE),
+            Self::ArchiveOthers => names(archive::OTHERS),
+            Self::Retention => names(retention::CORE),
+            Self::RetentionOthers => names(retention::OTHERS),
+            Self::Lifecycle => names(&lifecycle::usual()?),
+            Self::LifecycleOthers => names(&lifecycle::others()),
+            Self::Quotas => quotas::tests(),
+            Self::Lite => lite::tests(),
+            Self::LiteOthers => names(lite::OTHERS),
+            Self::Migrate => migration::tests(),
+            Self::MigrateOthers => migration::other_tests(),
+            Self::Charts => kubernetes::charts::tests(),
+            Self::Kubernetes | Self::KubernetesSoak => kubernetes::tests(self, "")?,
+            _ => return Ok(None),
+        }))
+    }
+
+    /// The tests that `--only` means.
+    fn choose(self, only: Option<&str>) -> anyhow::Result<Chosen> {
+        if matches!(self, Self::Kubernetes | Self::KubernetesSoak) {
+            let words = std::env::var("E2E_PROMISES").unwrap_or_default();
+            let words = words.replace(',', "|");
+            return kubernetes::tests(self, only.unwrap_or(&words)).map(Chosen);
+        }
+        let mut tests = self.tests()?;
+        if let (Some(tests), Some(part)) = (&mut tests, only) {
+            tests.retain(|name| name.contains(part));
+            anyhow::ensure!(
+                !tests.is_empty(),
+                "no test has `{part}` in its name: see `rmq-e2e test --list`"
+            );
+        }
+        Ok(Chosen(tests.unwrap_or_default()))
+    }
+
+    /// Runs the chosen tests; another language's tool gets `only` instead.
+    fn play(
+        self,
+        against: Against,
+        chosen: &Chosen,
+        only: Option<&str>,
+        rounds: Option<u32>,
+        log: &Path,
+    ) -> anyhow::Result<Vec<Case>> {
+        let cases = match self {
+            Self::Java => {
+                clients::java(against, only.unwrap_or("rmq.e2e.clients.*Test"), &[], log)?
+            }
+            Self::JavaBinary => {
+                let tests = "SyncSendTest,BatchSendTest,PushConsumerTest,LitePullConsumerTest,\
+                         RetryDeadLetterTest,TagsTest,PropertiesTest";
+                let options = &["-Drocketmq.serialize.type=ROCKETMQ"];
+                clients::java(against, only.unwrap_or(tests), options, log)?
+            }
+            Self::Mqadmin => {
+                clients::java(against, only.unwrap_or("rmq.e2e.mqadmin.*Test"), &[], log)?
+            }
+            Self::AdminJava => admin_java::run(chosen, log)?,
+            Self::Sql => sql::run(rounds, log)?,
+            Self::Go => clients::go(against, only, log)?,
+            Self::JavaGrpc => clients::java_grpc(against, only, log)?,
+            Self::PythonGrpc => clients::python_grpc(against, only, log)?,
+            Self::NodeGrpc => clients::node_grpc(against, only, log)?,
+            Self::GoGrpc => clients::go_grpc(against, only, log)?,
+            Self::RustGrpc => clients::rust_grpc(against, only, log)?,
+            Self::LiteLimits => lite_limits::run(against, only, log)?,
+            Self::FirstRun => first_run::run(chosen),
+            Self::Console => console::run(only, log)?,
+            Self::Swap => swap::run(against, chosen, log)?,
+            Self::SwapTimers => swap::timers::run(against, chosen, log)?,
+            Self::SwapTransactions => swap::transactions::run(against, log)?,
+            Self::SwapLight => swap::light::run(against, log)?,
+            Self::Lifecycle => lifecycle::run(lifecycle::usual()?, chosen)?,
+            Self::LifecycleOthers => lifecycle::run(lifecycle::others(), chosen)?,
+            Self::Charts => kubernetes::charts::run(chosen)?,
+            Self::Kubernetes | Self::KubernetesSoak => kubernetes::run(self, chosen)?,
+            Self::KubernetesTools => kubernetes::prepare()?,
+            _ if against != Against::Ours => anyhow::bail!("this suite tests only our servers"),
+            Self::Security | Self::SecurityOthers => security::run(chosen, log)?,
+            Self::Kill => kill::run(chosen, rounds)?,
+            Self::Failover => failover::run(chosen, rounds)?,
+            Self::FailoverNetwork => failover::network::run(chosen, rounds)?,
+            Self::FailoverJava => failover::java::run(chosen)?,
+            Self::Unnoticed => unnoticed::run(chosen)?,
+            Self::Durability => durability::run(durability::CASES, chosen),
+            Self::Upgrade => durability::run_upgrade(chosen)?,
+            Self::Archive => archive::run(archive::CORE, chosen),
+            Self::ArchiveOthers => archive::run(archive::OTHERS, chosen),
+            Self::Retention => archive::run(retention::CORE, chosen),
+            Self::RetentionOthers => archive::run(retention::OTHERS, chosen),
+            Self::Quotas => quotas::run(chosen)?,
+            Self::Lite => lite::run(chosen),
+            Self::LiteOthers => lite::run_others(chosen),
+            Self::Migrate | Self::MigrateOthers => migration::run(chosen),
+        };
+        let log = log.display();
+        anyhow::ensure!(!cases.is_empty(), "the suite ran no test; see {log}");
+        Ok(cases)
+    }
 }

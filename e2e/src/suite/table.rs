@@ -1,18 +1,18 @@
-//! Runs the tests of a table whose rows begin with a name.
+//! Chooses and runs the tests of a table whose rows begin with a name.
 //!
-//! **Invariant:** a result is printed as soon as its test ends, and a failure does not stop the other tests.
+//! **Invariant:** a result is printed as soon as its test ends, and every chosen test has a result.
 
-use super::Case;
+use super::{Case, Outcome};
 use crate::lanes;
 
 /// A row of such a table.
-pub(super) trait Named {
+pub(crate) trait Named {
     fn name(&self) -> &str;
 }
 
-impl<A> Named for (&str, A) {
+impl<S: AsRef<str>, A> Named for (S, A) {
     fn name(&self) -> &str {
-        self.0
+        self.0.as_ref()
     }
 }
 
@@ -22,29 +22,58 @@ impl<A, B> Named for (&str, A, B) {
     }
 }
 
-/// Runs the tests whose names contain `only`, one after the other.
-pub(super) fn in_turn<T: Named>(
-    tests: &[T],
-    only: Option<&str>,
-    mut play: impl FnMut(&T) -> anyhow::Result<String>,
-) -> Vec<Case> {
-    let chosen = chosen(tests, only).into_iter();
-    chosen.map(|test| report(test, play(test))).collect()
+pub(crate) fn names(tests: &[impl Named]) -> Vec<String> {
+    tests.iter().map(|test| test.name().to_owned()).collect()
 }
 
-/// The same, several at a time.
-pub(super) fn side_by_side<T: Named + Sync>(
-    tests: &[T],
-    only: Option<&str>,
-    play: impl Fn(&T) -> anyhow::Result<String> + Sync,
-) -> Vec<Case> {
-    lanes::side_by_side(&chosen(tests, only), |test| report(*test, play(test)))
-}
+/// The names of the tests that a suite is to run.
+#[derive(Debug)]
+pub(crate) struct Chosen(pub(super) Vec<String>);
 
-/// The tests whose names contain `only`.
-pub(super) fn chosen<'a, T: Named>(tests: &'a [T], only: Option<&str>) -> Vec<&'a T> {
-    let is_wanted = |test: &&T| only.is_none_or(|part| test.name().contains(part));
-    tests.iter().filter(is_wanted).collect()
+impl Chosen {
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.0.iter().any(|chosen| chosen == name)
+    }
+
+    pub(super) fn among<'a, T: Named>(&self, tests: &'a [T]) -> Vec<&'a T> {
+        tests.iter().filter(|test| self.has(test.name())).collect()
+    }
+
+    /// Runs the chosen tests one after the other.
+    pub(crate) fn in_turn<T: Named>(
+        &self,
+        tests: &[T],
+        mut play: impl FnMut(&T) -> anyhow::Result<String>,
+    ) -> Vec<Case> {
+        let chosen = self.among(tests).into_iter();
+        chosen.map(|test| report(test, play(test))).collect()
+    }
+
+    /// The same for tests that share a cluster, which a failure leaves broken: the rest are then skipped.
+    pub(super) fn until_failure<T: Named>(
+        &self,
+        tests: &[T],
+        mut play: impl FnMut(&T) -> anyhow::Result<String>,
+    ) -> Vec<Case> {
+        let mut cases: Vec<Case> = Vec::new();
+        for test in self.among(tests) {
+            if cases.iter().any(|case| case.outcome == Outcome::Failed) {
+                cases.push(Case::skipped(test.name(), "a case before it failed"));
+            } else {
+                cases.push(report(test, play(test)));
+            }
+        }
+        cases
+    }
+
+    /// Runs the chosen tests, several at a time.
+    pub(super) fn side_by_side<T: Named + Sync>(
+        &self,
+        tests: &[T],
+        play: impl Fn(&T) -> anyhow::Result<String> + Sync,
+    ) -> Vec<Case> {
+        lanes::side_by_side(&self.among(tests), |test| report(*test, play(test)))
+    }
 }
 
 fn report(test: &impl Named, played: anyhow::Result<String>) -> Case {

@@ -15,8 +15,7 @@ mod tools;
 
 use super::unnoticed::Applications;
 use crate::bucket::Store;
-use crate::suite::{Case, table};
-use crate::target::Against;
+use crate::suite::{Case, Chosen};
 use lab::Lab;
 
 pub use cost::{ArchiveOptions, compare_archive};
@@ -24,7 +23,7 @@ pub use cost::{ArchiveOptions, compare_archive};
 type Test = (&'static str, Store, fn(&Lab) -> anyhow::Result<String>);
 
 /// The longest first: they run side by side.
-const CORE: &[Test] = &[
+pub(super) const CORE: &[Test] = &[
     (
         "every type of message comes back after bucket outages, a failover and the loss of all volumes",
         Store::Minio,
@@ -87,7 +86,7 @@ const CORE: &[Test] = &[
     ),
 ];
 
-const OTHERS: &[Test] = &[
+pub(super) const OTHERS: &[Test] = &[
     (
         "the messages and offsets of all official clients come back from Garage",
         Store::Garage,
@@ -110,17 +109,6 @@ const OTHERS: &[Test] = &[
     ),
 ];
 
-pub(super) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    run_tests(CORE, against, only)
-}
-
-pub(super) fn run_others(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    run_tests(OTHERS, against, only)
-}
-
-fn run_tests(tests: &[Test], against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    anyhow::ensure!(against == Against::Ours, "Java's brokers have no archive");
-    Ok(table::side_by_side(tests, only, |(_, store, play)| {
-        Lab::run(*store, play)
-    }))
+pub(super) fn run(tests: &[Test], chosen: &Chosen) -> Vec<Case> {
+    chosen.side_by_side(tests, |(_, store, play)| Lab::run(*store, play))
 }

@@ -17,8 +17,7 @@ pub(super) mod volume;
 mod volumes;
 
 use crate::cluster::program;
-use crate::suite::{Case, table};
-use crate::target::Against;
+use crate::suite::{Case, Chosen};
 use rig::{Rig, Shape};
 
 pub use campaign::{CampaignOptions, run_campaign};
@@ -28,7 +27,7 @@ pub(crate) use earlier::baseline_binary;
 type Play = fn() -> anyhow::Result<String>;
 
 /// The longest first: they run side by side.
-const CASES: &[(&str, Play)] = &[
+pub(super) const CASES: &[(&str, Play)] = &[
     (
         "a group of three survives random faults",
         campaign::short_of_three,
@@ -99,11 +98,11 @@ fn on(shape: Shape, play: fn(&mut Rig) -> anyhow::Result<String>) -> anyhow::Res
     Rig::start(shape, &program()?)?.judge(play)
 }
 
-pub(super) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    run_cases(CASES, against, only)
+pub(super) fn run(cases: &[(&str, Play)], chosen: &Chosen) -> Vec<Case> {
+    chosen.side_by_side(cases, |(_, play)| play())
 }
 
-pub(super) fn run_upgrade(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
+pub(super) fn run_upgrade(chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
     // Built first, so that no test runs beside a compiler.
     for (commit, prefix) in [
         (earlier::FORMAT_1, "format 1"),
@@ -111,21 +110,9 @@ pub(super) fn run_upgrade(against: Against, only: Option<&str>) -> anyhow::Resul
         (earlier::FORMAT_3, "format 3"),
     ] {
         let mut names = upgrade::CASES.iter().map(|(name, _)| *name);
-        if names.any(|name| name.starts_with(prefix) && name.contains(only.unwrap_or_default())) {
+        if names.any(|name| name.starts_with(prefix) && chosen.has(name)) {
             earlier::binary(commit, earlier::Profile::Debug)?;
         }
     }
-    run_cases(upgrade::CASES, against, only)
-}
-
-fn run_cases(
-    cases: &[(&str, Play)],
-    against: Against,
-    only: Option<&str>,
-) -> anyhow::Result<Vec<Case>> {
-    anyhow::ensure!(
-        against == Against::Ours,
-        "this suite starts its own clusters, which are always ours"
-    );
-    Ok(table::side_by_side(cases, only, |(_, play)| play()))
+    Ok(run(upgrade::CASES, chosen))
 }

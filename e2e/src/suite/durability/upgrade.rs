@@ -15,7 +15,7 @@ use rmq_types::QueueOffset;
 use rustix::process::Signal;
 use std::path::Path;
 
-pub(super) const CASES: &[(&str, Play)] = &[
+pub(in crate::suite) const CASES: &[(&str, Play)] = &[
     (
         "format 1: an earlier cluster rolls to this code under load, controllers first",
         || roll(FORMAT_1, Shape::THREE, [Role::Controllers, Role::Brokers]),

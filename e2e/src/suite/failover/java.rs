@@ -4,11 +4,10 @@
 //! **Invariant:** they run as applications do: nothing tells them what happens. Everything that was
 //! acknowledged to them must be consumed.
 
-use super::{Case, java_controller, mixed, mqadmin, network};
+use super::{Case, Chosen, java_controller, mixed, mqadmin, network};
 use crate::java::{JavaTools, path_text};
 use crate::process::Process;
 use crate::suite::fixtures::run::Run;
-use crate::target::Against;
 use anyhow::Context as _;
 use serde::Deserialize;
 use std::fmt;
@@ -24,7 +23,7 @@ const SWITCHOVERS: u32 = 2;
 
 type Play = fn(&JavaTools) -> anyhow::Result<String>;
 
-const CASES: &[(&str, Play)] = &[
+pub(in crate::suite) const CASES: &[(&str, Play)] = &[
     (
         "the official client goes on through kills, a freeze and switchovers",
         through_failovers,
@@ -47,17 +46,9 @@ const CASES: &[(&str, Play)] = &[
     ),
 ];
 
-pub(in crate::suite) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    anyhow::ensure!(
-        against == Against::Ours,
-        "the failover suite starts its own cluster, which is always ours"
-    );
+pub(in crate::suite) fn run(chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
     let tools = JavaTools::prepare()?;
-    let chosen = CASES
-        .iter()
-        .filter(|(name, _)| only.is_none_or(|part| name.contains(part)));
-    let cases = chosen.map(|(name, play)| Case::of(name, play(&tools)));
-    Ok(cases.collect())
+    Ok(chosen.in_turn(CASES, |(_, play)| play(&tools)))
 }
 
 /// What the client says at its end.

@@ -8,29 +8,26 @@
 //! the measurement of docs/performance.md.
 
 pub(super) mod compare;
-mod java;
+pub(super) mod java;
 mod java_controller;
 mod mixed;
 mod mqadmin;
-mod network;
+pub(super) mod network;
 
 use super::fixtures::progress;
 use super::fixtures::run::Run;
-use super::{Case, Outcome};
-use crate::target::Against;
+use super::{Case, Chosen, Outcome};
 use anyhow::Context as _;
 
-pub(super) use java::run as run_java;
 pub(crate) use java::{Endurance, Said};
 pub(super) use mixed::secured::play as secured_mixed_group;
-pub(super) use network::run as run_network;
 
 const ROUNDS: u32 = 6;
 const ROUNDS_MAX: u32 = 500;
 
 type Play = fn(&mut Run, u32) -> anyhow::Result<String>;
 
-const CASES: &[(&str, Play)] = &[
+pub(super) const CASES: &[(&str, Play)] = &[
     ("a killed master is replaced", |run, rounds| {
         run.kills(rounds)
     }),
@@ -65,32 +62,10 @@ const CASES: &[(&str, Play)] = &[
 const VERDICT: &str = "nothing that was acknowledged is lost, and there never were two masters";
 
 /// Runs all cases on one cluster; after one that failed the others are skipped.
-pub(super) fn run(
-    against: Against,
-    only: Option<&str>,
-    rounds: Option<u32>,
-) -> anyhow::Result<Vec<Case>> {
-    anyhow::ensure!(
-        against == Against::Ours,
-        "the failover suite starts its own cluster, which is always ours"
-    );
+pub(super) fn run(chosen: &Chosen, rounds: Option<u32>) -> anyhow::Result<Vec<Case>> {
     let rounds = rounds_of(rounds)?;
     let mut run = Run::start()?;
-    let chosen = CASES
-        .iter()
-        .filter(|(name, _)| only.is_none_or(|part| name.contains(part)));
-    let mut cases = Vec::new();
-    let mut broken = false;
-    for (name, play) in chosen {
-        let case = if broken {
-            Case::skipped(name, "a case before it failed")
-        } else {
-            Case::of(name, play(&mut run, rounds))
-        };
-        broken |= case.outcome == Outcome::Failed;
-        eprintln!("{name}: {}", case.detail);
-        cases.push(case);
-    }
+    let mut cases = chosen.until_failure(CASES, |(_, play)| play(&mut run, rounds));
     cases.push(Case::of(VERDICT, run.verdict()));
     if cases.iter().any(|case| case.outcome == Outcome::Failed) {
         run.group.cluster.keep_data();

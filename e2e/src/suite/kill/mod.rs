@@ -15,9 +15,8 @@ mod pop;
 mod rounds;
 mod wire;
 
-use super::{Case, Outcome};
+use super::{Case, Chosen};
 use crate::process::End;
-use crate::target::Against;
 use anyhow::Context as _;
 use rounds::{Flush, Run};
 use std::hash::{BuildHasher as _, RandomState};
@@ -35,16 +34,14 @@ const STOP: &str = "an orderly stop under load loses nothing that was acknowledg
 const ASYNC: &str =
     "async flush: every acknowledged message is in its place after kills under load";
 
+pub(super) fn tests() -> Vec<String> {
+    [LOST, SYNC, ASYNC, STOP, pop::NAME]
+        .map(str::to_owned)
+        .to_vec()
+}
+
 /// Runs all scenarios: first one that shows that the others can fail.
-pub(super) fn run(
-    against: Against,
-    only: Option<&str>,
-    rounds: Option<u32>,
-) -> anyhow::Result<Vec<Case>> {
-    anyhow::ensure!(
-        against == Against::Ours,
-        "the kill suite starts its own cluster, which is always ours"
-    );
+pub(super) fn run(chosen: &Chosen, rounds: Option<u32>) -> anyhow::Result<Vec<Case>> {
     let rounds = rounds
         .map_or_else(|| number("E2E_KILL_ROUNDS"), |rounds| Ok(Some(rounds)))?
         .unwrap_or(ROUNDS);
@@ -59,8 +56,8 @@ pub(super) fn run(
     eprintln!("seed {seed}, {rounds} rounds");
     let mut cases = Vec::new();
     let mut add = |name: &str, flush, play: &dyn Fn(&mut Run) -> anyhow::Result<String>| {
-        if only.is_none_or(|part| name.contains(part)) {
-            cases.push(case(name, scenario(flush, seed, play)));
+        if chosen.has(name) {
+            cases.push(Case::of(name, scenario(flush, seed, play)));
         }
     };
     add(LOST, Flush::Async, &Run::play_damaged);
@@ -69,24 +66,13 @@ pub(super) fn run(
     add(STOP, Flush::Async, &|run| {
         run.play(ORDERLY_ROUNDS, End::Orderly)
     });
-    if only.is_none_or(|part| pop::NAME.contains(part)) {
+    if chosen.has(pop::NAME) {
         let asked = number("E2E_POP_KILLS")?;
         let apart = asked.map(|_| std::time::Duration::from_secs(10));
         let played = pop::play(asked.unwrap_or(POP_KILLS), apart);
-        cases.push(case(pop::NAME, played));
+        cases.push(Case::of(pop::NAME, played));
     }
     Ok(cases)
-}
-
-fn case(name: &str, played: anyhow::Result<String>) -> Case {
-    Case {
-        name: name.to_owned(),
-        outcome: match played {
-            Ok(_) => Outcome::Passed,
-            Err(_) => Outcome::Failed,
-        },
-        detail: played.unwrap_or_else(|error| format!("{error:#}")),
-    }
 }
 
 fn scenario(

@@ -19,8 +19,8 @@ mod tests;
 
 use super::durability::earlier::{self, FORMAT_3, Profile};
 use crate::lanes::side_by_side_in;
-use crate::suite::Case;
 use crate::suite::fixtures::chance;
+use crate::suite::{Case, Chosen};
 use draw::{Draw, Pair, pairs_of};
 use judge::Breach;
 use play::At;
@@ -132,29 +132,29 @@ fn coverage(possible: &BTreeSet<Pair>, covered: &BTreeSet<Pair>) -> String {
     changes.into_iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-pub(super) fn run(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
+pub(super) fn usual() -> anyhow::Result<Vec<(String, Life)>> {
     let (seeds, changes) = USUAL;
     let drawn = seeds
         .into_iter()
         .flat_map(|seed| Draw::new(seed, false).lives(changes));
     let chosen = CHOSEN.iter().map(|steps| steps.parse());
-    cases(
+    Ok(named(
         drawn.chain(chosen.collect::<anyhow::Result<Vec<Life>>>()?),
-        only,
-    )
+    ))
 }
 
-pub(super) fn run_others(only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    cases(Draw::new(LONG.0, true).lives(LONG.1), only)
+pub(super) fn others() -> Vec<(String, Life)> {
+    named(Draw::new(LONG.0, true).lives(LONG.1))
 }
 
-fn cases(lives: impl IntoIterator<Item = Life>, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    let named = (1..)
-        .map(|number: u32| format!("life {number} keeps every promise"))
-        .zip(lives);
-    let (names, lives): (Vec<_>, Vec<_>) = named
-        .filter(|(name, _)| name.contains(only.unwrap_or_default()))
-        .unzip();
+fn named(lives: impl IntoIterator<Item = Life>) -> Vec<(String, Life)> {
+    let names = (1..).map(|number: u32| format!("life {number} keeps every promise"));
+    names.zip(lives).collect()
+}
+
+pub(super) fn run(mut lives: Vec<(String, Life)>, chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
+    lives.retain(|(name, _)| chosen.has(name));
+    let (names, lives): (Vec<_>, Vec<_>) = lives.into_iter().unzip();
     let results = names.iter().zip(play_all(&lives, false)?);
     Ok(results
         .map(|(name, result)| Case::of(name, result))

@@ -11,8 +11,7 @@ mod reader;
 mod stage;
 mod verdict;
 
-use crate::suite::{Case, Outcome, table};
-use crate::target::Against;
+use crate::suite::{Case, Chosen, Outcome, table};
 use stage::Stage;
 
 type OnStage = fn(&mut Stage<'_>) -> anyhow::Result<String>;
@@ -48,7 +47,7 @@ const SHARED: &[(&str, OnStage)] = &[
 const VERDICT: &str = "every member has every lite topic whole and in order";
 
 /// The longest first: they run side by side.
-const OTHERS: &[(&str, Alone)] = &[
+pub(super) const OTHERS: &[(&str, Alone)] = &[
     (
         "lite topics stay in order through repeated kills, switchovers and proxy restarts",
         || Stage::run(faults::repeatedly),
@@ -71,33 +70,25 @@ const OTHERS: &[(&str, Alone)] = &[
     ),
 ];
 
-pub(super) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    require_ours(against)?;
+pub(super) fn tests() -> Vec<String> {
+    table::names(SHARED)
+}
+
+pub(super) fn run(chosen: &Chosen) -> Vec<Case> {
     let mut cases = Vec::new();
-    if !table::chosen(SHARED, only).is_empty() {
-        let verdict = Stage::run(|stage| {
-            cases = table::in_turn(SHARED, only, |(_, play)| play(stage));
-            // An error keeps the cluster's folder.
-            anyhow::ensure!(
-                cases.iter().all(|case| case.outcome == Outcome::Passed),
-                "a test above failed"
-            );
-            Ok(format!("after {} tests", cases.len()))
-        });
-        cases.push(Case::of(VERDICT, verdict));
-    }
-    Ok(cases)
+    let verdict = Stage::run(|stage| {
+        cases = chosen.in_turn(SHARED, |(_, play)| play(stage));
+        // An error keeps the cluster's folder.
+        anyhow::ensure!(
+            cases.iter().all(|case| case.outcome == Outcome::Passed),
+            "a test above failed"
+        );
+        Ok(format!("after {} tests", cases.len()))
+    });
+    cases.push(Case::of(VERDICT, verdict));
+    cases
 }
 
-pub(super) fn run_others(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    require_ours(against)?;
-    Ok(table::side_by_side(OTHERS, only, |(_, play)| play()))
-}
-
-fn require_ours(against: Against) -> anyhow::Result<()> {
-    anyhow::ensure!(
-        against == Against::Ours,
-        "this suite starts its own clusters, which are always ours"
-    );
-    Ok(())
+pub(super) fn run_others(chosen: &Chosen) -> Vec<Case> {
+    chosen.side_by_side(OTHERS, |(_, play)| play())
 }

@@ -15,8 +15,7 @@ mod routes;
 mod stage;
 
 use crate::java::{LIGHT_QUEUES, Release};
-use crate::suite::{Case, table};
-use crate::target::Against;
+use crate::suite::{Case, Chosen, table};
 use faults::Victim;
 use stage::{Plan, Stage};
 
@@ -200,20 +199,16 @@ const OTHERS: &[Test] = &[
     ),
 ];
 
-pub(super) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    run_tests(CORE, against, only)
+pub(super) fn tests() -> Vec<String> {
+    table::names(CORE)
 }
 
-pub(super) fn run_others(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    run_tests(OTHERS, against, only)
+pub(super) fn other_tests() -> Vec<String> {
+    table::names(OTHERS)
 }
 
-fn run_tests(tests: &[Test], against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    anyhow::ensure!(
-        against == Against::Ours,
-        "only our brokers take over from Java's"
-    );
-    Ok(table::in_turn(tests, only, |(_, plan, play)| {
+pub(super) fn run(chosen: &Chosen) -> Vec<Case> {
+    chosen.in_turn(&[CORE, OTHERS].concat(), |(_, plan, play)| {
         Stage::run(*plan, play)
-    }))
+    })
 }

@@ -7,8 +7,7 @@ mod teams;
 
 use crate::poll::until_done;
 use crate::suite::fixtures::jobs::Library;
-use crate::suite::{Case, Outcome, table};
-use crate::target::Against;
+use crate::suite::{Case, Chosen, Outcome, table};
 use rmq_protocol::body::QuotaKind::{self, ConsumerGroup, DefaultUser, Topic, User};
 use rmq_protocol::body::QuotaLimit::{
     self, ReadBytesPerSecond, ReadMessagesPerSecond, SendBytesPerSecond, SendMessagesPerSecond,
@@ -55,10 +54,13 @@ const TESTS: &[(&str, Play)] = &[
     ),
 ];
 
-pub(super) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    anyhow::ensure!(against == Against::Ours, "Java's brokers have no quotas");
+pub(super) fn tests() -> Vec<String> {
+    table::names(TESTS)
+}
+
+pub(super) fn run(chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
     let mut teams = Teams::start()?;
-    let cases = table::in_turn(TESTS, only, |(_, play)| play(&mut teams));
+    let cases = chosen.in_turn(TESTS, |(_, play)| play(&mut teams));
     if cases.iter().any(|case| case.outcome == Outcome::Failed) {
         eprintln!("logs and data: {}", teams.group.cluster.root().display());
     } else {

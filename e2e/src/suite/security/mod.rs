@@ -6,10 +6,9 @@
 mod probe;
 mod secured;
 
-use super::{Case, failover};
+use super::{Case, Chosen, failover};
 use crate::access::{APPLICATION, Login, ROOT};
 use crate::process::Process;
-use crate::target::Against;
 use anyhow::Context as _;
 use probe::{Port, Probe};
 use secured::{NEIGHBOUR, Secured};
@@ -19,46 +18,42 @@ use std::time::Duration;
 const STEP_LIMIT: Duration = Duration::from_mins(2);
 const MIXED: &str = "a mixed group with a Java broker enforces permissions under either master";
 
-/// The clients of the usual run.
-pub(super) fn java(against: Against, only: Option<&str>, log: &Path) -> anyhow::Result<Vec<Case>> {
-    run(&[Probe::Java5, Probe::JavaGrpc], against, only, log)
+const JAVA: &[Probe] = &[Probe::Java5, Probe::JavaGrpc];
+const OTHERS: &[Probe] = &[
+    Probe::Java4,
+    Probe::Spring,
+    Probe::Mqadmin,
+    Probe::GoRemoting,
+    Probe::GoGrpc,
+    Probe::Python,
+    Probe::Node,
+    Probe::Rust,
+];
+
+fn name(probe: Probe) -> String {
+    format!("{probe:?} is served only with the right credentials and permissions")
 }
 
-/// All other clients, and a group with a Java broker.
-pub(super) fn others(
-    against: Against,
-    only: Option<&str>,
-    log: &Path,
-) -> anyhow::Result<Vec<Case>> {
-    let probes = [
-        Probe::Java4,
-        Probe::Spring,
-        Probe::Mqadmin,
-        Probe::GoRemoting,
-        Probe::GoGrpc,
-        Probe::Python,
-        Probe::Node,
-        Probe::Rust,
-    ];
-    let mut cases = run(&probes, against, only, log)?;
-    if only.is_none_or(|part| MIXED.contains(part)) {
+pub(super) fn tests() -> Vec<String> {
+    JAVA.iter().copied().map(name).collect()
+}
+
+pub(super) fn other_tests() -> Vec<String> {
+    let probes = OTHERS.iter().copied().map(name);
+    probes.chain([MIXED.to_owned()]).collect()
+}
+
+pub(super) fn run(chosen: &Chosen, log: &Path) -> anyhow::Result<Vec<Case>> {
+    let mut cases = run_probes(chosen, log)?;
+    if chosen.has(MIXED) {
         cases.push(Case::of(MIXED, failover::secured_mixed_group()));
     }
     Ok(cases)
 }
 
-fn run(
-    probes: &[Probe],
-    against: Against,
-    only: Option<&str>,
-    log: &Path,
-) -> anyhow::Result<Vec<Case>> {
-    anyhow::ensure!(
-        against == Against::Ours,
-        "the security suites start their own clusters, which are always ours"
-    );
-    let mut probes = probes.to_vec();
-    probes.retain(|probe| only.is_none_or(|part| format!("{probe:?}").contains(part)));
+fn run_probes(chosen: &Chosen, log: &Path) -> anyhow::Result<Vec<Case>> {
+    let mut probes = [JAVA, OTHERS].concat();
+    probes.retain(|probe| chosen.has(&name(*probe)));
     if probes.is_empty() {
         return Ok(Vec::new());
     }
@@ -69,7 +64,7 @@ fn run(
         if probe.speaks_tls() {
             attempts.extend(Attempt::all(probe, &tls));
         }
-        let name = format!("{probe:?} is served only with the right credentials and permissions");
+        let name = name(probe);
         cases.push(Case::of(&name, play(probe, &attempts, &tls.ca(), log)));
     }
     cases.push(Case::of(

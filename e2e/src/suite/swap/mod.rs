@@ -9,7 +9,7 @@ mod pop;
 pub(super) mod timers;
 pub(super) mod transactions;
 
-use super::Case;
+use super::{Case, Chosen, table};
 use crate::cluster::program;
 use crate::java::{self, JavaTools, path_text};
 use crate::lanes::side_by_side;
@@ -88,13 +88,17 @@ const SCENARIOS: &[Scenario] = &[
     },
 ];
 
+pub(super) fn tests() -> Vec<String> {
+    let own = SCENARIOS.iter().map(|scenario| scenario.name.to_owned());
+    own.chain(table::names(pop::SCENARIOS)).collect()
+}
+
 /// Runs every scenario; with [`Against::Java`] the Java broker also plays our part.
-pub(super) fn run(against: Against, only: Option<&str>, log: &Path) -> anyhow::Result<Vec<Case>> {
+pub(super) fn run(against: Against, chosen: &Chosen, log: &Path) -> anyhow::Result<Vec<Case>> {
     let tools = JavaTools::prepare()?;
-    let is_chosen = |name: &str| only.is_none_or(|part| name.contains(part));
     let next = AtomicU32::new(0);
     let case = |name: &str, files, play: &dyn Fn(&Folder) -> anyhow::Result<()>| {
-        is_chosen(name).then(|| {
+        chosen.has(name).then(|| {
             let log = log.with_extension(format!("{}.log", next.fetch_add(1, Ordering::Relaxed)));
             let played = Folder::new(&tools, against, &log, files)
                 .and_then(|mut folder| play(&folder).inspect_err(|_| folder.keep()));

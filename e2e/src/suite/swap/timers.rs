@@ -3,9 +3,8 @@
 //! **Invariant:** the second broker delivers what the first left pending, honours its recalls and its
 //! handles, and repeats nothing that the first had delivered.
 
-use super::{By, Case, Files, Folder, START};
+use super::{By, Case, Chosen, Files, Folder, START, table};
 use crate::java::JavaTools;
-use crate::lanes::side_by_side;
 use crate::poll::{patience, until_done};
 use crate::process::End;
 use crate::suite::fixtures::timers::TimerHistory;
@@ -24,23 +23,21 @@ const SCENARIOS: &[(&str, [By; 2])] = &[
     ),
 ];
 
+pub(in crate::suite) fn tests() -> Vec<String> {
+    table::names(SCENARIOS)
+}
+
 pub(in crate::suite) fn run(
     against: Against,
-    only: Option<&str>,
+    chosen: &Chosen,
     log: &Path,
 ) -> anyhow::Result<Vec<Case>> {
     let tools = JavaTools::prepare()?;
-    let chosen = SCENARIOS
-        .iter()
-        .filter(|(name, _)| only.is_none_or(|part| name.contains(part)));
-    Ok(side_by_side(
-        &chosen.collect::<Vec<_>>(),
-        |(name, turns)| {
-            let played = Folder::new(&tools, against, log, Files::Usual)
-                .and_then(|mut folder| folder.play_timers(*turns).inspect_err(|_| folder.keep()));
-            Case::of(name, played.map(|()| String::new()))
-        },
-    ))
+    Ok(chosen.side_by_side(SCENARIOS, |(_, turns)| {
+        let mut folder = Folder::new(&tools, against, log, Files::Usual)?;
+        folder.play_timers(*turns).inspect_err(|_| folder.keep())?;
+        Ok(String::new())
+    }))
 }
 
 impl Folder<'_> {

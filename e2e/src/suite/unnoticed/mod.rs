@@ -10,8 +10,7 @@ mod figures;
 mod journal;
 mod ours;
 
-use super::{Case, Outcome};
-use crate::target::Against;
+use super::{Case, Chosen, Outcome};
 use ours::Ours;
 
 pub(crate) use applications::{Applications, Endpoints, Login};
@@ -50,16 +49,15 @@ const TESTS: [Test; 4] = [
 ];
 const LOCKS: &str = "a new master gives no locked queue to another consumer";
 
-/// Runs the tests whose names contain `only`. After an event that could not be completed the rest are skipped.
-pub(super) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    anyhow::ensure!(
-        against == Against::Ours,
-        "this suite runs only against our servers; `rmq-e2e compare-gaps` measures Java's"
-    );
+pub(super) fn tests() -> Vec<String> {
+    TESTS.map(|test| test.name.to_owned()).to_vec()
+}
+
+/// Runs the chosen tests. After an event that could not be completed the rest are skipped.
+pub(super) fn run(chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
     let (mut ours, mut load) = Ours::start()?;
-    let is_chosen = |test: &&Test| only.is_none_or(|part| test.name.contains(part));
     let (mut completed, mut others) = (Vec::new(), Vec::new());
-    for test in TESTS.iter().filter(is_chosen) {
+    for test in TESTS.iter().filter(|test| chosen.has(test.name)) {
         if !others.is_empty() {
             others.push(Case::skipped(test.name, "an earlier event failed"));
         } else if let Err(error) = (test.play)(&mut ours, &mut load) {

@@ -8,10 +8,8 @@ mod feed;
 mod readers;
 mod uses;
 
-use super::{Test, run_tests};
+use super::Test;
 use crate::bucket::Store;
-use crate::suite::Case;
-use crate::target::Against;
 use std::time::Duration;
 
 pub use cost::{RetentionOptions, compare_retention};
@@ -22,7 +20,7 @@ const FILE_BYTES: u64 = 1 << 20;
 const LONG: [&str; 2] = ["--retention", "400d"];
 
 /// The longest first: they run side by side.
-const CORE: &[Test] = &[
+pub(in crate::suite) const CORE: &[Test] = &[
     (
         "official clients read a topic in order through expiry, a failover, compaction and a short outage",
         Store::Minio,
@@ -40,19 +38,8 @@ const CORE: &[Test] = &[
     ),
 ];
 
-const OTHERS: &[Test] = &[(
+pub(in crate::suite) const OTHERS: &[Test] = &[(
     "official clients read a topic in order through expiry, a failover, compaction and an outage of a minute",
     Store::Minio,
     |lab| readers::through_faults(lab, Duration::from_mins(1)),
 )];
-
-pub(in crate::suite) fn run(against: Against, only: Option<&str>) -> anyhow::Result<Vec<Case>> {
-    run_tests(CORE, against, only)
-}
-
-pub(in crate::suite) fn run_others(
-    against: Against,
-    only: Option<&str>,
-) -> anyhow::Result<Vec<Case>> {
-    run_tests(OTHERS, against, only)
-}

@@ -12,10 +12,9 @@ mod fleet;
 mod lab;
 mod names;
 
-use super::{Case, Outcome, rounds_of};
+use super::{Case, Chosen, Outcome, rounds_of};
 use crate::java::JavaTools;
-use crate::suite::{Endurance, NotHere};
-use crate::target::Against;
+use crate::suite::{Endurance, NotHere, table};
 use anyhow::Context as _;
 use fleet::Fleet;
 
@@ -73,22 +72,18 @@ const CASES: &[(&str, Play)] = &[
 const VERDICT: &str =
     "whatever the network did, nothing acknowledged is lost, and there never were two masters";
 
+pub(in crate::suite) fn tests() -> Vec<String> {
+    table::names(CASES)
+}
+
 /// Runs all cases on one cluster; after one that failed the others are skipped.
-pub(in crate::suite) fn run(
-    against: Against,
-    only: Option<&str>,
-    rounds: Option<u32>,
-) -> anyhow::Result<Vec<Case>> {
-    anyhow::ensure!(
-        against == Against::Ours,
-        "the failover suite starts its own cluster, which is always ours"
-    );
+pub(in crate::suite) fn run(chosen: &Chosen, rounds: Option<u32>) -> anyhow::Result<Vec<Case>> {
     let rounds = rounds_of(rounds)?;
     if let Some(reason) = lab::missing() {
         let names = CASES.iter().map(|(name, _)| *name).chain([VERDICT]);
         return Ok(names.map(|name| Case::skipped(name, &reason)).collect());
     }
-    on_own_thread(|| play(only, rounds))
+    on_own_thread(|| play(chosen, rounds))
 }
 
 /// The official Java client in the middle of the network, while its masters are cut off.
@@ -121,23 +116,9 @@ fn on_own_thread<T: Send>(work: impl FnOnce() -> anyhow::Result<T> + Send) -> an
     done.map_err(|_| anyhow::anyhow!("the suite panicked"))?
 }
 
-fn play(only: Option<&str>, rounds: u32) -> anyhow::Result<Vec<Case>> {
+fn play(chosen: &Chosen, rounds: u32) -> anyhow::Result<Vec<Case>> {
     let mut fleet = Fleet::start().context("no cluster in a network of its own")?;
-    let chosen = CASES
-        .iter()
-        .filter(|(name, _)| only.is_none_or(|part| name.contains(part)));
-    let mut done = Vec::new();
-    let mut broken = false;
-    for (name, play) in chosen {
-        let case = if broken {
-            Case::skipped(name, "a case before it failed")
-        } else {
-            Case::of(name, play(&mut fleet, rounds))
-        };
-        broken |= case.outcome == Outcome::Failed;
-        eprintln!("{name}: {}", case.detail);
-        done.push(case);
-    }
+    let mut done = chosen.until_failure(CASES, |(_, play)| play(&mut fleet, rounds));
     done.push(Case::of(VERDICT, fleet.verdict()));
     if done.iter().any(|case| case.outcome == Outcome::Failed) {
         fleet.keep_data();

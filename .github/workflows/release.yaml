@@ -1,4 +1,4 @@
-# A tag vVERSION publishes the image, the charts and the release archives; CONTRIBUTING.md says what is checked.
+# A tag vVERSION publishes the image, the charts and the release archives; dev/README.md says what is checked.
 name: release
 on:
   push:

@@ -27,25 +27,27 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 usage: cargo xtask tidy
        cargo xtask test [--full | --only PART]
+       cargo xtask e2e [--list] [FILTER] [--exact] [--skip FILTER]
        cargo xtask fuzz [--seconds N] [TARGET...]
        cargo xtask fuzz --replay TARGET FILE
        cargo xtask charts
        cargo xtask version X.Y.Z
-       cargo xtask image [--profile image-dev] [--arch amd64,arm64] [--program FILE,FILE] [--name NAME:TAG] [--out FILE]
+       cargo xtask image [--quick] [--profile image-dev] [--arch amd64,arm64] [--program FILE,FILE] [--name NAME:TAG] [--out FILE]
        cargo xtask dist [--arch amd64,arm64] [--program FILE] [--registry HOST/PATH] [--out DIR]
        cargo xtask release HOST/PATH [--tag vVERSION] [--public] [--profile image-dev] [--program AMD64,ARM64]
 
-tidy   layers, sizes, headers, names, ignored tests, generated files, versions, links, machine paths
-test   unit and property tests, failover, kills under load, every official client, the console, the charts
-       and a core set on Kubernetes. On Debian it installs what it needs; elsewhere it names what is missing.
-       --full adds the long suites, and --only rest runs those alone. CONTRIBUTING.md lists the other parts
-       and the variables, such as ROCKETMQ_BIN=FILE to test another binary
+tidy   layers, sizes, headers, names, ignored tests, generated files, versions, links, features, machine paths
+test   all Rust tests, a failover with real processes and, with a JDK and Maven, the official Java clients.
+       It needs no root and installs nothing. --full runs every suite, and --only ci what CI adds; as root on
+       Debian those install what they need. e2e/README.md lists the other parts and the variables
+e2e    lists or runs single end-to-end tests, with the options of cargo test
 fuzz   runs each target, or the named ones, under libFuzzer for N seconds [60]; needs a C++ compiler
 charts copies crds/ into their chart, and generates the schema of the cluster chart's values and the
        CRD and chart value references in docs/reference/
 version sets the version in the Cargo files, the charts, the examples, the Dockerfile and the manual
 image  one static program as an OCI archive [target/image/rocketmq.tar] that docker load,
-       kind load image-archive and ctr images import take; no daemon is needed
+       kind load image-archive and ctr images import take; no daemon is needed.
+       --quick packs the unoptimised binary of cargo run instead, for trying on kind
 dist   the static binary with its examples, docs and shell completions, as
        rocketmq-VERSION-TARGET.tar.gz with a checksum file and an SBOM [target/dist]
 release pushes the image for both processors to that registry, and the charts once every image that
@@ -59,6 +61,7 @@ fn main() -> ExitCode {
         ["test"] => test::run("usual"),
         ["test", "--full"] => test::run("all"),
         ["test", "--only", what] => test::run(what),
+        ["e2e", options @ ..] => test::end_to_end(options),
         ["fuzz", options @ ..] => fuzz::run(options),
         ["charts"] => charts::run(),
         ["version", number] => version::set(number),

@@ -47,6 +47,16 @@ pub(crate) fn output(program: impl AsRef<OsStr>, words: &[&str]) -> anyhow::Resu
     String::from_utf8(output.stdout).with_context(|| format!("`{shown}` says what is no text"))
 }
 
+/// Builds the binary as `cargo run` does. With `--package`, its dependencies would get other features.
+pub(crate) fn build_binary() -> anyhow::Result<PathBuf> {
+    let status = command(env!("CARGO"))
+        .args(["build", "--bin=rocketmq"])
+        .status()
+        .context("cannot start cargo")?;
+    anyhow::ensure!(status.success(), "the build ended with {status}");
+    Ok(target().join("debug/rocketmq"))
+}
+
 /// Every file that is committed or would be, relative to the root.
 pub(crate) fn files() -> anyhow::Result<Vec<PathBuf>> {
     let words = [

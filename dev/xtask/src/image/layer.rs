@@ -1,17 +1,21 @@
 //! The files of the image, as a tar: the program, its user, and a folder for temporary files.
 //!
-//! **Invariant:** the bytes depend on the program alone: names in a fixed order, owner root, no time
-//! of day. There is no shell, no library and nothing that the user may write to but `/tmp`.
+//! **Invariant:** the bytes depend on the given files alone: names in a fixed order, owner root, no time
+//! of day. There is no shell and nothing that the user may write to but `/tmp`.
 
 use crate::archive::{self, Content, Entry};
+use std::collections::BTreeMap;
 
 /// Who runs the program: no account of the node has this id.
 pub(super) const USER: u32 = 65532;
 /// Where the program stands.
 pub(super) const PROGRAM: &str = "usr/bin/rocketmq";
 
+/// Shared libraries by their paths, without the first slash. Only a quick image has any.
+pub(super) type Libraries = BTreeMap<String, Vec<u8>>;
+
 /// The layer, not compressed.
-pub(super) fn tar(program: &[u8]) -> anyhow::Result<Vec<u8>> {
+pub(super) fn tar(program: &[u8], libraries: &Libraries) -> anyhow::Result<Vec<u8>> {
     let passwd = format!(
         "root:x:0:0:root:/:/sbin/nologin\nrocketmq:x:{USER}:{USER}:rocketmq:/tmp:/sbin/nologin\n"
     );
@@ -26,7 +30,7 @@ pub(super) fn tar(program: &[u8]) -> anyhow::Result<Vec<u8>> {
         mode,
         content: Content::File(content),
     };
-    let entries = [
+    let mut entries = vec![
         folder("etc/", 0o755),
         file("etc/group", 0o644, group.as_bytes()),
         file("etc/passwd", 0o644, passwd.as_bytes()),
@@ -35,6 +39,15 @@ pub(super) fn tar(program: &[u8]) -> anyhow::Result<Vec<u8>> {
         folder("usr/bin/", 0o755),
         file(PROGRAM, 0o755, program),
     ];
+    for (path, bytes) in libraries {
+        for (slash, _) in path.match_indices('/') {
+            let parent = &path[..=slash];
+            if entries.iter().all(|entry| entry.path != parent) {
+                entries.push(folder(parent, 0o755));
+            }
+        }
+        entries.push(file(path.as_str(), 0o755, bytes.as_slice()));
+    }
     archive::tar(&entries)
 }
 
@@ -44,8 +57,19 @@ mod tests {
     use std::io::Read as _;
 
     #[test]
+    fn libraries_follow_their_folders() {
+        let libraries = ["usr/lib/a.so", "usr/lib/b.so"].map(|path| (path.to_owned(), vec![1]));
+        let layer = tar(b"program", &libraries.into()).unwrap();
+        let mut archive = tar::Archive::new(layer.as_slice());
+        let entries = archive.entries().unwrap().map(Result::unwrap);
+        let paths = entries.map(|entry| entry.path().unwrap().display().to_string());
+        let last: Vec<_> = paths.skip_while(|path| path != PROGRAM).collect();
+        assert_eq!(last, [PROGRAM, "usr/lib/", "usr/lib/a.so", "usr/lib/b.so"]);
+    }
+
+    #[test]
     fn the_image_holds_the_program_its_user_and_nothing_that_can_be_written_but_tmp() {
-        let layer = tar(b"program").unwrap();
+        let layer = tar(b"program", &Libraries::new()).unwrap();
         let mut archive = tar::Archive::new(layer.as_slice());
         let mut seen = Vec::new();
         for entry in archive.entries().unwrap() {

@@ -1,13 +1,14 @@
 //! `cargo xtask image`: the product as a container image, without a container daemon.
 //!
-//! **Invariant:** the image holds one static program and no other; the same commit and toolchain give
-//! the same bytes. What stands in the archive is in `oci.rs`, what stands in the image in `layer.rs`.
-//! It publishes nothing.
+//! **Invariant:** unless it is a quick one, the image holds one static program, and the same commit and
+//! toolchain give the same bytes. What stands in the archive is in `oci.rs`,
+//! what stands in the image in `layer.rs`. It publishes nothing.
 
 mod elf;
 mod layer;
 mod oci;
 mod processor;
+mod quick;
 
 use crate::version::VERSION;
 use crate::workspace::{self, root, say};
@@ -27,7 +28,9 @@ pub(crate) const DEFAULT_NAME: &str = "localhost/rocketmq";
 /// What `cargo xtask image` was told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Options {
-    /// `image`, or `image-dev` for a quick try.
+    /// Packs the binary of `cargo run` instead of building a static one.
+    quick: bool,
+    /// `image`, or `image-dev` for a static binary without optimisation.
     profile: String,
     /// The image's processors, with commas between them.
     arch: String,
@@ -40,21 +43,25 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Reads `--profile P`, `--arch A,B`, `--name NAME:TAG`, `--out FILE` and `--program FILE,FILE`.
+    /// Reads `--quick`, `--profile P`, `--arch A,B`, `--name NAME:TAG`, `--out FILE` and `--program FILE,FILE`.
     pub(crate) fn parse(words: &[&str]) -> anyhow::Result<Self> {
         let mut options = Self {
+            quick: words.contains(&"--quick"),
             profile: "image".to_owned(),
             arch: std::env::consts::ARCH.to_owned(),
             name: None,
             out: None,
             programs: Vec::new(),
         };
-        let mut words = words.iter();
+        let mut words = words.iter().filter(|word| **word != "--quick");
         while let Some(option) = words.next() {
             let value = words
                 .next()
                 .with_context(|| format!("{option} needs a value"))?;
             match *option {
+                "--profile" | "--arch" | "--program" if options.quick => {
+                    anyhow::bail!("--quick packs this host's dev build, so it takes no {option}")
+                }
                 "--profile" => (*value).clone_into(&mut options.profile),
                 "--arch" => (*value).clone_into(&mut options.arch),
                 "--name" => options.name = Some((*value).to_owned()),
@@ -62,7 +69,7 @@ impl Options {
                 "--program" => options.programs = value.split(',').map(PathBuf::from).collect(),
                 other => {
                     anyhow::bail!(
-                        "image {other}: there are --profile, --arch, --name, --out and --program"
+                        "image {other}: there are --quick, --profile, --arch, --name, --out and --program"
                     )
                 }
             }
@@ -74,6 +81,9 @@ impl Options {
 /// Writes the archive and says what to do with it.
 pub(crate) fn run(options: &Options) -> anyhow::Result<bool> {
     let out = make(options)?;
+    if options.quick {
+        say("this image is for trying; for production, leave out --quick");
+    }
     say("to load it, where it is wanted:");
     for words in [
         "kind load image-archive",
@@ -90,15 +100,27 @@ pub(crate) fn make(options: &Options) -> anyhow::Result<PathBuf> {
     let started = Instant::now();
     // First, for a build takes minutes.
     let description = describe(options.name.clone())?;
-    let programs = programs(options)?;
+    let (programs, libraries) = if options.quick {
+        anyhow::ensure!(
+            std::env::consts::OS == "linux",
+            "--quick needs Linux; elsewhere, use the Dockerfile"
+        );
+        let (program, libraries) = quick::files()?;
+        (
+            vec![(Processor::named(&options.arch)?.oci, program)],
+            libraries,
+        )
+    } else {
+        (programs(options)?, layer::Libraries::new())
+    };
     let out = options
         .out
         .clone()
         .unwrap_or_else(|| root().join("target/image/rocketmq.tar"));
-    let archive = oci::archive(&description, &programs)?;
+    let archive = oci::archive(&description, &programs, &libraries)?;
     let packed = archive.pulled;
     anyhow::ensure!(
-        options.profile != "image" || packed <= PULLED_BYTES_MAX,
+        options.quick || options.profile != "image" || packed <= PULLED_BYTES_MAX,
         "the image has {packed} bytes, {PULLED_BYTES_MAX} is the limit: see what grew with cargo bloat"
     );
     workspace::write(&out, &archive.bytes)?;
@@ -206,6 +228,8 @@ mod tests {
         assert_eq!(options.profile, "image-dev");
         assert_eq!(options.name.as_deref(), Some("a/b:c"));
         assert!(Options::parse(&["--push", "yes"]).is_err());
+        assert!(Options::parse(&["--quick", "--out", "a"]).unwrap().quick);
+        assert!(Options::parse(&["--arch", "arm64", "--quick"]).is_err());
         assert!(Options::parse(&["--out"]).is_err());
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! Formats: OCI image-spec 1.1 (image layout, manifest, configuration, annotations).
 
-use super::layer::{self, USER};
+use super::layer::{self, Libraries, USER};
 use crate::archive::{gzip, sha256};
 use anyhow::Context as _;
 use serde_json::{Value, json};
@@ -75,8 +75,9 @@ fn image(
     description: &Description,
     architecture: &str,
     program: &[u8],
+    libraries: &Libraries,
 ) -> anyhow::Result<(Value, Value)> {
-    let layer = layer::tar(program)?;
+    let layer = layer::tar(program, libraries)?;
     let config = config(description, architecture, &sha256(&layer))?;
     let config = blobs.add(CONFIG, serde_json::to_vec(&config)?);
     let layer = blobs.add(LAYER, gzip(&layer)?);
@@ -106,12 +107,21 @@ fn index(manifests: &[Value]) -> serde_json::Result<Vec<u8>> {
 pub(super) fn archive(
     description: &Description,
     programs: &[(&str, impl AsRef<[u8]>)],
+    libraries: &Libraries,
 ) -> anyhow::Result<Archive> {
     let tag = tag(&description.name)?;
     let mut blobs = Blobs::default();
     let (manifests, docker): (Vec<Value>, Vec<Value>) = programs
         .iter()
-        .map(|(processor, program)| image(&mut blobs, description, processor, program.as_ref()))
+        .map(|(processor, program)| {
+            image(
+                &mut blobs,
+                description,
+                processor,
+                program.as_ref(),
+                libraries,
+            )
+        })
         .collect::<anyhow::Result<_>>()?;
     let docker = docker.first().context("no program")?;
     let pulled = blobs.0.values().map(Vec::len).max().unwrap_or_default();
@@ -216,7 +226,7 @@ mod tests {
     }
 
     fn archive(description: &Description, program: &[u8]) -> anyhow::Result<Archive> {
-        super::archive(description, &[("amd64", program)])
+        super::archive(description, &[("amd64", program)], &Libraries::new())
     }
 
     fn files(archive: &[u8]) -> BTreeMap<String, Vec<u8>> {
@@ -287,7 +297,11 @@ mod tests {
     #[test]
     fn one_name_leads_every_processor_to_its_own_program() {
         let programs = [("amd64", b"one"), ("arm64", b"two")];
-        let outer = files(&super::archive(&description(), &programs).unwrap().bytes);
+        let outer = files(
+            &super::archive(&description(), &programs, &Libraries::new())
+                .unwrap()
+                .bytes,
+        );
         let named = &json_of(&outer["index.json"])["manifests"][0];
         assert_eq!(named["mediaType"], INDEX);
         let index = json_of(blob(&outer, named));
@@ -297,7 +311,7 @@ mod tests {
             let manifest = json_of(blob(&outer, entry));
             let config = json_of(blob(&outer, &manifest["config"]));
             assert_eq!(config["architecture"], processor);
-            let layer = gzip(&layer::tar(program).unwrap()).unwrap();
+            let layer = gzip(&layer::tar(program, &Libraries::new()).unwrap()).unwrap();
             assert_eq!(blob(&outer, &manifest["layers"][0]), layer);
         }
     }

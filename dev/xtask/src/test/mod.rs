@@ -1,13 +1,14 @@
-//! `cargo xtask test`: the usual tests or, with `--full`, every one, with progress, a table and one closing line.
+//! `cargo xtask test`: the usual tests, a part or all, with progress, a table and one closing line.
 //!
-//! **Invariant:** a step that cannot run counts as a failure; the closing line is the last one.
+//! **Invariant:** the usual run installs nothing. A step that cannot run fails or says why it is left out, and
+//! the closing line is the last one.
 
 mod needs;
 mod process;
 mod schedule;
 mod step;
 
-use crate::workspace::{root, say};
+use crate::workspace::{self, root, say};
 use anyhow::Context as _;
 use schedule::Turn;
 use std::fmt::Write as _;
@@ -15,11 +16,18 @@ use std::sync::OnceLock;
 use std::time::Instant;
 use step::{Outcome, Step};
 
-const UNIT: Step = Step::tests(
-    "unit and property tests",
-    &["test", "--workspace", "--no-fail-fast"],
+const UNIT: Step = Step::workspace("unit and property tests");
+const DOC: Step = Step::tests(
+    "documentation tests",
+    &["test", "--workspace", "--doc", "--no-fail-fast"],
 )
-.in_turn(Turn::Alone);
+.in_turn(Turn::Background);
+/// It locks the build folder, so no step beside it may call Cargo on the workspace.
+const CLIPPY: Step = Step::cargo(
+    "Clippy",
+    &["clippy", "--workspace", "--all-targets", "--", "-Dwarnings"],
+)
+.in_turn(Turn::Background);
 const SIMULATION: Step = Step::tests(
     "simulation",
     &[
@@ -31,10 +39,10 @@ const SIMULATION: Step = Step::tests(
 )
 .with(&[("SIM_SEEDS", "2000")])
 .in_turn(Turn::Background);
-// With the tests of the whole workspace, so that dependencies are built once, with the features that the unit tests
-// need. The unoptimised binary also checks its own arithmetic.
-const PROGRAMS: Step = Step::cargo(
-    "build of the binary and the tests",
+const BUILD_PROGRAMS: &[&str] = &["build", "--workspace", "--bins"];
+const PROGRAMS: Step = Step::cargo("build of the binaries", BUILD_PROGRAMS);
+const BUILD: Step = Step::cargo(
+    "build of binaries and tests",
     &["build", "--workspace", "--bins", "--tests"],
 );
 const JAVA: Step = Step::suite("Java client", "java");
@@ -76,13 +84,14 @@ const STORE_PORTABLE: Step = Step::tests(
     "store, portable fallbacks",
     &[
         "test",
-        "--workspace",
-        "--no-fail-fast",
-        "--test=damage",
-        "--test=index",
-        "--test=power_cut",
-        "--test=recovery",
-        "--test=replicated",
+        "--package=rmq-store",
+        "--test=store",
+        "--",
+        "damage::",
+        "index::",
+        "power_cut::",
+        "recovery::",
+        "replicated::",
     ],
 )
 .with(&[PORTABLE])
@@ -106,7 +115,7 @@ const LIFECYCLE: Step = Step::own_suite("random changes", "lifecycle").in_turn(T
 const LIFECYCLE_OTHERS: Step =
     Step::own_suite("every pair of changes", "lifecycle-others").in_turn(Turn::Alone);
 /// On a busy host its clients are too slow to reach their quotas.
-const QUOTAS: Step = Step::suite("clients under quotas", "quotas").in_turn(Turn::Alone);
+const QUOTAS: Step = Step::suite("clients under quotas", "quotas").in_turn(Turn::Exclusive);
 const LITE: Step = Step::suite("lite topics through faults", "lite").in_turn(Turn::Alone);
 const LITE_OTHERS: Step =
     Step::suite("lite topics, other faults", "lite-others").in_turn(Turn::Alone);
@@ -157,31 +166,29 @@ const KUBERNETES_CORE: Step = KUBERNETES.with(&[
     ),
 ]);
 
-/// What the usual and the full run share.
-const COMMON: &[Step] = &[
-    PROGRAMS,
-    NODE_PARTS,
-    RUST_GRPC_BUILD,
-    UNIT,
-    FAILOVER,
-    ARCHIVE,
+/// `cargo xtask test`: needs no root and no Docker.
+const USUAL: &[Step] = &[BUILD, UNIT, DOC, FAILOVER, JAVA, JAVA_GRPC];
+const LEFT_OUT: &str = "left out: the other clients, the console, the archive, migration, the charts, Kubernetes \
+    and the long suites. `cargo xtask test --full` runs them; see e2e/README.md";
+
+/// What CI and the full run add. The suites that wait most come first, and leave time for the background.
+const MORE: &[Step] = &[
     RETENTION,
-    LIFECYCLE,
-    QUOTAS,
-    LITE,
     MIGRATE,
-    JAVA,
+    LITE,
+    ARCHIVE,
+    LIFECYCLE,
     CONSOLE,
     GO,
-    JAVA_GRPC,
     KILL,
     GO_GRPC,
     PYTHON_GRPC,
     MQADMIN,
-    RUST_GRPC,
     NODE_GRPC,
     CHARTS,
     SECURITY,
+    RUST_GRPC,
+    QUOTAS,
 ];
 
 /// What only the full run has.
@@ -215,8 +222,12 @@ const REST: &[Step] = &[
 /// The steps that `--only` means; of those that run together, the longest first.
 fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
     let steps: &[Step] = match only {
-        "usual" => return Ok([COMMON, &[KUBERNETES_CORE]].concat()),
-        "all" => return Ok([COMMON, REST].concat()),
+        "usual" => USUAL,
+        "ci" => {
+            let builds: &[Step] = &[PROGRAMS, NODE_PARTS, RUST_GRPC_BUILD, CLIPPY];
+            return Ok([builds, MORE, &[KUBERNETES_CORE]].concat());
+        }
+        "all" => return Ok([USUAL, &[NODE_PARTS, RUST_GRPC_BUILD], MORE, REST].concat()),
         "rest" => return Ok([&[PROGRAMS], REST].concat()),
         "clients" => &[
             PROGRAMS,
@@ -233,7 +244,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
             SWAP,
             FIRST_RUN,
         ],
-        "unit" => &[UNIT],
+        "unit" => &[UNIT, DOC],
         "java" => &[PROGRAMS, JAVA, JAVA_BINARY, SQL],
         "mqadmin" => &[PROGRAMS, MQADMIN],
         "admin-java" => &[PROGRAMS, ADMIN_JAVA],
@@ -249,7 +260,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "security" => &[PROGRAMS, SECURITY, SECURITY_OTHERS],
         "first-run" => &[PROGRAMS, FIRST_RUN],
         "console" => &[PROGRAMS, CONSOLE],
-        "portable" => &[PROGRAMS, STORE_PORTABLE],
+        "portable" => &[STORE_PORTABLE],
         "swap" => &[PROGRAMS, SWAP, SWAP_LIGHT, SWAP_TIMERS, SWAP_TRANSACTIONS],
         "kill" => &[PROGRAMS, KILL],
         "failover" => &[PROGRAMS, FAILOVER, FAILOVER_NETWORK, FAILOVER_JAVA],
@@ -271,7 +282,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
             "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, archive, retention, \
-             lifecycle, quotas, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, rest and all"
+             lifecycle, quotas, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, ci, rest and all"
         ),
     };
     Ok(steps.to_vec())
@@ -304,8 +315,11 @@ impl Entry<'_> {
         self.outcome.get_or_init(|| outcome);
     }
 
+    /// Whether it is a build that the later steps need, and has failed.
     fn is_failed_build(&self) -> bool {
-        !self.step.counts() && self.outcome.get().is_some_and(|outcome| outcome.failed > 0)
+        !self.step.counts()
+            && self.step.turn() == Turn::Exclusive
+            && self.outcome.get().is_some_and(|outcome| outcome.failed > 0)
     }
 }
 
@@ -313,7 +327,9 @@ impl Entry<'_> {
 pub(crate) fn run(only: &str) -> anyhow::Result<bool> {
     let steps = chosen(only)?;
     let started = Instant::now();
-    provide(&steps)?;
+    if only != "usual" {
+        provide(&steps)?;
+    }
     let logs = root().join("target/xtask");
     std::fs::create_dir_all(&logs).context("cannot make a folder for logs")?;
     let entries = steps.iter().zip(1..).map(|(step, number)| Entry {
@@ -347,12 +363,29 @@ pub(crate) fn run(only: &str) -> anyhow::Result<bool> {
         ));
     }
     say(&table(&done, started.elapsed().as_secs()));
+    if only == "usual" {
+        say(LEFT_OUT);
+    }
     say(&closing_line(&done));
     Ok(done.iter().all(|(_, outcome)| outcome.failed == 0))
 }
 
+/// `cargo xtask e2e`: builds the binaries, and passes the options of `cargo test` to the runner.
+pub(crate) fn end_to_end(options: &[&str]) -> anyhow::Result<bool> {
+    let mut cargo = workspace::command(env!("CARGO"));
+    let mut runner = workspace::command(workspace::target().join("debug/rmq-e2e"));
+    runner.env("ROCKETMQ_BIN", step::tested_binary());
+    if !given_image() {
+        runner.env("E2E_IMAGE_ARCHIVE", "program");
+    }
+    Ok(cargo.args(BUILD_PROGRAMS).status()?.success()
+        && runner.arg("test").args(options).status()?.success())
+}
+
 fn why_left_out(step: &Step, only: &str) -> Option<&'static str> {
-    if matches!(only, "usual" | "all") && *step == CHARTS && !needs::go_makes_helm() {
+    if only == "usual" && step.needs_other_languages() && !needs::has_java() {
+        Some("this client needs JDK 17 or later, and Maven")
+    } else if matches!(only, "ci" | "all") && *step == CHARTS && !needs::go_makes_helm() {
         Some("helm needs Go 1.21 or later")
     } else if *step == GO_GRPC && !needs::go_makes_grpc_client() {
         Some("this client needs Go 1.24 or later")

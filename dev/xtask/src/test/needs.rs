@@ -18,7 +18,7 @@ struct Need {
 const JDK: Need = Need {
     what: "a JDK of version 17 or later",
     program: "javac",
-    arguments: &["-version"],
+    arguments: &["--release", "17", "-version"],
     debian_package: "default-jdk-headless",
 };
 const MAVEN: Need = Need {
@@ -133,6 +133,14 @@ pub(super) fn provide_clients(go: bool, grpc: bool) -> anyhow::Result<()> {
     provide(&wanted)
 }
 
+pub(super) fn has_java() -> bool {
+    missing(&[&JDK, &MAVEN]).is_empty()
+}
+
+pub(super) fn has_openssl() -> bool {
+    missing(&[&OPENSSL]).is_empty()
+}
+
 /// Makes sure that TLS can be tested against another implementation.
 pub(super) fn provide_openssl() -> anyhow::Result<()> {
     provide(&[&OPENSSL])
@@ -208,7 +216,7 @@ fn provide(wanted: &[&Need]) -> anyhow::Result<()> {
     let packages: Vec<&str> = missing.iter().map(|need| need.debian_package).collect();
     anyhow::bail!(
         "missing for these tests: {}. On Debian or Ubuntu: sudo apt-get install {}. \
-         Without them: cargo xtask test --only unit",
+         Without them: cargo xtask test",
         list.join(", "),
         packages.join(" ")
     )

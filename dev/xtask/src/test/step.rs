@@ -3,8 +3,8 @@
 //! **Invariant:** a step's own output goes to a log of its name; what a person needs of it (counts,
 //! failures, where the log is) is in its [`Outcome`].
 
-use super::process;
 use super::schedule::Turn;
+use super::{needs, process};
 use crate::workspace;
 use serde::Deserialize;
 use std::ffi::OsStr;
@@ -13,10 +13,14 @@ use std::process::Command;
 use std::time::Instant;
 
 const FAILURE_LINES_MAX: usize = 60;
+/// Most tests wait more than they compute.
+const THREADS_MIN: usize = 6;
 
 /// What a step starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
+    /// The unit and integration tests of every crate.
+    Workspace,
     /// `cargo test` with arguments, counted by its result lines.
     Tests(&'static [&'static str]),
     /// A build: all or nothing.
@@ -70,7 +74,7 @@ impl Outcome {
     pub(super) fn left_out(why: &str) -> Self {
         Self {
             skipped: 1,
-            failures: vec![format!("not begun: {why}")],
+            failures: vec![format!("left out: {why}")],
             ..Self::default()
         }
     }
@@ -98,6 +102,10 @@ struct Case {
 }
 
 impl Step {
+    pub(super) const fn workspace(title: &'static str) -> Self {
+        Self::new(title, Kind::Workspace)
+    }
+
     pub(super) const fn tests(title: &'static str, arguments: &'static [&'static str]) -> Self {
         Self::new(title, Kind::Tests(arguments))
     }
@@ -168,6 +176,7 @@ impl Step {
             .collect();
         let log = logs.join(format!("{name}.log"));
         let mut outcome = match self.kind {
+            Kind::Workspace => self.test_workspace(&log, place),
             Kind::Tests(arguments) => tests(self.call_of_cargo(arguments), &log, place),
             Kind::Cargo(arguments) => build(self.call_of_cargo(arguments), &log, place),
             Kind::Suite(suite) | Kind::OwnSuite(suite) => {
@@ -182,6 +191,31 @@ impl Step {
             outcome.failures.push(format!("log: {}", log.display()));
         }
         outcome
+    }
+
+    fn test_workspace(&self, log: &Path, place: &str) -> anyhow::Result<Outcome> {
+        let mut cargo = self.command(env!("CARGO"));
+        if workspace::output(env!("CARGO"), &["nextest", "--version"]).is_ok() {
+            cargo.args([
+                "nextest",
+                "run",
+                "--color=never",
+                "--final-status-level=fail",
+            ]);
+        } else {
+            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            let threads = std::env::var("RUST_TEST_THREADS");
+            let threads = threads.unwrap_or_else(|_| cores.max(THREADS_MIN).to_string());
+            cargo.arg("test").env("RUST_TEST_THREADS", threads);
+        }
+        cargo.args(["--workspace", "--tests", "--no-fail-fast"]);
+        if !needs::has_openssl() {
+            workspace::say(&format!(
+                "{place}   left out: the TLS tests that need `openssl`"
+            ));
+            cargo.args(["--", "--skip", "openssl::"]);
+        }
+        tests(cargo, log, place)
     }
 
     fn call_of_cargo(&self, arguments: &[&str]) -> Command {
@@ -214,7 +248,10 @@ fn build(command: Command, log: &Path, place: &str) -> anyhow::Result<Outcome> {
 fn tests(command: Command, log: &Path, place: &str) -> anyhow::Result<Outcome> {
     let status = process::run(command, log, place)?;
     let text = process::text(log)?;
-    let mut outcome = count_unit_tests(&text);
+    let outcome = count_nextest(&text).unwrap_or_else(|| Outcome {
+        failures: failures_of_unit_tests(&text),
+        ..count_unit_tests(&text)
+    });
     if !status.success() && outcome.failed == 0 {
         // It did not compile, or a test ended its process.
         return Ok(Outcome {
@@ -223,8 +260,31 @@ fn tests(command: Command, log: &Path, place: &str) -> anyhow::Result<Outcome> {
             ..outcome
         });
     }
-    outcome.failures = failures_of_unit_tests(&text);
     Ok(outcome)
+}
+
+/// Reads `Summary [ 1.0s] 5 tests run: 3 passed (1 slow), 1 failed, 1 timed out, 0 skipped`, the names of the
+/// failed tests below it, and their panics above it.
+fn count_nextest(text: &str) -> Option<Outcome> {
+    let (output, summary) = text.rsplit_once("  Summary [")?;
+    let mut lines = summary.lines();
+    let words: Vec<&str> = lines.next()?.split([' ', ',', '/']).collect();
+    let count = |what: &str| -> u64 {
+        let pair = words.windows(2).find(|pair| pair[1].starts_with(what));
+        pair.and_then(|pair| pair[0].parse().ok()).unwrap_or(0)
+    };
+    let panics = output.split("  thread ").skip(1);
+    let failures = lines.chain(panics.flat_map(|panic| panic.lines().take(4)));
+    Some(Outcome {
+        passed: count("passed"),
+        failed: count("test").saturating_sub(count("passed")),
+        skipped: count("skipped"),
+        failures: failures
+            .take(FAILURE_LINES_MAX)
+            .map(str::to_owned)
+            .collect(),
+        ..Outcome::default()
+    })
 }
 
 /// The name of each test that failed, and the first lines that it left.
@@ -262,20 +322,22 @@ fn count_unit_tests(text: &str) -> Outcome {
     outcome
 }
 
+/// The dev build, unless `ROCKETMQ_BIN` names another.
+pub(super) fn tested_binary() -> PathBuf {
+    let given = std::env::var_os("ROCKETMQ_BIN");
+    given.map_or_else(|| workspace::target().join("debug/rocketmq"), PathBuf::from)
+}
+
 fn clients(mut command: Command, log: &Path, place: &str) -> anyhow::Result<Outcome> {
-    let target = workspace::target();
     let report = log.with_extension("report.json");
     // A report of an earlier run must not speak for this one.
     let _ = std::fs::remove_file(&report);
-    // Somebody may want another build of the program tested.
-    let program = std::env::var_os("ROCKETMQ_BIN");
-    let program = program.map_or_else(|| target.join("debug/rocketmq"), PathBuf::from);
     command
         .arg("--log")
         .arg(log.with_extension("tools.log"))
         .arg("--report")
         .arg(&report)
-        .env("ROCKETMQ_BIN", program);
+        .env("ROCKETMQ_BIN", tested_binary());
     process::run(command, log, place)?;
     let Ok(text) = std::fs::read_to_string(&report) else {
         return Ok(Outcome::broken(process::tail(log, FAILURE_LINES_MAX)));
@@ -329,6 +391,15 @@ mod tests {
             test result: FAILED. 2 passed; 4 failed; 0 ignored; 0 measured; 0 filtered out\n";
         let outcome = count_unit_tests(text);
         assert_eq!((outcome.passed, outcome.failed, outcome.skipped), (5, 4, 1));
+    }
+
+    #[test]
+    fn under_nextest_every_test_that_did_not_pass_has_failed() {
+        let text = "    thread 'a' panicked\n    why\n\n\n     Summary [ 1.0s] 5 tests run: \
+            3 passed (1 slow), 1 failed, 1 timed out, 4 skipped\nFAIL a\n";
+        let outcome = count_nextest(text).unwrap();
+        assert_eq!((outcome.passed, outcome.failed, outcome.skipped), (3, 2, 4));
+        assert_eq!(outcome.failures[..3], ["FAIL a", "'a' panicked", "    why"]);
     }
 
     #[test]

@@ -8,18 +8,7 @@ use anyhow::Context as _;
 use std::path::{Path, PathBuf};
 
 const CRDS: &str = "crds";
-const GENERATE: &str = "cargo run --quiet --package rocketmq -- crd";
-/// Builds the program with the features that the tests are built with (a test beside it brings those
-/// of the tests in): what is compiled here is not compiled once more for them.
-const BUILD: &[&str] = &[
-    "build",
-    "--quiet",
-    "--workspace",
-    "--bin",
-    "rocketmq",
-    "--test",
-    "program",
-];
+const GENERATE: &str = "cargo run -- crd";
 
 /// Compares the files that are generated from `crds/` and from the charts' values.
 pub(super) fn charts() -> anyhow::Result<Vec<Finding>> {
@@ -34,9 +23,7 @@ pub(super) fn charts() -> anyhow::Result<Vec<Finding>> {
 pub(super) fn check() -> anyhow::Result<Vec<Finding>> {
     let folder = workspace::root().join(CRDS);
     let committed = joined(&folder)?;
-    workspace::output(env!("CARGO"), BUILD)?;
-    let program = workspace::target().join("debug/rocketmq");
-    let output = workspace::output(program, &["crd"])?;
+    let output = workspace::output(workspace::build_binary()?, &["crd"])?;
     if committed == output.as_bytes() {
         return Ok(Vec::new());
     }

@@ -5,6 +5,7 @@
 
 mod cycles;
 mod drift;
+mod features;
 mod fields;
 mod functions;
 mod layers;
@@ -72,6 +73,7 @@ pub(crate) fn run() -> anyhow::Result<bool> {
     findings.extend(parts::check(&texts));
     findings.extend(fields::check(&texts));
     findings.extend(version::check(VERSION)?);
+    findings.extend(features::check()?);
     findings.extend(drift::check()?);
     findings.extend(drift::charts()?);
     for finding in &findings {

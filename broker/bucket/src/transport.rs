@@ -120,7 +120,11 @@ fn failed(error: reqwest::Error) -> HttpError {
 #[cfg(test)]
 mod tests {
     use futures::StreamExt as _;
-    use tokio::time::sleep;
+    use tokio::{
+        io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+        net::TcpListener,
+        time::sleep,
+    };
 
     use super::*;
 
@@ -133,6 +137,55 @@ mod tests {
             assert_eq!(unless_stalled(upload, &progress).await.is_ok(), succeeds);
             let body = Body::wrap_stream(pieces().map(|()| io::Result::Ok("piece")));
             assert_eq!(download(body).bytes().await.is_ok(), succeeds);
+        }
+    }
+
+    /// A server on loopback that gives every request this status.
+    async fn server(status: u16) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            while let Ok((socket, _)) = listener.accept().await {
+                let (mut socket, mut head) = (BufReader::new(socket), String::new());
+                while socket.read_line(&mut head).await.unwrap() > 2 {}
+                let response = format!("HTTP/1.1 {status} X\r\ncontent-length: 0\r\n\r\n");
+                socket.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        url
+    }
+
+    #[tokio::test]
+    async fn the_store_is_reached_through_the_proxy_and_an_identity_service_is_not() {
+        const DIRECT: u16 = 201;
+        const PROXIED: u16 = 202;
+        // A process cannot safely change its own environment, so the test runs again in a child.
+        let Ok(url) = std::env::var("RMQ_TEST_SERVER") else {
+            let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+            child
+                .arg("the_store_is_reached_through_the_proxy")
+                .env_clear();
+            child.env("RMQ_TEST_SERVER", server(DIRECT).await);
+            child.env("HTTP_PROXY", server(PROXIED).await);
+            let output = tokio::task::spawn_blocking(move || child.output()).await;
+            let printed = String::from_utf8(output.unwrap().unwrap().stdout).unwrap();
+            assert!(printed.contains("ok. 1 passed"), "{printed}");
+            return;
+        };
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let root = Certificate::from_der(&webpki_root_certs::TLS_SERVER_ROOT_CERTS[0]).unwrap();
+        let connector = Connector {
+            roots: vec![root],
+            allows_http: true,
+        };
+        for (is_identity, status) in [(false, PROXIED), (true, DIRECT)] {
+            let client = connector
+                .connect(&ClientOptions::new().with_allow_http(is_identity))
+                .unwrap();
+            let request = http::Request::get(&url)
+                .body(Vec::<u8>::new().into())
+                .unwrap();
+            assert_eq!(client.execute(request).await.unwrap().status(), status);
         }
     }
 }

@@ -50,7 +50,11 @@ impl Cluster {
 
     /// The stopped group `b`, with a message in `T` and in `U`, and offsets of `G`.
     async fn absent_group(&self) -> TestBroker {
-        let mut broker = TestBroker::start_with(&self.lines).await;
+        self.absent_group_with("").await
+    }
+
+    async fn absent_group_with(&self, lines: &str) -> TestBroker {
+        let mut broker = TestBroker::start_with(&format!("{lines}{}", self.lines)).await;
         broker.group("G").await;
         for topic in ["T", "U"] {
             broker.topic(topic, 1).await;
@@ -205,4 +209,49 @@ async fn a_late_record_spares_a_topic_whose_later_messages_are_only_in_the_archi
     .await;
     away.restart().await;
     assert!(has(&away, "T") && away.shared().is_archived("T", 0, 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_record_spares_the_topics_whose_later_messages_wait_for_a_time_or_a_commit() {
+    let mut cluster = Cluster::start().await;
+    let mut away = cluster.absent_group().await;
+    let (delay, timer) = ([("DELAY", "18")], [("TIMER_DELAY_SEC", "3600")]);
+    away.start_again_with("namesrvAddr=").await;
+    ok(away.send_to(("U", 0), "earlier", &delay).await);
+    let topics = ["T", "Delayed", "Timer", "U"];
+    for topic in topics {
+        cluster.delete(topic).await;
+        away.topic(topic, 1).await;
+    }
+    cluster.stays.stop().await;
+    away.let_pass(Duration::from_secs(1));
+    super::transaction::begin(&away, "later", &[]).await;
+    ok(away.send_to(("Delayed", 0), "later", &delay).await);
+    ok(away.send_to(("Timer", 0), "later", &timer).await);
+    away.restart_with(&cluster.lines).await;
+    assert_eq!(topics.map(|it| has(&away, it)), [true, true, true, false]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_of_a_removed_group_repeats_the_deletions_up_to_its_moment() {
+    let (mut cluster, archive) = (Cluster::start().await, TestArchive::new());
+    let mut removed = cluster.absent_group_with(&archive.lines()).await;
+    removed.start_again().await;
+    flush(&removed).await;
+    removed.stop().await;
+    let lines = format!("{}{}\nbrokerName=a", archive.lines(), cluster.lines);
+    cluster.stays = TestBroker::start_with(&lines).await;
+    cluster.delete("T").await;
+    let moment = cluster.stays.now();
+    rmq_testing::eventually("a later time", async || cluster.stays.now() > moment).await;
+    cluster.delete("U").await;
+    flush(&cluster.stays).await;
+    let earlier = format!("restoreTime={}", rmq_archive::format_time(moment));
+    for (time, kept) in [(earlier.as_str(), [false, true]), ("", [false, false])] {
+        let keys = format!("{}\nrestoreUrl={}\n{time}", cluster.lines, archive.url());
+        let volume = Volume::empty();
+        let mut restored = volume.serve(&keys).await;
+        assert_eq!(["T", "U"].map(|it| has(&restored, it)), kept, "{time}");
+        restored.stop().await;
+    }
 }

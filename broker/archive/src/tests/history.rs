@@ -298,3 +298,24 @@ fn compaction_waits_for_a_missing_object_to_be_put_back() {
         group.assert_whole("a");
     }
 }
+
+#[test]
+fn the_time_that_a_group_spent_in_another_archive_is_not_recoverable_in_the_first() {
+    let storage = Metered::default();
+    let mut group = with_history(&storage);
+    let left_at = group.now;
+    group.place = place("j");
+    group.start();
+    group.run(4);
+    let returned_at = group.now;
+    group.place = place("i");
+    group.start();
+    group.run(1);
+    let head = group.writer.head();
+    assert!(head.window().unwrap().from < left_at);
+    assert!(head.recoverable().unwrap().from > returned_at);
+    let listed = done(survey(&storage, &group.place.cluster)).unwrap();
+    assert_eq!(listed[0].recoverable(), head.recoverable());
+    let gaps = |time| plan(&storage.memory, Some(time)).unwrap().gaps.len();
+    assert_eq!([left_at - HOUR, left_at + 1000].map(gaps), [0, 1]);
+}

@@ -126,3 +126,19 @@ async fn history_outlasts_new_replicas_a_failover_a_new_incarnation_and_the_loss
     last.serves_audit(0..COUNT + 1).await;
     assert_eq!(status_when(last, is_released).await.gaps, []);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_master_reports_that_its_replica_cannot_read_the_bucket() {
+    let archive = TestArchive::new();
+    let group = late_pair(&archive).await;
+    let (master, replica) = (&group.brokers[0], &group.brokers[1]);
+    flush(master).await;
+    archive.take_away();
+    assert!(replica.pull("G", ("T", 0), 0).await.bodies.is_empty());
+    let status = status_when(master, |it| it.read_problem.is_some()).await;
+    let message = status.read_problem.unwrap().message;
+    assert!(message.contains(replica.address()), "{message}");
+    archive.bring_back();
+    assert_eq!(pull_from(replica, 0).await, list(0..100));
+    status_when(master, |it| it.read_problem.is_none()).await;
+}

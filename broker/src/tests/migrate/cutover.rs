@@ -314,3 +314,21 @@ async fn a_broker_that_does_not_migrate_says_so() {
     let response = broker.ask_body(CUT_OVER, "{}").await;
     refused(&response, response_code::SYSTEM_ERROR, "migrateNamesrvAddr");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn a_cut_over_waits_for_a_member_of_an_older_release() {
+    let rig = Rig::following().await;
+    let capabilities = rig.new.shared().role.capabilities();
+    capabilities.set_missing(crate::shared::Capability::ALL.into_iter());
+    let response = rig
+        .new
+        .ask_body(CUT_OVER, CutOver::default().to_json())
+        .await;
+    refused(
+        &response,
+        response_code::SERVICE_NOT_AVAILABLE,
+        "finish the upgrade",
+    );
+    capabilities.set_missing(std::iter::empty());
+    ok(rig.ask(CUT_OVER, &[], 1).await);
+}

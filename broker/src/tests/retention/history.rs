@@ -138,12 +138,46 @@ async fn the_history_of_a_catalogue_that_was_not_found_is_listed_as_unknown() {
     broker.stop().await;
     std::fs::remove_dir_all(archive.url().replace("file://", "")).unwrap();
     broker.start_again().await;
-    status_when(&broker, |it| {
-        it.gaps
-            .iter()
-            .any(|gap| gap.reason == rmq_archive::LOST_CATALOGUE)
-    })
-    .await;
+    // Stored heads mark such a gap with these words.
+    let reason = "the earlier catalogue was not found, so the retained messages are missing";
+    status_when(&broker, |it| it.gaps.iter().any(|gap| gap.reason == reason)).await;
     assert!(has_unknown_history(&broker, "Audit").await);
     assert!(!has_unknown_history(&broker, "T").await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn history_is_served_from_the_old_url_and_not_copied_while_a_member_has_an_older_release() {
+    let (old, new) = (TestArchive::new(), TestArchive::new());
+    let mut broker = with_history(&old, "").await;
+    broker.stop().await;
+    old.take_away();
+    broker.start_again_with(&new.lines()).await;
+    let capabilities = broker.shared().role.capabilities();
+    capabilities.set_missing(crate::shared::Capability::ALL.into_iter());
+    old.bring_back();
+    broker.serves_audit(0..COUNT).await;
+    status_when(&broker, |it| {
+        it.problem
+            .as_ref()
+            .is_some_and(|it| it.reason == "OlderMember")
+    })
+    .await;
+    capabilities.set_missing(std::iter::empty());
+    status_when(&broker, |it| it.source.is_none() && it.problem.is_none()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_names_the_old_url_of_a_removed_group_until_that_group_has_moved_too() {
+    let (old, new) = (TestArchive::new(), TestArchive::new());
+    let mut removed = with_history(&old, "").await;
+    removed.stop().await;
+    let mut stays = with_history(&old, "brokerName=a").await;
+    stays.restart_with(&new.lines()).await;
+    status_when(&stays, |it| it.source.is_none() && it.window.is_some()).await;
+    stays.restart().await;
+    let notes = flush(&stays).await.notes;
+    let names_it = |it: &String| it.starts_with("b ") && it.contains(&old.url());
+    assert!(matches!(&notes[..], [only] if names_it(only)), "{notes:?}");
+    removed.start_again_with(&new.lines()).await;
+    status_when(&stays, |it| it.notes.is_empty()).await;
 }

@@ -32,9 +32,12 @@ pub struct ArchiveStatus {
     pub is_uploading: bool,
     /// CRC-32 of the cluster's manifest in the archive.
     pub manifest_checksum: Option<u32>,
+    /// What a person should know although nothing fails, such as the earlier store that a removed group needs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// Why the last attempt to write failed; gone after the next success.
     pub problem: Option<ArchiveProblem>,
-    /// Why this member has failed to read for a consumer within the last minute.
+    /// Why this member, or a replica of this master, has failed to read for a consumer within the last minute.
     pub read_problem: Option<ArchiveProblem>,
     /// When this master last uploaded objects again that the bucket had lost.
     pub repaired_at: Option<i64>,

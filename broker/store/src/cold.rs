@@ -26,6 +26,10 @@ const AHEAD: u64 = 2 * 1024 * 1024;
 const STEP: usize = 64 * 1024;
 /// How far ahead of a reader its queue is read.
 const AHEAD_ENTRIES: i64 = 1024;
+/// Further than the kernel reads ahead, and less than [`NEAR`].
+const BEYOND_KERNEL: u64 = 24 * 1024 * 1024;
+/// The log is sampled at multiples of this, which the unwritten end of a segment rarely covers.
+const SAMPLED: u64 = 4 * 1024 * 1024;
 const REMEMBERED_PARTS: usize = 1024;
 /// For at most so long, a part that was found in memory is taken to be there.
 const FOUND_MILLIS: u128 = 100;
@@ -114,6 +118,18 @@ impl MessageStore {
             }
         }
     }
+}
+
+/// Whether the log well beyond `at` is on the disk only. A reader that began on a cached page finds each later one
+/// cached too, because the kernel reads ahead of it. Only one part in four is worth the system call.
+pub(crate) fn is_cold_beyond(core: &Core, at: u64) -> bool {
+    let far = (at + BEYOND_KERNEL).next_multiple_of(SAMPLED);
+    let is_cold = (at / PART).is_multiple_of(4)
+        && (core.chain.find(far)).is_some_and(|it| !it.region.is_resident((far - it.base) as usize));
+    if is_cold {
+        core.cold.extend_to(far);
+    }
+    is_cold
 }
 
 fn request_part(core: &Core, start: u64) {

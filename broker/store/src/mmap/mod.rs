@@ -239,6 +239,11 @@ impl Region {
         platform::probe(&self.file, at as u64).unwrap_or_else(|| resident::in_map(&self.map, at))
     }
 
+    /// The same, but asking never makes the kernel read the page.
+    pub(crate) fn is_resident(&self, at: usize) -> bool {
+        !platform::is_native() || resident::in_map(&self.map, at)
+    }
+
     /// Reads a range into the page cache, and waits for it. An error means that touching the range would kill the process.
     pub(crate) fn fetch(&self, start: usize, len: usize) -> io::Result<()> {
         let first = start / PAGE * PAGE;

@@ -473,6 +473,14 @@ fn a_reader_that_does_not_wait_is_told_that_a_message_is_on_the_disk_only() {
         assert_eq!(old.status, ReadStatus::NotInMemory, "it stays cold");
         assert_eq!(store.read(&request("T", 0, offset)).messages.len(), 1);
     }
+    // The kernel's read-ahead leaves the same picture: the next pages are cached, and the rest is not.
+    store.shutdown().unwrap();
+    drop(store);
+    forget_log(dir.path());
+    let (store, _) = open_with(options());
+    std::fs::read(dir.path().join("commitlog/00000000000000000000")).unwrap();
+    let first = store.read_in_memory(&request("T", 0, 0));
+    assert_eq!((first.status, first.next), (ReadStatus::NotInMemory, 0));
 }
 
 #[test]

@@ -156,7 +156,7 @@ pub(crate) fn visible_names(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     Ok(success().with_body(names.to_json()))
 }
 
-/// The resources on which the caller has each action that changes something.
+/// The resources on which the caller has each action that changes something, and those that it may read.
 fn changes(shared: &Shared, call: &Call<'_>) -> BTreeMap<String, BTreeSet<String>> {
     let (_, topics) = shared.tables.topics().snapshot();
     let (_, groups) = shared.tables.groups().snapshot();
@@ -196,6 +196,7 @@ fn changes(shared: &Shared, call: &Call<'_>) -> BTreeMap<String, BTreeSet<String
             ("Delete", Actions::DELETE),
             ("Pub", Actions::PUB),
             ("Sub", Actions::SUB),
+            ("Read", Actions::SUB | Actions::GET),
         ] {
             if caller.may(resource, actions) {
                 let allowed = changes.entry(action.to_owned()).or_default();

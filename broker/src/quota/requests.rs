@@ -1,7 +1,7 @@
 //! Setting and listing quotas, and asking for their usage.
 //!
 //! **Invariant:** a user who may not read the cluster sees only its own quota, the default, and the quotas of the
-//! topics and groups that it may use.
+//! topics and groups that it may use and of its team's applications.
 
 use std::sync::Arc;
 
@@ -78,14 +78,15 @@ pub(crate) fn table(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
 }
 
 fn visible_to(shared: &Shared, call: &Call<'_>) -> impl Fn(QuotaKind, &str) -> bool + use<> {
-    let caller = shared.access.caller(call);
+    let (caller, directory) = (shared.access.caller(call), shared.access.directory());
     let user = shared.access.user_name(call).map(str::to_owned);
     let cluster = Resource::Cluster(shared.identity.cluster.as_str());
     let sees_all = caller.may(cluster, Actions::GET | Actions::LIST);
     move |kind, name| match kind {
         _ if sees_all => true,
         QuotaKind::DefaultUser => user.is_some(),
-        QuotaKind::User => user.as_deref() == Some(name),
+        QuotaKind::User if user.as_deref() == Some(name) => true,
+        QuotaKind::User => directory.get(name).is_some_and(|it| caller.oversees(it)),
         QuotaKind::Topic => caller.may(Resource::topic(name), READ | Actions::PUB),
         QuotaKind::ConsumerGroup => caller.may(Resource::Group(name), READ),
     }

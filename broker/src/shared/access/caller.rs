@@ -38,6 +38,12 @@ impl Caller {
         matches!(self, Self::Unrestricted)
     }
 
+    /// Whether `other` is an application of the caller's team.
+    pub(crate) fn oversees(&self, other: &User) -> bool {
+        matches!(self, Self::Restricted { user, source }
+            if !other.is_super() && user.acl().oversees(other.acl(), *source))
+    }
+
     pub(crate) fn may(&self, resource: Resource<'_>, actions: Actions) -> bool {
         match self {
             Self::Restricted { user, source } => user.acl().allows(resource, actions, *source),

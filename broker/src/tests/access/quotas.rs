@@ -175,3 +175,29 @@ async fn a_team_sees_only_the_quotas_that_can_slow_it() {
     let viewer = broker.user("viewer", &["Cluster:c=Get"]).await;
     assert_eq!(names(&viewer).await.len(), 6);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_team_sees_the_usage_of_its_own_applications_only() {
+    let broker = Secured::start("").await;
+    for (name, rights) in [
+        ("own-reader", ["Topic:news=Sub", "Group:shop-news=Sub"]),
+        ("own-sender", ["Topic:shop-*=Pub", "Topic:RMQ_SYS_TRACE_TOPIC=Pub"]),
+        ("foreign-reader", ["Topic:shop-orders=Sub", "Group:bank=Sub"]),
+        ("foreign-sender", ["Topic:shop-orders=Pub", "Topic:bank=Pub"]),
+        ("wider", ["Topic:s*=Pub", "Group:shop-news=Sub"]),
+        ("watcher", ["Topic:shop-orders=Get", "Cluster:c=Get"]),
+    ] {
+        broker.user(name, &rights).await;
+        broker.quota(User, name, &[(ReadBytesPerSecond, 1)]).await;
+    }
+    for (name, rights, expected) in [
+        ("people", ["Topic:shop-*=Get", "Group:shop-*=Get"], "own-reader own-sender"),
+        ("app", ["Topic:shop-*=Sub", "Group:shop-*=Sub"], ""),
+    ] {
+        let client = broker.user(name, &rights).await;
+        let usage = ok(broker.call_as(&client, Command::request(GET_QUOTA_USAGE)).await);
+        let usage = QuotaUsageList::from_json(&usage.body).unwrap().usage;
+        let names: Vec<_> = usage.into_iter().map(|it| it.name).collect();
+        assert_eq!(names.join(" "), expected);
+    }
+}

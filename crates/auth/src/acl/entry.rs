@@ -41,7 +41,7 @@ pub(super) struct Entry {
     pub(super) policy: PolicyType,
     pub(super) pattern: Pattern,
     pub(super) allows: bool,
-    actions: Actions,
+    pub(super) actions: Actions,
     sources: Vec<IpNet>,
 }
 

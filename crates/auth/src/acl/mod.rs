@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 use rmq_protocol::body::PolicyInfo;
 use rmq_types::{
     light,
-    system::{DLQ_PREFIX, RETRY_PREFIX},
+    system::{DLQ_PREFIX, REPLY_TOPIC_SUFFIX, RETRY_PREFIX, TRACE_TOPIC},
 };
 
 use crate::{Actions, Denial, Resource, resource::Pattern};
@@ -160,6 +160,24 @@ impl Acl {
                 entry.pattern == Pattern::Everything || entry.pattern.topic_stem().is_some();
             entry.allows && covers_topics && entry.applies(Actions::PUB, source)
         })
+    }
+
+    /// Whether `other` belongs to an application of this user's team: this user has `Get` on all its groups, and on
+    /// all topics that it may send to. Topics that it only reads, and those for traces and replies, may be anybody's.
+    pub fn oversees(&self, other: &Self, source: IpAddr) -> bool {
+        let sees = |resource: Resource<'_>| self.allows(resource, Actions::GET, source);
+        let allowed = other.entries.iter().filter(|entry| entry.allows);
+        // A pattern is checked like a name, which only a pattern as wide or wider covers.
+        let mut seen = allowed.filter_map(|it| match it.pattern.to_string().split_once(':') {
+            Some(("Topic", name)) if it.actions.overlaps(Actions::PUB) => {
+                let is_common = name == TRACE_TOPIC || name.ends_with(REPLY_TOPIC_SUFFIX);
+                (!is_common).then(|| sees(Resource::topic(name)))
+            }
+            Some(("Group", name)) => Some(sees(Resource::Group(name))),
+            Some(_) => None,
+            None => Some(false),
+        });
+        seen.next() == Some(true) && seen.all(|it| it)
     }
 
     /// Whether one of `actions` is allowed.

@@ -110,7 +110,7 @@ pub struct VisibleNames {
     /// The groups that the user may read about.
     pub groups: BTreeSet<String>,
     /// For each action that changes something, such as `Delete`, the resources on which the user has
-    /// it, such as `Topic:orders`. `None` if the broker does not say.
+    /// it, such as `Topic:orders`. `Read` stands for `Sub` or `Get`. `None` if the broker does not say.
     pub changes: Option<BTreeMap<String, BTreeSet<String>>>,
 }
 

@@ -125,6 +125,24 @@ impl AdminClient {
         Ok(entries.map(|it| ((it.kind, it.name), it.quota)).collect())
     }
 
+    /// The names that a quota of this kind can apply to now; `None` unless all of them could be listed.
+    pub async fn quota_subjects(&self, kind: QuotaKind, scope: &Scope) -> Option<BTreeSet<String>> {
+        match kind {
+            QuotaKind::DefaultUser => None,
+            QuotaKind::Topic => self.topics().await.ok(),
+            QuotaKind::User => {
+                let all = self.users(scope).await.ok().filter(Answers::is_complete)?;
+                let users = all.successes().flat_map(|(_, users)| users);
+                Some(users.map(|it| it.username.clone()).collect())
+            }
+            QuotaKind::ConsumerGroup => {
+                let all = self.groups(scope).await.ok().filter(Answers::is_complete)?;
+                let groups = all.successes().flat_map(|(_, groups)| groups.keys());
+                Some(groups.cloned().collect())
+            }
+        }
+    }
+
     /// Changes a quota on the masters of `scope`.
     pub async fn change_quota(
         &self,

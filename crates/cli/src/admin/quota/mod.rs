@@ -17,6 +17,7 @@ use super::{
     output::{Output, table},
     scope::ScopeArgs,
 };
+use crate::say::say;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum QuotaVerb {
@@ -178,6 +179,13 @@ async fn apply(
     });
     view.print(out)?;
     require_all(&answers)?;
+    let QuotaChange { kind, name, .. } = change;
+    if answers.successes().any(|(_, it)| !it.after.is_empty())
+        && let Some(known) = admin.quota_subjects(*kind, &scope).await
+        && !known.contains(name)
+    {
+        say!("warning: there is no {kind} {name}; check the spelling, or create it");
+    }
     Ok(answers)
 }
 

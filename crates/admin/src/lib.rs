@@ -65,6 +65,7 @@ mod survey;
 pub mod switchover;
 mod target;
 pub mod text;
+pub mod time;
 mod timer;
 mod topic;
 mod topic_delete;

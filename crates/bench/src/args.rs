@@ -106,7 +106,7 @@ pub struct LoadArgs {
 #[derive(Clone, Debug, Args)]
 pub struct MessageArgs {
     /// Body size in bytes.
-    #[arg(short, long, default_value_t = 1024)]
+    #[arg(short, long, default_value_t = 1024, value_parser = bytes)]
     pub size: usize,
     /// Topic name, or the name prefix if there are several topics
     #[arg(long, default_value = "bench")]
@@ -206,7 +206,7 @@ pub struct GrpcArgs {
     #[arg(long, value_enum)]
     pub part: Option<GrpcPart>,
     /// Body size in bytes.
-    #[arg(short, long, default_value_t = 1024)]
+    #[arg(short, long, default_value_t = 1024, value_parser = bytes)]
     pub size: usize,
     /// Topic name
     #[arg(long, default_value = "bench-grpc")]
@@ -263,7 +263,7 @@ pub struct LatencyArgs {
     #[arg(default_value = "127.0.0.1:10911")]
     pub addr: String,
     /// Body size in bytes.
-    #[arg(short, long, default_value_t = 1024)]
+    #[arg(short, long, default_value_t = 1024, value_parser = bytes)]
     pub size: usize,
     /// Topic name
     #[arg(long, default_value = "bench-latency")]
@@ -295,7 +295,7 @@ pub struct TopicsArgs {
     #[command(flatten)]
     pub load: LoadArgs,
     /// Body size in bytes.
-    #[arg(short, long, default_value_t = 1024)]
+    #[arg(short, long, default_value_t = 1024, value_parser = bytes)]
     pub size: usize,
     /// Prefix of the topic names
     #[arg(long, default_value = "bench-many")]
@@ -330,10 +330,10 @@ pub struct FloorArgs {
     #[arg(long, default_value = "bench-floor.log")]
     pub file: PathBuf,
     /// Size of the file or memory buffer in bytes
-    #[arg(long, default_value_t = 256 * 1024 * 1024)]
+    #[arg(long, default_value_t = 256 * 1024 * 1024, value_parser = bytes)]
     pub area: usize,
     /// Body size of the messages returned to pulls, in bytes
-    #[arg(short, long, default_value_t = 1024)]
+    #[arg(short, long, default_value_t = 1024, value_parser = bytes)]
     pub size: usize,
     /// Exit when standard input closes (used by `compare`)
     #[arg(long, hide = true)]
@@ -345,6 +345,11 @@ fn duration(text: &str) -> Result<Duration, String> {
     let seconds = || Duration::try_from_secs_f64(text.parse().ok()?).ok();
     let duration = rmq_admin::text::units::duration(text).or_else(seconds);
     duration.ok_or_else(|| "expected a duration such as 500ms, 10s or 1m30s".to_owned())
+}
+
+fn bytes(text: &str) -> Result<usize, &'static str> {
+    let size = rmq_admin::text::units::size(text).and_then(|it| it.try_into().ok());
+    size.ok_or("expected a size such as 512, 4k or 1Mi")
 }
 
 #[cfg(test)]

@@ -15,14 +15,17 @@ pub(crate) struct HealthArgs {
     /// URL of the endpoint, such as http://HOST:PORT/readyz
     url: String,
     /// Keep retrying for up to this many seconds until the check succeeds
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-    within: u32,
+    #[arg(
+        long, value_name = "SECONDS", default_value_t = 0,
+        value_parser = crate::admin::time::seconds(0..=u64::from(u32::MAX))
+    )]
+    within: u64,
     #[command(flatten)]
     tls: TlsArgs,
 }
 
 pub(crate) fn run(args: &HealthArgs) -> anyhow::Result<()> {
-    let deadline = Instant::now() + Duration::from_secs(args.within.into());
+    let deadline = Instant::now() + Duration::from_secs(args.within);
     let options = GetOptions {
         tls: args.tls.resolve()?,
         ..GetOptions::default()
@@ -56,7 +59,7 @@ mod tests {
     use std::io::{Read as _, Write as _};
     use std::net::TcpListener;
 
-    fn check(url: String, within: u32) -> anyhow::Result<()> {
+    fn check(url: String, within: u64) -> anyhow::Result<()> {
         let tls = TlsArgs::default();
         run(&HealthArgs { url, within, tls })
     }

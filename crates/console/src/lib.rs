@@ -25,7 +25,6 @@ mod monitor;
 mod oidc;
 mod options;
 mod pages;
-pub mod time;
 
 use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 

@@ -1,7 +1,7 @@
 //! The targets for the times, durations and sizes that people type.
 
 use jiff::tz::{Offset, TimeZone};
-use rmq_console::time;
+use rmq_admin::time;
 use rmq_types::{Timestamp, units};
 
 pub(crate) const TIMES: &[&[u8]] = &[

@@ -19,22 +19,33 @@ const BYTES_MAX: usize = 24;
 
 /// Why a text is no length of time.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "`{text}` is not a valid duration: {}, such as {examples}",
-    remedy(text)
-)]
+#[error("`{text}` is not a valid duration: {remedy}")]
 pub struct DurationError {
     /// What was written.
     pub text: String,
-    examples: &'static str,
+    remedy: String,
 }
 
-/// What to do about a duration or a size that was refused.
-pub(crate) fn remedy(text: &str) -> &'static str {
-    if units::compact(text, &[""]).is_some() {
-        "add a unit"
-    } else {
-        "use a number and a unit"
+impl DurationError {
+    fn new(text: String, parse: fn(&str) -> Option<u64>, examples: &str) -> Self {
+        let spelling = units::millis(&text).and_then(|millis| {
+            ["d", "h", "m", "s", "ms"].into_iter().find_map(|unit| {
+                let same = format!("{}{unit}", millis / units::millis(&format!("1{unit}"))?);
+                (millis > 0 && parse(&same)? == millis.unsigned_abs()).then_some(same)
+            })
+        });
+        let remedy = remedy(&text, spelling, examples);
+        Self { text, remedy }
+    }
+}
+
+/// What to do about a duration or a size that was refused. Kubernetes reads these fields too, so one that only our
+/// tools understand is answered with its `spelling` for a manifest.
+pub(crate) fn remedy(text: &str, spelling: Option<String>, examples: &str) -> String {
+    match spelling {
+        _ if units::compact(text, &[""]).is_some() => format!("add a unit, such as {examples}"),
+        Some(same) => format!("write `{same}`; manifests take forms such as {examples}"),
+        None => format!("use a number and a unit, such as {examples}"),
     }
 }
 
@@ -57,10 +68,7 @@ pub struct DurationText {
 impl DurationText {
     /// Reads `text`.
     pub fn parse(text: &str) -> Result<Self, DurationError> {
-        let millis = parse(text).ok_or_else(|| DurationError {
-            text: text.to_owned(),
-            examples: "500ms, 60s, 1m30s or 24h",
-        })?;
+        let millis = parse(text).ok_or_else(|| DurationError::new(text.to_owned(), parse, "500ms, 60s, 1m30s or 24h"))?;
         Ok(Self {
             text: text.to_owned(),
             millis,
@@ -194,7 +202,7 @@ impl TryFrom<String> for LongDurationText {
         let examples = "90m, 36h, 7d or 365d";
         match parse_long(&text) {
             Some(millis) => Ok(Self(DurationText { text, millis })),
-            None => Err(DurationError { text, examples }),
+            None => Err(DurationError::new(text, parse_long, examples)),
         }
     }
 }
@@ -287,6 +295,23 @@ mod tests {
         ] {
             let error = DurationText::parse(text).unwrap_err();
             assert!(error.to_string().contains("such as 500ms"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_spelling_that_only_the_tools_take_is_answered_with_that_of_a_manifest() {
+        let short = |text| DurationText::parse(text).unwrap_err().to_string();
+        let size = |text| crate::ByteQuantity::parse(text).unwrap_err().to_string();
+        let long = LongDurationText::try_from("400 d".to_owned()).unwrap_err();
+        for (error, same) in [
+            (short("1 h 30 min"), "90m"),
+            (short("2d"), "48h"),
+            (long.to_string(), "400d"),
+            (size("1.5 MiB/s"), "1.5Mi"),
+            (size("10GB"), "10G"),
+            (size("10KB"), "10k"),
+        ] {
+            assert!(error.contains(&format!("write `{same}`")), "{error}");
         }
     }
 }

@@ -16,8 +16,8 @@ pub(crate) const PATTERN: &str = r"^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|
 /// Why a text is no size.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{text}` is not a valid size: {}, such as 512Mi, 20Gi or 1Ti",
-    remedy(text)
+    "`{text}` is not a valid size: {}",
+    remedy(text, spelling(text), "512Mi, 20Gi or 1Ti")
 )]
 pub struct QuantityError {
     /// What was written.
@@ -72,6 +72,11 @@ fn parse(text: &str) -> Option<u64> {
         [bytes] if bytes.unit.is_empty() => units::size(bytes.whole),
         _ => units::size(text),
     }
+}
+
+fn spelling(text: &str) -> Option<String> {
+    let same = text.replace("KB", "k").replace([' ', 'B', '/', 's'], "");
+    (parse(&same)? == units::rate(text)?).then_some(same)
 }
 
 impl TryFrom<Value> for ByteQuantity {

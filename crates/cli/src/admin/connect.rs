@@ -24,7 +24,7 @@ pub(crate) struct ConnectArgs {
         global = true,
         value_name = "SECONDS",
         default_value_t = 5,
-        value_parser = clap::value_parser!(u64).range(1..=600)
+        value_parser = crate::admin::time::seconds(1..=600)
     )]
     timeout: u64,
     /// Output format

@@ -1,19 +1,21 @@
 //! Times as people write them, and as the CLI prints them, in UTC.
 
+use std::ops::RangeInclusive;
+
 use anyhow::anyhow;
 use jiff::tz::{Offset, TimeZone};
-use rmq_console::time::InvalidTime;
+use rmq_admin::time::InvalidTime;
 use rmq_types::{Timestamp, units};
 
 /// Reads a point in time or an age. A time without an offset is in this host's zone.
 pub(crate) fn parse(text: &str, now: Timestamp) -> anyhow::Result<Timestamp> {
-    rmq_console::time::parse(text, now, &TimeZone::system())
+    rmq_admin::time::parse(text, now, &TimeZone::system())
         .map_err(|error| anyhow!("{:?} is not a valid time: {error}", text.trim()))
 }
 
 /// Reads a point in time, where an age would make no sense.
 pub(super) fn instant(text: &str) -> Result<Timestamp, InvalidTime> {
-    rmq_console::time::instant(text, &TimeZone::system())
+    rmq_admin::time::instant(text, &TimeZone::system())
 }
 
 /// Reads a delay with its unit, in milliseconds.
@@ -22,9 +24,21 @@ pub(super) fn delay_millis(text: &str) -> Result<i64, &'static str> {
         .ok_or("expected a number with a unit, such as 500ms, 90s, 1m30s, 1.5h or 1d")
 }
 
+/// The parser of a flag in whole seconds, which takes a bare number or any duration.
+pub(crate) fn seconds(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, String> + Clone {
+    move |text: &str| {
+        let whole = units::duration(text).filter(|it| it.subsec_nanos() == 0);
+        let seconds = whole.map(|it| it.as_secs()).or_else(|| text.parse().ok());
+        let (least, most) = (range.start(), range.end());
+        seconds.filter(|it| range.contains(it)).ok_or_else(|| {
+            format!("expected {least} to {most} whole seconds, such as 90, 90s or 1m30s")
+        })
+    }
+}
+
 /// `2026-01-31T12:00:00.000Z`; the number itself if it is beyond all calendars.
 pub(crate) fn show(time: Timestamp) -> String {
-    rmq_console::time::show(time, Offset::UTC)
+    rmq_admin::time::show(time, Offset::UTC)
 }
 
 #[cfg(test)]
@@ -71,5 +85,16 @@ mod tests {
             "2023-11-14T22:13:20.123Z"
         );
         assert_eq!(show(Timestamp::from_millis(i64::MAX)), i64::MAX.to_string());
+    }
+
+    #[test]
+    fn a_flag_in_seconds_takes_any_duration_of_whole_seconds_within_its_range() {
+        let read = seconds(1..=600);
+        for text in ["90", "90s", "1 min 30 s", "1.5m", "90000ms"] {
+            assert_eq!(read(text), Ok(90), "{text}");
+        }
+        for text in ["0", "601", "11m", "1500ms", "1.5", "-1", ""] {
+            assert!(read(text).is_err(), "{text}");
+        }
     }
 }

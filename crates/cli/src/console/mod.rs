@@ -66,7 +66,7 @@ pub(crate) struct ConsoleArgs {
     /// Interval at which the lists are refreshed, in seconds
     #[arg(
         long, value_name = "SECONDS", env = "ROCKETMQ_CONSOLE_REFRESH", default_value_t = 10,
-        value_parser = clap::value_parser!(u64).range(1..=600)
+        value_parser = crate::admin::time::seconds(1..=600)
     )]
     refresh: u64,
     /// Format of the log on standard error; the RUST_LOG environment variable sets the level

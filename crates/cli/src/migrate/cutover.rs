@@ -43,7 +43,7 @@ pub(super) struct CutOverArgs {
         long,
         value_name = "SECONDS",
         default_value_t = 30,
-        value_parser = clap::value_parser!(u64).range(1..=600)
+        value_parser = crate::admin::time::seconds(1..=600)
     )]
     route_refresh: u64,
     /// Return once the cut-over has begun

@@ -66,7 +66,7 @@ pub(crate) struct UpArgs {
     #[arg(
         long, value_name = "SECONDS",
         default_value_t = RunOptions::RESTART_WAIT_MAX.as_secs(),
-        value_parser = clap::value_parser!(u64).range(..=86_400)
+        value_parser = crate::admin::time::seconds(0..=86_400)
     )]
     restart_wait_max: u64,
     /// Output format

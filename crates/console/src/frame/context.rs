@@ -139,7 +139,7 @@ impl Context {
         let zone = self.input.zone().to_time_zone();
         let time = self
             .param(name)
-            .map(|text| crate::time::parse(text, self.now, &zone));
+            .map(|text| rmq_admin::time::parse(text, self.now, &zone));
         time.transpose()
             .map_err(|error| Error::invalid(format!("invalid {name}: {error}")))
     }

@@ -166,7 +166,7 @@ fn may(state: &State, action: &str, subject: Option<&str>) -> Rendered<bool> {
 fn time(state: &State, millis: Option<i64>) -> Rendered {
     let zone = context_of(state)?.input.zone();
     Ok(known(millis.map(|millis| {
-        crate::time::show(Timestamp::from_millis(millis), zone)
+        rmq_admin::time::show(Timestamp::from_millis(millis), zone)
     })))
 }
 

@@ -43,7 +43,7 @@ pub(super) struct ChangeArgs {
         long,
         value_name = "SECONDS",
         default_value_t = 60,
-        value_parser = clap::value_parser!(u64).range(1..=86_400)
+        value_parser = crate::admin::time::seconds(1..=86_400)
     )]
     wait: u64,
 }

@@ -101,7 +101,7 @@ test('a quota is set, shows whom it slows and why, and is deleted', () =>
     await openWith(page, '/topics/clicks', '#throttled');
     await shows(page, '#throttled', /clicks.*Messages sent \/ s: 2/s);
     await page.goto('/quotas');
-    await shows(page, '#usage tr[data-limit=sendMessagesPerSecond]', 'clicks');
+    await shows(page, 'tr[data-name=clicks] [data-limit=sendMessagesPerSecond]', '/ 2');
     await follow(page, '#quotas a.danger');
     await follow(page, '#confirm');
     await page.goto('/quotas');

@@ -14,6 +14,7 @@ const people = {
   u2: { email: '<i>bob</i>@example.com', groups: ['support'] },
   u3: { preferred_username: 'eve', groups: ['sales'] },
   u4: { preferred_username: 'max', groups: ['former'] },
+  u6: { preferred_username: 'kim', groups: ['cn=platform,dc=corp'] },
 };
 const cluster = new Cluster();
 const provider = new IdentityProvider();
@@ -128,6 +129,21 @@ test('a logout ends the session here, and offers to end the one at the provider'
     await follow(page, '#single-sign-on');
     await page.waitForSelector('input[name=account]');
   }));
+
+test("ending one person's sessions leaves those of others who act as the same user", () =>
+  browse((ada) =>
+    browse(async (kim) => {
+      useProvider();
+      for (const [page, account] of [[kim, 'u6'], [ada, 'u1']]) {
+        await page.goto('/sessions');
+        await logIn(page, account);
+      }
+      await follow(ada, 'tr:has-text("kim") a');
+      await follow(ada, '#confirm');
+      assert.deepEqual([await status(ada), await status(kim)], [200, 401]);
+      assert.match(await log(), /person="ada".*session\.end.*person u6/);
+    }),
+  ));
 
 for (const [who, account, reason] of [
   ['who is in no listed group', 'u3', 'eve is in no group that may use this console'],

@@ -125,7 +125,8 @@ impl MessageStore {
 pub(crate) fn is_cold_beyond(core: &Core, at: u64) -> bool {
     let far = (at + BEYOND_KERNEL).next_multiple_of(SAMPLED);
     let is_cold = (at / PART).is_multiple_of(4)
-        && (core.chain.find(far)).is_some_and(|it| !it.region.is_resident((far - it.base) as usize));
+        && (core.chain.find(far))
+            .is_some_and(|it| !it.region.is_resident((far - it.base) as usize));
     if is_cold {
         core.cold.extend_to(far);
     }

@@ -544,7 +544,10 @@ impl<'a> Scan<'a> {
             let Some(segment) = self.segment(at) else {
                 return true;
             };
-            let probe = || !crate::cold::is_cold_beyond(core, at) && segment.region.is_cached((at - segment.base) as usize);
+            let probe = || {
+                !crate::cold::is_cold_beyond(core, at)
+                    && segment.region.is_cached((at - segment.base) as usize)
+            };
             let cached = if is_busy {
                 core.cold.is_cached(part, Instant::now(), probe)
             } else {

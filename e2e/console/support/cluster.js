@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { Child } from './child.js';
 import { LIMIT_MILLIS } from './wait.js';
 
-const BINARY = process.env.ROCKETMQ_BIN ?? join(import.meta.dirname, '../../../target/debug/rocketmq');
+export const BINARY = process.env.ROCKETMQ_BIN ?? join(import.meta.dirname, '../../../target/debug/rocketmq');
 const NAME = 'shop';
 
 /** @typedef {{address: string, pid: number, group?: string, role?: string}} Server */

@@ -68,7 +68,9 @@ pub struct DurationText {
 impl DurationText {
     /// Reads `text`.
     pub fn parse(text: &str) -> Result<Self, DurationError> {
-        let millis = parse(text).ok_or_else(|| DurationError::new(text.to_owned(), parse, "500ms, 60s, 1m30s or 24h"))?;
+        let millis = parse(text).ok_or_else(|| {
+            DurationError::new(text.to_owned(), parse, "500ms, 60s, 1m30s or 24h")
+        })?;
         Ok(Self {
             text: text.to_owned(),
             millis,

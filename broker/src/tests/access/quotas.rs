@@ -181,9 +181,18 @@ async fn a_team_sees_the_usage_of_its_own_applications_only() {
     let broker = Secured::start("").await;
     for (name, rights) in [
         ("own-reader", ["Topic:news=Sub", "Group:shop-news=Sub"]),
-        ("own-sender", ["Topic:shop-*=Pub", "Topic:RMQ_SYS_TRACE_TOPIC=Pub"]),
-        ("foreign-reader", ["Topic:shop-orders=Sub", "Group:bank=Sub"]),
-        ("foreign-sender", ["Topic:shop-orders=Pub", "Topic:bank=Pub"]),
+        (
+            "own-sender",
+            ["Topic:shop-*=Pub", "Topic:RMQ_SYS_TRACE_TOPIC=Pub"],
+        ),
+        (
+            "foreign-reader",
+            ["Topic:shop-orders=Sub", "Group:bank=Sub"],
+        ),
+        (
+            "foreign-sender",
+            ["Topic:shop-orders=Pub", "Topic:bank=Pub"],
+        ),
         ("wider", ["Topic:s*=Pub", "Group:shop-news=Sub"]),
         ("watcher", ["Topic:shop-orders=Get", "Cluster:c=Get"]),
     ] {
@@ -191,11 +200,17 @@ async fn a_team_sees_the_usage_of_its_own_applications_only() {
         broker.quota(User, name, &[(ReadBytesPerSecond, 1)]).await;
     }
     for (name, rights, expected) in [
-        ("people", ["Topic:shop-*=Get", "Group:shop-*=Get"], "own-reader own-sender"),
+        (
+            "people",
+            ["Topic:shop-*=Get", "Group:shop-*=Get"],
+            "own-reader own-sender",
+        ),
         ("app", ["Topic:shop-*=Sub", "Group:shop-*=Sub"], ""),
     ] {
         let client = broker.user(name, &rights).await;
-        let usage = ok(broker.call_as(&client, Command::request(GET_QUOTA_USAGE)).await);
+        let usage = ok(broker
+            .call_as(&client, Command::request(GET_QUOTA_USAGE))
+            .await);
         let usage = QuotaUsageList::from_json(&usage.body).unwrap().usage;
         let names: Vec<_> = usage.into_iter().map(|it| it.name).collect();
         assert_eq!(names.join(" "), expected);

@@ -28,7 +28,7 @@ use super::{
     error::Kind,
     guard,
     input::Input,
-    session::{Sessions, Throttle},
+    session::{SESSIONS_MAX, Sessions, Throttle},
 };
 use crate::{GroupUser, Options, oidc::Person};
 
@@ -37,6 +37,8 @@ const RECHECK_AFTER: Duration = Duration::from_secs(10);
 /// How long to wait for the other brokers once one has responded.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(500);
 const CREDENTIAL_BYTES_MAX: usize = 1024;
+/// Begins the key of a session, unlike the cookie of a browser that has not logged in.
+const SESSION_MARK: &str = "in.";
 
 /// The user of one request.
 pub(super) struct Viewer {
@@ -50,13 +52,13 @@ pub(super) struct Viewer {
 }
 
 #[derive(Clone)]
-enum Login {
+pub(super) enum Login {
     Local(String),
     Broker(String, Arc<Client>, Option<Arc<Person>>),
 }
 
 /// A client of the brokers, with their latest verdict on it.
-struct Client {
+pub(super) struct Client {
     admin: AdminClient,
     checked: tokio::sync::Mutex<Option<Checked>>,
 }
@@ -74,7 +76,7 @@ pub(super) struct Access {
     options: Options,
     anonymous: Client,
     generation: AtomicU64,
-    browsers: Mutex<Sessions<Login>>,
+    pub(super) browsers: Mutex<Sessions<Login>>,
     /// Clients that use HTTP Basic, by the hash of their header.
     scripts: Mutex<Sessions<Login>>,
     throttle: Mutex<Throttle>,
@@ -211,19 +213,40 @@ impl Access {
                  exists and is enabled"
             )));
         }
+        // People who act as one user share its connections to the brokers.
+        let shared = self
+            .browsers
+            .lock()
+            .all(Instant::now())
+            .find_map(|it| match it.1 {
+                Login::Broker(user, client, Some(_)) if user == access_key => {
+                    Some(Arc::clone(client))
+                }
+                _ => None,
+            });
+        let client = shared.unwrap_or_else(|| Arc::new(client));
         // Sessions are counted for each person, so that a team does not share one user's limit.
         let owner = format!("person {}", person.id);
-        let login = Login::Broker(access_key.clone(), Arc::new(client), Some(person));
+        let login = Login::Broker(access_key.clone(), client, Some(person));
         self.start_session(input, &owner, login)
     }
 
     fn start_session(&self, input: &Input, owner: &str, login: Login) -> Result<String> {
-        let key = guard::random_token()?;
+        let key = format!("{SESSION_MARK}{}", guard::random_token()?);
         self.log_out(input);
-        self.browsers
-            .lock()
-            .insert(key.clone(), owner, login, Instant::now());
-        Ok(key)
+        let mut sessions = self.browsers.lock();
+        if sessions.insert(key.clone(), owner, login, Instant::now()) {
+            return Ok(key);
+        }
+        Err(Error::unavailable(format!(
+            "the console is at its limit of {SESSIONS_MAX} sessions; try again later, or ask a super user to end some"
+        )))
+    }
+
+    /// Whether the browser had a session that ended without a logout.
+    pub(super) fn has_ended(&self, input: &Input) -> bool {
+        let key = input.cookie(guard::SESSION_COOKIE).unwrap_or_default();
+        key.starts_with(SESSION_MARK) && self.browsers.lock().get(key, Instant::now()).is_none()
     }
 
     /// Ends the browser's session, and returns its user and person.

@@ -29,6 +29,7 @@ async fn page(cx: &Context, next: &str, error: Option<&Error>) -> Result<View> {
         "aclEnabled": acl_enabled,
         "possible": acl_enabled || cx.app.options.local_user.is_some(),
         "singleSignOn": cx.app.oidc.is_some(),
+        "ended": cx.app.access.has_ended(&cx.input),
         "next": next,
         "error": error,
     });

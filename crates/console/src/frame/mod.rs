@@ -9,6 +9,7 @@ mod format;
 mod guard;
 mod input;
 mod login;
+pub(crate) mod people;
 mod permission;
 mod plot;
 mod routes;

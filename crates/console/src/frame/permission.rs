@@ -1,4 +1,4 @@
-//! Which changes the console offers to a user.
+//! Which changes and links the console offers to a user.
 //!
 //! **Invariant:** this only hides what the brokers have said they would refuse. They still check every change.
 
@@ -8,6 +8,22 @@ impl Context {
     /// Whether to offer a change. An empty `subject` stands for any topic or group.
     pub(super) fn may(&self, action: &str, subject: &str) -> bool {
         self.viewer.may_change && self.require_permission(action, subject).is_ok()
+    }
+
+    /// Whether to link to a kind of page. `topic` and `messages` are about the topic `name`.
+    pub(super) fn may_open(&self, page: &str, name: &str) -> bool {
+        match page {
+            "topic" => self.may_see_topic(name),
+            "messages" => self.may_see_topic(name) && self.require_permission(page, name).is_ok(),
+            "sessions" => self.is_acl_enabled() && self.may_see_everything(),
+            _ => self.may_see_cluster(),
+        }
+    }
+
+    /// Where a list begins for a user who may read it only topic by topic.
+    pub(super) fn first_topic(&self) -> Option<&String> {
+        let mut topics = self.viewer.visible.topics.iter();
+        topics.find(|it| rmq_admin::holds_originals(it) && self.may_open("messages", it))
     }
 
     /// Fails if the user lacks the permission for a change.
@@ -21,6 +37,7 @@ impl Context {
             "topic.edit" | "topic.retention" | "topic.expiry" => {
                 ("Topic", subject, "Update or Create")
             }
+            "messages" => ("Topic", subject, "Read or Sub"),
             "topic.delete" => ("Topic", subject, "Delete"),
             "message.send" | "timer.recall" => ("Topic", subject, "Pub"),
             "group.create" => ("Group", "", "Create"),

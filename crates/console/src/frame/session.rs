@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-const SESSIONS_MAX: usize = 256;
+pub(super) const SESSIONS_MAX: usize = 2000;
 const SESSIONS_PER_USER_MAX: usize = 16;
 const IDLE_MAX: Duration = Duration::from_hours(1);
 const AGE_MAX: Duration = Duration::from_hours(12);
@@ -28,25 +28,16 @@ impl<T: Clone> Sessions<T> {
         Self(HashMap::new())
     }
 
-    /// At a limit, ends the least recently used session: the same user's, if that user has many.
-    pub(super) fn insert(&mut self, key: String, user: &str, login: T, now: Instant) {
-        let has_many = self
-            .0
-            .values()
-            .filter(|session| session.user == user)
-            .count()
-            >= SESSIONS_PER_USER_MAX;
-        if has_many || self.0.len() >= SESSIONS_MAX {
-            let candidates = self
-                .0
-                .iter()
-                .filter(|(_, session)| !has_many || session.user == user);
-            if let Some(oldest) = candidates
-                .min_by_key(|(_, session)| session.used)
-                .map(|(key, _)| key.clone())
-            {
-                self.0.remove(&oldest);
-            }
+    /// Whether there was room. A user with many sessions gives up its least recently used one, never another user's.
+    pub(super) fn insert(&mut self, key: String, user: &str, login: T, now: Instant) -> bool {
+        self.expire(now);
+        let own = || self.0.iter().filter(|(_, session)| session.user == user);
+        let oldest = own().min_by_key(|(_, session)| session.used);
+        if let Some((oldest, _)) = oldest.filter(|_| own().count() >= SESSIONS_PER_USER_MAX) {
+            let oldest = oldest.clone();
+            self.0.remove(&oldest);
+        } else if self.0.len() >= SESSIONS_MAX {
+            return false;
         }
         self.0.insert(
             key,
@@ -57,11 +48,27 @@ impl<T: Clone> Sessions<T> {
                 used: now,
             },
         );
+        true
+    }
+
+    fn expire(&mut self, now: Instant) {
+        self.0
+            .retain(|_, session| now < session.used + IDLE_MAX && now < session.started + AGE_MAX);
+    }
+
+    /// Each session's user and login, and how long it has been idle.
+    pub(super) fn all(&mut self, now: Instant) -> impl Iterator<Item = (&str, &T, Duration)> {
+        self.expire(now);
+        let sessions = self.0.values();
+        sessions.map(move |it| (it.user.as_str(), &it.login, now.duration_since(it.used)))
+    }
+
+    pub(super) fn remove_user(&mut self, user: &str) {
+        self.0.retain(|_, session| session.user != user);
     }
 
     pub(super) fn get(&mut self, key: &str, now: Instant) -> Option<T> {
-        self.0
-            .retain(|_, session| now < session.used + IDLE_MAX && now < session.started + AGE_MAX);
+        self.expire(now);
         let session = self.0.get_mut(key)?;
         session.used = now;
         Some(session.login.clone())
@@ -136,5 +143,19 @@ mod tests {
         assert_eq!((0..20).filter(|_| throttle.admit("a", now)).count(), 10);
         assert!(throttle.admit("b", now));
         assert!(throttle.admit("a", now + FAILURE_WINDOW));
+    }
+
+    #[test]
+    fn a_full_table_refuses_a_login_and_logs_nobody_out() {
+        let (mut sessions, now) = (Sessions::new(), Instant::now());
+        for person in 0..=SESSIONS_MAX {
+            let name = person.to_string();
+            assert_eq!(
+                sessions.insert(name.clone(), &name, (), now),
+                person < SESSIONS_MAX
+            );
+        }
+        assert_eq!(sessions.all(now).count(), SESSIONS_MAX);
+        assert!(sessions.insert("later".into(), "a", (), now + IDLE_MAX));
     }
 }

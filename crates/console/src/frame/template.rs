@@ -111,6 +111,7 @@ impl Object for Visit {
             "user" => viewer.user.clone().into(),
             "person" => viewer.person.as_ref().map(|it| it.name.clone()).into(),
             "mayChange" => viewer.may_change.into(),
+            "firstTopic" => self.cx.first_topic().cloned().into(),
             "now" => self.cx.now().millis().into(),
             "csrf" => self.csrf.clone().into(),
             "language" => input.language().into(),
@@ -136,6 +137,7 @@ fn add_functions(engine: &mut Environment<'static>) {
     engine.add_function("url", url);
     engine.add_function("here", here);
     engine.add_function("may", may);
+    engine.add_function("opens", opens);
     // For what a form sends back or a button copies, which must keep every character.
     engine.add_filter("exact", minijinja::filters::escape);
     engine.add_function("param", param);
@@ -161,6 +163,10 @@ fn add_functions(engine: &mut Environment<'static>) {
 
 fn may(state: &State, action: &str, subject: Option<&str>) -> Rendered<bool> {
     Ok(context_of(state)?.may(action, subject.unwrap_or_default()))
+}
+
+fn opens(state: &State, page: &str, name: Option<&str>) -> Rendered<bool> {
+    Ok(context_of(state)?.may_open(page, name.unwrap_or_default()))
 }
 
 fn time(state: &State, millis: Option<i64>) -> Rendered {

@@ -270,3 +270,16 @@ fn an_address_that_the_provider_has_not_verified_is_no_group() {
         assert_eq!(groups_of(&claims, "email", "ada").is_ok(), counts);
     }
 }
+
+#[test]
+fn only_google_may_leave_the_scheme_out_of_its_name() {
+    for (host, is_valid) in [("accounts.google.com", true), ("login.example", false)] {
+        let options = OidcOptions {
+            issuer: format!("https://{host}"),
+            ..options()
+        };
+        let token = signed(1, "EdDSA", &json!({"iss": host}));
+        let claims = token::verify(&token, &[published(1)], &options, "once");
+        assert_eq!(claims.is_ok(), is_valid, "{host}");
+    }
+}

@@ -75,7 +75,13 @@ pub(super) fn verify(
     }
     let mut rules = Validation::new(header.alg);
     rules.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
-    rules.set_issuer(&[&options.issuer]);
+    match options.issuer.as_str() {
+        // Google documents both spellings.
+        google @ "https://accounts.google.com" => {
+            rules.set_issuer(&[google, "accounts.google.com"])
+        }
+        issuer => rules.set_issuer(&[issuer]),
+    }
     rules.set_audience(&[&options.client_id]);
     rules.validate_nbf = true;
     let candidates = keys

@@ -18,7 +18,7 @@ mod topic;
 mod topic_actions;
 mod users;
 
-use crate::frame::Routes;
+use crate::frame::{Routes, people};
 
 pub(crate) fn routes(routes: &mut Routes) {
     routes.page("/", overview::show);
@@ -51,6 +51,8 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.action("/quotas/set", quota_actions::set);
     routes.action("/quotas/delete", quota_actions::delete);
 
+    routes.page("/sessions", |cx| std::future::ready(people::list(&cx)));
+    routes.action("/sessions/end", |cx| std::future::ready(people::end(cx)));
     routes.page("/users", users::list);
     routes.page("/users/{user}", users::show);
     routes.action("/new-user", users::create);

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::quotas::Usage;
 use crate::{
     frame::{Context, Result, View},
     monitor::{Inventory, Metric, Row as _},
@@ -10,10 +11,11 @@ use crate::{
 const TOP_ROWS: usize = 5;
 
 pub(super) async fn show(cx: Context) -> Result<View> {
-    let map = if cx.may_see_cluster() {
-        Some(cx.monitor().map().await?)
+    // The map must not wait for a master, so only a team's overview asks who is slowed.
+    let (map, usage) = if cx.may_see_cluster() {
+        (Some(cx.monitor().map().await?), None)
     } else {
-        None
+        (None, cx.admin().quota_usage(&cx.scope()).await.ok())
     };
     // The map must show while no master responds.
     let inventory = cx.monitor().inventory().await;
@@ -28,6 +30,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
     });
     let data = json!({
         "cluster": map.as_deref(),
+        "usage": usage.map(|masters| Usage::of(&masters, |_, _| true)),
         "history": history,
         "summary": inventory.as_deref().ok().map(|inventory| summary(&cx, inventory)),
         "summaryError": inventory.as_ref().err(),

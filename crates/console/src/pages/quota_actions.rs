@@ -20,6 +20,8 @@ struct Subject {
     name: String,
     /// What each master that responded has; empty where it has none.
     current: Vec<Quota>,
+    /// Whether nothing has this name.
+    is_unknown: bool,
     gaps: Vec<Gap>,
 }
 
@@ -37,9 +39,11 @@ impl Subject {
         deletion.check().map_err(Error::invalid)?;
         let masters = cx.admin().quotas(&cx.scope()).await?;
         Error::unless_any(&masters)?;
+        let known = cx.admin().quota_subjects(kind, &cx.scope()).await;
         let key = (kind, name.clone());
         let current = masters.successes().map(|(_, all)| all.get(&key).copied());
         Ok(Self {
+            is_unknown: known.is_some_and(|it| !it.contains(&name)),
             kind,
             name,
             current: current.map(Option::unwrap_or_default).collect(),
@@ -93,6 +97,7 @@ impl Subject {
             "changes": changes,
             "patch": Value::Object(patch.collect::<Map<_, _>>()).to_string(),
             "owner": owner,
+            "unknown": self.is_unknown,
             "gaps": self.gaps,
         });
         let subject = format!("{} {}", self.kind, self.name);

@@ -1,14 +1,14 @@
 //! Quotas, who uses how much of them, and who is being slowed and why.
 //!
 //! **Invariant:** the brokers are asked with the viewer's credentials, and report only what the viewer may see. A
-//! limit holds for each broker group, so their figures are never added up.
+//! limit holds for each broker group, so it is compared with the use on one group, never with a total.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, collections::BTreeMap};
 
-use rmq_admin::{Answers, Gap};
+use rmq_admin::{Answers, Gap, ListedQuota};
 use rmq_protocol::body::{LimitUsage, QuotaKind, QuotaUsageList};
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::topic::ROWS_MAX;
 use crate::{
@@ -39,7 +39,10 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    fn of(masters: &Answers<QuotaUsageList>, selects: impl Fn(QuotaKind, &str) -> bool) -> Self {
+    pub(super) fn of(
+        masters: &Answers<QuotaUsageList>,
+        selects: impl Fn(QuotaKind, &str) -> bool,
+    ) -> Self {
         let mut all = Self {
             gaps: masters.gaps(),
             ..Self::default()
@@ -71,7 +74,6 @@ impl Usage {
             )
         });
         all.total = all.rows.len();
-        all.rows.truncate(ROWS_MAX);
         all
     }
 
@@ -99,6 +101,60 @@ pub(super) fn owner(cx: &Context, kind: QuotaKind, name: &str) -> Option<Owner> 
     })
 }
 
+/// One limit of one name: the broker group that is nearest to it, and the use of all groups.
+fn bar(groups: &[&UsageRow]) -> Value {
+    let fill = |it: &LimitUsage| Some((1000.0 * it.used / it.allowed?.max(1) as f64) as u64);
+    let urgency = |it: &LimitUsage| (it.is_throttling, fill(it), it.used as u64);
+    json!({
+        "fullest": groups.iter().max_by_key(|it| urgency(&it.usage)),
+        "total": groups.iter().map(|it| it.usage.used).sum::<f64>(),
+        "brokers": groups.len(),
+    })
+}
+
+/// One row for each name, the slowed ones first, and the totals of all of them.
+async fn by_name(cx: &Context, listed: &[ListedQuota], usage: &Usage) -> (Vec<Value>, Value) {
+    let mut users = None;
+    if cx.may_see_cluster() {
+        users = cx
+            .admin()
+            .quota_subjects(QuotaKind::User, &cx.scope())
+            .await;
+    }
+    let mut names = BTreeMap::<_, (Option<&ListedQuota>, Vec<&UsageRow>)>::new();
+    for it in listed {
+        names.entry((it.entry.kind, &it.entry.name)).or_default().0 = Some(it);
+    }
+    for row in &usage.rows {
+        names.entry((row.kind, &row.name)).or_default().1.push(row);
+    }
+    let is_slowed = |rows: &[&UsageRow]| rows.iter().any(|it| it.usage.is_throttling);
+    let (slowed, others): (Vec<_>, Vec<_>) = names.into_iter().partition(|it| is_slowed(&it.1.1));
+    let totals = json!({
+        "names": slowed.len() + others.len(),
+        "throttled": slowed.len(),
+        "refused": usage.rows.iter().map(|it| it.usage.refused).fold(0, u64::saturating_add),
+    });
+    let shown = slowed.into_iter().chain(others).take(ROWS_MAX);
+    let shown = shown.map(|((kind, name), (set, mut rows))| {
+        rows.sort_by_key(|it| it.usage.limit);
+        let bars = rows.chunk_by(|a, b| a.usage.limit == b.usage.limit).map(bar);
+        json!({
+            "kind": kind,
+            "name": name,
+            "quota": set.map(|it| it.entry.quota),
+            "differs": set.is_some_and(|it| it.differs),
+            "owner": owner(cx, kind, name),
+            "unknown": kind == QuotaKind::User && users.as_ref().is_some_and(|it| !it.contains(name)),
+            "limits": bars.collect::<Vec<_>>(),
+            "isThrottling": is_slowed(&rows),
+            "lastThrottledAt": rows.iter().filter_map(|it| it.usage.last_throttled_at).max(),
+            "refused": rows.iter().map(|it| it.usage.refused).fold(0, u64::saturating_add),
+        })
+    });
+    (shown.collect(), totals)
+}
+
 pub(super) async fn show(cx: Context) -> Result<View> {
     let part = cx.param("q").unwrap_or_default().trim().to_lowercase();
     let selects = |_: QuotaKind, name: &str| name.to_lowercase().contains(&part);
@@ -117,10 +173,15 @@ pub(super) async fn show(cx: Context) -> Result<View> {
             "owner": owner(&cx, it.entry.kind, &it.entry.name),
         })
     });
+    let mut usage = Usage::of(&usage, selects);
+    let (names, totals) = by_name(&cx, &listed, &usage).await;
+    usage.rows.truncate(ROWS_MAX);
     let data = json!({
+        "names": names,
+        "totals": totals,
         "quotas": rows.collect::<Vec<_>>(),
         "quotaCount": listed.len(),
-        "usage": Usage::of(&usage, selects),
+        "usage": usage,
         "gaps": quotas.gaps(),
         "command": CommandLine::new("quota usage").optional("--cluster", cx.cluster()),
     });

@@ -63,6 +63,7 @@ fn listed(features: &Features, topics: &[Arc<TopicConfig>]) -> Vec<TopicRetentio
         let oldest = oldest.filter(|(usage, cutoff)| usage.newest_at >= *cutoff);
         TopicRetention {
             archived_bytes: usage.map(|it| it.map_or(0, |it| it.bytes)),
+            lite_millis: change::lite_millis(&settings, config),
             oldest_message_at: oldest.map(|(usage, cutoff)| usage.oldest_at.max(cutoff)),
             retention_millis: change::millis_of(&settings, name, attributes),
             source: match in_force {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use rmq_protocol::retention::Retention;
+use rmq_protocol::{body::TopicConfig, lite::is_parent, retention::Retention};
 use rmq_types::system;
 
 use crate::{
@@ -18,6 +18,13 @@ type Attributes = BTreeMap<String, String>;
 pub(crate) fn millis_of(settings: &Settings, topic: &str, attributes: &Attributes) -> i64 {
     let in_force = retention::in_force(topic, attributes, settings);
     in_force.map_or_else(|| retention::log_millis(settings), Retention::millis)
+}
+
+/// How long the lite topics of a parent keep their messages, if that is less than its retention.
+pub(crate) fn lite_millis(settings: &Settings, topic: &TopicConfig) -> Option<i64> {
+    let (log, attributes) = (retention::log_millis(settings), &topic.attributes);
+    (is_parent(attributes) && millis_of(settings, &topic.topic_name, attributes) > log)
+        .then_some(log)
 }
 
 /// Whether the change is guarded like a deletion.

@@ -173,6 +173,7 @@ mod tests {
     fn report(retention_millis: i64, bytes: Option<u64>, oldest: Option<i64>) -> RetentionReport {
         RetentionReport {
             topics: vec![TopicRetention {
+                lite_millis: None,
                 archived_bytes: bytes,
                 oldest_message_at: oldest,
                 retention_millis,

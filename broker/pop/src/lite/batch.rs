@@ -9,7 +9,7 @@ use rmq_types::{Moment, Timestamp, pop::POP_MESSAGES_MAX};
 use smallvec::SmallVec;
 
 use super::{Group, Name, Waiters};
-use crate::{INVISIBLE_MAX_MILLIS, Now};
+use crate::{INVISIBLE_MAX_MILLIS, MessageState, Now};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Message {
@@ -156,6 +156,19 @@ impl<W: Waiters> Group<W> {
     #[must_use]
     pub fn is_in_flight(&self, topic: &str) -> bool {
         self.topics.get(topic).is_some_and(super::Topic::is_held)
+    }
+
+    /// The state of a message in a batch in flight. The group's offset decides that of any other.
+    #[must_use]
+    pub fn state_of(&self, now: Now, topic: &str, offset: u64) -> Option<MessageState> {
+        let batch = self.topics.get(topic)?.batch.as_deref()?;
+        let index = usize::try_from(offset.checked_sub(batch.start)?).ok()?;
+        let left = batch.held?.0.since(now.steady);
+        let visible_at = now.wall.plus_millis(i64::try_from(left).ok()?);
+        if batch.messages[..batch.given].get(index)?.is_acked {
+            return Some(MessageState::Finished);
+        }
+        Some(MessageState::InFlight { visible_at })
     }
 
     /// The number of messages in flight.

@@ -3,6 +3,7 @@
 mod durable;
 mod read;
 mod send;
+mod views;
 
 use rmq_protocol::remoting::{Command, request_code as code};
 

@@ -250,6 +250,7 @@ mod tests {
     #[test]
     fn a_list_of_retentions_names_the_group_whose_archive_cannot_be_read() {
         let topic = TopicRetention {
+            lite_millis: None,
             archived_bytes: Some(2048),
             oldest_message_at: Some(1_700_000_000_000),
             retention_millis: 400 * 86_400_000,

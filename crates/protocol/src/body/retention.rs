@@ -26,6 +26,9 @@ pub struct RetentionReport {
 pub struct TopicRetention {
     /// Its share of the archive, after compression. Absent without an archive.
     pub archived_bytes: Option<u64>,
+    /// How long its lite topics keep a message, if that is less than the retention: they are not read from the archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lite_millis: Option<i64>,
     /// When the oldest message that can be read was stored. Absent if there is none.
     pub oldest_message_at: Option<i64>,
     /// The retention in force.

@@ -152,7 +152,6 @@ impl NewQueues {
     async fn call(&self, address: &str, request: Command) -> Option<Command> {
         self.shared
             .peers
-            .client
             .call(address, request, RESPONSE_MAX)
             .await
             .ok()
@@ -163,7 +162,7 @@ impl NewQueues {
         let (shared, offsets) = (&self.shared, self.shared.tables.offsets());
         let added = |topic: &String| offsets.of_group(topic, UNKNOWN_READERS);
         let before: Vec<_> = topics.iter().map(added).collect();
-        let is_complete = shared.process.workers.handle().block_on(async {
+        let is_complete = shared.process.block_on(async {
             tokio::select! {
                 is_complete = self.ask_all(topics) => is_complete,
                 () = self.stopped.notified() => false,

@@ -153,11 +153,7 @@ fn wait(
             .into_owned()
             .into();
     }
-    shared
-        .process
-        .workers
-        .handle()
-        .block_on(member.channel.call(request, limit))
+    shared.process.block_on(member.channel.call(request, limit))
 }
 
 /// Code 223: each member, or the one named, tells its offsets; those that do not answer are left out.

@@ -20,7 +20,7 @@ const ASK_MAX: Duration = Duration::from_secs(3);
 /// `None` if the member does not answer.
 pub(super) async fn ask(peers: &Peers, address: &str) -> Option<PeerLog> {
     let request = Command::request(request_code::GET_BROKER_RUNTIME_INFO);
-    let answer = peers.client.call(address, request, ASK_MAX).await.ok()?;
+    let answer = peers.call(address, request, ASK_MAX).await.ok()?;
     let info = KvTable::from_json(&answer.body).ok()?.table;
     let offset = |key: &str| Some(CommitLogOffset::new(info.get(key)?.parse().ok()?));
     let ratio: Option<f64> = info.get("commitLogDiskRatio").and_then(|r| r.parse().ok());

@@ -220,7 +220,6 @@ pub(super) async fn ask_for(
     }
     let answer = shared
         .peers
-        .client
         .call(peer, request, ASK_MAX)
         .await
         .map_err(|error| {

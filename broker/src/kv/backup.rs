@@ -178,7 +178,7 @@ impl Subsystem for KvBackup {
         let listed = async { (self.copying.lock().await, self.exchange().await) };
         // A NameServer that hangs must not use up the time for which the tool waits.
         let listed = async { tokio::time::timeout(PAUSE_MIN, listed).await };
-        if let Ok((_copying, listings)) = self.shared.process.workers.handle().block_on(listed)
+        if let Ok((_copying, listings)) = self.shared.process.block_on(listed)
             && let Err(failure) = self.store(listings)
         {
             tracing::warn!(

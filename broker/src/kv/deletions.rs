@@ -132,7 +132,7 @@ impl Deletions {
         let puts = servers
             .iter()
             .map(|it| it.set(&namespace, &key, value.clone()));
-        shared.process.workers.handle().block_on(join_all(puts));
+        shared.process.block_on(join_all(puts));
         Ok(response)
     }
 

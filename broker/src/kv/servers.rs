@@ -35,11 +35,7 @@ impl<'a> Server<'a> {
 
     /// The registration reports a NameServer that cannot be reached.
     async fn call(&self, request: Command) -> Option<Command> {
-        let response = self
-            .shared
-            .peers
-            .client
-            .call(&self.address, request, RESPONSE_MAX);
+        let response = self.shared.peers.call(&self.address, request, RESPONSE_MAX);
         response.await.ok()
     }
 

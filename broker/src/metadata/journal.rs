@@ -62,11 +62,8 @@ impl Journal {
             path: path.clone(),
             source,
         };
-        let text = match fs::read(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-            Err(error) => return Err(fail(error)),
-        };
+        let text = rmq_files::if_present(fs::read(&path)).map_err(fail)?;
+        let text = text.unwrap_or_default();
         let mut entries = Vec::new();
         let mut whole = 0;
         for line in text.split_inclusive(|byte| *byte == b'\n') {

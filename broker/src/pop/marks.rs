@@ -85,11 +85,8 @@ pub(super) struct Marks {
 impl Marks {
     pub(super) fn open(folder: &Path) -> io::Result<Self> {
         let path = folder.join(FILE);
-        let former = match fs::read(&path) {
-            Ok(bytes) => bytes.chunks(SLOT).filter_map(read_slot).collect(),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-            Err(error) => return Err(error),
-        };
+        let former = rmq_files::if_present(fs::read(&path))?.unwrap_or_default();
+        let former = former.chunks(SLOT).filter_map(read_slot).collect();
         let file = File::create(fresh(&path))?;
         Ok(Self {
             file,
@@ -107,19 +104,13 @@ impl Marks {
 
     /// Everything of the process before is in this file now.
     pub(super) fn adopt(&self) -> io::Result<()> {
-        match fs::rename(fresh(&self.path), &self.path) {
-            // It took that place before, when this broker became master earlier.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            other => other,
-        }
+        // It is absent if it took that place when this broker became master earlier.
+        rmq_files::if_present(fs::rename(fresh(&self.path), &self.path)).map(drop)
     }
 
     /// Nothing is in flight that only this file knows of.
     pub(super) fn remove(&self) -> io::Result<()> {
-        match fs::remove_file(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            other => other,
-        }
+        rmq_files::remove_if_present(&self.path)
     }
 
     pub(super) fn take_slot(&self, place: &Place) -> Option<Slot> {

@@ -66,11 +66,7 @@ impl Routes {
         {
             return kept.queues.clone();
         }
-        let asked = shared
-            .process
-            .workers
-            .handle()
-            .block_on(self.ask(&servers, topic));
+        let asked = shared.process.block_on(self.ask(&servers, topic));
         let mut kept = self.kept.lock();
         let Some(route) = asked else {
             let last = kept
@@ -96,11 +92,7 @@ impl Routes {
     /// another. Waits for a peer.
     pub(crate) fn is_home(&self, shared: &Shared, topic: &str, key: &str) -> bool {
         let servers = parse_addresses(&shared.settings.get().namesrv_addr).unwrap_or_default();
-        let route = shared
-            .process
-            .workers
-            .handle()
-            .block_on(self.ask(&servers, topic));
+        let route = shared.process.block_on(self.ask(&servers, topic));
         let route = route.flatten();
         let home = route.as_ref().and_then(|route| shard::home(route, key));
         home.is_none_or(|(broker, _)| broker == shared.identity.name.as_str())

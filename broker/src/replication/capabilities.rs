@@ -67,11 +67,7 @@ fn publish(role: &RoleState, missing: &BTreeMap<String, Vec<Capability>>) {
 
 async fn ask(shared: Arc<Shared>, address: String) -> Option<(String, Vec<Capability>)> {
     let request = Command::request(request_code::GET_BROKER_RUNTIME_INFO);
-    let response = shared
-        .peers
-        .client
-        .call(&address, request, RESPONSE_MAX)
-        .await;
+    let response = shared.peers.call(&address, request, RESPONSE_MAX).await;
     let runtime = KvTable::from_json(&response.ok()?.body).ok()?;
     let (mut missing, wanted) = (missing_in(&runtime), Capability::of(&shared.settings.get()));
     missing.retain(|one| wanted.contains(one));

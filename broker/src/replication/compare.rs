@@ -64,11 +64,7 @@ pub(crate) async fn range(
     let store = shared.store.clone();
     let own = spawn_blocking(move || store.digest(range));
     let answer = loop {
-        let answer = shared
-            .peers
-            .client
-            .call(peer, request.clone(), ASK_MAX)
-            .await?;
+        let answer = shared.peers.call(peer, request.clone(), ASK_MAX).await?;
         if answer.code != response_code::SYSTEM_BUSY {
             break answer;
         }

@@ -94,7 +94,7 @@ pub(super) async fn refresh(
     epoch: MasterEpoch,
 ) -> Result<(), String> {
     let request = Command::request(request_code::EXCHANGE_BROKER_HA_INFO);
-    let response = shared.peers.client.call(master, request, ASK_MAX).await;
+    let response = shared.peers.call(master, request, ASK_MAX).await;
     let response = response.map_err(|error| error.to_string())?;
     if response.ext.get("masterHaAddress").is_none() {
         return Err(format!("{master} does not respond as a master"));

@@ -8,7 +8,8 @@ use rmq_replica::AckRule;
 use super::status::Standing;
 
 /// What would go wrong.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
 enum Class {
     WouldLoseAckedData,
     WouldDropBelowMinInSync,
@@ -16,19 +17,6 @@ enum Class {
     MasterWithoutCandidate,
     StructurallyUnsafe,
     Recovering,
-}
-
-impl Class {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::WouldLoseAckedData => "wouldLoseAckedData",
-            Self::WouldDropBelowMinInSync => "wouldDropBelowMinInSync",
-            Self::LastInSync => "lastInSync",
-            Self::MasterWithoutCandidate => "masterWithoutCandidate",
-            Self::StructurallyUnsafe => "structurallyUnsafe",
-            Self::Recovering => "recovering",
-        }
-    }
 }
 
 fn dangers(standing: Option<&Standing>) -> Vec<(Class, String)> {
@@ -94,7 +82,7 @@ pub(crate) fn restart_safety(standing: Option<&Standing>) -> Result<String, Stri
     let found = dangers(standing);
     let blocking: Vec<_> = found
         .iter()
-        .map(|(class, reason)| serde_json::json!({"class": class.name(), "reason": reason}))
+        .map(|(class, reason)| serde_json::json!({"class": class, "reason": reason}))
         .collect();
     let text = serde_json::json!({
         "safe": found.is_empty(),

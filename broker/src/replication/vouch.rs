@@ -68,12 +68,7 @@ async fn ask_replicas(shared: &Arc<Shared>, replication: &Replication) -> Option
     for (id, address) in members.into_iter().filter(|(id, _)| *id != me) {
         let (shared, request) = (Arc::clone(shared), request.clone());
         calls.spawn(async move {
-            let response = shared
-                .peers
-                .client
-                .call(&address, request, within)
-                .await
-                .ok()?;
+            let response = shared.peers.call(&address, request, within).await.ok()?;
             let response = Some(response).filter(|one| one.code == response_code::SUCCESS)?;
             Some((id, VouchResponse::decode(&response.ext).ok()?))
         });

@@ -51,12 +51,14 @@ mod tally;
 mod work;
 
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use rmq_net::{Client, Connection};
+use rmq_net::{CallError, Client, Connection};
 use rmq_protocol::{
     body::{SubscriptionGroupConfig, TopicConfig},
     message::UniqueIds,
+    remoting::Command,
 };
 use rmq_store::MessageStore;
 use rmq_types::{Clock, CommitLogOffset, GroupName, Timestamp, limits::GROUP_BYTES_MAX, system};
@@ -122,6 +124,13 @@ pub(crate) struct Process {
     pub registry: OnceLock<Weak<Registry>>,
 }
 
+impl Process {
+    /// Waits for a future on a worker. Not on an io thread.
+    pub(crate) fn block_on<F: Future>(&self, future: F) -> F::Output {
+        self.workers.handle().block_on(future)
+    }
+}
+
 /// What a read of a queue needs besides the store.
 #[derive(Default)]
 pub(crate) struct Reads {
@@ -156,6 +165,17 @@ pub(crate) struct Peers {
     pub registrar: Registrar,
     /// This broker's certificates and credentials.
     pub tls: rmq_net::tls::Tls,
+}
+
+impl Peers {
+    pub(crate) fn call(
+        &self,
+        address: &str,
+        request: Command,
+        within: Duration,
+    ) -> impl Future<Output = Result<Command, CallError>> {
+        self.client.call(address, request, within)
+    }
 }
 
 impl std::fmt::Debug for Shared {

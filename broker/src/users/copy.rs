@@ -120,7 +120,6 @@ async fn groups_at(shared: Arc<Shared>, server: String) -> Option<Vec<(String, S
     let request = Command::request(request_code::GET_BROKER_CLUSTER_INFO);
     let response = shared
         .peers
-        .client
         .call(&server, request, RESPONSE_MAX)
         .await
         .ok()?;
@@ -185,11 +184,7 @@ impl Users {
                         let offer = async move {
                             Event::Offered(
                                 group,
-                                shared
-                                    .peers
-                                    .client
-                                    .call(&address, request, RESPONSE_MAX)
-                                    .await,
+                                shared.peers.call(&address, request, RESPONSE_MAX).await,
                             )
                         };
                         calls.spawn_on(offer, runtime);

@@ -170,11 +170,8 @@ impl Checkpoint {
 
     /// Reads the file; one that is missing or short counts as empty.
     pub(crate) fn load(root: &Path) -> io::Result<Self> {
-        match std::fs::read(root.join("checkpoint")) {
-            Ok(bytes) => Ok(Self::decode(&bytes)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
-            Err(error) => Err(error),
-        }
+        let bytes = rmq_files::if_present(std::fs::read(root.join("checkpoint")))?;
+        Ok(bytes.map_or_else(Self::default, |bytes| Self::decode(&bytes)))
     }
 
     /// Writes it in place: what must be whole fits one sector.

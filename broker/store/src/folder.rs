@@ -79,10 +79,7 @@ impl Folder {
 
     /// Takes the marker away.
     pub(crate) fn mark_closed(&self) -> io::Result<()> {
-        match fs::remove_file(self.abort()) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        rmq_files::remove_if_present(&self.abort())
     }
 }
 

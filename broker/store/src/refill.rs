@@ -115,11 +115,8 @@ impl MessageStore {
 
     /// Deletes what was copied so far, also by an earlier process.
     pub fn abandon_refill(&self) {
-        match fs::remove_dir_all(folder(self.core())) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(%error, "cannot delete an unfinished copy of a log file");
-            }
-            _ => {}
+        if let Err(error) = rmq_files::if_present(fs::remove_dir_all(folder(self.core()))) {
+            tracing::warn!(%error, "cannot delete an unfinished copy of a log file");
         }
     }
 }

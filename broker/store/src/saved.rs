@@ -19,7 +19,7 @@ use crate::{
     cut,
     health::Source,
     integrity::scan::{Scan, Step},
-    log::{file_name, parse_name},
+    log::{file_name, numbers_in},
     storage::DiskAction,
     store::MessageStore,
 };
@@ -138,23 +138,10 @@ fn dir(core: &Core) -> PathBuf {
     core.options.root.join("truncated")
 }
 
-fn ids(dir: &Path) -> io::Result<Vec<u64>> {
-    let entries = match fs::read_dir(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
-    let mut ids = Vec::new();
-    for entry in entries {
-        ids.extend(entry?.file_name().to_str().and_then(parse_name));
-    }
-    ids.sort_unstable();
-    Ok(ids)
-}
-
 /// The tails with the CRC of their records. A file with a damaged header is left alone.
 fn list(dir: &Path) -> io::Result<Vec<(SavedTail, u32)>> {
     let mut tails = Vec::new();
-    for id in ids(dir)? {
+    for id in numbers_in(dir)? {
         let mut header = [0; HEADER];
         let file = File::open(dir.join(file_name(id)));
         if file.is_ok_and(|file| file.read_exact_at(&mut header, 0).is_ok()) {
@@ -199,7 +186,9 @@ fn save(core: &Core, from: u64, confirmed: u64) -> io::Result<Option<SavedTail>>
     let kept = || tails.iter().filter(|(tail, _)| tail.has_confirmed());
     let limit = core.options.saved_bytes_max;
     let mut tail = SavedTail {
-        id: ids(&dir)?.last().map_or(1, |last| last.saturating_add(1)),
+        id: numbers_in(&dir)?
+            .last()
+            .map_or(1, |last| last.saturating_add(1)),
         start: CommitLogOffset::new(start),
         end: CommitLogOffset::new(start),
         confirmed: CommitLogOffset::new(confirmed),

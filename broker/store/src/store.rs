@@ -282,12 +282,6 @@ impl MessageStore {
         read::time_of(self.core(), &queue, u64::try_from(index).ok()?)
     }
 
-    /// Store time of the first message a queue still has.
-    pub fn earliest_time_of(&self, topic: &str, queue_id: u32) -> Option<Timestamp> {
-        let min = self.min_queue_offset(topic, queue_id)?;
-        self.store_time_of(topic, queue_id, min)
-    }
-
     /// Store time of the first record of the log.
     pub fn earliest_time(&self) -> Option<Timestamp> {
         read::stored_at(self.core(), self.core().chain.min()).ok()

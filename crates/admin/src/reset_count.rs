@@ -14,7 +14,7 @@ use rmq_types::{GroupName, QueueOffset, TopicName, java_hash};
 use tokio::time::Instant;
 
 use crate::{
-    AdminClient, Answers, AskError, MessageFilter, OffsetMove, TOOLS_GROUP, TagFilter,
+    AdminClient, Answers, AskError, MessageFilter, OffsetMove, ResetTo, TOOLS_GROUP, TagFilter,
     client::{refused, request},
     offset::wire,
     read::pull_header,
@@ -29,7 +29,7 @@ const ENTRIES_AT_ONCE: i64 = 1024;
 const MESSAGES_AT_ONCE: i64 = 32;
 
 /// What a reset means for a group.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct ResetCounts {
     /// Messages that it will not receive.
     pub skipped: i64,
@@ -41,6 +41,19 @@ pub struct ResetCounts {
     pub estimated: bool,
     /// Whether its clients keep their own offsets, so that the counts say nothing about them.
     pub broadcasting: bool,
+}
+
+impl OffsetMove {
+    /// Fails, as the reset would, if `to` is an offset that the queue does not have.
+    pub fn check(&self, to: ResetTo) -> Result<(), String> {
+        match to {
+            ResetTo::Offset(offset) if u64::try_from(self.to) != Ok(offset.get()) => Err(format!(
+                "offset {offset} is outside queue {}; the nearest valid offset is {}",
+                self.queue, self.to
+            )),
+            _ => Ok(()),
+        }
+    }
 }
 
 struct Counter<'a> {

@@ -122,6 +122,19 @@ fn fill_and_rename(
         })
 }
 
+/// The result of an operation on a path that need not exist: `None` if it does not.
+pub fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// Deletes a file unless it is already gone.
+pub fn remove_if_present(path: &Path) -> io::Result<()> {
+    if_present(fs::remove_file(path)).map(drop)
+}
+
 /// Makes the creation or renaming of `path` durable.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
     let folder = path.parent().filter(|it| !it.as_os_str().is_empty());

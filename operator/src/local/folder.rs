@@ -152,12 +152,8 @@ pub(crate) fn open_log(path: &Path) -> std::io::Result<File> {
 /// Deletes the data of a process that has ended and does not come back. Its log stays.
 pub(crate) fn delete_data(process: &ProcessPlan) -> Result<(), ClaimError> {
     let path = process.data_dir();
-    match std::fs::remove_dir_all(&path) {
-        Err(source) if source.kind() != ErrorKind::NotFound => {
-            Err(ClaimError::Unusable { path, source })
-        }
-        _ => Ok(()),
-    }
+    let removed = rmq_files::if_present(std::fs::remove_dir_all(&path)).map(drop);
+    removed.map_err(|source| ClaimError::Unusable { path, source })
 }
 
 /// The last thing said in a log from byte `from` on: why a process ended.

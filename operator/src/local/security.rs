@@ -140,10 +140,7 @@ fn read_or_create(path: &Path, generate: fn() -> String) -> io::Result<String> {
 }
 
 fn read(path: &Path) -> io::Result<Option<String>> {
-    match std::fs::read_to_string(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        other => other.map(Some).map_err(|error| at(path, &error)),
-    }
+    rmq_files::if_present(std::fs::read_to_string(path)).map_err(|error| at(path, &error))
 }
 
 /// A crash must not leave half of a key that brokers then encrypt with.

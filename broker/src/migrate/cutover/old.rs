@@ -279,12 +279,7 @@ impl CutOvers {
             briefly(server, self.follower.old.group(server)).await?
         } else {
             let request = Command::request(code::GET_BROKER_CLUSTER_INFO);
-            let response = self
-                .shared
-                .peers
-                .client
-                .call(server, request, WATCH_TIMEOUT)
-                .await;
+            let response = self.shared.peers.call(server, request, WATCH_TIMEOUT).await;
             let response =
                 response.map_err(|error| Problem::new(UNREACHABLE, error.to_string()))?;
             let body = successful(server, code::GET_BROKER_CLUSTER_INFO, response)?.body;

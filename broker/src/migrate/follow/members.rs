@@ -34,7 +34,7 @@ pub(crate) fn sync(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let end = field(END_FIELD).map(str::parse::<u64>).transpose();
     let end = end.map_err(|_| Failure::parameter("logEnd is not an offset"))?;
     let copying = replication::copy_migration(shared, MasterEpoch::new(epoch), end);
-    let copied = shared.process.workers.handle().block_on(Box::pin(copying));
+    let copied = shared.process.block_on(Box::pin(copying));
     copied.map_err(Failure::system)?;
     if end.is_some() {
         tables::save(shared).map_err(|problem| Failure::system(problem.message))?;
@@ -106,13 +106,7 @@ impl Follower {
         is_needed: bool,
     ) -> (BrokerId, Result<(), String>) {
         let within = if is_needed { CALL_MAX } else { OUTSIDER_MAX };
-        let outcome = match self
-            .shared
-            .peers
-            .client
-            .call(&address, request, within)
-            .await
-        {
+        let outcome = match self.shared.peers.call(&address, request, within).await {
             Ok(response) if response.code == response_code::SUCCESS => Ok(()),
             Ok(response) => Err(response.remark.as_deref().unwrap_or_default().to_owned()),
             Err(error) => Err(error.to_string()),

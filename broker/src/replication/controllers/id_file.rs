@@ -6,7 +6,6 @@
 
 use std::{
     ffi::OsString,
-    fs, io,
     path::{Path, PathBuf},
 };
 
@@ -103,15 +102,9 @@ pub(super) fn forget(path: &Path) -> Result<(), PersistError> {
 
 /// Removes a file and the copy that stands in for it.
 fn remove(path: &Path) -> Result<(), PersistError> {
-    let mut copy = OsString::from(path);
-    copy.push(".bak");
-    for file in [path.to_owned(), PathBuf::from(copy)] {
-        match fs::remove_file(&file) {
-            Err(source) if source.kind() != io::ErrorKind::NotFound => {
-                return Err(PersistError { path: file, source });
-            }
-            _ => {}
-        }
+    for file in [path.to_owned(), rmq_files::backup_of(path)] {
+        rmq_files::remove_if_present(&file)
+            .map_err(|source| PersistError { path: file, source })?;
     }
     Ok(())
 }
@@ -143,7 +136,7 @@ mod tests {
         store(&path, &me, id).unwrap();
         assert_eq!(load_asked(&path, &me).unwrap(), None);
         assert_eq!(load(&path, &me).unwrap(), Some(id));
-        assert_eq!(fs::read_to_string(&path).unwrap(), "c#b#3");
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "c#b#3");
         forget(&path).unwrap();
         assert_eq!(load(&path, &me).unwrap(), None);
     }

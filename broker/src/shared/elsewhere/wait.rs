@@ -76,7 +76,7 @@ impl Shared {
             let has_room = elsewhere.workers.fetch_add(1, Ordering::AcqRel) < WORKERS_MAX;
             if has_room {
                 let all = queues.pending.take().into_iter().map(Pending::end);
-                self.process.workers.handle().block_on(join_all(all));
+                self.process.block_on(join_all(all));
             }
             elsewhere.workers.fetch_sub(1, Ordering::AcqRel);
             if !has_room {

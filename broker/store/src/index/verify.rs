@@ -80,10 +80,7 @@ impl Index {
         synced.entries = entries(&files);
         synced.time = files.last().map_or(0, IndexFile::end_time);
         for file in dropped.iter().rev() {
-            match fs::remove_file(file.path()) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
+            rmq_files::remove_if_present(file.path())?;
         }
         fs::File::open(&self.dir)?.sync_all()
     }

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use rmq_protocol::message::{Record, record::RECORD_BYTES_MIN};
 
 use crate::{
-    log::{file_name, parse_name},
+    log::{file_name, numbers_in},
     queue::files::read_up_to,
 };
 
@@ -108,19 +108,6 @@ impl Sums {
         self.dir.join(file_name(base))
     }
 
-    fn bases(&self) -> io::Result<Vec<u64>> {
-        let entries = match fs::read_dir(&self.dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries?,
-        };
-        let mut bases = Vec::new();
-        for entry in entries {
-            bases.extend(entry?.file_name().to_str().and_then(parse_name));
-        }
-        bases.sort_unstable();
-        Ok(bases)
-    }
-
     fn reader(&self, base: u64) -> io::Result<Option<Arc<File>>> {
         let mut readers = self.readers.lock();
         if let Some(file) = readers.get(&base) {
@@ -184,7 +171,7 @@ impl Sums {
 
     /// Durably drops the slots of records at or above `end`: other records will be written there.
     pub(crate) fn truncate(&self, end: u64) -> io::Result<()> {
-        let bases = self.bases()?;
+        let bases = numbers_in(&self.dir)?;
         let (kept, gone) = bases.split_at(bases.partition_point(|base| *base < end));
         self.remove(gone)?;
         let Some(base) = kept.last() else {
@@ -201,7 +188,7 @@ impl Sums {
 
     /// Deletes the files of log files that start below `log_min`.
     pub(crate) fn expire(&self, log_min: u64) -> io::Result<()> {
-        let mut bases = self.bases()?;
+        let mut bases = numbers_in(&self.dir)?;
         bases.retain(|base| *base < log_min);
         self.remove(&bases)
     }
@@ -220,7 +207,7 @@ impl Sums {
     /// The end of the newest window whose slot `accept` takes, or 0. It is given the window's start.
     pub(crate) fn newest(&self, mut accept: impl FnMut(u64, Sum) -> bool) -> io::Result<u64> {
         let mut page = [0; PAGE];
-        for base in self.bases()?.into_iter().rev() {
+        for base in numbers_in(&self.dir)?.into_iter().rev() {
             let Some(file) = self.reader(base)? else {
                 continue;
             };

@@ -16,7 +16,7 @@ use super::{
     index::Index,
     load::{Log, PIECE},
     record::Change,
-    save::{self, remove_if_present, snapshot_in},
+    save::{self, snapshot_in},
 };
 use crate::{
     core::Core, health::Source, integrity::scan::Scan, read::Patience, store::MessageStore,
@@ -210,7 +210,7 @@ pub(crate) fn clear(core: &Core) -> io::Result<()> {
         return Ok(());
     }
     let snapshot = snapshot_in(&light.folder.path);
-    remove_if_present(&snapshot)?;
+    rmq_files::remove_if_present(&snapshot)?;
     rmq_files::sync_folder(&snapshot)?;
     light.delete_files(|_, _| true)
 }

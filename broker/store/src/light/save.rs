@@ -240,16 +240,9 @@ impl Light {
     pub(super) fn delete_files(&self, is_unused: impl Fn(u64, u64) -> bool) -> io::Result<()> {
         for (generation, file, path) in entries::list(&self.folder.path) {
             if is_unused(generation, file) && generation != self.building.load(Ordering::Acquire) {
-                remove_if_present(&path)?;
+                rmq_files::remove_if_present(&path)?;
             }
         }
         Ok(())
-    }
-}
-
-pub(super) fn remove_if_present(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
     }
 }

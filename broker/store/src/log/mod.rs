@@ -92,8 +92,18 @@ pub(crate) fn list(dir: &Path, segment_bytes: u64) -> Result<Vec<Found>, OpenErr
     Ok(files.into_iter().map(|(found, _)| found).collect())
 }
 
+/// The numbers that name the files of a folder, ascending; none if the folder is missing.
+pub(crate) fn numbers_in(dir: &Path) -> io::Result<Vec<u64>> {
+    let (entries, mut numbers) = (rmq_files::if_present(fs::read_dir(dir))?, Vec::new());
+    for entry in entries.into_iter().flatten() {
+        numbers.extend(entry?.file_name().to_str().and_then(parse_name));
+    }
+    numbers.sort_unstable();
+    Ok(numbers)
+}
+
 /// The offset in a file's name: 20 decimal digits.
-pub(crate) fn parse_name(name: &str) -> Option<u64> {
+fn parse_name(name: &str) -> Option<u64> {
     if name.len() != 20 || !name.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }

@@ -89,21 +89,8 @@ impl Files {
 
     /// First bytes of a queue's files, ascending; none if the folder is missing.
     pub(crate) fn list(&self, topic: &str, queue_id: u32) -> io::Result<Vec<u64>> {
-        let mut bases = Vec::new();
-        let entries = match fs::read_dir(self.queue_dir(topic, queue_id)) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(bases),
-            Err(error) => return Err(error),
-        };
-        for entry in entries {
-            let name = entry?.file_name();
-            if let Some(base) = name.to_str().and_then(crate::log::parse_name)
-                && base % self.file_bytes() == 0
-            {
-                bases.push(base);
-            }
-        }
-        bases.sort_unstable();
+        let mut bases = crate::log::numbers_in(&self.queue_dir(topic, queue_id))?;
+        bases.retain(|base| base % self.file_bytes() == 0);
         Ok(bases)
     }
 
@@ -347,10 +334,7 @@ impl Files {
             self.open.lock().files.remove(&(name.serial, base, kind));
         }
         let _ = fs::remove_file(self.sums_path(name, base));
-        match fs::remove_file(self.path(name, base)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        rmq_files::remove_if_present(&self.path(name, base))
     }
 
     /// Forgets open files of a queue that is gone.

@@ -3,7 +3,8 @@
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Subcommand, ValueEnum};
 use rmq_admin::{
-    AdminClient, Answer, MessagePlace, OffsetMove, Queue, ResetOutcome, ResetTo, Scope, SkipError,
+    AdminClient, Answer, MessagePlace, OffsetMove, Queue, ResetCounts, ResetOutcome, ResetTo,
+    Scope, SkipError,
 };
 use rmq_types::{Clock, GroupName, QueueOffset, SystemClock, TopicName};
 use serde::Serialize;
@@ -128,11 +129,8 @@ struct ResetView<'a> {
 struct DryRunView<'a> {
     #[serde(flatten)]
     reset: ResetView<'a>,
-    skipped: i64,
-    repeated: i64,
-    filter: Option<String>,
-    estimated: bool,
-    broadcasting: bool,
+    #[serde(flatten)]
+    counts: ResetCounts,
 }
 
 impl ResetView<'_> {
@@ -156,9 +154,10 @@ impl ResetView<'_> {
 
 impl DryRunView<'_> {
     fn text(&self) -> String {
-        let about = if self.estimated { "about " } else { "" };
-        let filter = self.filter.as_ref().map(|it| format!(" that match {it}"));
-        let caveat = if self.broadcasting {
+        let counts = &self.counts;
+        let about = if counts.estimated { "about " } else { "" };
+        let filter = counts.filter.as_ref().map(|it| format!(" that match {it}"));
+        let caveat = if counts.broadcasting {
             "\nwarning: the group broadcasts, so its members keep their own offsets and these counts \
              do not apply to them"
         } else {
@@ -167,8 +166,8 @@ impl DryRunView<'_> {
         format!(
             "{}\n\nwould skip {about}{} and repeat {about}{} messages{}; nothing was changed{caveat}",
             self.reset.text(),
-            self.skipped,
-            self.repeated,
+            counts.skipped,
+            counts.repeated,
             cell(filter)
         )
     }
@@ -258,13 +257,7 @@ async fn dry_run(
             require_all(&answers)?;
             bail!("topic {topic} has no queue {queue}; see `rocketmq admin topic route {topic}`");
         };
-        if let Some(offset) = args.destination.offset {
-            ensure!(
-                u64::try_from(one.to) == Ok(offset),
-                "offset {offset} is outside queue {queue}; the nearest valid offset is {}",
-                one.to
-            );
-        }
+        one.check(to).map_err(anyhow::Error::msg)?;
     }
     let counts = admin.count_reset((group, topic), &answers, selects).await;
     let counts = counts.map_err(advise)?;
@@ -285,11 +278,7 @@ async fn dry_run(
             },
             queues: queues.collect(),
         },
-        skipped: counts.skipped,
-        repeated: counts.repeated,
-        filter: counts.filter,
-        estimated: counts.estimated,
-        broadcasting: counts.broadcasting,
+        counts,
     };
     if only.is_some() {
         return out.answer(&view, DryRunView::text);

@@ -6,7 +6,7 @@
 use std::str::FromStr;
 
 use anyhow::bail;
-use rmq_admin::{AdminClient, Answers, Remains, Scope, needs_confirmation, text::size};
+use rmq_admin::{AdminClient, Answers, OnBroker, Remains, Scope, needs_confirmation, text::size};
 use rmq_protocol::{
     body::{Holding, RetentionPreview, RetentionReport, RetentionSource, TopicRetention},
     retention::Retention,
@@ -51,24 +51,17 @@ impl FromStr for OwnRetention {
 
 #[derive(Debug, Default, Serialize)]
 struct ListView {
-    topics: Vec<TopicRow>,
+    topics: Vec<OnBroker<TopicRetention>>,
     /// Groups whose figures of the archive are absent or old.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct TopicRow {
-    broker: String,
-    #[serde(flatten)]
-    report: TopicRetention,
 }
 
 impl ListView {
     fn of<'a>(reports: impl Iterator<Item = (&'a str, &'a RetentionReport)>) -> Self {
         let mut view = Self::default();
         for (broker, report) in reports {
-            view.topics.extend(report.topics.iter().map(|it| TopicRow {
+            view.topics.extend(report.topics.iter().map(|it| OnBroker {
                 broker: broker.to_owned(),
                 report: it.clone(),
             }));
@@ -85,7 +78,7 @@ impl ListView {
     }
 
     fn text(&self) -> String {
-        let rows = self.topics.iter().map(|TopicRow { broker, report }| {
+        let rows = self.topics.iter().map(|OnBroker { broker, report }| {
             let source = match report.source {
                 RetentionSource::Topic => "topic",
                 RetentionSource::Archive => "archive",
@@ -140,54 +133,41 @@ struct PreviewView {
     removed_messages: u64,
     needs_confirmation: bool,
     /// The groups on which the retention would change.
-    brokers: Vec<PreviewRow>,
+    brokers: Vec<OnBroker<RetentionPreview>>,
     /// What fewer read queues or another type would hide.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     hidden: Vec<Holding>,
 }
 
-#[derive(Debug, Serialize)]
-struct PreviewRow {
-    broker: String,
-    #[serde(flatten)]
-    preview: RetentionPreview,
-}
-
 impl PreviewView {
     fn of(topic: &TopicName, answers: &Answers<Option<RetentionPreview>>) -> Self {
-        let rows = answers.successes().filter_map(|(target, preview)| {
-            Some(PreviewRow {
-                broker: target.label().to_owned(),
-                preview: (*preview)?,
-            })
-        });
-        let brokers: Vec<_> = rows.collect();
-        let removed = brokers.iter().map(|it| it.preview.removed_messages);
+        let brokers = OnBroker::all(answers, |preview| *preview);
+        let removed = brokers.iter().map(|it| it.report.removed_messages);
         Self {
             topic: topic.to_string(),
             removed_messages: removed.fold(0, u64::saturating_add),
-            needs_confirmation: brokers.iter().any(|it| needs_confirmation(&it.preview)),
+            needs_confirmation: brokers.iter().any(|it| needs_confirmation(&it.report)),
             brokers,
             hidden: Vec::new(),
         }
     }
 
     fn text(&self) -> String {
-        let rows = self.brokers.iter().map(|PreviewRow { broker, preview }| {
+        let rows = self.brokers.iter().map(|OnBroker { broker, report }| {
             [
                 broker.clone(),
-                show(preview.current_millis),
-                show(preview.next_millis),
-                preview.removed_messages.to_string(),
-                preview.kept_messages.to_string(),
+                show(report.current_millis),
+                show(report.next_millis),
+                report.removed_messages.to_string(),
+                report.kept_messages.to_string(),
             ]
         });
         let rows = table(
             ["BROKER", "RETENTION", "NEW RETENTION", "REMOVED", "KEPT"],
             rows,
         );
-        let only_hides = |it: &PreviewRow| it.preview.shortens() && !it.preview.frees_space;
-        let space = if self.brokers.iter().any(only_hides) {
+        let only_hides = |it: RetentionPreview| it.shortens() && !it.frees_space;
+        let space = if self.brokers.iter().any(|it| only_hides(it.report)) {
             "; it only hides messages, and frees no space"
         } else {
             ""

@@ -60,7 +60,7 @@ impl MessageView {
             offset: message.queue_offset.get(),
             tags: message.tags().map(str::to_owned),
             keys: message.keys().map(str::to_owned),
-            body_hex: text.is_none().then(|| hex(&message.body)),
+            body_hex: text.is_none().then(|| hex::encode(&message.body)),
             body: text,
             body_text: from_gbk(&message.body).filter(|_| note.is_none()),
             held: message.held_as(),
@@ -76,14 +76,6 @@ impl MessageView {
             properties: message.properties.iter().cloned().collect(),
         }
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        let _ = write!(text, "{byte:02x}");
-    }
-    text
 }
 
 /// Place, tag, keys and body, separated by tabs, in one line.

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use rmq_admin::text::duration;
 pub(super) use rmq_admin::text::size;
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
-use rmq_types::{Clock as _, SystemClock, Timestamp};
+use rmq_types::{Clock as _, SystemClock};
 
+pub(super) use crate::admin::archive::text::moment;
 use crate::{
     admin::time,
     say::{say, visible},
@@ -19,10 +20,6 @@ pub(super) const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 /// Reads a point in time or an age, in milliseconds since 1970.
 pub(super) fn read_time(text: &str) -> anyhow::Result<i64> {
     Ok(time::parse(text, SystemClock.now())?.millis())
-}
-
-pub(super) fn moment(millis: i64) -> String {
-    time::show(Timestamp::from_millis(millis))
 }
 
 pub(super) fn span(window: ArchiveWindow) -> String {

@@ -16,7 +16,7 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
         .map(|queue| &queue.topic)
         .filter(|topic| !topic.starts_with(system::RETRY_PREFIX))
         .collect();
-    let mut preview = json!({ "topics": topics });
+    let preview = json!({ "topics": topics });
     let plan = |preview: &Value| {
         Plan::new("group.reset", "groups/reset.html", preview).subject(&group.name)
     };
@@ -44,17 +44,16 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
         if let Some(gap) = gaps.first() {
             return Err(Error::caused_by(&gap.reason, gap));
         }
-        check_queue(&topic, queue, moves.first().copied(), to)?;
+        let absent = || Error::not_found(format!("topic {topic} has no queue {queue}"));
+        let planned = moves.first().ok_or_else(absent)?;
+        planned.check(to).map_err(Error::invalid)?;
     }
     let counts = cx
         .admin()
         .count_reset((&name, &topic), &brokers, selects)
         .await?;
-    preview["skipped"] = counts.skipped.into();
-    preview["repeated"] = counts.repeated.into();
-    preview["filter"] = counts.filter.into();
-    preview["estimated"] = counts.estimated.into();
-    preview["broadcasting"] = counts.broadcasting.into();
+    let mut preview = json!(counts);
+    preview["topics"] = json!(topics);
     preview["queueCount"] = moves.len().into();
     preview["queues"] = moves.iter().take(ROWS_MAX).map(|it| row(it)).collect();
     preview["gaps"] = json!(gaps);
@@ -112,24 +111,4 @@ pub(super) fn destination(
             }
         },
     )
-}
-
-/// Fails where the broker would, so that the preview never shows another offset than the one asked for.
-fn check_queue(
-    topic: &TopicName,
-    queue: &Queue,
-    planned: Option<&OffsetMove>,
-    to: ResetTo,
-) -> Result<()> {
-    let planned =
-        planned.ok_or_else(|| Error::not_found(format!("topic {topic} has no queue {queue}")))?;
-    match to {
-        ResetTo::Offset(offset) if u64::try_from(planned.to) != Ok(offset.get()) => {
-            Err(Error::invalid(format!(
-                "offset {offset} is outside queue {queue}; the nearest valid offset is {}",
-                planned.to
-            )))
-        }
-        _ => Ok(()),
-    }
 }

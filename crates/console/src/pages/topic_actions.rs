@@ -1,13 +1,12 @@
 //! Creating, editing and deleting a topic.
 
-use rmq_admin::{
-    LiteExpiry, Part, Remains, Scope, Target, TopicChange, TopicOutcome, TopicSettings,
-};
+use rmq_admin::{LiteExpiry, Part, Remains, Target, TopicChange, TopicOutcome, TopicSettings};
 use rmq_types::{TopicName, limits::QUEUES_MAX};
 use serde_json::json;
 
 use super::{
     change::{Applied, Differences, Shortening, command, confirm_shortening, refuse_owned},
+    retention,
     topic::{Topic, consumers},
 };
 use crate::frame::{Context, Error, Plan, Result};
@@ -101,7 +100,7 @@ pub(super) async fn edit(cx: Context) -> Result<Plan> {
         ..TopicChange::default()
     };
     let owner = cx.owner(|owners| owners.topics.get(topic.name.as_str()));
-    let scope = scope_of(&cx, &topic.name);
+    let scope = retention::scope(&cx, &topic.name);
     let hidden = if change.may_hide() {
         Remains::of_all(&cx.admin().hidden_by(&topic.name, &change, &scope).await?)
     } else {
@@ -150,7 +149,7 @@ pub(super) async fn delete(cx: Context) -> Result<Plan> {
     let topic = Topic::read(&cx).await?;
     let groups = consumers(&cx, topic.name.as_str()).await;
     let owner = cx.owner(|owners| owners.topics.get(topic.name.as_str()));
-    let scope = scope_of(&cx, &topic.name);
+    let scope = retention::scope(&cx, &topic.name);
     let held = cx
         .admin()
         .holdings(Part::Topic(&topic.name), &scope)
@@ -177,11 +176,6 @@ pub(super) async fn delete(cx: Context) -> Result<Plan> {
             applied.add_deletion(&deletion);
             Ok(applied.outcome())
         }))
-}
-
-fn scope_of(cx: &Context, topic: &TopicName) -> Scope {
-    let cluster = cx.cluster().cloned();
-    cluster.map_or_else(|| Scope::Having(topic.clone()), Scope::Cluster)
 }
 
 fn queue_count(cx: &Context, name: &str) -> Result<Option<u32>> {

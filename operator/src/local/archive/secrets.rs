@@ -10,7 +10,6 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use rmq_operator_api::BucketRef;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// The Secrets and ConfigMaps of a manifest, each under its kind and name.
@@ -24,10 +23,7 @@ pub(super) fn provide(
     notes: &mut Vec<String>,
 ) -> Result<BucketFiles, ArchiveError> {
     let (section, dir) = (bucket.section, dir.join("secrets").join(bucket.section));
-    match std::fs::remove_dir_all(&dir) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(unusable(&dir)(error)),
-        _ => {}
-    }
+    rmq_files::if_present(std::fs::remove_dir_all(&dir)).map_err(unusable(&dir))?;
     let write = |path: &Path, text: &str| security::write(path, text).map_err(unusable(&dir));
     let mut files = BucketFiles::default();
     if let Some(name) = bucket.credentials_secret {
@@ -76,10 +72,7 @@ pub(in crate::local) fn provide_old_credentials(
     contents: &Contents,
 ) -> Result<Option<PathBuf>, ArchiveError> {
     let dir = dir.join("secrets").join("migrateFrom");
-    match std::fs::remove_dir_all(&dir) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(unusable(&dir)(error)),
-        _ => {}
-    }
+    rmq_files::if_present(std::fs::remove_dir_all(&dir)).map_err(unusable(&dir))?;
     let Some(name) = secret else {
         return Ok(None);
     };

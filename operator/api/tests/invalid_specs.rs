@@ -5,7 +5,7 @@
 
 mod schema;
 
-use kube_cel::Validator;
+use kube_cel::{CompiledSchema, compile_schema, validate_compiled};
 use rmq_operator_api::crd;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -41,6 +41,12 @@ static SCHEMAS: LazyLock<BTreeMap<String, Value>> = LazyLock::new(|| {
         .collect()
 });
 
+/// Compiling the rules takes much longer than running them.
+static RULES: LazyLock<BTreeMap<&str, CompiledSchema>> = LazyLock::new(|| {
+let kinds = SCHEMAS.iter();
+kinds.map(|(kind, it)| (&**kind, compile_schema(it))).collect()
+});
+
 fn schema_of(kind: &str) -> &'static Value {
     &SCHEMAS[kind]
 }
@@ -65,7 +71,7 @@ fn refusals(kind: &str, name: &str, was: Option<&Value>, spec: &Value) -> Vec<St
         return found;
     }
     let old = was.map(|was| object(schema, name, was));
-    if let Err(errors) = Validator::new().validate(schema, &new, old.as_ref()) {
+    if let Err(errors) = validate_compiled(&RULES[kind], &new, old.as_ref()) {
         found.push(errors.to_string());
     }
     found

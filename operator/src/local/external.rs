@@ -90,9 +90,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_address_where_nobody_is_is_told_with_the_field_and_what_to_do() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let addr = listener.local_addr().unwrap().to_string();
-        drop(listener);
+        let port = rmq_net::ReservedPort::take(([127, 0, 0, 1], 0).into()).unwrap();
+        let addr = port.addr().to_string();
         let error = check(std::slice::from_ref(&addr), &[]).await.unwrap_err();
         let said = error.to_string();
         let wanted = format!("spec.nameServer.externalRef: no NameServer responds at {addr}");

@@ -43,9 +43,8 @@ mod tests {
 
     #[tokio::test]
     async fn nobody_there_is_not_ready() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let addr = listener.local_addr().unwrap();
-        drop(listener);
+        let port = rmq_net::ReservedPort::take(([127, 0, 0, 1], 0).into()).unwrap();
+        let addr = port.addr();
         assert!(
             get(addr, "/readyz")
                 .await

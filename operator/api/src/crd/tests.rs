@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::{defaults, parse_manifest};
-use kube_cel::Validator;
+use kube_cel::{CompiledSchema, compile_schema, validate, validate_compiled};
+use std::sync::LazyLock;
 use serde_json::{Value, json};
 
 /// The committed files, in the order of their names.
@@ -31,6 +32,9 @@ const COMMITTED: [(&str, &str); 7] = [
     ("users.yaml", include_str!("../../../../crds/users.yaml")),
 ];
 
+/// Compiling the rules takes much longer than running them.
+static RULES: LazyLock<CompiledSchema> = LazyLock::new(|| compile_schema(&schema()));
+
 fn schema() -> Value {
     let version = rocketmq_cluster().spec.versions.remove(0);
     serde_json::to_value(version.schema.and_then(|s| s.open_api_v3_schema)).unwrap()
@@ -45,12 +49,12 @@ fn cluster(name: &str, spec: &str) -> Value {
 }
 
 fn create(name: &str, spec: &str) -> String {
-    outcome(Validator::new().validate(&schema(), &cluster(name, spec), None))
+    outcome(validate_compiled(&RULES, &cluster(name, spec), None))
 }
 
 fn update(old: &str, new: &str) -> String {
     let (old, new) = (cluster("a", old), cluster("a", new));
-    outcome(Validator::new().validate(&schema(), &new, Some(&old)))
+    outcome(validate_compiled(&RULES, &new, Some(&old)))
 }
 
 fn outcome<E: std::fmt::Display>(result: Result<(), E>) -> String {
@@ -271,7 +275,7 @@ fn a_lite_setting_without_the_type_or_mode_that_it_needs_is_refused() {
         let version = definition.as_mut().unwrap().spec.versions.remove(0);
         let schema = serde_json::to_value(version.schema.unwrap().open_api_v3_schema).unwrap();
         let object = json!({"metadata": {"name": "a"}, "spec": spec});
-        outcome(Validator::new().validate(&schema, &object, None))
+        outcome(validate(&schema, &object, None))
     };
     let topic = |kind: &str| {
         let spec = json!({"cluster": "c", "type": kind, "liteTopicExpiry": "1h"});

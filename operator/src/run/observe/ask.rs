@@ -301,9 +301,8 @@ mod tests {
 
     #[tokio::test]
     async fn what_was_not_answered_is_asked_once_more_and_a_refusal_is_not() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        drop(listener);
+        let port = rmq_net::ReservedPort::take(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = port.addr().to_string();
         let admin = crate::run::runtime::admin::client(
             std::slice::from_ref(&address),
             None,
@@ -335,9 +334,8 @@ mod tests {
 
     #[tokio::test]
     async fn nobody_there_is_unknown_with_the_reason_and_holds_up_nobody() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        drop(listener);
+        let port = rmq_net::ReservedPort::take(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = port.addr().to_string();
         let admin = crate::run::runtime::admin::client(
             std::slice::from_ref(&address),
             None,

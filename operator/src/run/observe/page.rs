@@ -55,9 +55,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_page_that_is_not_there_is_a_risk() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        drop(listener);
+        let port = rmq_net::ReservedPort::take(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = port.addr().to_string();
         assert_eq!(risks(&address).await, [Risk::NoAnswer]);
     }
 }

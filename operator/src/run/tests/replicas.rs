@@ -105,20 +105,6 @@ async fn page(listener: TcpListener) {
     }
 }
 
-/// One free port at 127.0.0.1 and at each of [`HOSTS`].
-async fn bind() -> (u16, Vec<TcpListener>) {
-    for _ in 0..20 {
-        let mut all = vec![TcpListener::bind("127.0.0.1:0").await.unwrap()];
-        let port = all[0].local_addr().unwrap().port();
-        for host in HOSTS {
-            all.extend(TcpListener::bind((host, port)).await);
-        }
-        if all.len() > HOSTS.len() {
-            return (port, all);
-        }
-    }
-    panic!("no port is free at all of {HOSTS:?}");
-}
 
 #[derive(Clone)]
 struct Scene {
@@ -134,7 +120,7 @@ struct Scene {
 impl Scene {
     async fn running() -> Self {
         let (answering, mut listeners) = (Arc::<Mutex<Group>>::default(), JoinSet::new());
-        let ((port, sockets), (page_port, pages)) = (bind().await, bind().await);
+        let ((port, sockets), (page_port, pages)) = (brokers::bind(&HOSTS).await, brokers::bind(&HOSTS).await);
         for (at, (socket, health)) in sockets.into_iter().zip(pages).enumerate() {
             let group = Arc::clone(&answering);
             let reply: Reply =

@@ -48,10 +48,8 @@ pub fn limit() -> Duration {
 
 /// Awaits `work`, and fails the test if it does not end within the [`limit`].
 pub async fn soon<T>(work: impl Future<Output = T>) -> T {
-    match tokio::time::timeout(limit(), work).await {
-        Ok(value) => value,
-        Err(_) => panic!("no result within {:?}", limit()),
-    }
+    let outcome = tokio::time::timeout(limit(), work).await;
+    outcome.unwrap_or_else(|_| panic!("no result within {:?}", limit()))
 }
 
 /// Checks until the condition holds, and fails the test if it does not within the [`limit`].
@@ -66,10 +64,8 @@ pub async fn eventually<A: Attempt>(what: &str, mut check: impl AsyncFnMut() -> 
             pause = LONGEST_PAUSE.min(pause * 2);
         }
     };
-    match tokio::time::timeout(limit(), attempts).await {
-        Ok(value) => value,
-        Err(_) => panic!("not within {:?}: {what}", limit()),
-    }
+    let outcome = tokio::time::timeout(limit(), attempts).await;
+    outcome.unwrap_or_else(|_| panic!("not within {:?}: {what}", limit()))
 }
 
 /// The same wait for code without a runtime.

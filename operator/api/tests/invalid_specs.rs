@@ -43,8 +43,10 @@ static SCHEMAS: LazyLock<BTreeMap<String, Value>> = LazyLock::new(|| {
 
 /// Compiling the rules takes much longer than running them.
 static RULES: LazyLock<BTreeMap<&str, CompiledSchema>> = LazyLock::new(|| {
-let kinds = SCHEMAS.iter();
-kinds.map(|(kind, it)| (&**kind, compile_schema(it))).collect()
+    let kinds = SCHEMAS.iter();
+    kinds
+        .map(|(kind, it)| (&**kind, compile_schema(it)))
+        .collect()
 });
 
 fn schema_of(kind: &str) -> &'static Value {

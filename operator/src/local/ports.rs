@@ -180,9 +180,9 @@ mod tests {
     #[test]
     fn all_taken_ports_are_told_at_once_with_role_purpose_and_holder() {
         // Reserved, so that no other test gets them once they are closed.
-let reserved = [0, 1].map(|_| rmq_net::ReservedPort::take(local(0)).unwrap());
-let ports = reserved.each_ref().map(rmq_net::ReservedPort::addr);
-let held = ports.map(|addr| TcpListener::bind(addr).unwrap());
+        let reserved = [0, 1].map(|_| rmq_net::ReservedPort::take(local(0)).unwrap());
+        let ports = reserved.each_ref().map(rmq_net::ReservedPort::addr);
+        let held = ports.map(|addr| TcpListener::bind(addr).unwrap());
         let plan = plan(
             process(Role::NameServer, ports[0], ports[1]),
             process(Role::Broker, local(0), local(0)),

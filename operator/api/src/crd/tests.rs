@@ -3,8 +3,8 @@
 use super::*;
 use crate::{defaults, parse_manifest};
 use kube_cel::{CompiledSchema, compile_schema, validate, validate_compiled};
-use std::sync::LazyLock;
 use serde_json::{Value, json};
+use std::sync::LazyLock;
 
 /// The committed files, in the order of their names.
 const COMMITTED: [(&str, &str); 7] = [

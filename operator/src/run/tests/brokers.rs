@@ -167,12 +167,15 @@ pub(super) async fn talk(mut stream: impl Transport, reply: Reply) -> std::io::R
 
 /// Listeners on one free port: at 127.0.0.1, and then at each of `hosts`.
 pub(super) async fn bind(hosts: &[&str]) -> (u16, Vec<TcpListener>) {
-rmq_testing::eventually("a port is free at all hosts", async || {
-let mut all = vec![TcpListener::bind("127.0.0.1:0").await.unwrap()];
-let port = all[0].local_addr().unwrap().port();
-for host in hosts { all.push(TcpListener::bind((*host, port)).await.ok()?); }
-Some((port, all))
-}).await
+    rmq_testing::eventually("a port is free at all hosts", async || {
+        let mut all = vec![TcpListener::bind("127.0.0.1:0").await.unwrap()];
+        let port = all[0].local_addr().unwrap().port();
+        for host in hosts {
+            all.push(TcpListener::bind((*host, port)).await.ok()?);
+        }
+        Some((port, all))
+    })
+    .await
 }
 
 #[derive(Clone)]
@@ -189,8 +192,8 @@ impl Scene {
     pub(super) async fn new(listener: &str) -> Self {
         let (answering, mut listeners) = (Answering::default(), JoinSet::new());
         let (port, sockets) = bind(&HOSTS).await;
-for (socket, broker) in sockets.into_iter().zip([None, Some(0), Some(1)]) {
-listeners.spawn(listen(socket, reply(&answering, broker)));
+        for (socket, broker) in sockets.into_iter().zip([None, Some(0), Some(1)]) {
+            listeners.spawn(listen(socket, reply(&answering, broker)));
         }
         let mut world = World::new();
         world.edit(&json!({

@@ -105,7 +105,6 @@ async fn page(listener: TcpListener) {
     }
 }
 
-
 #[derive(Clone)]
 struct Scene {
     world: World,
@@ -120,7 +119,8 @@ struct Scene {
 impl Scene {
     async fn running() -> Self {
         let (answering, mut listeners) = (Arc::<Mutex<Group>>::default(), JoinSet::new());
-        let ((port, sockets), (page_port, pages)) = (brokers::bind(&HOSTS).await, brokers::bind(&HOSTS).await);
+        let ((port, sockets), (page_port, pages)) =
+            (brokers::bind(&HOSTS).await, brokers::bind(&HOSTS).await);
         for (at, (socket, health)) in sockets.into_iter().zip(pages).enumerate() {
             let group = Arc::clone(&answering);
             let reply: Reply =

@@ -191,7 +191,6 @@ fn broker_data(cluster: &str, broker_name: String, addr: Option<&String>) -> Bro
 /// A NameServer and its brokers.
 pub(crate) struct Cluster {
     pub name_server: Arc<NameServer>,
-    pub asked: Arc<Mutex<Vec<i32>>>,
     pub members: Vec<Member>,
     addr: String,
     _listener: Listener,
@@ -203,12 +202,10 @@ impl Cluster {
     pub(crate) fn start(names: &[&str]) -> Self {
         let io = IoThreads::start(1, "fake-io").unwrap();
         let name_server = Arc::new(NameServer::default());
-        let asked = Arc::default();
-        let listener = listen(&io, &name_server, &asked);
+        let listener = listen(&io, &name_server, &Arc::default());
         let addr = listener.local_addr().to_string();
         let mut cluster = Self {
             name_server,
-            asked,
             members: Vec::new(),
             addr,
             _listener: listener,

@@ -179,11 +179,11 @@ impl Memory {
             return true;
         };
         let is_theirs = |it: &Address| it.is(&theirs.url, &theirs.endpoint);
-        if is_theirs(own) {
-            self.former.clone_from(&master.former);
+        // A master that was upgraded during a move may not have heard of it.
+if is_theirs(own) && master.found_at >= self.found_at { self.former.clone_from(&master.former);
             self.moved_from.clone_from(&master.moved_from);
             self.found_at = master.found_at;
-        } else if !self.former.iter().any(is_theirs) {
+        } else if !is_theirs(own) && !self.former.iter().any(is_theirs) {
             self.former.insert(0, theirs.clone());
         }
         is_theirs(own)

@@ -173,7 +173,10 @@ impl Subsystem for Archive {
         self.table.save().and(self.branches.save())
     }
 
-    fn settings_changed(&self) {
+    /// A member that was upgraded has skipped what the group remembers.
+fn members_changed(&self) { if !self.table.memory().former.is_empty() { self.table.announce(); } }
+
+fn settings_changed(&self) {
         self.table.follow_settings();
     }
 

@@ -16,7 +16,7 @@ use super::{
     tenure::{Tenure, stored_at},
     watched::Watched,
 };
-use crate::shared::Shared;
+use crate::shared::{Capability, Shared};
 
 /// After a failed search for history that the folder does not know of.
 const SEARCH_RETRY: Duration = Duration::from_mins(10);
@@ -172,7 +172,12 @@ impl<'a> Takeover<'a> {
         let former = table.memory().former.into_iter().next();
         let name = former.map_or(origin.place.incarnation, |it| it.url);
         let is_restore = table.origin().is_some();
-        let accepts_loss = settings.gives_up(&name) || (is_restore && settings.restore_accept_gaps);
+        // An older successor would end a copy that has begun, and the rest would never be looked for again.
+if !is_restore && !self.is_claimed && let Err(failure) = shared.role.require(Capability::SafeChanges) {
+ let message = format!("cannot copy from {name} yet: {}", failure.remark);
+ return Err(("OlderMember", message));
+}
+let accepts_loss = settings.gives_up(&name) || (is_restore && settings.restore_accept_gaps);
         writer.accept_damage(accepts_loss || settings.skip_damaged_records);
         self.is_claimed |= settings.gives_up(&name);
         match self.copy_claimed(storage, writer).await {

@@ -7,15 +7,17 @@
 //! used the name here since. The absence of a name elsewhere deletes nothing.
 
 use std::{
-    collections::BTreeSet,
+    collections::BTreeSet, ops::Range,
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::Arc,
     time::Duration,
 };
 
 use futures::future::join_all;
 use parking_lot::Mutex;
-use rmq_protocol::header::DELETED_EVERYWHERE_AT;
+use rmq_protocol::{body::HoldingKind, header::DELETED_EVERYWHERE_AT, message::properties::{self, names}};
+use rmq_store::Boundary;
+use rmq_types::{Timestamp, system::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC}};
 use rmq_requests::peer::GET_DELETION_TABLE;
 use serde::{Deserialize, Serialize};
 use tokio::{sync::Notify, time::timeout};
@@ -29,7 +31,7 @@ use crate::{
     files::{LoadError, PersistError, read_json, write_json},
     metadata::{ConfigTable, Row},
     shared::{
-        Answer, Call, Failure, OptionalTable, Promotion, Shared, Subsystem, change_log, success,
+        Answer, Call, Failure, OptionalTable, Promotion, Shared, Subsystem, Tally, Capability, change_log, success,
     },
 };
 
@@ -38,6 +40,8 @@ const PAUSE: Duration = Duration::from_secs(10);
 const SOON: Duration = Duration::from_millis(100);
 /// A serial that is further ahead would hide the later deletions of its name for too long.
 const AHEAD_MILLIS_MAX: i64 = 86_400_000;
+/// The time of a folder that has not joined.
+const NEVER: i64 = i64::MAX;
 
 /// Deletes on this master. Waits for the disk and the replicas.
 pub(crate) type Delete = fn(&Arc<Shared>, Subject<'_>) -> Result<(), Failure>;
@@ -64,11 +68,13 @@ pub(crate) struct Deletions {
     table: ConfigTable<Row<Record>>,
     delete: Delete,
     joined_file: PathBuf,
-    joined_at: OnceLock<i64>,
+    joined_at: Mutex<i64>,
+    /// The times of the deletions that a restore of this folder should have had.
+    restored: Range<i64>,
     heard: Mutex<Heard>,
     /// Held from a deletion until it is recorded.
     deleting: Mutex<()>,
-    promoted: Notify,
+    woken: Notify,
 }
 
 impl Deletions {
@@ -84,15 +90,13 @@ impl Deletions {
         let joined = joined.ok().flatten().filter(|it| {
             it.cluster == shared.identity.cluster.as_str() && !shared.role.is_migrating()
         });
-        Ok(Self {
-            shared,
-            table,
+        Ok(Self { restored: crate::restore::missed_times(&shared.settings.get()), shared, table,
             delete,
             joined_file,
-            joined_at: joined.map_or_else(OnceLock::new, |it| it.at.into()),
+            joined_at: joined.map_or(NEVER, |it| it.at).into(),
             heard: Mutex::default(),
             deleting: Mutex::default(),
-            promoted: Notify::new(),
+            woken: Notify::new(),
         })
     }
 
@@ -138,7 +142,7 @@ impl Deletions {
 
     /// Must end before the broker serves or runs its timers. Afterwards, what is due is deleted or withheld.
     pub(crate) async fn before_serving(self: &Arc<Self>) {
-        if self.joined_at.get().is_some() {
+        if *self.joined_at.lock() != NEVER || !self.restored.is_empty() {
             self.hear().await;
         }
         on_worker(self, "catch up with deletions", Self::settle).await;
@@ -159,8 +163,8 @@ impl Deletions {
                 heard.records.is_none() || (!heard.due.is_empty() && !led)
             };
             let pause = if is_early { retry } else { PAUSE };
-            let is_promoted = timeout(pause, self.promoted.notified()).await.is_ok();
-            retry = if is_promoted {
+            let is_woken = timeout(pause, self.woken.notified()).await.is_ok();
+            retry = if is_woken {
                 SOON
             } else {
                 PAUSE.min(retry + retry / 4)
@@ -243,17 +247,20 @@ impl Deletions {
         super::store(&self.shared, &self.table, merged(self.table.rows(), news))
     }
 
+    /// An older master deletes without a record, so another group's record would delete the name's next use here.
+    /// A folder therefore joins again when the last such member is gone.
     fn join(&self) -> Result<(), PersistError> {
-        let shared = &self.shared;
-        if self.joined_at.get().is_none()
-            && !shared.role.is_migrating()
-            && !Server::all(shared).is_empty()
-        {
-            let (cluster, at) = (shared.identity.cluster.to_string(), shared.now().millis());
-            let text = serde_json::json!(Joined { cluster, at }).to_string();
-            write_json(&self.joined_file, text.as_bytes())?;
-            let _ = self.joined_at.set(at);
-        }
+        let (shared, has_joined) = (&self.shared, *self.joined_at.lock() != NEVER);
+        let at = match (has_joined, shared.role.require(Capability::SafeChanges)) {
+            (true, Err(_)) => NEVER,
+            (false, Ok(())) if !shared.role.is_migrating() && !Server::all(shared).is_empty() => shared.now().millis(),
+            _ => return Ok(()),
+        };
+        let cluster = shared.identity.cluster.to_string();
+        let text = serde_json::json!(Joined { cluster, at }).to_string();
+        write_json(&self.joined_file, text.as_bytes())?;
+        *self.joined_at.lock() = at;
+        self.heard.lock().due.clear();
         Ok(())
     }
 
@@ -280,9 +287,7 @@ impl Deletions {
     }
 
     fn is_due(&self, key: &str, deleted_at: i64) -> bool {
-        self.joined_at
-            .get()
-            .is_some_and(|joined| *joined <= deleted_at)
+        (*self.joined_at.lock() <= deleted_at || self.restored.contains(&deleted_at))
             && Subject::of(key).is_some_and(|it| self.holds(it) && !self.is_used(it, deleted_at))
     }
 
@@ -308,19 +313,40 @@ impl Deletions {
             && !shared.volume_reaches_back_to(since)
     }
 
-    fn is_used(&self, subject: Subject<'_>, since: i64) -> bool {
+    /// The queues whose last message was stored after `since`, or cannot be read and so may have been.
+    fn queues_used(&self, topic: &str, since: i64) -> Vec<(u32, Range<i64>)> {
         let store = &self.shared.store;
+        let used = store.queues(topic).into_iter().filter_map(|id| {
+            let end = store.next_queue_offset(topic, id)?;
+            let (last, since) = (store.store_time_of(topic, id, end - 1), Timestamp::from_millis(since));
+            let is_used = store.min_queue_offset(topic, id).unwrap_or(0) < end && last.is_none_or(|at| at > since);
+            let first = || store.offset_by_time(topic, id, since, Boundary::Lower);
+            is_used.then(|| (id, first().unwrap_or(0)..end))
+        });
+        used.collect()
+    }
+
+    /// Whether a message for `topic` was held back after `since`. A replica has no index of those, so they are read.
+    fn has_waiting(&self, topic: &str, since: i64) -> bool {
+        let (mut tally, kind) = (Tally::new(Some(topic), 0..0), HoldingKind::Other);
+        for system in [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC] {
+            for (id, offsets) in self.queues_used(system, since) {
+                tally.read(&self.shared, kind, (system, id, offsets), |tally, it| {
+                    let real = properties::get_str(it.properties, names::REAL_TOPIC);
+                    tally.add(kind, real.unwrap_or(""), None, (it.stored_at > since).into());
+                });
+            }
+        }
+        !tally.finish().items.is_empty()
+    }
+
+    fn is_used(&self, subject: Subject<'_>, since: i64) -> bool {
         match subject {
-            Subject::Topic(name) if self.may_have_archived(name, since) => true,
-            Subject::Topic(name) => store.queues(name).into_iter().any(|queue| {
-                let end = store.next_queue_offset(name, queue).unwrap_or(0);
-                let is_empty = store.min_queue_offset(name, queue).unwrap_or(0) >= end;
-                // A message that cannot be read may be a later one.
-                !is_empty
-                    && store
-                        .store_time_of(name, queue, end - 1)
-                        .is_none_or(|at| at.millis() > since)
-            }),
+            Subject::Topic(name) => {
+                self.may_have_archived(name, since)
+                    || !self.queues_used(name, since).is_empty()
+                    || self.has_waiting(name, since)
+            }
             Subject::Group(name) | Subject::GroupWithOffsets(name) => {
                 !self.shared.sessions.consumers().client_ids(name).is_empty()
             }
@@ -351,9 +377,11 @@ impl Subsystem for Deletions {
             .peers
             .registrar
             .hold(!due.is_empty() && !self.shared.role.is_sealed());
-        self.promoted.notify_one();
+        self.woken.notify_one();
         Ok(())
     }
+
+    fn members_changed(&self) { self.woken.notify_one(); }
 
     fn demote(&self) {
         self.shared.peers.registrar.hold(false);

@@ -15,7 +15,7 @@ use rmq_protocol::{
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use crate::shared::{Capability, Replication, RoleState, Shared};
+use crate::shared::{Capability, Replication, Shared};
 
 const PAUSE: Duration = Duration::from_secs(1);
 const RESPONSE_MAX: Duration = Duration::from_secs(5);
@@ -31,7 +31,7 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
         let members = replication.other_addresses();
         missing.retain(|address, _| members.contains(address));
         trusted.retain(|address| round > 0 && members.contains(address));
-        publish(&shared.role, &missing);
+        publish(&shared, &missing);
         // All at once, so that a member that does not respond delays no other.
         let mut asked = JoinSet::new();
         for address in members.into_iter().filter(|it| !trusted.contains(it)) {
@@ -44,7 +44,7 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
                         trusted.insert(address.clone());
                     }
                     missing.insert(address, lacks);
-                    publish(&shared.role, &missing);
+                    publish(&shared, &missing);
                 }
             }
             sleep(PAUSE).await;
@@ -59,10 +59,10 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
     }
 }
 
-fn publish(role: &RoleState, missing: &BTreeMap<String, Vec<Capability>>) {
+fn publish(shared: &Shared, missing: &BTreeMap<String, Vec<Capability>>) {
     let all = missing.values().flatten().copied();
-    role.capabilities().set_missing(all);
-    role.capabilities().set_reported(missing.len());
+    if shared.role.capabilities().set_missing(all) { shared.each_subsystem(|it| it.members_changed()); }
+shared.role.capabilities().set_reported(missing.len());
 }
 
 async fn ask(shared: Arc<Shared>, address: String) -> Option<(String, Vec<Capability>)> {
@@ -81,8 +81,9 @@ fn missing_in(runtime: &KvTable) -> Vec<Capability> {
         // A Java broker reports neither key. It keeps users of its own.
         None => "timers,transactions,users",
     };
-    Capability::ALL
-        .into_iter()
+    // The first builds of this release have that capability and do not list it.
+let is_first = runtime.table.get("rmqVersion").is_some_and(|it| it == "0.3.0");
+Capability::ALL.into_iter().filter(|one| !(is_first && *one == Capability::SafeChanges))
         .filter(|one| !listed.split(',').any(|name| name == one.name()))
         .collect()
 }
@@ -93,6 +94,16 @@ mod tests {
     use crate::shared::Capabilities;
 
     #[test]
+fn a_release_that_makes_changes_safely_need_not_say_so() {
+ for (version, listed, lacks) in [("0.2.0", "", true), ("0.3.0", "", false), ("0.4.0", "safeChanges", false)] {
+  let rows = [("rmqVersion", version), ("capabilities", listed)];
+  let table = rows.map(|(key, it)| (key.to_owned(), it.to_owned())).into();
+  let missing = missing_in(&KvTable { table });
+  assert_eq!(missing.contains(&Capability::SafeChanges), lacks, "{version}");
+ }
+}
+
+#[test]
     fn an_older_member_blocks_a_feature_and_a_java_member_does_not() {
         let capabilities = Capabilities::default();
         for (key, value, allowed) in [

@@ -30,6 +30,9 @@ pub(super) struct Filling {
     pub(super) filled: Vec<ArchiveGap>,
     /// When the source last wrote its catalogue.
     pub(super) source_written_at: i64,
+    /// When any group of the source last did.
+    #[serde(default)]
+    pub(super) cluster_written_at: Option<i64>,
 }
 
 impl Filling {
@@ -44,7 +47,7 @@ impl Filling {
             holds_until: None,
             base: None,
             filled: Vec::new(),
-            source_written_at: 0,
+            source_written_at: 0, cluster_written_at: None,
         }
     }
 

@@ -3,7 +3,7 @@
 //! **Invariant:** a marker that cannot be read keeps the broker from starting, because the log beside it may be
 //! incomplete.
 
-use std::path::Path;
+use std::{ops::Range, path::Path};
 
 use rmq_archive::Origin;
 use rmq_protocol::body::RestoreStatus;
@@ -18,6 +18,7 @@ use crate::{
 pub(super) const FILE: &str = "restore.json";
 /// Beside the marker, whose form earlier releases must still read.
 const ORIGIN_FILE: &str = "restoreOrigin.json";
+const MISSED_FILE: &str = "restoreMissed.json";
 
 /// The content of the file.
 #[derive(Debug, Serialize, Deserialize)]
@@ -53,8 +54,18 @@ fn save(path: &Path, content: &impl Serialize) -> Result<(), RestoreError> {
     saved.map_err(RestoreError::io("write", path))
 }
 
-pub(super) fn save_origin(root: &Path, origin: &Origin) -> Result<(), RestoreError> {
+pub(super) fn save_origin(root: &Path, origin: &Origin, missed: &Range<i64>) -> Result<(), RestoreError> {
+    save(&root.join(MISSED_FILE), &(&origin.place.cluster, missed))?;
     save(&root.join(ORIGIN_FILE), origin)
+}
+
+/// From the restored snapshot to the restored moment of the cluster: the group may have been away then. Reads a file.
+pub(crate) fn missed_times(settings: &Settings) -> Range<i64> {
+    let path = Path::new(&settings.store_path_root_dir).join(MISSED_FILE);
+    match read_json(&path, |text| serde_json::from_slice::<(String, _)>(text)) {
+        Ok(Some((cluster, missed))) if cluster == settings.broker_cluster_name => missed,
+        _ => 0..0,
+    }
 }
 
 /// Where the messages are that precede the log which was restored into this broker's folder. Reads a file.

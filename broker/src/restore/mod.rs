@@ -37,7 +37,7 @@ mod start;
 
 pub use error::RestoreError;
 pub use marker::restored_from;
-pub(crate) use marker::{origin, took_over};
+pub(crate) use marker::{missed_times, origin, took_over};
 pub use offline::RestoreOptions;
 pub(crate) use offline::into_folder;
 pub use progress::Progress;

@@ -3,7 +3,7 @@
 //! **Invariant:** a feature is refused while a member's last report lacks it. A member that has never responded
 //! blocks nothing, because an outage of one member must not stop sends.
 
-use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
 use rmq_protocol::remoting::response_code;
 use tokio::sync::Notify;
@@ -24,20 +24,21 @@ pub(crate) enum Capability {
     Quotas,
     /// Light queues, lite topics and their offsets.
     LightQueues,
+    /// Records of deletions, copies of history from a former archive, and the mark before a cut-over's fence.
+    SafeChanges,
 }
 
 impl Capability {
     /// The key of the runtime table that lists a broker's capabilities, separated by commas.
     pub(crate) const KEY: &str = "capabilities";
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Timers,
         Self::Transactions,
         Self::Users,
         Self::Archive,
         Self::Retention,
         Self::Quotas,
-        Self::LightQueues,
-    ];
+        Self::LightQueues, Self::SafeChanges];
 
     /// Those that a broker with these settings has, and expects of the other members.
     pub(crate) fn of(settings: &Settings) -> Vec<Self> {
@@ -53,11 +54,11 @@ impl Capability {
             Self::Archive => "archive",
             Self::Retention => "retention",
             Self::Quotas => "quotas",
-            Self::LightQueues => "lightQueues",
+            Self::LightQueues => "lightQueues", Self::SafeChanges => "safeChanges",
         }
     }
 
-    const fn bit(self) -> u8 {
+    const fn bit(self) -> u32 {
         1 << self as u8
     }
 }
@@ -65,7 +66,7 @@ impl Capability {
 /// What other members lack.
 #[derive(Debug, Default)]
 pub(crate) struct Capabilities {
-    missing: AtomicU8,
+    missing: AtomicU32,
     /// The members whose reports that is based on.
     reported: AtomicUsize,
     /// A replica has connected. It may have restarted with another release, so all members are asked again.
@@ -73,11 +74,10 @@ pub(crate) struct Capabilities {
 }
 
 impl Capabilities {
-    pub(crate) fn set_missing(&self, missing: impl Iterator<Item = Capability>) {
-        self.missing.store(
-            missing.fold(0, |bits, one| bits | one.bit()),
-            Ordering::Relaxed,
-        );
+    /// Returns whether that is news.
+    pub(crate) fn set_missing(&self, missing: impl Iterator<Item = Capability>) -> bool {
+        let bits = missing.fold(0, |bits, one| bits | one.bit());
+        self.missing.swap(bits, Ordering::Relaxed) != bits
     }
 
     /// Must follow [`Self::set_missing`].

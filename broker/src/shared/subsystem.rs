@@ -70,6 +70,9 @@ pub(crate) trait Subsystem: Send + Sync {
     /// A client's connection has ended.
     fn connection_closed(&self, _connection: u64) {}
 
+    /// Another member has gained or lost a capability.
+    fn members_changed(&self) {}
+
     /// Settings were changed over the wire.
     fn settings_changed(&self) {}
 

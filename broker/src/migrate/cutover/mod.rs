@@ -48,7 +48,7 @@ use rmq_protocol::{
 use tokio::{sync::mpsc, time::Instant};
 
 use super::follow::{Follower, Problem, Stage};
-use crate::shared::{Failure, Shared};
+use crate::shared::{Capability, Failure, Shared};
 use machine::{Action, Machine, Seen};
 use own::Offsets;
 use record::Record;
@@ -280,6 +280,8 @@ impl CutOvers {
     }
 
     async fn plan(&self, wanted: &CutOver) -> Result<Record, Failure> {
+// An older successor would trust the progress that the old master claims behind its fence.
+self.shared.role.require(Capability::SafeChanges)?;
         let progress = self.follower.progress();
         if let Some(problem) = progress.problem {
             return Err(not_yet(format!("the copy is stuck: {}", problem.message)));

@@ -5,7 +5,8 @@
 use std::time::{Duration, Instant};
 
 use rmq_archive::{ArchiveError, Checker, Head, StorageFault, Writer, format_time};
-use rmq_protocol::body::{ArchiveProblem, ArchiveStatus};
+use futures::future::join_all;
+use rmq_protocol::{body::{ArchiveProblem, ArchiveStatus}, header::GET_ARCHIVE_STATUS, remoting::Command};
 use rmq_store::LogCopy;
 use rmq_types::CommitLogOffset;
 
@@ -15,6 +16,7 @@ use crate::metrics::Page;
 const RETRY: Duration = Duration::from_secs(15);
 /// A reader's failure is reported for this long after its last attempt.
 const READ_PROBLEM_MILLIS: i64 = 60_000;
+const REPLICAS_EVERY: Duration = Duration::from_secs(3);
 const HOUR_MILLIS: i64 = 3_600_000;
 
 /// The checks of one writer.
@@ -124,6 +126,29 @@ impl Checking {
     }
 }
 
+impl Archive {
+    /// Tools ask only the master, so it reports the failed reads of its replicas too. Never returns.
+    pub(super) async fn watch_replicas(&self) {
+        loop {
+            tokio::time::sleep(REPLICAS_EVERY).await;
+            let others = self.shared.role.member().map(|it| it.other_addresses());
+            // The connections to peers must not come to depend on this thread.
+            let workers = self.shared.process.workers.handle();
+            let ask = |it| workers.spawn(read_problem_at(self.shared.peers.client.clone(), it));
+            let found = join_all(others.into_iter().flatten().map(ask)).await;
+            self.findings.lock().replica_problem = found.into_iter().flatten().flatten().next();
+        }
+    }
+}
+
+async fn read_problem_at(peers: rmq_net::Client, address: String) -> Option<ArchiveProblem> {
+    let response = peers.call(&address, Command::request(GET_ARCHIVE_STATUS), RETRY);
+    let status = ArchiveStatus::from_json(&response.await.ok()?.body).ok()?;
+    let mut problem = status.read_problem.filter(|_| !status.is_uploading)?;
+    problem.message = format!("on the replica {address}, {}", problem.message);
+    Some(problem)
+}
+
 /// What checks and readers have found.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
@@ -132,6 +157,7 @@ pub(super) struct Findings {
     loss: Option<ArchiveProblem>,
     failure: Option<ArchiveProblem>,
     read_problem: Option<ArchiveProblem>,
+replica_problem: Option<ArchiveProblem>,
     /// When a read last failed, and the key of its block; `None` for a lookup.
     failed_read: (i64, Option<String>),
     /// When a reader last asked for a pass.
@@ -205,7 +231,7 @@ impl Findings {
     }
 
     pub(super) fn add_to(&self, status: &mut ArchiveStatus, now: i64) {
-        status.read_problem = self.read_problem(now);
+        status.read_problem = self.read_problem(now).or(self.replica_problem.clone());
         if status.is_uploading {
             (status.checked_at, status.repaired_at) = (self.checked_at, self.repaired_at);
             status.check_problem = self.loss.clone().or_else(|| self.failure.clone());

@@ -10,7 +10,7 @@ use rmq_protocol::retention::Retention;
 use rmq_types::system::is_system_topic;
 use serde::{Deserialize, Serialize};
 
-use super::table::Progress;
+use super::{left::LeftGroup, table::Progress};
 use crate::{
     config::Settings,
     shared::{Shared, retention},
@@ -50,6 +50,9 @@ pub(super) struct Memory {
     pub(super) moved_from: Option<String>,
     /// When a master last published history that it had found.
     pub(super) found_at: i64,
+/// The other groups that still need an earlier archive.
+#[serde(skip_serializing_if = "BTreeMap::is_empty")]
+pub(super) left: BTreeMap<String, LeftGroup>,
 }
 
 impl Address {
@@ -68,7 +71,7 @@ impl Address {
         self.url == url.trim().trim_end_matches('/') && self.endpoint == endpoint
     }
 
-    fn bucket(&self) -> BucketSettings {
+    pub(super) fn bucket(&self) -> BucketSettings {
         BucketSettings {
             url: self.url.clone(),
             endpoint: self.endpoint.clone(),
@@ -182,7 +185,8 @@ impl Memory {
         // A master that was upgraded during a move may not have heard of it.
 if is_theirs(own) && master.found_at >= self.found_at { self.former.clone_from(&master.former);
             self.moved_from.clone_from(&master.moved_from);
-            self.found_at = master.found_at;
+            self.left.clone_from(&master.left);
+self.found_at = master.found_at;
         } else if !is_theirs(own) && !self.former.iter().any(is_theirs) {
             self.former.insert(0, theirs.clone());
         }

@@ -7,6 +7,7 @@
 //! | `compaction` | what the compactor keeps, and its rate |
 //! | `memory` | the archives that this folder has used, and the start without one |
 //! | `takeover` | finding and copying the history that another archive, incarnation or line holds |
+//! | `left` | the other groups that still need an archive which this one has left |
 //! | `holdings` | history that may still exist where the group cannot count it |
 //! | `checking` | checks of the bucket, uploads of what it has lost, and what checks and readers have found |
 //! | `watched` | the bucket, with each request counted and timed |
@@ -44,6 +45,7 @@ mod branches;
 mod checking;
 mod compaction;
 mod holdings;
+mod left;
 mod memory;
 mod read;
 mod report;
@@ -132,6 +134,7 @@ impl Archive {
             tokio::select! {
                 biased;
                 () = tenure.tend() => {}
+                () = self.watch_replicas() => {}
                 () = Box::pin(Uploader::new(self, &tenure).run()) => {}
             }
             self.reports.end_tenure();

@@ -348,7 +348,7 @@ impl Archive {
             archived_offset: archived,
             behind_bytes: confirmed(shared).saturating_sub(archived.max(min)),
             behind_millis: since.map_or(0, |since| (now - since).max(0).unsigned_abs()),
-            is_uploading: true,
+            is_uploading: true, notes: self.notes(),
             problem,
             seal: match (progress.is_sealed, status.seal) {
                 (false, _) => SealState::Open,

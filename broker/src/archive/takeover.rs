@@ -45,6 +45,8 @@ pub(super) struct Takeover<'a> {
     /// Dropped after a failure, so that the credentials are read again.
     others: Option<Vec<Bucket>>,
     search_due: Option<Instant>,
+/// When the groups that have not moved were last looked for, and the pause after that.
+tracked: Option<(Instant, Duration)>,
     /// Every topic that the origin retains has a retention here.
     is_claimed: bool,
     /// Readers must open the next head.
@@ -57,7 +59,7 @@ impl<'a> Takeover<'a> {
             archive,
             tenure,
             others: None,
-            search_due: None,
+            search_due: None, tracked: None,
             is_claimed: false,
             has_news: false,
         }
@@ -76,6 +78,7 @@ impl<'a> Takeover<'a> {
         let Archive { shared, table, .. } = self.archive;
         let (memory, settings, now) = (table.memory(), shared.settings.get(), self.now());
         writer.salvage(storage, now).await?;
+self.track_if_due(storage).await;
         let has_archived = memory.moved_from.is_some() || table.get().archived_offset > 0;
         // A restore has named its source, and a drill in the same bucket must not take that place.
         let is_restored = table.origin().is_some() && memory.moved_from.is_none();
@@ -109,7 +112,8 @@ impl<'a> Takeover<'a> {
 
     /// An origin can itself have lacked the start of its history.
     pub(super) async fn search_if_due(&mut self, storage: &Watched<'_>, writer: &mut Writer) {
-        if self.search_due.is_some_and(|due| due <= Instant::now())
+        self.track_if_due(storage).await;
+if self.search_due.is_some_and(|due| due <= Instant::now())
             && writer.origin().is_none()
             && let Err(error) = self.search(storage, writer).await
         {
@@ -117,8 +121,17 @@ impl<'a> Takeover<'a> {
         }
     }
 
-    async fn search(
-        &mut self,
+    async fn track_if_due(&mut self, storage: &Watched<'_>) {
+ if self.tracked.is_none_or(|(at, pause)| at.elapsed() >= pause) {
+  if let Err(error) = Box::pin(self.archive.track_left(storage)).await {
+   tracing::warn!(%error, "cannot tell which groups need the former archive");
+  }
+  let pause = self.tracked.map_or(super::TICK, |(_, pause)| pause * 2);
+  self.tracked = Some((Instant::now(), pause.min(SEARCH_RETRY)));
+ }
+}
+
+async fn search(&mut self,
         storage: &Watched<'_>,
         writer: &mut Writer,
     ) -> Result<bool, ArchiveError> {
@@ -132,7 +145,7 @@ impl<'a> Takeover<'a> {
         self.search_due = None;
         if is_found {
             self.tenure.brief_deletions(writer);
-            (self.has_news, self.is_claimed) = (true, false);
+            (self.has_news, self.is_claimed, self.tracked) = (true, false, None);
             let from = writer.origin().map(|it| it.place.folder());
             tracing::info!(from, "taking over the retained history of this log");
         }

@@ -69,14 +69,14 @@ impl Head {
             .flat_map(|line| line.losses.compacted.iter().chain(line.lost_log()))
     }
 
-    /// The newest part of [`Self::window`] in which no restore needs a log object that is lost.
+    /// The newest part of [`Self::window`] in which no restore needs a log object that is lost or in another archive.
     pub fn recoverable(&self) -> Option<ArchiveWindow> {
         let (window, mut whole_since) = (self.window()?, Some(i64::MIN));
         for line in self.lines() {
             let lost_to = line.lost_log().map(|it| it.to).max().unwrap_or(0);
             for base in line.bases_until(line.end) {
-                whole_since = (base.log_start >= lost_to).then_some(whole_since.unwrap_or(base.at));
-            }
+                whole_since = (base.log_start >= lost_to).then_some(whole_since.unwrap_or(base.at)); }
+whole_since.take_if(|_| self.went_elsewhere(line));
         }
         let from = window.from.max(whole_since?);
         Some(ArchiveWindow {
@@ -92,7 +92,7 @@ impl Incarnation {
         let mut damaged = self
             .groups
             .iter()
-            .filter(|it| it.head.losses().next().is_some());
+            .filter(|it| it.head.recoverable() != it.head.window());
         damaged.try_fold(self.window()?, |window, group| {
             let from = window.from.max(group.head.recoverable()?.from);
             Some(ArchiveWindow {

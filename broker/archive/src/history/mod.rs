@@ -45,7 +45,7 @@ impl Line {
     }
 
     /// When the last message that it retains expires; `None` if it retains none.
-    pub(crate) fn retains_until(&self) -> Option<i64> {
+    pub fn retains_until(&self) -> Option<i64> {
         let longest = match &self.ledger {
             Some(ledger) => ledger.longest()?,
             None => self.compacted.as_ref().map(|_| i64::MAX)?,
@@ -94,6 +94,13 @@ impl Head {
                 ),
             }
         })
+    }
+
+    /// Whether a replaced line ends only because its log went on in another archive.
+    pub(crate) fn went_elsewhere(&self, line: &Line) -> bool {
+        line.replaced_at.is_some()
+            && line.end < self.line.start
+            && self.line.common_end(&line.lineage, line.end) == Some(line.end)
     }
 
     /// Keeps a copy of the line, whose successor has its history below `released_to`.

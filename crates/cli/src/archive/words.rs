@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use rmq_admin::text::duration;
 pub(super) use rmq_admin::text::size;
-use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
+use rmq_protocol::body::ArchiveGap;
 use rmq_types::{Clock as _, SystemClock};
 
-pub(super) use crate::admin::archive::text::moment;
+pub(super) use crate::admin::archive::text::{moment, span};
 use crate::{
     admin::time,
     say::{say, visible},
@@ -20,10 +20,6 @@ pub(super) const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 /// Reads a point in time or an age, in milliseconds since 1970.
 pub(super) fn read_time(text: &str) -> anyhow::Result<i64> {
     Ok(time::parse(text, SystemClock.now())?.millis())
-}
-
-pub(super) fn span(window: ArchiveWindow) -> String {
-    format!("{} to {}", moment(window.from), moment(window.to))
 }
 
 /// One line, whatever the bucket gives as the reason.
@@ -83,6 +79,13 @@ mod tests {
     use super::*;
 
     #[test]
+fn a_gap_whose_start_is_unknown_does_not_begin_in_1970() {
+ let mut lost = ArchiveGap::default();
+ lost.stored.to = 1_700_000_000_000;
+ assert!(gap("a", &lost).contains("from the beginning to 2023-11-14"));
+}
+
+#[test]
     fn progress_names_the_share_and_the_time_left_even_of_nothing() {
         assert_eq!(
             share(1 << 30, 4 << 30, Some(90)),

@@ -8,7 +8,7 @@ use rmq_admin::{
     ArchiveTrouble, ArchiveView, GroupArchive,
     text::{duration, size},
 };
-use rmq_protocol::body::{ArchiveGap, SealState};
+use rmq_protocol::body::{ArchiveGap, ArchiveWindow, SealState};
 use rmq_types::Timestamp;
 
 use crate::admin::{
@@ -24,6 +24,14 @@ pub(crate) fn moment(millis: i64) -> String {
     time::show(Timestamp::from_millis(millis))
 }
 
+/// A start of 0 is not known.
+pub(crate) fn span(window: ArchiveWindow) -> String {
+ match window.from {
+  0 => format!("the beginning to {}", moment(window.to)),
+  from => format!("{} to {}", moment(from), moment(window.to)),
+ }
+}
+
 /// The table of groups, what is wrong, and the line about the whole cluster.
 pub(super) fn screen(view: &ArchiveView) -> String {
     if !view.is_on() && view.silent().next().is_none() {
@@ -36,12 +44,13 @@ pub(super) fn screen(view: &ArchiveView) -> String {
         let place = format!("{}, incarnation {}", status.url, status.incarnation);
         visible(&place)
     });
-    let parts = [
+    let notes = view.statuses().flat_map(|it| &it.notes);
+let notes = notes.map(|it| visible(it));
+let parts = [
         Vec::from_iter(places.collect::<BTreeSet<_>>()).join("\n"),
         table(head, view.groups.iter().map(row)),
         troubles(view).join("\n"),
-        summary(view),
-    ];
+        Vec::from_iter(notes.collect::<BTreeSet<_>>()).join("\n"), summary(view)];
     let parts: Vec<_> = parts.into_iter().filter(|it| !it.is_empty()).collect();
     parts.join("\n\n")
 }
@@ -132,14 +141,7 @@ pub(crate) fn trouble(group: &str, trouble: ArchiveTrouble<'_>) -> String {
 /// What gaps hold, as the object of a sentence.
 pub(crate) fn gaps(gaps: &[ArchiveGap]) -> String {
     let each = gaps.iter().map(|gap| {
-        let from = match gap.stored.from {
-            0 => "the beginning".to_owned(),
-            time => moment(time),
-        };
-        format!(
-            "{} stored from {from} to {} ({})",
-            size(gap.to.saturating_sub(gap.from)),
-            moment(gap.stored.to),
+format!("{} stored from {} ({})", size(gap.to.saturating_sub(gap.from)), span(gap.stored),
             gap.reason
         )
     });

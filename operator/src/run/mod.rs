@@ -23,7 +23,7 @@ mod resources;
 mod runtime;
 pub(crate) mod security;
 
-pub(crate) use cluster::default_retention::why_default_stays;
+pub(crate) use cluster::default_retention::{shorter_log, why_default_stays};
 pub use cluster::preview::{ObjectChange, Preview, PreviewError, preview};
 pub(crate) use resources::consumer_group::{dead_letters, wanted as wanted_group};
 pub(crate) use resources::copied;

@@ -1,7 +1,7 @@
 //! What a change of a topic's settings would hide from its consumers, and what is hidden already.
 
 use rmq_protocol::{
-    body::{HoldingKind, Holdings, OtherReaders, TopicConfig},
+    body::{HoldingKind, Holdings, OtherReaders, PERM_READ, TopicConfig},
     lite::is_parent,
 };
 use rmq_types::TopicName;
@@ -15,7 +15,7 @@ impl TopicChange {
     /// Whether it names a setting that decides which stored messages consumers reach.
     #[must_use]
     pub fn may_hide(&self) -> bool {
-        self.read_queues.is_some() || self.names("message.type")
+        self.read_queues.is_some() || self.perm.is_some_and(|it| i32::from(it) & PERM_READ == 0) || self.names("message.type")
     }
 }
 
@@ -33,6 +33,7 @@ impl AdminClient {
                 return Ok(Holdings::default());
             };
             let after = change.apply(&before);
+if before.perm & !after.perm & PERM_READ != 0 { return self.holdings_at(&addr, Part::Topic(topic), others).await; }
             self.hidden_at(&addr, topic, (&before, &after), others)
                 .await
         };

@@ -134,7 +134,7 @@ struct PreviewView {
     needs_confirmation: bool,
     /// The groups on which the retention would change.
     brokers: Vec<OnBroker<RetentionPreview>>,
-    /// What fewer read queues or another type would hide.
+    /// What fewer read queues, another permission or another type would hide.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     hidden: Vec<Holding>,
 }

@@ -127,7 +127,7 @@ pub(super) struct AlterArgs {
     /// Show how many messages the change would remove, and change nothing
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Confirm a shorter retention or expiry, or fewer read queues or another type that would hide messages
+    /// Confirm a shorter retention or expiry, or fewer read queues, a permission or a type that would hide messages
     #[arg(long)]
     yes: bool,
 }

@@ -7,9 +7,10 @@ mod secrets;
 #[cfg(test)]
 mod tests;
 
-use super::plan::{LocalPlan, line};
+use super::plan::{LocalPlan, ProcessPlan, line};
 use crate::archive_keys::{self, BucketFiles};
-use crate::run::why_default_stays;
+use crate::run::{shorter_log, why_default_stays};
+use rmq_protocol::java_properties::parse_map;
 use crate::security::random_key;
 use rmq_operator_api::{
     ArchiveSpec, LongDurationText, Promotion, RestoreFromSpec, RocketMQCluster,
@@ -214,6 +215,15 @@ impl Record {
     }
 }
 
+/// The refusal of a lower `fileReservedTime` than that of the broker's last run, if a log file is older.
+fn loses_log(cluster: &RocketMQCluster, broker: &ProcessPlan) -> Option<String> {
+    let told = parse_map(&std::fs::read(broker.config_path()).ok()?).ok()?;
+    let (next, why) = shorter_log(cluster, &told, &parse_map(broker.config.as_bytes()).ok()?)?;
+    let files = broker.data_dir().join("commitlog").read_dir().ok()?;
+    let ages = files.filter_map(|it| it.ok()?.metadata().ok()?.modified().ok()?.elapsed().ok());
+    (ages.max()?.as_millis() > u128::from(next.millis().unsigned_abs())).then_some(why)
+}
+
 /// Whether two sources give other data.
 fn differs(held: &RestoreFromSpec, asked: &RestoreFromSpec) -> bool {
     let incarnations = held.incarnation.as_ref().zip(asked.incarnation.as_ref());
@@ -252,7 +262,8 @@ impl LocalArchive {
         };
         let (mut record, mut notes) = earlier.next(wish, holder)?;
         let cluster = &record.settle_retention(cluster, &mut notes);
-        let spec = cluster.spec.archive.as_deref();
+        if let Some(why) = plan.brokers.iter().find_map(|it| loses_log(cluster, it)) { return Err(ArchiveError::Manifest(why)); }
+let spec = cluster.spec.archive.as_deref();
         let mut this = Self {
             dir: dir.to_owned(),
             record,

@@ -208,3 +208,21 @@ fn a_default_retention_is_lengthened_as_written_but_not_shortened() {
         assert_eq!(run.notes.concat().contains("allow-retention"), stays);
     }
 }
+
+#[test]
+fn a_lower_file_reserved_time_is_refused_until_it_is_confirmed_if_a_log_file_is_older() {
+    let dir = TempDir::new().unwrap();
+    let broker = run(&dir, "").unwrap().plan.brokers.remove(0);
+    let log = broker.data_dir().join("commitlog");
+    std::fs::create_dir_all(&log).unwrap();
+    std::fs::write(broker.config_path(), "fileReservedTime=100").unwrap();
+    let file = std::fs::File::create(log.join("0")).unwrap();
+    run(&dir, "").unwrap();
+    file.set_modified(std::time::UNIX_EPOCH).unwrap();
+    let error = run(&dir, "").unwrap_err().to_string();
+    assert!(error.ends_with("allow-retention=3d"), "{error}");
+    let confirmed = "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nspec: {version: 0.1.0}\n\
+                     metadata: {name: a, annotations: {rocketmq.rs/allow-retention: 3d}}";
+    let confirmed = rmq_operator_api::parse_manifest(confirmed).unwrap();
+    assert_eq!(loses_log(&confirmed, &broker), None);
+}

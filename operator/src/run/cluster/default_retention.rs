@@ -1,7 +1,7 @@
-//! Holds back a shorter `archive.retention` until an annotation confirms it.
+//! Holds back a shorter `archive.retention` or `fileReservedTime` until an annotation confirms it.
 //!
-//! **Invariant:** the groups' files say what their brokers were told, so the guard needs no broker. Only the number
-//! in its message does.
+//! **Invariant:** the groups' files say what their brokers were told, so the guard of the default needs no broker.
+//! That of the log asks them whether it would delete anything.
 
 use super::addresses::file;
 use super::objects::Parts;
@@ -10,7 +10,9 @@ use crate::build::config::Keys;
 use crate::run::resources::broker_object::masters;
 use crate::run::resources::retention::{is_confirmed, parse, warning};
 use rmq_operator_api::{Field, LongDurationText, Problem, Reason, RocketMQCluster};
-use rmq_protocol::retention::Retention;
+use crate::status::timestamp;
+use rmq_protocol::{body::RetentionSource, retention::Retention};
+use rmq_types::{Clock as _, SystemClock};
 
 const HOUR_MILLIS: i64 = 3_600_000;
 /// The default of `fileReservedTime`.
@@ -18,7 +20,7 @@ const LOG_HOURS: i64 = 72;
 
 /// Why the manifest's default retention is not applied, with what it would remove.
 pub(super) async fn problem(parts: Parts<'_>) -> Option<Problem> {
-    let next = unconfirmed(parts)?.0;
+    let Some(Shortening(next)) = unconfirmed(parts) else { return log_problem(parts).await; };
     Some(worded(next, removed(parts, next).await))
 }
 
@@ -70,13 +72,46 @@ fn worded(next: Option<Retention>, removed: Option<u64>) -> Problem {
     }
 }
 
-/// Without a default retention, topics live as long as the log. A change of that alone is not guarded.
+fn number(keys: &Keys, key: &str) -> Option<i64> {
+    keys.get(key)?.trim().parse().ok()
+}
+
+fn log(keys: &Keys) -> i64 {
+    let hours = number(keys, "fileReservedTime").unwrap_or(LOG_HOURS);
+    hours.saturating_mul(HOUR_MILLIS)
+}
+
+/// A lower `fileReservedTime` that is not confirmed, with its warning. A default retention makes it harmless.
+pub(crate) fn shorter_log(cluster: &RocketMQCluster, told: &Keys, wanted: &Keys) -> Option<(Retention, String)> {
+    let next = Retention::from_millis(log(wanted)).filter(|it| it.millis() < log(told))?;
+    let has_default = cluster.spec.archive.iter().any(|it| it.retention.is_some());
+    let says = format!("fileReservedTime: {}", warning(Some(next), None));
+    (!has_default && !is_confirmed(&cluster.metadata, Some(next))).then_some((next, says))
+}
+
+async fn log_problem(parts: Parts<'_>) -> Option<Problem> {
+    let (cluster, admin) = (parts.cluster, parts.admin());
+    for master in masters(parts.context, cluster) {
+        let pod = parts.build().names().broker_pod(master.index, 0);
+        let (told, wanted) = (file(parts, master.index, &pod), cluster.spec.brokers.config_of(master.index));
+        let Some((next, says)) = told.and_then(|it| shorter_log(cluster, &it, &wanted)) else { continue; };
+        // A group that does not respond may hold messages as old as the cluster.
+        let created = cluster.metadata.creation_timestamp.as_ref();
+        let mut oldest = created.map(|it| timestamp(it).millis());
+        if let Ok(at) = master.address && let Ok(mut held) = admin.retention_at(&at, None).await {
+            held.topics.retain(|it| !held.has_archive || it.source == RetentionSource::Log);
+            oldest = held.topics.iter().filter_map(|it| it.oldest_message_at).min();
+        }
+        if oldest.is_some_and(|at| at < next.cutoff(SystemClock.now().millis())) {
+            let (field, reason) = (Field::Spec("brokers.config".to_owned()), Reason::Program { says });
+            return Some(Problem { field, reason });
+        }
+    }
+    None
+}
+
+/// Without a default retention, topics live as long as the log. [`shorter_log`] guards a change of that alone.
 fn shortens(told: &Keys, next: Option<Retention>, wanted: &Keys) -> bool {
-    let number = |keys: &Keys, key: &str| keys.get(key)?.trim().parse::<i64>().ok();
-    let log = |keys: &Keys| {
-        let hours = number(keys, "fileReservedTime").unwrap_or(LOG_HOURS);
-        hours.saturating_mul(HOUR_MILLIS)
-    };
     let (before, next) = (number(told, RETENTION), next.map(Retention::millis));
     before != next && next.unwrap_or_else(|| log(wanted)) < before.unwrap_or_else(|| log(told))
 }

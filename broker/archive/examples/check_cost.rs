@@ -1,7 +1,7 @@
 //! Counts the requests that checking adds to a busy archive at default settings, and with ten times the history.
 //!
 //! The broker's writer, compactor and checker run over a store in memory with a simulated clock, so every run gives
-//! the same counts. It fails if checking adds more than a tenth.
+//! the same counts. It fails if checking adds more than a tenth. An argument names the only case to run.
 
 use std::{
     error::Error,
@@ -21,6 +21,7 @@ const DAY: i64 = 24 * HOUR;
 const INTERVAL: i64 = 30_000;
 /// Each interval stores one record, which stands for a log object. A segment holds those of an hour.
 const RECORD_BYTES: u64 = 100;
+const HEADER_BYTES: usize = 92;
 const HOUR_BYTES: u64 = RECORD_BYTES * (HOUR / INTERVAL) as u64;
 const VOLUME_BYTES: u64 = 72 * HOUR_BYTES;
 /// One period of snapshots, expiry and compaction.
@@ -72,18 +73,21 @@ struct Group<'a> {
     policy: Policy,
     retention: Retention,
     now: i64,
+    records: i64,
 }
 
 impl Group<'_> {
-    async fn upload(&mut self) -> Outcome {
-        self.now += INTERVAL;
+    /// Uploads one object for this much time.
+    async fn upload(&mut self, millis: i64) -> Outcome {
+        self.now += millis;
         let (from, at, host) = (self.writer.next(), self.now, "127.0.0.1:1".parse()?);
-        let (body, mut log) = (b"12345678", [0; RECORD_BYTES as usize]);
+        let mut log = vec![0; RECORD_BYTES as usize * (millis / INTERVAL) as usize];
+        let body = &vec![0; log.len() - HEADER_BYTES];
         let record = Record {
             body_crc: body_crc(body),
             queue_id: 0,
             flag: 0,
-            queue_offset: (from / RECORD_BYTES) as i64,
+            queue_offset: self.records,
             physical_offset: from as i64,
             sys_flag: 0,
             born_at: at,
@@ -97,8 +101,9 @@ impl Group<'_> {
             properties: b"",
         };
         record.encode_into(&mut log)?;
+        self.records += 1;
         self.writer.append(&self.storage, &log, at).await?;
-        if at % (WRITER_HOURS * HOUR) == INTERVAL {
+        if at % (WRITER_HOURS * HOUR) == millis {
             let (log_start, to) = (from.saturating_sub(VOLUME_BYTES), self.writer.next());
             self.writer.note_base(Base {
                 at,
@@ -124,6 +129,21 @@ impl Group<'_> {
                 Next::Continue | Next::Copy => {}
             }
         }
+    }
+}
+
+fn retention(days: Option<i64>) -> Retention {
+    Retention {
+        topics: days
+            .map(|days| ("t".into(), days * DAY))
+            .into_iter()
+            .collect(),
+        may_compact: true,
+        sizes: Sizes {
+            segment_bytes: HOUR_BYTES as usize,
+            ..Sizes::default()
+        },
+        ..Retention::default()
     }
 }
 
@@ -162,29 +182,21 @@ async fn measure(days: i64, is_retained: bool) -> Outcome {
             window_millis: window_days * DAY,
             grace_millis: DAY,
         },
-        retention: Retention {
-            topics: is_retained
-                .then(|| ("t".into(), days * DAY))
-                .into_iter()
-                .collect(),
-            may_compact: true,
-            sizes: Sizes {
-                segment_bytes: HOUR_BYTES as usize,
-                ..Sizes::default()
-            },
-            ..Retention::default()
-        },
+        retention: retention(is_retained.then_some(days)),
         now: 0,
+        records: 0,
     };
     while group.now < days * DAY {
-        group.upload().await?;
+        // Of what is older than twelve days only the segments remain, so one object for each is enough.
+        let is_old = is_retained && group.now < (days - 12) * DAY;
+        group.upload(if is_old { HOUR } else { INTERVAL }).await?;
         if group.now % (10 * DAY) == 0 || group.now == days * DAY {
             group.publish().await?;
         }
     }
     group.storage.1.store(0, Relaxed);
     for _ in 0..WRITER_HOURS * HOUR / INTERVAL {
-        group.upload().await?;
+        group.upload(INTERVAL).await?;
         group.publish().await?;
     }
     let others = group.storage.1.load(Relaxed) as f64 / WRITER_HOURS as f64;
@@ -199,7 +211,7 @@ async fn measure(days: i64, is_retained: bool) -> Outcome {
             break;
         }
         added = checks.1.load(Relaxed);
-        group.upload().await?;
+        group.upload(INTERVAL).await?;
         if group.now % (WRITER_HOURS * HOUR) == 0 {
             group.publish().await?;
         }
@@ -219,8 +231,15 @@ async fn measure(days: i64, is_retained: bool) -> Outcome {
 }
 
 fn main() -> Outcome {
-    for (days, is_retained) in [(11, false), (110, false), (110, true)] {
-        at_once(Box::pin(measure(days, is_retained))).ok_or("a request has waited")??;
+    let only = std::env::args().nth(1);
+    for (name, days, is_retained) in [
+        ("default", 11, false),
+        ("window", 110, false),
+        ("retained", 110, true),
+    ] {
+        if only.as_ref().is_none_or(|it| it == name) {
+            at_once(Box::pin(measure(days, is_retained))).ok_or("a request has waited")??;
+        }
     }
     Ok(())
 }

@@ -45,4 +45,4 @@ pub use reader::{Archived, Extent, IndexCache, Queue, QueueSummary, Reader, Segm
 pub use restore::RestorePlan;
 pub use storage::{Storage, StorageError, StorageFault};
 pub use survey::{Incarnation, choose, survey};
-pub use writer::{LOST_CATALOGUE, MANIFEST_BYTES_MAX, Source, Writer};
+pub use writer::{MANIFEST_BYTES_MAX, Source, Writer};

@@ -205,8 +205,10 @@ fn lost_end(catalogue: &Catalogue, line: &Line, time: Option<i64>) -> Option<Arc
         (Some(error), _) if time.is_none_or(|time| time > line.complete_at) => {
             format!("{error}, so the last uploads cannot be found")
         }
-        _ if head.went_elsewhere(line) && time > Some(line.complete_at) => "the group used another archive then; restore from that one".to_owned(),
-(_, Some(_)) => format!("the archive ends at {}", format_time(line.complete_at)),
+        _ if head.went_elsewhere(line) && time > Some(line.complete_at) => {
+            "the group used another archive then; restore from that one".to_owned()
+        }
+        (_, Some(_)) => format!("the archive ends at {}", format_time(line.complete_at)),
         _ => return None,
     };
     let stored = ArchiveWindow {

@@ -22,8 +22,8 @@ use crate::{
 
 /// The longest manifest that a head takes.
 pub const MANIFEST_BYTES_MAX: usize = 256 * 1024;
-/// The reason of the gap that [`Writer::note_lost_catalogue`] records. Stored heads are compared with it.
-pub const LOST_CATALOGUE: &str =
+/// The reason of the gap that [`Writer::note_lost_catalogue`] records. It is part of the format.
+const LOST_CATALOGUE: &str =
     "the earlier catalogue was not found, so the retained messages are missing";
 /// Entries in a page.
 pub(crate) const PAGE_ENTRIES: usize = if cfg!(test) { 4 } else { 256 };
@@ -154,20 +154,7 @@ impl Writer {
         let last = line.entries.last().filter(|last| last.to == from);
         let previous = last.map_or(0, |last| last.checksum);
         let encoded = object::encode(from, log, previous, &line.deleted_topics)?;
-        let entry = Entry {
-            from,
-            to: from + encoded.length as u64,
-            stored: ArchiveWindow {
-                from: encoded.stored.0,
-                to: encoded.stored.1,
-            },
-            name: self.name(from, "log", now),
-            bytes: encoded.bytes.len() as u64,
-            checksum: encoded.checksum,
-        };
-        storage
-            .put(&self.place.object(&entry.name), encoded.bytes)
-            .await?;
+        let entry = self.put(storage, (from, "log"), encoded, now).await?;
         let (line, bytes) = (&mut self.head.line, entry.bytes);
         line.end = entry.to;
         // The next record may have the same time as this object's last.
@@ -176,6 +163,27 @@ impl Writer {
             .max(entry.stored.to.min(now).saturating_sub(1));
         line.entries.push(entry);
         Ok(bytes)
+    }
+
+    /// Writes an object with the log from `from` on.
+    pub(crate) async fn put(
+        &mut self,
+        storage: &impl Storage,
+        (from, kind): (u64, &str),
+        encoded: object::Encoded,
+        now: i64,
+    ) -> Result<Entry, ArchiveError> {
+        let entry = Entry {
+            from,
+            to: from + encoded.length as u64,
+            stored: encoded.stored,
+            name: self.name(from, kind, now),
+            bytes: encoded.bytes.len() as u64,
+            checksum: encoded.checksum,
+        };
+        let key = self.place.object(&entry.name);
+        storage.put(&key, encoded.bytes).await?;
+        Ok(entry)
     }
 
     /// Records that the log from [`Self::next`] up to `to` is lost. None of it was stored after `stored_until`.
@@ -413,6 +421,16 @@ impl Writer {
     pub(crate) fn next_attempt(&mut self) -> u64 {
         self.attempt = self.attempt.wrapping_add(1);
         self.attempt
+    }
+}
+
+impl Line {
+    /// The store time up to which a catalogue that was not found had the messages.
+    pub fn lost_catalogue_until(&self) -> Option<i64> {
+        let older = self.compacted.iter().flat_map(|it| &it.gaps);
+        let all = older.chain(&self.gaps);
+        let lost = all.filter(|it| it.reason == LOST_CATALOGUE);
+        lost.map(|it| it.stored.to).max()
     }
 }
 

@@ -123,6 +123,7 @@ mod tests {
     use tokio::{
         io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
         net::TcpListener,
+        task::JoinSet,
         time::sleep,
     };
 
@@ -141,10 +142,10 @@ mod tests {
     }
 
     /// A server on loopback that gives every request this status.
-    async fn server(status: u16) -> String {
+    async fn server(tasks: &mut JoinSet<()>, status: u16) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
-        tokio::spawn(async move {
+        tasks.spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
                 let (mut socket, mut head) = (BufReader::new(socket), String::new());
                 while socket.read_line(&mut head).await.unwrap() > 2 {}
@@ -161,12 +162,13 @@ mod tests {
         const PROXIED: u16 = 202;
         // A process cannot safely change its own environment, so the test runs again in a child.
         let Ok(url) = std::env::var("RMQ_TEST_SERVER") else {
+            let mut tasks = JoinSet::new();
             let mut child = std::process::Command::new(std::env::current_exe().unwrap());
             child
                 .arg("the_store_is_reached_through_the_proxy")
                 .env_clear();
-            child.env("RMQ_TEST_SERVER", server(DIRECT).await);
-            child.env("HTTP_PROXY", server(PROXIED).await);
+            child.env("RMQ_TEST_SERVER", server(&mut tasks, DIRECT).await);
+            child.env("HTTP_PROXY", server(&mut tasks, PROXIED).await);
             let output = tokio::task::spawn_blocking(move || child.output()).await;
             let printed = String::from_utf8(output.unwrap().unwrap().stdout).unwrap();
             assert!(printed.contains("ok. 1 passed"), "{printed}");

@@ -4,9 +4,10 @@
 
 use std::time::{Duration, Instant};
 
-use rmq_archive::{ArchiveError, Checker, Head, StorageFault, Writer, format_time};
 use futures::future::join_all;
-use rmq_protocol::{body::{ArchiveProblem, ArchiveStatus}, header::GET_ARCHIVE_STATUS, remoting::Command};
+use rmq_archive::{ArchiveError, Checker, Head, StorageFault, Writer, format_time};
+use rmq_protocol::body::{ArchiveProblem, ArchiveStatus};
+use rmq_protocol::{header::GET_ARCHIVE_STATUS, remoting::Command};
 use rmq_store::LogCopy;
 use rmq_types::CommitLogOffset;
 
@@ -157,7 +158,7 @@ pub(super) struct Findings {
     loss: Option<ArchiveProblem>,
     failure: Option<ArchiveProblem>,
     read_problem: Option<ArchiveProblem>,
-replica_problem: Option<ArchiveProblem>,
+    replica_problem: Option<ArchiveProblem>,
     /// When a read last failed, and the key of its block; `None` for a lookup.
     failed_read: (i64, Option<String>),
     /// When a reader last asked for a pass.

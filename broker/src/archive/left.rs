@@ -31,7 +31,7 @@ impl Archive {
     pub(super) fn notes(&self) -> Vec<String> {
         let note = |(group, it): (String, LeftGroup)| {
             let (url, until) = (it.url, format_time(it.retains_until));
-            format!("{group} has not moved its archive, and needs {url} for messages that it retains until {until}")
+            format!("{group} needs the former archive {url} for what it retains until {until}")
         };
         self.left_groups().into_iter().map(note).collect()
     }
@@ -55,7 +55,8 @@ impl Archive {
         if !left.is_empty() {
             let found = survey(own, &place.cluster).await?;
             for new in found.iter().flat_map(|it| &it.groups) {
-                left.retain(|name, old| *name != new.place.group || new.head.written_at < old.written_at);
+                let (group, written_at) = (&new.place.group, new.head.written_at);
+                left.retain(|name, old| name != group || written_at < old.written_at);
             }
         }
         self.table.remember(|memory| memory.left = left);

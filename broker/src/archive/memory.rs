@@ -50,9 +50,9 @@ pub(super) struct Memory {
     pub(super) moved_from: Option<String>,
     /// When a master last published history that it had found.
     pub(super) found_at: i64,
-/// The other groups that still need an earlier archive.
-#[serde(skip_serializing_if = "BTreeMap::is_empty")]
-pub(super) left: BTreeMap<String, LeftGroup>,
+    /// The other groups that still need an earlier archive.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) left: BTreeMap<String, LeftGroup>,
 }
 
 impl Address {
@@ -183,10 +183,11 @@ impl Memory {
         };
         let is_theirs = |it: &Address| it.is(&theirs.url, &theirs.endpoint);
         // A master that was upgraded during a move may not have heard of it.
-if is_theirs(own) && master.found_at >= self.found_at { self.former.clone_from(&master.former);
+        if is_theirs(own) && master.found_at >= self.found_at {
+            self.former.clone_from(&master.former);
             self.moved_from.clone_from(&master.moved_from);
             self.left.clone_from(&master.left);
-self.found_at = master.found_at;
+            self.found_at = master.found_at;
         } else if !is_theirs(own) && !self.former.iter().any(is_theirs) {
             self.former.insert(0, theirs.clone());
         }

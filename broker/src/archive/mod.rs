@@ -177,9 +177,13 @@ impl Subsystem for Archive {
     }
 
     /// A member that was upgraded has skipped what the group remembers.
-fn members_changed(&self) { if !self.table.memory().former.is_empty() { self.table.announce(); } }
+    fn members_changed(&self) {
+        if !self.table.memory().former.is_empty() {
+            self.table.announce();
+        }
+    }
 
-fn settings_changed(&self) {
+    fn settings_changed(&self) {
         self.table.follow_settings();
     }
 

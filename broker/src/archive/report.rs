@@ -9,7 +9,7 @@ use std::{
 };
 
 use parking_lot::{Condvar, Mutex};
-use rmq_archive::{ArchiveError, Head, LOST_CATALOGUE, StorageError, StorageFault};
+use rmq_archive::{ArchiveError, Head, StorageError, StorageFault};
 use rmq_bucket::Location;
 use rmq_protocol::body::{
     ArchiveGap, ArchiveProblem, ArchiveStatus, ArchiveWindow, RestoreSource, SealState,
@@ -158,10 +158,9 @@ impl Reports {
             window: head.recoverable(),
             ..ArchiveStatus::default()
         };
-        let lost = gaps.iter().filter(|gap| gap.reason == LOST_CATALOGUE);
         let unserved = Unserved {
             has_earlier_log: head.set_aside().next().is_some(),
-            lost_until: lost.map(|gap| gap.stored.to).max(),
+            lost_until: line.lost_catalogue_until(),
         };
         let mut state = self.state.lock();
         state.tenure.unserved = unserved;
@@ -348,7 +347,8 @@ impl Archive {
             archived_offset: archived,
             behind_bytes: confirmed(shared).saturating_sub(archived.max(min)),
             behind_millis: since.map_or(0, |since| (now - since).max(0).unsigned_abs()),
-            is_uploading: true, notes: self.notes(),
+            is_uploading: true,
+            notes: self.notes(),
             problem,
             seal: match (progress.is_sealed, status.seal) {
                 (false, _) => SealState::Open,

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use rmq_archive::{ArchiveError, Damage, Next, Place, Step, Volume, Writer};
 use rmq_bucket::Bucket;
-use rmq_types::CommitLogOffset;
+use rmq_types::{Backoff, CommitLogOffset};
 
 use super::{
     Archive,
@@ -45,8 +45,9 @@ pub(super) struct Takeover<'a> {
     /// Dropped after a failure, so that the credentials are read again.
     others: Option<Vec<Bucket>>,
     search_due: Option<Instant>,
-/// When the groups that have not moved were last looked for, and the pause after that.
-tracked: Option<(Instant, Duration)>,
+    /// When to look for the groups that have not moved.
+    track_due: Instant,
+    track_pauses: Backoff,
     /// Every topic that the origin retains has a retention here.
     is_claimed: bool,
     /// Readers must open the next head.
@@ -54,12 +55,14 @@ tracked: Option<(Instant, Duration)>,
 }
 
 impl<'a> Takeover<'a> {
-    pub(super) const fn new(archive: &'a Archive, tenure: &'a Tenure<'a>) -> Self {
+    pub(super) fn new(archive: &'a Archive, tenure: &'a Tenure<'a>) -> Self {
         Self {
             archive,
             tenure,
             others: None,
-            search_due: None, tracked: None,
+            search_due: None,
+            track_due: Instant::now(),
+            track_pauses: Backoff::new(super::TICK, SEARCH_RETRY),
             is_claimed: false,
             has_news: false,
         }
@@ -78,7 +81,7 @@ impl<'a> Takeover<'a> {
         let Archive { shared, table, .. } = self.archive;
         let (memory, settings, now) = (table.memory(), shared.settings.get(), self.now());
         writer.salvage(storage, now).await?;
-self.track_if_due(storage).await;
+        self.track_if_due(storage).await;
         let has_archived = memory.moved_from.is_some() || table.get().archived_offset > 0;
         // A restore has named its source, and a drill in the same bucket must not take that place.
         let is_restored = table.origin().is_some() && memory.moved_from.is_none();
@@ -113,7 +116,7 @@ self.track_if_due(storage).await;
     /// An origin can itself have lacked the start of its history.
     pub(super) async fn search_if_due(&mut self, storage: &Watched<'_>, writer: &mut Writer) {
         self.track_if_due(storage).await;
-if self.search_due.is_some_and(|due| due <= Instant::now())
+        if self.search_due.is_some_and(|due| due <= Instant::now())
             && writer.origin().is_none()
             && let Err(error) = self.search(storage, writer).await
         {
@@ -122,16 +125,16 @@ if self.search_due.is_some_and(|due| due <= Instant::now())
     }
 
     async fn track_if_due(&mut self, storage: &Watched<'_>) {
- if self.tracked.is_none_or(|(at, pause)| at.elapsed() >= pause) {
-  if let Err(error) = Box::pin(self.archive.track_left(storage)).await {
-   tracing::warn!(%error, "cannot tell which groups need the former archive");
-  }
-  let pause = self.tracked.map_or(super::TICK, |(_, pause)| pause * 2);
-  self.tracked = Some((Instant::now(), pause.min(SEARCH_RETRY)));
- }
-}
+        if self.track_due <= Instant::now() {
+            if let Err(error) = Box::pin(self.archive.track_left(storage)).await {
+                tracing::warn!(%error, "cannot tell which groups need the former archive");
+            }
+            self.track_due = Instant::now() + self.track_pauses.fail();
+        }
+    }
 
-async fn search(&mut self,
+    async fn search(
+        &mut self,
         storage: &Watched<'_>,
         writer: &mut Writer,
     ) -> Result<bool, ArchiveError> {
@@ -145,7 +148,7 @@ async fn search(&mut self,
         self.search_due = None;
         if is_found {
             self.tenure.brief_deletions(writer);
-            (self.has_news, self.is_claimed, self.tracked) = (true, false, None);
+            (self.has_news, self.is_claimed, self.track_due) = (true, false, Instant::now());
             let from = writer.origin().map(|it| it.place.folder());
             tracing::info!(from, "taking over the retained history of this log");
         }
@@ -186,11 +189,14 @@ async fn search(&mut self,
         let name = former.map_or(origin.place.incarnation, |it| it.url);
         let is_restore = table.origin().is_some();
         // An older successor would end a copy that has begun, and the rest would never be looked for again.
-if !is_restore && !self.is_claimed && let Err(failure) = shared.role.require(Capability::SafeChanges) {
- let message = format!("cannot copy from {name} yet: {}", failure.remark);
- return Err(("OlderMember", message));
-}
-let accepts_loss = settings.gives_up(&name) || (is_restore && settings.restore_accept_gaps);
+        if !is_restore
+            && !self.is_claimed
+            && let Err(failure) = shared.role.require(Capability::SafeChanges)
+        {
+            let message = format!("cannot copy from {name} yet: {}", failure.remark);
+            return Err(("OlderMember", message));
+        }
+        let accepts_loss = settings.gives_up(&name) || (is_restore && settings.restore_accept_gaps);
         writer.accept_damage(accepts_loss || settings.skip_damaged_records);
         self.is_claimed |= settings.gives_up(&name);
         match self.copy_claimed(storage, writer).await {

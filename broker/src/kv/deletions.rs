@@ -7,7 +7,8 @@
 //! used the name here since. The absence of a name elsewhere deletes nothing.
 
 use std::{
-    collections::BTreeSet, ops::Range,
+    collections::BTreeSet,
+    ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -15,10 +16,11 @@ use std::{
 
 use futures::future::join_all;
 use parking_lot::Mutex;
-use rmq_protocol::{body::HoldingKind, header::DELETED_EVERYWHERE_AT, message::properties::{self, names}};
-use rmq_store::Boundary;
-use rmq_types::{Timestamp, system::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC}};
+use rmq_protocol::{body::HoldingKind, header::DELETED_EVERYWHERE_AT, message::properties};
 use rmq_requests::peer::GET_DELETION_TABLE;
+use rmq_store::Boundary;
+use rmq_types::Timestamp;
+use rmq_types::system::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC};
 use serde::{Deserialize, Serialize};
 use tokio::{sync::Notify, time::timeout};
 
@@ -31,7 +33,8 @@ use crate::{
     files::{LoadError, PersistError, read_json, write_json},
     metadata::{ConfigTable, Row},
     shared::{
-        Answer, Call, Failure, OptionalTable, Promotion, Shared, Subsystem, Tally, Capability, change_log, success,
+        Answer, Call, Capability, Failure, OptionalTable, Promotion, Shared, Subsystem, Tally,
+        change_log, success,
     },
 };
 
@@ -90,7 +93,10 @@ impl Deletions {
         let joined = joined.ok().flatten().filter(|it| {
             it.cluster == shared.identity.cluster.as_str() && !shared.role.is_migrating()
         });
-        Ok(Self { restored: crate::restore::missed_times(&shared.settings.get()), shared, table,
+        Ok(Self {
+            restored: crate::restore::missed_times(&shared.settings.get()),
+            shared,
+            table,
             delete,
             joined_file,
             joined_at: joined.map_or(NEVER, |it| it.at).into(),
@@ -253,7 +259,9 @@ impl Deletions {
         let (shared, has_joined) = (&self.shared, *self.joined_at.lock() != NEVER);
         let at = match (has_joined, shared.role.require(Capability::SafeChanges)) {
             (true, Err(_)) => NEVER,
-            (false, Ok(())) if !shared.role.is_migrating() && !Server::all(shared).is_empty() => shared.now().millis(),
+            (false, Ok(())) if !shared.role.is_migrating() && !Server::all(shared).is_empty() => {
+                shared.now().millis()
+            }
             _ => return Ok(()),
         };
         let cluster = shared.identity.cluster.to_string();
@@ -315,11 +323,12 @@ impl Deletions {
 
     /// The queues whose last message was stored after `since`, or cannot be read and so may have been.
     fn queues_used(&self, topic: &str, since: i64) -> Vec<(u32, Range<i64>)> {
-        let store = &self.shared.store;
+        let (store, since) = (&self.shared.store, Timestamp::from_millis(since));
         let used = store.queues(topic).into_iter().filter_map(|id| {
             let end = store.next_queue_offset(topic, id)?;
-            let (last, since) = (store.store_time_of(topic, id, end - 1), Timestamp::from_millis(since));
-            let is_used = store.min_queue_offset(topic, id).unwrap_or(0) < end && last.is_none_or(|at| at > since);
+            let last = store.store_time_of(topic, id, end - 1);
+            let is_used = store.min_queue_offset(topic, id).unwrap_or(0) < end
+                && last.is_none_or(|at| at > since);
             let first = || store.offset_by_time(topic, id, since, Boundary::Lower);
             is_used.then(|| (id, first().unwrap_or(0)..end))
         });
@@ -332,8 +341,9 @@ impl Deletions {
         for system in [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC] {
             for (id, offsets) in self.queues_used(system, since) {
                 tally.read(&self.shared, kind, (system, id, offsets), |tally, it| {
-                    let real = properties::get_str(it.properties, names::REAL_TOPIC);
-                    tally.add(kind, real.unwrap_or(""), None, (it.stored_at > since).into());
+                    let real = properties::get_str(it.properties, properties::names::REAL_TOPIC);
+                    let is_later = it.stored_at > since;
+                    tally.add(kind, real.unwrap_or(""), None, is_later.into());
                 });
             }
         }
@@ -342,11 +352,9 @@ impl Deletions {
 
     fn is_used(&self, subject: Subject<'_>, since: i64) -> bool {
         match subject {
-            Subject::Topic(name) => {
-                self.may_have_archived(name, since)
-                    || !self.queues_used(name, since).is_empty()
-                    || self.has_waiting(name, since)
-            }
+            Subject::Topic(name) if self.may_have_archived(name, since) => true,
+            Subject::Topic(name) if !self.queues_used(name, since).is_empty() => true,
+            Subject::Topic(name) => self.has_waiting(name, since),
             Subject::Group(name) | Subject::GroupWithOffsets(name) => {
                 !self.shared.sessions.consumers().client_ids(name).is_empty()
             }
@@ -381,7 +389,9 @@ impl Subsystem for Deletions {
         Ok(())
     }
 
-    fn members_changed(&self) { self.woken.notify_one(); }
+    fn members_changed(&self) {
+        self.woken.notify_one();
+    }
 
     fn demote(&self) {
         self.shared.peers.registrar.hold(false);

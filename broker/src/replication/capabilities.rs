@@ -61,8 +61,10 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
 
 fn publish(shared: &Shared, missing: &BTreeMap<String, Vec<Capability>>) {
     let all = missing.values().flatten().copied();
-    if shared.role.capabilities().set_missing(all) { shared.each_subsystem(|it| it.members_changed()); }
-shared.role.capabilities().set_reported(missing.len());
+    if shared.role.capabilities().set_missing(all) {
+        shared.each_subsystem(|it| it.members_changed());
+    }
+    shared.role.capabilities().set_reported(missing.len());
 }
 
 async fn ask(shared: Arc<Shared>, address: String) -> Option<(String, Vec<Capability>)> {
@@ -82,8 +84,10 @@ fn missing_in(runtime: &KvTable) -> Vec<Capability> {
         None => "timers,transactions,users",
     };
     // The first builds of this release have that capability and do not list it.
-let is_first = runtime.table.get("rmqVersion").is_some_and(|it| it == "0.3.0");
-Capability::ALL.into_iter().filter(|one| !(is_first && *one == Capability::SafeChanges))
+    let is_first = runtime.table.get("rmqVersion").map(String::as_str) == Some("0.3.0");
+    Capability::ALL
+        .into_iter()
+        .filter(|one| !(is_first && *one == Capability::SafeChanges))
         .filter(|one| !listed.split(',').any(|name| name == one.name()))
         .collect()
 }
@@ -94,16 +98,24 @@ mod tests {
     use crate::shared::Capabilities;
 
     #[test]
-fn a_release_that_makes_changes_safely_need_not_say_so() {
- for (version, listed, lacks) in [("0.2.0", "", true), ("0.3.0", "", false), ("0.4.0", "safeChanges", false)] {
-  let rows = [("rmqVersion", version), ("capabilities", listed)];
-  let table = rows.map(|(key, it)| (key.to_owned(), it.to_owned())).into();
-  let missing = missing_in(&KvTable { table });
-  assert_eq!(missing.contains(&Capability::SafeChanges), lacks, "{version}");
- }
-}
+    fn a_release_that_makes_changes_safely_need_not_say_so() {
+        for (version, listed, lacks) in [
+            ("0.2.0", "", true),
+            ("0.3.0", "", false),
+            ("0.4.0", "safeChanges", false),
+        ] {
+            let rows = [("rmqVersion", version), ("capabilities", listed)];
+            let table = rows.map(|(key, it)| (key.to_owned(), it.to_owned())).into();
+            let missing = missing_in(&KvTable { table });
+            assert_eq!(
+                missing.contains(&Capability::SafeChanges),
+                lacks,
+                "{version}"
+            );
+        }
+    }
 
-#[test]
+    #[test]
     fn an_older_member_blocks_a_feature_and_a_java_member_does_not() {
         let capabilities = Capabilities::default();
         for (key, value, allowed) in [

@@ -195,7 +195,10 @@ pub(super) fn describe(gaps: &[ArchiveGap]) -> String {
             text,
             "{}the messages stored from {} to {} ({})",
             if at == 0 { "" } else { "; " },
-            match gap.stored.from { 0 => "the beginning".to_owned(), time => format_time(time) },
+            match gap.stored.from {
+                0 => "the beginning".to_owned(),
+                time => format_time(time),
+            },
             format_time(gap.stored.to),
             gap.reason
         );

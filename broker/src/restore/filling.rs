@@ -47,7 +47,8 @@ impl Filling {
             holds_until: None,
             base: None,
             filled: Vec::new(),
-            source_written_at: 0, cluster_written_at: None,
+            source_written_at: 0,
+            cluster_written_at: None,
         }
     }
 

@@ -175,7 +175,7 @@ impl Job {
             let found = in_time(source.survey(bucket)).await?;
             if let Some(own) = found.iter().find(|it| it.id == plan.place.incarnation) {
                 cluster_written_at = own.groups.iter().map(|it| it.head.written_at).max();
-let groups = own.groups_at(source.time);
+                let groups = own.groups_at(source.time);
                 self.order
                     .progress
                     .note_source_groups(Vec::from_iter(groups));
@@ -195,7 +195,7 @@ let groups = own.groups_at(source.time);
         };
         let head = &catalogue.head;
         filling.source_written_at = head.written_at;
-filling.cluster_written_at = filling.cluster_written_at.max(cluster_written_at);
+        filling.cluster_written_at = filling.cluster_written_at.max(cluster_written_at);
         self.interval = Duration::from_millis(head.policy.interval_millis.unsigned_abs());
         Ok(filling)
     }
@@ -352,8 +352,8 @@ filling.cluster_written_at = filling.cluster_written_at.max(cluster_written_at);
             folder.keep(file_bytes, &filling.held)?;
             folder.clear_derived()?;
             let moment = filling.time.or(filling.cluster_written_at).unwrap_or(0);
-let origin = filling.plan.origin_at(filling.held.end);
-save_origin(&folder.root, &origin, &(base.at..moment.saturating_add(1)))?;
+            let origin = filling.plan.origin_at(filling.held.end);
+            save_origin(&folder.root, &origin, &(base.at..moment.saturating_add(1)))?;
             let notes = rebuild(&settings, &base).map_err(RestoreError::Rebuild)?;
             status.notes.extend(notes);
             status.notes.extend(crowding(folder, &settings));

@@ -3,7 +3,7 @@
 //! **Invariant:** a marker that cannot be read keeps the broker from starting, because the log beside it may be
 //! incomplete.
 
-use std::{ops::Range, path::Path};
+use std::{collections::BTreeMap, ops::Range, path::Path};
 
 use rmq_archive::Origin;
 use rmq_protocol::body::RestoreStatus;
@@ -54,18 +54,22 @@ fn save(path: &Path, content: &impl Serialize) -> Result<(), RestoreError> {
     saved.map_err(RestoreError::io("write", path))
 }
 
-pub(super) fn save_origin(root: &Path, origin: &Origin, missed: &Range<i64>) -> Result<(), RestoreError> {
-    save(&root.join(MISSED_FILE), &(&origin.place.cluster, missed))?;
+pub(super) fn save_origin(
+    root: &Path,
+    origin: &Origin,
+    missed: &Range<i64>,
+) -> Result<(), RestoreError> {
+    let by_cluster = BTreeMap::from([(&origin.place.cluster, missed)]);
+    save(&root.join(MISSED_FILE), &by_cluster)?;
     save(&root.join(ORIGIN_FILE), origin)
 }
 
 /// From the restored snapshot to the restored moment of the cluster: the group may have been away then. Reads a file.
 pub(crate) fn missed_times(settings: &Settings) -> Range<i64> {
     let path = Path::new(&settings.store_path_root_dir).join(MISSED_FILE);
-    match read_json(&path, |text| serde_json::from_slice::<(String, _)>(text)) {
-        Ok(Some((cluster, missed))) if cluster == settings.broker_cluster_name => missed,
-        _ => 0..0,
-    }
+    let all = read_json(&path, |text| serde_json::from_slice(text));
+    let mut all: BTreeMap<String, Range<i64>> = all.ok().flatten().unwrap_or_default();
+    all.remove(&settings.broker_cluster_name).unwrap_or(0..0)
 }
 
 /// Where the messages are that precede the log which was restored into this broker's folder. Reads a file.

@@ -38,7 +38,9 @@ impl Capability {
         Self::Archive,
         Self::Retention,
         Self::Quotas,
-        Self::LightQueues, Self::SafeChanges];
+        Self::LightQueues,
+        Self::SafeChanges,
+    ];
 
     /// Those that a broker with these settings has, and expects of the other members.
     pub(crate) fn of(settings: &Settings) -> Vec<Self> {
@@ -54,7 +56,8 @@ impl Capability {
             Self::Archive => "archive",
             Self::Retention => "retention",
             Self::Quotas => "quotas",
-            Self::LightQueues => "lightQueues", Self::SafeChanges => "safeChanges",
+            Self::LightQueues => "lightQueues",
+            Self::SafeChanges => "safeChanges",
         }
     }
 

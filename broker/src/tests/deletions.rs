@@ -243,7 +243,7 @@ async fn a_restore_of_a_removed_group_repeats_the_deletions_up_to_its_moment() {
     cluster.stays = TestBroker::start_with(&lines).await;
     cluster.delete("T").await;
     let moment = cluster.stays.now();
-    rmq_testing::eventually("a later time", async || cluster.stays.now() > moment).await;
+    eventually("a later time", async || cluster.stays.now() > moment).await;
     cluster.delete("U").await;
     flush(&cluster.stays).await;
     let earlier = format!("restoreTime={}", rmq_archive::format_time(moment));

@@ -75,8 +75,9 @@ impl Head {
         for line in self.lines() {
             let lost_to = line.lost_log().map(|it| it.to).max().unwrap_or(0);
             for base in line.bases_until(line.end) {
-                whole_since = (base.log_start >= lost_to).then_some(whole_since.unwrap_or(base.at)); }
-whole_since.take_if(|_| self.went_elsewhere(line));
+                whole_since = (base.log_start >= lost_to).then_some(whole_since.unwrap_or(base.at));
+            }
+            whole_since.take_if(|_| self.went_elsewhere(line));
         }
         let from = window.from.max(whole_since?);
         Some(ArchiveWindow {

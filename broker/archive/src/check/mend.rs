@@ -4,8 +4,6 @@
 
 use std::ops::Range;
 
-use rmq_protocol::body::ArchiveWindow;
-
 use super::losses;
 use crate::{ArchiveError, Entry, Line, Storage, Writer, line::Page, object, writer::PAGE_ENTRIES};
 
@@ -80,20 +78,7 @@ impl Writer {
         now: i64,
     ) -> Result<(), ArchiveError> {
         let encoded = object::encode(from, log, 0, &self.head.line_mut(index).deleted_topics)?;
-        let entry = Entry {
-            from,
-            to: from + encoded.length as u64,
-            stored: ArchiveWindow {
-                from: encoded.stored.0,
-                to: encoded.stored.1,
-            },
-            name: self.name(from, OBJECT, now),
-            bytes: encoded.bytes.len() as u64,
-            checksum: encoded.checksum,
-        };
-        storage
-            .put(&self.place.object(&entry.name), encoded.bytes)
-            .await?;
+        let entry = self.put(storage, (from, OBJECT), encoded, now).await?;
         let line = self.head.line_mut(index);
         match line.pages.iter().position(|it| it.summary.to > from) {
             Some(at) => self.mend_page(storage, (index, at), &entry, now).await?,

@@ -64,6 +64,8 @@ pub(super) struct Batch {
     pub(super) is_complete: bool,
     pub(super) accepts_damage: bool,
     objects: usize,
+    /// The pieces after the last object, so that a page is not read again for each of its objects.
+    ahead: std::vec::IntoIter<Piece>,
     /// What the last read found.
     suspected: Option<String>,
 }
@@ -75,7 +77,7 @@ impl fmt::Debug for Batch {
 }
 
 impl Batch {
-    pub(super) const fn new(input: Input, from: u64, rules: Rules) -> Self {
+    pub(super) fn new(input: Input, from: u64, rules: Rules) -> Self {
         Self {
             input,
             rules,
@@ -85,6 +87,7 @@ impl Batch {
             is_complete: false,
             accepts_damage: false,
             objects: 0,
+            ahead: Vec::new().into_iter(),
             suspected: None,
         }
     }
@@ -114,7 +117,12 @@ impl Batch {
             );
             return Ok(0);
         }
-        let mut pieces = line.pieces(storage, place, next..until).await?.into_iter();
+        let mut pieces = std::mem::take(&mut self.ahead);
+        // A read that is repeated asks the line again, because its object may have been replaced.
+        if !matches!(pieces.as_slice(), [Piece::Object(it), ..] if it.from == next && it.to <= until)
+        {
+            pieces = line.pieces(storage, place, next..until).await?.into_iter();
+        }
         let oldest = self.rules.oldest();
         let entry = loop {
             match pieces.next() {
@@ -144,6 +152,7 @@ impl Batch {
             outcome => outcome.map(|()| Vec::new())?,
         };
         self.end_read(before, entry.to, lost)?;
+        self.ahead = pieces;
         Ok(entry.bytes)
     }
 

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use rmq_protocol::body::ArchiveWindow;
 use rmq_protocol::message::{Record, record, sys_flag};
 
 use super::{
@@ -23,7 +24,7 @@ pub(crate) struct Encoded {
     /// How many bytes of the log it holds.
     pub(crate) length: usize,
     /// The least and the greatest store time; 0 if it holds only a filler.
-    pub(crate) stored: (i64, i64),
+    pub(crate) stored: ArchiveWindow,
 }
 
 /// Topic, the offset of its creation, and queue id.
@@ -82,12 +83,12 @@ pub(crate) fn encode(
             .map(|it| it.stored_at)
             .filter(|it| *it != 0)
     };
-    let stored = (times().min().unwrap_or(0), times().max().unwrap_or(0));
+    let (from, to) = (times().min().unwrap_or(0), times().max().unwrap_or(0));
     Ok(Encoded {
         bytes: bytes.into(),
         checksum,
         length,
-        stored,
+        stored: ArchiveWindow { from, to },
     })
 }
 

@@ -17,7 +17,7 @@ use crate::{
 };
 use index::{Block, Index, Slot};
 
-pub(crate) use encode::encode;
+pub(crate) use encode::{Encoded, encode};
 pub(crate) use outline::{Located, Outline};
 
 /// The most bytes of the log in one object; more than the longest record.

@@ -6,12 +6,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use rmq_protocol::{
     body::{DataVersion, Quota, QuotaKind},
-    json::{self, JsonError},
+    json::JsonError,
 };
 use rmq_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{ConfigTable, Content, Entry, Kind};
+use super::{ConfigTable, Content, Entry, Kind, rows};
 use crate::files::PersistError;
 
 /// With `BYTES_MAX`, this keeps the table within one frame even if every record gains all limits.
@@ -51,13 +51,6 @@ impl StoredQuota {
     }
 }
 
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct File<Q> {
-    data_version: DataVersion,
-    quotas: Vec<Q>,
-}
-
 impl Kind for StoredQuota {
     type Value = Self;
     type Extra = ();
@@ -69,21 +62,11 @@ impl Kind for StoredQuota {
     }
 
     fn parse(text: &[u8]) -> Result<Content<Self>, JsonError> {
-        let file: File<Self> = json::from_slice(text)?;
-        Ok(Content {
-            version: file.data_version,
-            values: file.quotas,
-            extra: (),
-        })
+        rows::parse(text)
     }
 
     fn render(data_version: DataVersion, values: &[Arc<Self>], (): &()) -> Vec<u8> {
-        let quotas: Vec<&Self> = values.iter().map(Arc::as_ref).collect();
-        serde_json::to_vec(&File {
-            data_version,
-            quotas,
-        })
-        .expect("quotas have no maps")
+        rows::render(data_version, "quotas", values)
     }
 }
 

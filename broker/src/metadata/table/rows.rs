@@ -28,11 +28,30 @@ pub(crate) struct Row<V> {
     pub(crate) value: V,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct File<R> {
     data_version: DataVersion,
+    #[serde(alias = "quotas")]
     rows: Vec<R>,
+}
+
+/// Reads a file that holds a version and one list.
+pub(super) fn parse<K: Kind>(text: &[u8]) -> Result<Content<K>, JsonError> {
+    let file: File<K::Value> = json::from_slice(text)?;
+    Ok(Content {
+        version: file.data_version,
+        values: file.rows,
+        extra: K::Extra::default(),
+    })
+}
+
+/// Writes such a file. The version comes first, which tells it from a change.
+pub(super) fn render<R: Serialize>(version: DataVersion, key: &str, rows: &[Arc<R>]) -> Vec<u8> {
+    let rows: Vec<&R> = rows.iter().map(Arc::as_ref).collect();
+    let rows = serde_json::to_string(&rows).expect("the keys of rows are texts");
+    let version = serde_json::json!(version);
+    format!(r#"{{"dataVersion":{version},"{key}":{rows}}}"#).into_bytes()
 }
 
 impl<V: RowValue> Kind for Row<V> {
@@ -46,17 +65,11 @@ impl<V: RowValue> Kind for Row<V> {
     }
 
     fn parse(text: &[u8]) -> Result<Content<Self>, JsonError> {
-        let file: File<Self> = json::from_slice(text)?;
-        Ok(Content {
-            version: file.data_version,
-            values: file.rows,
-            extra: (),
-        })
+        parse(text)
     }
 
     fn render(data_version: DataVersion, values: &[Arc<Self>], (): &()) -> Vec<u8> {
-        let rows: Vec<&Self> = values.iter().map(Arc::as_ref).collect();
-        serde_json::to_vec(&File { data_version, rows }).expect("the keys of rows are texts")
+        render(data_version, "rows", values)
     }
 }
 

@@ -215,3 +215,12 @@ fn a_changed_name_is_noticed_in_the_file_and_in_the_journal_and_later_changes_ar
         "the lost change is to be taken from the log"
     );
 }
+
+#[test]
+fn the_file_of_quotas_keeps_its_text() {
+    let text =
+        br#"{"dataVersion":{"counter":1,"stateVersion":2,"timestamp":3},"quotas":[{"key":"a"}]}"#;
+    let file = StoredQuota::parse(text).unwrap();
+    let rows: Vec<_> = file.values.into_iter().map(Arc::new).collect();
+    assert_eq!(StoredQuota::render(file.version, &rows, &()), text);
+}

@@ -280,8 +280,8 @@ impl CutOvers {
     }
 
     async fn plan(&self, wanted: &CutOver) -> Result<Record, Failure> {
-// An older successor would trust the progress that the old master claims behind its fence.
-self.shared.role.require(Capability::SafeChanges)?;
+        // An older successor would trust the progress that the old master claims behind its fence.
+        self.shared.role.require(Capability::SafeChanges)?;
         let progress = self.follower.progress();
         if let Some(problem) = progress.problem {
             return Err(not_yet(format!("the copy is stuck: {}", problem.message)));

@@ -15,7 +15,9 @@ impl TopicChange {
     /// Whether it names a setting that decides which stored messages consumers reach.
     #[must_use]
     pub fn may_hide(&self) -> bool {
-        self.read_queues.is_some() || self.perm.is_some_and(|it| i32::from(it) & PERM_READ == 0) || self.names("message.type")
+        self.read_queues.is_some()
+            || self.perm.is_some_and(|it| i32::from(it) & PERM_READ == 0)
+            || self.names("message.type")
     }
 }
 
@@ -33,7 +35,9 @@ impl AdminClient {
                 return Ok(Holdings::default());
             };
             let after = change.apply(&before);
-if before.perm & !after.perm & PERM_READ != 0 { return self.holdings_at(&addr, Part::Topic(topic), others).await; }
+            if before.perm & !after.perm & PERM_READ != 0 {
+                return self.holdings_at(&addr, Part::Topic(topic), others).await;
+            }
             self.hidden_at(&addr, topic, (&before, &after), others)
                 .await
         };

@@ -79,13 +79,13 @@ mod tests {
     use super::*;
 
     #[test]
-fn a_gap_whose_start_is_unknown_does_not_begin_in_1970() {
- let mut lost = ArchiveGap::default();
- lost.stored.to = 1_700_000_000_000;
- assert!(gap("a", &lost).contains("from the beginning to 2023-11-14"));
-}
+    fn a_gap_whose_start_is_unknown_does_not_begin_in_1970() {
+        let mut lost = ArchiveGap::default();
+        lost.stored.to = 1_700_000_000_000;
+        assert!(gap("a", &lost).contains("from the beginning to 2023-11-14"));
+    }
 
-#[test]
+    #[test]
     fn progress_names_the_share_and_the_time_left_even_of_nothing() {
         assert_eq!(
             share(1 << 30, 4 << 30, Some(90)),

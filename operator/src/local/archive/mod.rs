@@ -10,12 +10,12 @@ mod tests;
 use super::plan::{LocalPlan, ProcessPlan, line};
 use crate::archive_keys::{self, BucketFiles};
 use crate::run::{shorter_log, why_default_stays};
-use rmq_protocol::java_properties::parse_map;
 use crate::security::random_key;
 use rmq_operator_api::{
     ArchiveSpec, LongDurationText, Promotion, RestoreFromSpec, RocketMQCluster,
     keys::ANNOTATION_GIVE_UP_ARCHIVE,
 };
+use rmq_protocol::java_properties::parse_map;
 use rmq_types::{Clock as _, SystemClock};
 use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind};
@@ -262,8 +262,10 @@ impl LocalArchive {
         };
         let (mut record, mut notes) = earlier.next(wish, holder)?;
         let cluster = &record.settle_retention(cluster, &mut notes);
-        if let Some(why) = plan.brokers.iter().find_map(|it| loses_log(cluster, it)) { return Err(ArchiveError::Manifest(why)); }
-let spec = cluster.spec.archive.as_deref();
+        if let Some(why) = plan.brokers.iter().find_map(|it| loses_log(cluster, it)) {
+            return Err(ArchiveError::Manifest(why));
+        }
+        let spec = cluster.spec.archive.as_deref();
         let mut this = Self {
             dir: dir.to_owned(),
             record,

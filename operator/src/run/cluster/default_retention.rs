@@ -9,8 +9,8 @@ use crate::archive_keys::RETENTION;
 use crate::build::config::Keys;
 use crate::run::resources::broker_object::masters;
 use crate::run::resources::retention::{is_confirmed, parse, warning};
-use rmq_operator_api::{Field, LongDurationText, Problem, Reason, RocketMQCluster};
 use crate::status::timestamp;
+use rmq_operator_api::{Field, LongDurationText, Problem, Reason, RocketMQCluster};
 use rmq_protocol::{body::RetentionSource, retention::Retention};
 use rmq_types::{Clock as _, SystemClock};
 
@@ -20,7 +20,9 @@ const LOG_HOURS: i64 = 72;
 
 /// Why the manifest's default retention is not applied, with what it would remove.
 pub(super) async fn problem(parts: Parts<'_>) -> Option<Problem> {
-    let Some(Shortening(next)) = unconfirmed(parts) else { return log_problem(parts).await; };
+    let Some(Shortening(next)) = unconfirmed(parts) else {
+        return log_problem(parts).await;
+    };
     Some(worded(next, removed(parts, next).await))
 }
 
@@ -82,7 +84,11 @@ fn log(keys: &Keys) -> i64 {
 }
 
 /// A lower `fileReservedTime` that is not confirmed, with its warning. A default retention makes it harmless.
-pub(crate) fn shorter_log(cluster: &RocketMQCluster, told: &Keys, wanted: &Keys) -> Option<(Retention, String)> {
+pub(crate) fn shorter_log(
+    cluster: &RocketMQCluster,
+    told: &Keys,
+    wanted: &Keys,
+) -> Option<(Retention, String)> {
     let next = Retention::from_millis(log(wanted)).filter(|it| it.millis() < log(told))?;
     let has_default = cluster.spec.archive.iter().any(|it| it.retention.is_some());
     let says = format!("fileReservedTime: {}", warning(Some(next), None));
@@ -90,20 +96,27 @@ pub(crate) fn shorter_log(cluster: &RocketMQCluster, told: &Keys, wanted: &Keys)
 }
 
 async fn log_problem(parts: Parts<'_>) -> Option<Problem> {
-    let (cluster, admin) = (parts.cluster, parts.admin());
-    for master in masters(parts.context, cluster) {
-        let pod = parts.build().names().broker_pod(master.index, 0);
-        let (told, wanted) = (file(parts, master.index, &pod), cluster.spec.brokers.config_of(master.index));
-        let Some((next, says)) = told.and_then(|it| shorter_log(cluster, &it, &wanted)) else { continue; };
+    let cluster = parts.cluster;
+    for (index, master) in (0..).zip(masters(parts.context, cluster)) {
+        let pod = parts.build().names().broker_pod(index, 0);
+        let told = file(parts, index, &pod);
+        let wanted = cluster.spec.brokers.config_of(index);
+        let Some((next, says)) = told.and_then(|it| shorter_log(cluster, &it, &wanted)) else {
+            continue;
+        };
         // A group that does not respond may hold messages as old as the cluster.
         let created = cluster.metadata.creation_timestamp.as_ref();
         let mut oldest = created.map(|it| timestamp(it).millis());
-        if let Ok(at) = master.address && let Ok(mut held) = admin.retention_at(&at, None).await {
-            held.topics.retain(|it| !held.has_archive || it.source == RetentionSource::Log);
-            oldest = held.topics.iter().filter_map(|it| it.oldest_message_at).min();
+        if let Ok(at) = master.address
+            && let Ok(held) = parts.admin().retention_at(&at, None).await
+        {
+            let all = held.topics.iter();
+            let in_log = all.filter(|it| !held.has_archive || it.source == RetentionSource::Log);
+            oldest = in_log.filter_map(|it| it.oldest_message_at).min();
         }
         if oldest.is_some_and(|at| at < next.cutoff(SystemClock.now().millis())) {
-            let (field, reason) = (Field::Spec("brokers.config".to_owned()), Reason::Program { says });
+            let field = Field::Spec("brokers.config".to_owned());
+            let reason = Reason::Program { says };
             return Some(Problem { field, reason });
         }
     }

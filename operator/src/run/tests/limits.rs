@@ -291,7 +291,8 @@ async fn a_shorter_default_retention_reaches_no_file_before_its_annotation() {
 async fn a_lower_file_reserved_time_needs_its_annotation_only_if_messages_are_older() {
     let hours = |it: &str| json!({"brokers": {"config": {"fileReservedTime": it}}});
     let mut scene = scene(&hours("876000")).await;
-    let files = |scene: &Scene| scene.world.objects[&path(Kind::ConfigMap, "shop-broker-0")].to_string();
+    let files =
+        |scene: &Scene| scene.world.objects[&path(Kind::ConfigMap, "shop-broker-0")].to_string();
     // The brokers' oldest message is from 1970.
     for next in ["875000", "5"] {
         scene.world.edit(&hours(next));

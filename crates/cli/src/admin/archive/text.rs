@@ -26,10 +26,10 @@ pub(crate) fn moment(millis: i64) -> String {
 
 /// A start of 0 is not known.
 pub(crate) fn span(window: ArchiveWindow) -> String {
- match window.from {
-  0 => format!("the beginning to {}", moment(window.to)),
-  from => format!("{} to {}", moment(from), moment(window.to)),
- }
+    match window.from {
+        0 => format!("the beginning to {}", moment(window.to)),
+        from => format!("{} to {}", moment(from), moment(window.to)),
+    }
 }
 
 /// The table of groups, what is wrong, and the line about the whole cluster.
@@ -45,12 +45,14 @@ pub(super) fn screen(view: &ArchiveView) -> String {
         visible(&place)
     });
     let notes = view.statuses().flat_map(|it| &it.notes);
-let notes = notes.map(|it| visible(it));
-let parts = [
+    let notes = notes.map(|it| visible(it));
+    let parts = [
         Vec::from_iter(places.collect::<BTreeSet<_>>()).join("\n"),
         table(head, view.groups.iter().map(row)),
         troubles(view).join("\n"),
-        Vec::from_iter(notes.collect::<BTreeSet<_>>()).join("\n"), summary(view)];
+        Vec::from_iter(notes.collect::<BTreeSet<_>>()).join("\n"),
+        summary(view),
+    ];
     let parts: Vec<_> = parts.into_iter().filter(|it| !it.is_empty()).collect();
     parts.join("\n\n")
 }
@@ -141,7 +143,10 @@ pub(crate) fn trouble(group: &str, trouble: ArchiveTrouble<'_>) -> String {
 /// What gaps hold, as the object of a sentence.
 pub(crate) fn gaps(gaps: &[ArchiveGap]) -> String {
     let each = gaps.iter().map(|gap| {
-format!("{} stored from {} ({})", size(gap.to.saturating_sub(gap.from)), span(gap.stored),
+        format!(
+            "{} stored from {} ({})",
+            size(gap.to.saturating_sub(gap.from)),
+            span(gap.stored),
             gap.reason
         )
     });

@@ -24,7 +24,7 @@ fn hiding_messages_needs_a_confirmation_and_the_status_then_names_them() {
     cluster.admin("topic alter t -q 3");
     let held = "1 message of t that no consumer group reads";
     cluster.assert_refused("topic alter t -q 2", held);
-cluster.assert_refused("topic alter t --perm w", held);
+    cluster.assert_refused("topic alter t --perm w", held);
     assert_eq!(
         cluster.admin("topic alter t -q 2 --dry-run")["needsConfirmation"],
         true

@@ -174,14 +174,20 @@ fn hiding_unread_messages_is_previewed_confirmed_by_name_and_shown_on_the_map() 
     cluster.send("body=x&broker=b&queue=1");
     cluster.apply("/groups/billing/reset?topic=orders&to=earliest", "yes");
     let fewer = "/topics/orders/edit?readQueues=1&writeQueues=1";
-    for path in [fewer, "/topics/orders/edit?permission=WriteOnly", "/topics/orders/delete", "/groups/billing/delete"] {
+    for path in [
+        fewer,
+        "/topics/orders/edit?permission=WriteOnly",
+        "/topics/orders/delete",
+        "/groups/billing/delete",
+    ] {
         let view = cluster.view(path);
         assert_eq!(
             column(&view["preview"]["holdings"], "kind"),
-            json!(["Unread"]));
-let (_, page) = cluster.request(&format!("GET {path}"), "");
-assert!(page.contains(r#"id="holdings""#), "{page}");
-assert!(!page.contains("Stored messages") && !page.contains(r#"data-stat="lag""#));
+            json!(["Unread"])
+        );
+        let (_, page) = cluster.request(&format!("GET {path}"), "");
+        assert!(page.contains(r#"id="holdings""#), "{page}");
+        assert!(!page.contains("Stored messages") && !page.contains(r#"data-stat="lag""#));
         assert_eq!(view["askForName"], true);
     }
     cluster.apply(fewer, "orders");

@@ -118,7 +118,26 @@ fn sources() -> anyhow::Result<Files> {
     workspace::files()?
         .into_iter()
         .filter(|path| is_page(path) || SHIPPED.iter().any(|shipped| path.starts_with(shipped)))
-        .map(|path| Ok((path.display().to_string(), read(&root().join(path))?)))
+        .map(|path| {
+            let mut bytes = read(&root().join(&path))?;
+            if is_page(&path) {
+                bytes = without_source_links(std::str::from_utf8(&bytes)?).into_bytes();
+            }
+            Ok((path.display().to_string(), bytes))
+        })
+        .collect()
+}
+
+/// The archive has no sources, so a link to a Rust file becomes its text and the file's path.
+fn without_source_links(page: &str) -> String {
+    let unlink = |part: &str| {
+        let (before, path) = part.strip_suffix(".rs)")?.rsplit_once("](")?;
+        let (before, text) = before.rsplit_once('[')?;
+        (!path.contains([':', ')'])).then(|| format!("{before}{text} (`{path}.rs`)"))
+    };
+    let parts = page.split_inclusive(".rs)");
+    parts
+        .map(|part| unlink(part).unwrap_or_else(|| part.to_owned()))
         .collect()
 }
 

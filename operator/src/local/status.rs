@@ -15,7 +15,7 @@ use rmq_operator_api::{
     BrokerGroup, ConditionReason as Reason, ConditionType, ControllersStatus, Endpoints,
     NameServerStatus, NameServersStatus, RocketMQCluster, RocketMQClusterStatus, VersionStatus,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 pub use group::group_status;
@@ -175,19 +175,24 @@ pub fn cluster_columns(name: &str, age: Duration, status: &RocketMQClusterStatus
     columns::<RocketMQCluster>(&[(extra, json!({ "status": status }))])
 }
 
-/// What `kubectl get rmqbg` would show, without name and age.
-#[must_use]
-pub fn group_columns(
+/// Each group as a `BrokerGroup` object.
+pub(super) fn group_objects(
     groups: &[GroupSight],
     now: Timestamp,
     called: &dyn Fn(&str) -> Option<String>,
-) -> Columns {
+) -> Vec<(Extra, Value)> {
     let object = |group: &GroupSight| {
         let spec = json!({ "cluster": group.cluster, "brokerName": group.broker });
         let status = group_status(group, now, called);
         (Extra::default(), json!({ "spec": spec, "status": status }))
     };
-    columns::<BrokerGroup>(&groups.iter().map(object).collect::<Vec<_>>())
+    groups.iter().map(object).collect()
+}
+
+/// The columns of those objects.
+#[must_use]
+pub fn group_columns(objects: &[(Extra, Value)]) -> Columns {
+ columns::<BrokerGroup>(objects)
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Between readiness probes of a process that is not ready: a start should not wait for us.
+/// Between the first readiness probes of a process that is not ready: a start should not wait for us.
 const PROBE_SOON: Duration = Duration::from_millis(25);
 /// Between readiness probes of a ready process.
 const PROBE_PERIOD: Duration = Duration::from_secs(1);
@@ -191,6 +191,7 @@ impl Supervisor {
     }
 
     async fn watch_readiness(&self, health: SocketAddr) {
+        let mut since = Instant::now();
         loop {
             let answer = probe::get(health, "/readyz").await;
             let ready = answer.is_ok();
@@ -198,7 +199,13 @@ impl Supervisor {
                 state.phase = if ready { Phase::Ready } else { Phase::NotReady };
                 state.reason = answer.err();
             });
-            sleep(if ready { PROBE_PERIOD } else { PROBE_SOON }).await;
+            if ready {
+                sleep(PROBE_PERIOD).await;
+                since = Instant::now();
+            } else {
+                // An election takes seconds, and a standby is never ready.
+                sleep((since.elapsed() / 8).clamp(PROBE_SOON, PROBE_PERIOD / 4)).await;
+            }
         }
     }
 

@@ -401,7 +401,7 @@ async fn tables(cluster: &LocalCluster) -> String {
     let Some(views) = views(cluster).await else {
         return processes;
     };
-    let mut groups = vec![text_table::of_columns(&views.groups)];
+    let mut groups = vec![text_table::of_columns(&views.group_columns())];
     groups.extend(views.statuses.iter().filter_map(|(name, status)| {
         let routing = status.read_routing.as_ref()?;
         Some(format!(

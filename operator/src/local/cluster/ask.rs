@@ -2,8 +2,8 @@
 //!
 //! **Invariant:** everything shown was said by a server a moment ago.
 
-use super::{CATCH_UP, LocalCluster, ROUTES_POLL, StartError};
-use crate::local::columns::Columns;
+use super::{CATCH_UP, LocalCluster, StartError};
+use crate::local::columns::{Columns, Extra};
 use crate::local::plan::ProcessPlan;
 use crate::local::routes::{self, Seats};
 use crate::local::state::Phase;
@@ -17,17 +17,28 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
+/// A survey connects to every server anew.
+const SURVEY_POLL: Duration = Duration::from_millis(150);
+
 /// What `kubectl get` would show of the cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Views {
     /// Of the `RocketMQCluster`.
     status: Box<RocketMQClusterStatus>,
     /// Of each `BrokerGroup`.
-    pub groups: Columns,
+    groups: Vec<(Extra, serde_json::Value)>,
     /// The whole status of each, by its broker name.
     pub statuses: BTreeMap<String, BrokerGroupStatus>,
     /// What the masters report about the archive, if there is one.
     pub archive: Option<ArchiveView>,
+}
+
+impl Views {
+    /// The columns of the `BrokerGroup`s. They are made only when shown, because they need the whole definition.
+    #[must_use]
+    pub fn group_columns(&self) -> Columns {
+        status::group_columns(&self.groups)
+    }
 }
 
 impl LocalCluster {
@@ -94,7 +105,7 @@ impl LocalCluster {
                 waiting(&format!("the replicas of {} to catch up", lagging.broker));
                 said = Instant::now();
             }
-            sleep(ROUTES_POLL).await;
+            sleep(SURVEY_POLL).await;
         }
     }
 
@@ -171,7 +182,7 @@ impl LocalCluster {
             archive,
             statuses: statuses.collect(),
             status: Box::new(status),
-            groups: status::group_columns(&survey.groups, facts.now, &called),
+            groups: status::group_objects(&survey.groups, facts.now, &called),
         })
     }
 

@@ -192,7 +192,7 @@ pub(super) fn group_objects(
 /// The columns of those objects.
 #[must_use]
 pub fn group_columns(objects: &[(Extra, Value)]) -> Columns {
- columns::<BrokerGroup>(objects)
+    columns::<BrokerGroup>(objects)
 }
 
 #[cfg(test)]

@@ -125,7 +125,11 @@ fn groups_are_shown_under_the_columns_of_their_kind() {
     let mut broken = group(1);
     broken.members[0].runtime = Err(dead());
     let called = |addr: &str| addr.ends_with(":10911").then(|| "broker-0-0".to_owned());
-    let columns = group_columns(&group_objects(&[group(0), broken], Timestamp::UNIX_EPOCH, &called));
+    let columns = group_columns(&group_objects(
+        &[group(0), broken],
+        Timestamp::UNIX_EPOCH,
+        &called,
+    ));
     assert_eq!(
         columns.head,
         [

@@ -27,7 +27,10 @@ pub(crate) fn summary(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
     let shared = &features.shared;
     // Offsets are stored by topic, so a search for each group's topics would be quadratic.
     let mut backlogs: HashMap<String, Vec<TopicBacklog>> = HashMap::new();
-    let mut pairs = BTreeSet::from_iter(lite::bindings(shared));
+    let ((_, groups), mut pairs) = (shared.tables.groups().snapshot(), BTreeSet::new());
+    for group in &groups {
+        pairs.extend(lite::sums(shared, group).map(|it| (it.to_owned(), group.group_name.clone())));
+    }
     for topic in shared.tables.offsets().topics() {
         let groups = shared.tables.offsets().groups_of(&topic).into_iter();
         pairs.extend(groups.map(|group| (topic.to_string(), group)));
@@ -36,7 +39,6 @@ pub(crate) fn summary(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
         let backlog = backlog(features, &group, topic);
         backlogs.entry(group).or_default().extend(backlog);
     }
-    let (_, groups) = shared.tables.groups().snapshot();
     let (_, topics) = shared.tables.topics().snapshot();
     let groups = groups.into_iter().map(|config| {
         let topics = backlogs.remove(&config.group_name).unwrap_or_default();
@@ -92,10 +94,8 @@ fn group(
 fn backlog(features: &Features, group: &str, topic: String) -> Option<TopicBacklog> {
     let shared = &features.shared;
     let queues = shared.queues();
-    let topics = shared.tables.topics();
-    let config = topics
-        .get(&topic)
-        .filter(|_| !is_left_behind(shared, group, &topic))?;
+    let config = shared.tables.topic(&topic).ok();
+    let config = config.filter(|_| !is_left_behind(shared, group, &topic))?;
     let mut stats = ConsumeStats::default();
     progress::add_queues(
         features,

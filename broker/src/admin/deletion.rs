@@ -18,6 +18,10 @@ pub(crate) fn of_topic(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let shared = &features.shared;
     let mut header: TopicHeader<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
+    // A record for each of millions of light queues would displace those of topics.
+    if shared.tables.is_light_queue(&header.topic) {
+        return topic::delete(shared, call);
+    }
     let subject = Subject::Topic(&header.topic);
     features
         .deletions

@@ -10,7 +10,7 @@ use rmq_protocol::{
     header::GetDelivery,
 };
 use rmq_store::{Patience, ReadRequest};
-use rmq_types::QueueOffset;
+use rmq_types::{QueueOffset, light::is_light};
 
 use crate::{
     features::Features,
@@ -37,8 +37,11 @@ pub(crate) fn of_message(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let mut delivery = from_pops
         .flatten()
         .unwrap_or_else(|| pulled(shared, &header, committed));
+    if let Some(state) = features.lite.state_of(topic, group, header.offset) {
+        (delivery.stage, delivery.visible_at) = stage_of(state);
+    }
     let (first, end) = shared.estimate(|it| (it.min(topic, id), it.max(topic, id)));
-    let mut oldest = delivery.oldest.max(first);
+    let mut oldest = shared.shown_from(topic, delivery.oldest.max(first));
     if delivery
         .ordered
         .as_ref()
@@ -95,6 +98,10 @@ fn first_selected(
 
 /// Records what moving a group to `to` skips. Call it before the group moves.
 pub(super) fn note_move(features: &Features, (topic, group, queue_id): (&str, &str, i32), to: i64) {
+    // The history would keep an entry for each light queue.
+    if is_light(topic) {
+        return;
+    }
     let (shared, id) = (&features.shared, queue_id as u32);
     let history = shared.tables.history();
     let offsets = shared.tables.offsets();
@@ -115,14 +122,18 @@ pub(super) fn note_move(features: &Features, (topic, group, queue_id): (&str, &s
     history.moved((topic, group, id), (from, to), &finished);
 }
 
-fn popped(queue: &Queue, offset: i64) -> QueueDelivery {
-    let (stage, visible_at) = match queue.state_of(QueueOffset::new(offset.max(0) as u64)) {
+fn stage_of(state: MessageState) -> (DeliveryStage, Option<i64>) {
+    match state {
         MessageState::Waiting => (DeliveryStage::Waiting, None),
         MessageState::InFlight { visible_at } => {
             (DeliveryStage::InFlight, Some(visible_at.millis()))
         }
         MessageState::Finished => (DeliveryStage::Finished, None),
-    };
+    }
+}
+
+fn popped(queue: &Queue, offset: i64) -> QueueDelivery {
+    let (stage, visible_at) = stage_of(queue.state_of(QueueOffset::new(offset.max(0) as u64)));
     QueueDelivery {
         oldest: queue.oldest_unfinished().get() as i64,
         ordered: queue.unacked_in_order().next().map(|head| OrderedHead {

@@ -32,7 +32,7 @@ pub(crate) mod topic;
 pub(crate) mod topic_view;
 pub(crate) mod who;
 
-use rmq_types::{pop::popped_topic, system};
+use rmq_types::{light::is_light, pop::popped_topic, system};
 
 use crate::shared::{Failure, Shared};
 
@@ -61,17 +61,22 @@ fn check_not_system(shared: &Shared, topic: &str) -> Result<(), Failure> {
 /// are remains, which figures leave out. A retry topic of pops goes with the topic that is popped.
 fn is_left_behind(shared: &Shared, group: &str, topic: &str) -> bool {
     shared.sessions.consumers().view(group).is_some_and(|view| {
+        // Light queues are read without a subscription.
         !view.subscriptions.is_empty()
+            && !is_light(popped_topic(topic, group))
             && !view.subscriptions.contains_key(topic)
             && !view.subscriptions.contains_key(popped_topic(topic, group))
     })
 }
 
-/// The topics in which a group has offsets. Those of a lite group's lite topics count as offsets in their parent.
+/// The topics in which a group has offsets. Those in light queues count under their parent or `%LMQ%`.
 fn topics_of(shared: &Shared, group: &str) -> Vec<String> {
     let mut topics = shared.tables.offsets().topics_of(group);
-    let parent = crate::lite::parent_of(shared, group).filter(|it| !topics.contains(it));
-    topics.extend(parent);
+    if let Some(config) = shared.tables.groups().get(group) {
+        topics.extend(crate::lite::sums(shared, &config).map(str::to_owned));
+    }
+    topics.sort();
+    topics.dedup();
     topics
 }
 

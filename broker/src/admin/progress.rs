@@ -13,7 +13,7 @@ use rmq_protocol::{
     },
     header::{GetBrokerConsumeStats, GetConsumeStats, QueryConsumeTimeSpan, QueryCorrectionOffset},
 };
-use rmq_types::Timestamp;
+use rmq_types::{Timestamp, system::LMQ_PREFIX};
 
 use super::{delivery::is_popping, is_left_behind, topics_of};
 use crate::{
@@ -82,7 +82,7 @@ pub(super) fn add_queues(
     let shared = &features.shared;
     let key = format!("{topic}@{group}");
     stats.consume_tps += (shared.stats).minute_rate(shared.now(), Stat::GroupGetNums, &key);
-    if let Some(lag) = features.lite.lag(topic, group) {
+    if let Some(lag) = summed_lag(features, topic, group) {
         let entry = lite_row(shared, topic, lag);
         (stats.offset_table).insert(shared.identity.queue(topic, 0), entry);
         return;
@@ -94,6 +94,7 @@ pub(super) fn add_queues(
         let queue = shared.identity.queue(topic, queue_id);
         let id = queue_id as u32;
         let consumer_offset = committed.get(&queue_id).copied().unwrap_or(0).max(0);
+        let consumer_offset = shared.shown_from(topic, consumer_offset);
         let pulled = offsets.pulled(topic, group, queue_id).unwrap_or(0);
         let end = shared.queues().max(topic, id);
         let popped = popped.iter().find(|one| one.queue == id);
@@ -114,7 +115,17 @@ pub(super) fn add_queues(
     }
 }
 
-/// One row stands for all lite topics of a group, and only its differences mean something. It begins at the end of
+/// A group's lag in all the light queues that count under `topic`, if it reads any.
+pub(super) fn summed_lag(features: &Features, topic: &str, group: &str) -> Option<lite::Lag> {
+    let mut lag = features.lite.lag(topic, group)?;
+    if topic == LMQ_PREFIX {
+        let (in_flight, correction) = features.pops.in_light_queues(group);
+        (lag.messages, lag.in_flight) = (in_flight.max(lag.messages + correction), in_flight);
+    }
+    Some(lag)
+}
+
+/// One row stands for all those light queues, and only its differences mean something. It begins at the end of
 /// the parent's first queue, because tools count nothing below the start of a queue as lag.
 fn lite_row(shared: &Shared, parent: &str, lag: lite::Lag) -> OffsetWrapper {
     let base = shared.queues().max(parent, 0);
@@ -144,7 +155,7 @@ pub(crate) fn of_all_groups(features: &Arc<Features>, call: &Call<'_>) -> Answer
         let group = group.group_name.as_str();
         let mut list = Vec::new();
         for topic in topics_of(&features.shared, group) {
-            let Some(config) = features.shared.tables.topics().get(&topic) else {
+            let Ok(config) = features.shared.tables.topic(&topic) else {
                 continue;
             };
             if (header.is_order && !config.order) || is_left_behind(&features.shared, group, &topic)
@@ -215,18 +226,18 @@ pub(super) fn span(
     });
     let unfinished = popped.flatten().unwrap_or(committed);
     let next = if unfinished < max {
-        time(unfinished.max(min))
+        time(shared.shown_from(topic, unfinished.max(min)))
     } else {
         None
     };
     let age = |next: i64| shared.now().millis().saturating_sub(next).max(0);
-    let delay_time = match lite::parent_of(shared, group) {
-        // As in `lite_row`, the first queue stands for the lite topics.
-        Some(parent) if parent == topic => {
-            let lag = (id == 0).then(|| features.lite.lag(topic, group));
-            lag.flatten().map_or(0, |lag| lag.millis)
-        }
-        _ => next.map_or(0, age),
+    let is_sum = topic == LMQ_PREFIX || lite::parent_of(shared, group).as_deref() == Some(topic);
+    let delay_time = if is_sum {
+        // As in `lite_row`, the first queue stands for the light queues.
+        let lag = (id == 0).then(|| features.lite.lag(topic, group));
+        lag.flatten().map_or(0, |lag| lag.millis)
+    } else {
+        next.map_or(0, age)
     };
     QueueTimeSpan {
         consume_time_stamp: consumed.unwrap_or(oldest),

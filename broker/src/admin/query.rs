@@ -26,6 +26,7 @@ const ENTRIES_MAX: i32 = 1024;
 pub(crate) fn by_key(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: QueryMessage<'_> = call.decode()?;
     let added = namespace::topic(shared, call, &mut header.topic);
+    shared.tables.check_not_light(&header.topic, "key index")?;
     let default = shared.settings.get().default_query_max_num.get() as i32;
     let unique = call.header.ext.is_true("_UNIQUE_KEY_QUERY");
     let asked = if unique { default } else { header.max_num };

@@ -89,10 +89,7 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
 
 /// Sets the pending reset of a queue, voids what is in flight, and tells who waits.
 fn move_to(features: &Features, (topic, group, queue_id): (&str, &str, i32), offset: i64) {
-    // The history would keep an entry for each light queue.
-    if !light::is_light(topic) {
-        delivery::note_move(features, (topic, group, queue_id), offset);
-    }
+    delivery::note_move(features, (topic, group, queue_id), offset);
     features
         .shared
         .tables
@@ -150,9 +147,10 @@ pub(crate) fn clone_offsets(features: &Arc<Features>, call: &Call<'_>) -> Answer
     };
     for topic in topics
         .iter()
-        .filter(|topic| features.shared.tables.topics().contains(topic))
+        .filter(|topic| features.shared.tables.topic(topic).is_ok())
     {
         if header.offline || !is_left_behind(&features.shared, from, topic) {
+            features.shared.admit_light_offset(topic, to)?;
             clone_topic(features, topic, from, to);
         }
     }
@@ -163,7 +161,8 @@ fn clone_topic(features: &Features, topic: &str, from: &str, to: &str) {
     let shared = &features.shared;
     for (queue_id, offset) in shared.tables.offsets().of_group(topic, from) {
         // A queue that is popped has its own position, which no commit takes back.
-        if from != to && features.pops.cell(topic, to, queue_id as u32).is_some() {
+        let is_popped = features.pops.cell(topic, to, queue_id as u32).is_some();
+        if from != to && (is_popped || light::split(topic).is_some()) {
             move_to(features, (topic, to, queue_id), offset);
         } else {
             if from != to {

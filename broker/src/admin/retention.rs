@@ -27,6 +27,8 @@ const SERIES_MAX: usize = 100;
 pub(crate) fn report(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let header: GetRetention<'_> = call.decode()?;
     let (shared, settings) = (&features.shared, features.shared.settings.get());
+    let named = header.topic.as_deref().unwrap_or_default();
+    shared.tables.check_not_light(named, "retention")?;
     let topics = match header.topic.as_deref() {
         Some(topic) => vec![shared.tables.topic(topic)?],
         None => users_topics(&shared.tables),
@@ -101,6 +103,7 @@ pub(crate) fn preview(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let settings = shared.settings.get();
     let default = retention::by_default(&settings);
     let (current, next, topics) = if let Some(topic) = header.topic.as_deref() {
+        shared.tables.check_not_light(topic, "retention")?;
         let config = shared.tables.topic(topic)?;
         let (before, mut after) = (&config.attributes, config.attributes.clone());
         after.remove(ATTRIBUTE);

@@ -11,7 +11,7 @@ use rmq_protocol::{
     header::{CreateTopic, TopicHeader},
     lite,
 };
-use rmq_types::{TopicName, light, system};
+use rmq_types::{TopicName, light, pop::PopTopic, system};
 
 use super::{check_not_system, names_of};
 use crate::{
@@ -193,16 +193,13 @@ pub(crate) fn delete(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
     let topic = header.topic.as_ref();
-    if light::is_light(topic) && !shared.tables.topics().contains(topic) {
-        return delete_light_queue(shared, topic);
-    }
-    TopicName::check(topic)?;
+    TopicName::parse_for_reader(topic)?;
     check_not_system(shared, topic)?;
     delete_with_retries(shared, topic)?;
     Ok(success())
 }
 
-fn delete_light_queue(shared: &Shared, name: &str) -> Answer {
+fn delete_light_queue(shared: &Shared, name: &str) -> Result<(), Failure> {
     let (term, queue) = (shared.role.term(), shared.store.light_queue(name));
     if let Some(queue) = &queue {
         shared.role.require(Capability::LightQueues)?;
@@ -228,7 +225,7 @@ fn delete_light_queue(shared: &Shared, name: &str) -> Answer {
         shared.wait_until_kept(term)?;
         tracing::info!(queue = ?name, "light queue deleted");
     }
-    Ok(success())
+    Ok(())
 }
 
 /// Code 5002. Deletes nothing if a name is illegal.
@@ -238,7 +235,7 @@ pub(crate) fn delete_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         namespace::topic(shared, call, name);
     })?;
     for topic in &topics {
-        TopicName::check(topic).map_err(|error| Failure::from(error).about(topic))?;
+        TopicName::parse_for_reader(topic).map_err(|error| Failure::from(error).about(topic))?;
         check_not_system(shared, topic)?;
     }
     for topic in &topics {
@@ -249,21 +246,32 @@ pub(crate) fn delete_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 
 pub(super) fn delete_with_retries(shared: &Arc<Shared>, topic: &str) -> Result<(), Failure> {
     let topics = shared.tables.topics();
-    let mut doomed = vec![topic.to_owned()];
+    let (is_light, mut retries) = (shared.tables.is_light_queue(topic), Vec::new());
     if shared.settings.get().clear_retry_topic_on_delete {
-        for group in shared.tables.offsets().groups_of(topic) {
-            let both = format!("{group}_{topic}");
-            if !is_of_another(&shared.tables, &both, &group) {
-                doomed.push(system::retry_topic(&both));
+        let mut groups = shared.tables.offsets().groups_of(topic);
+        if is_light {
+            // A deletion that was cut short has removed the offsets already.
+            let (_, all) = shared.tables.groups().snapshot();
+            groups.extend(all.iter().map(|it| it.group_name.clone()));
+        }
+        for group in groups {
+            let old = PopTopic::RetryV1.stored_topic(topic, &group);
+            if !is_of_another(&shared.tables, &old[system::RETRY_PREFIX.len()..], &group) {
+                retries.push(old);
             }
-            doomed.push(format!("{}{group}+{topic}", system::RETRY_PREFIX));
+            retries.push(PopTopic::RetryV2.stored_topic(topic, &group));
         }
     }
-    delete_one(shared, topic)?;
-    for retry in doomed.iter().skip(1).filter(|name| topics.contains(name)) {
-        delete_one(shared, retry)?;
+    if is_light {
+        delete_light_queue(shared, topic)?;
+    } else {
+        delete_one(shared, topic)?;
+        shared.peers.registrar.refresh();
     }
-    shared.peers.registrar.refresh();
+    for retry in retries.iter().filter(|name| topics.contains(name)) {
+        delete_one(shared, retry)?;
+        shared.peers.registrar.refresh();
+    }
     Ok(())
 }
 

@@ -13,7 +13,7 @@ use rmq_protocol::{
     },
     header::{GetAllTopics, TopicHeader},
 };
-use rmq_types::Timestamp;
+use rmq_types::{Timestamp, light};
 
 use super::{
     is_system_topic,
@@ -88,7 +88,7 @@ pub(crate) fn stats(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let count = config.read_queue_nums.max(config.write_queue_nums);
     let offset_table: BTreeMap<_, _> = shared.estimate(|queues| {
         let named = |id| shared.identity.queue(namespace::shown(added, topic), id);
-        let of = |id| (named(id), bounds(queues, topic, id as u32));
+        let of = |id| (named(id), bounds(shared, queues, topic, id as u32));
         (0..count).map(of).collect()
     });
     let (stats, now) = (&shared.stats, shared.now());
@@ -99,12 +99,12 @@ pub(crate) fn stats(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     Ok(success().with_body(body.to_json()))
 }
 
-fn bounds(queues: &Queues<'_>, topic: &str, queue: u32) -> TopicOffset {
-    let max = queues.max(topic, queue);
+fn bounds(shared: &Shared, queues: &Queues<'_>, topic: &str, queue: u32) -> TopicOffset {
+    let (min, max) = (queues.min(topic, queue), queues.max(topic, queue));
     let last = queues.store_time_of(topic, queue, max - 1);
     TopicOffset {
         last_update_timestamp: last.map_or(0, Timestamp::millis),
         max_offset: max,
-        min_offset: queues.min(topic, queue),
+        min_offset: light::split(topic).map_or(min, |_| shared.shown_from(topic, min)),
     }
 }

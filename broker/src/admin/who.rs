@@ -9,7 +9,7 @@ use rmq_protocol::{
 
 use crate::{
     lite,
-    shared::{Answer, Call, Shared, namespace, success},
+    shared::{Answer, Call, Shared, light::owner, namespace, success},
 };
 
 /// Code 300: groups that are online for the topic, have offsets in it, or are bound to it.
@@ -24,8 +24,8 @@ pub(crate) fn groups_of_topic(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     }
     let online = shared.sessions.consumers().groups_of(&header.topic);
     let stored = shared.tables.offsets().groups_of(&header.topic);
-    let bound = lite::bindings(shared).into_iter();
-    let bound = bound.filter_map(|(parent, group)| (parent == header.topic).then_some(group));
+    let (bound, owner) = (lite::bindings(shared).into_iter(), owner(&header.topic));
+    let bound = bound.filter_map(|(parent, group)| (parent == owner).then_some(group));
     let groups = online.into_iter().chain(stored).chain(bound);
     let group_list = groups.map(|it| namespace::shown(added, &it)).collect();
     Ok(success().with_body(GroupList { group_list }.to_json()))

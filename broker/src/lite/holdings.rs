@@ -74,13 +74,13 @@ impl Lite {
         if queue.log_end <= shared.store.min_offset() {
             return;
         }
+        let listed = tally.listed_as(name);
         match (light::split(name), tally.topic) {
-            (Some((parent, _)), _) => {
-                if shared.retained_since(parent) <= Some(queue.last_stored_at.millis()) {
-                    tally.add(kind, parent, group, queue.bounds.next - from);
-                }
+            (Some(_), _) if tally.covers(listed) => {
+                let from = shared.shown_from(name, from);
+                tally.add(kind, listed, group, queue.bounds.next - from);
             }
-            (None, None) => tally.add(kind, system::LMQ_PREFIX, group, queue.bounds.next - from),
+            _ if tally.covers(listed) => tally.add(kind, listed, group, queue.bounds.next - from),
             // Each message goes with the topic to which it was sent, and only its record names that.
             (None, Some(topic)) if !shared.store.queues(topic).is_empty() => {
                 tally.read(
@@ -97,7 +97,7 @@ impl Lite {
                     },
                 );
             }
-            (None, Some(_)) => {}
+            _ => {}
         }
     }
 }

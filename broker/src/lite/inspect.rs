@@ -119,7 +119,7 @@ pub(crate) fn lite_topic(
         parent_topic: namespace::shown(added, &header.parent_topic),
         subscriber,
         topic_offset: TopicOffset {
-            min_offset: bounds.min,
+            min_offset: shared.shown_from(&queue, bounds.min),
             max_offset: bounds.max,
             last_update_timestamp: stored.map_or(0, |it| it.last_stored_at.millis()),
         },
@@ -186,7 +186,7 @@ fn in_all(
         top.ok_or_else(|| Failure::parameter(format!("topK must be between 0 and {TOP_MAX}")))?;
     // A lag of 0 would hide that the group can receive nothing.
     shared.tables.topic(binding.parent)?;
-    let scan = lag::scan(shared, group, binding, top);
+    let scan = lag::scan(shared, binding.parent, group, top);
     let mut longest = scan.worst.clone();
     longest.sort_by_key(|it| Reverse(it.lag_count));
     longest.truncate(top);
@@ -203,7 +203,7 @@ fn in_all(
 fn in_one(shared: &Shared, group: &str, queue: &str) -> LiteGroupInfo {
     let bounds = shared.queues().bounds(queue, 0);
     let committed = shared.tables.offsets().committed(queue, group, 0);
-    let from = committed.unwrap_or(0).max(bounds.min).min(bounds.max);
+    let from = shared.shown_from(queue, committed.unwrap_or(0).min(bounds.max));
     let time = |offset: i64| shared.stored_by(queue, 0, offset).map(Timestamp::millis);
     let exists = bounds.max > 0;
     LiteGroupInfo {

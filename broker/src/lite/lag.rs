@@ -1,6 +1,7 @@
 //! How far a lite group is behind: in the lite topics that it has an offset for, or in all if it is a wildcard group.
+//! Any group's other light queues are summed in the same way, with `%LMQ%` in place of a parent.
 //!
-//! **Invariant:** a scan holds no lock that sends need and keeps a bounded number of lite topics. Counts are exact. Ages
+//! **Invariant:** a scan holds no lock that sends need and keeps a bounded number of lite topics. Ages
 //! need a read each, so they are of the lite topics with the most messages and of those that have been quiet longest.
 
 use std::{
@@ -13,13 +14,15 @@ use std::{
 use parking_lot::Mutex;
 use rmq_protocol::{body::LiteLag, lite::Binding};
 use rmq_store::LightQueue;
-use rmq_types::{Timestamp, light};
+use rmq_types::{Timestamp, light, system::LMQ_PREFIX};
 
-use super::{Lite, cell::Group, short_name};
+use super::{Lite, cell::Group, short_name, sums};
 use crate::shared::Shared;
 
 /// Lite topics of each kind whose age is read, at least.
 const AGES_MIN: usize = 64;
+/// Light queues without a parent in which one scan looks for expired messages, which only their records reveal.
+const EXAMINED_MAX: usize = 1024;
 /// A scan that took longer is repeated in the background, and callers get its last result.
 const QUICK_SCAN_MAX: Duration = Duration::from_millis(50);
 /// Such a scan then takes at most this fraction of one core.
@@ -60,9 +63,9 @@ struct SlowScan {
     next_at: Option<Instant>,
 }
 
-/// The last results of the groups whose scans are slow.
+/// The last results of the groups whose scans are slow, by parent and group.
 #[derive(Debug, Default)]
-pub(super) struct Lags(Mutex<HashMap<String, SlowScan>>);
+pub(super) struct Lags(Mutex<HashMap<(String, String), SlowScan>>);
 
 impl Lags {
     pub(super) fn clear(&self) {
@@ -97,11 +100,14 @@ impl Top {
 }
 
 /// Scans a group's lite topics, and keeps at least the `top` worst. Waits for the disk.
-pub(super) fn scan(shared: &Shared, group: &str, binding: Binding<'_>, top: usize) -> Scan {
+pub(super) fn scan(shared: &Shared, parent: &str, group: &str, top: usize) -> Scan {
     let (mut longest, mut quietest) = (Top::new(top.max(AGES_MIN)), Top::new(top.max(AGES_MIN)));
-    let mut messages = 0;
+    let (mut messages, mut examined) = (0, 0);
     let mut note = |name: &str, queue: LightQueue, committed: i64| {
-        let from = committed.max(queue.bounds.min);
+        let mut from = committed.max(queue.bounds.min);
+        if from < queue.bounds.max && (parent != LMQ_PREFIX || examined < EXAMINED_MAX) {
+            (from, examined) = (shared.shown_from(name, from), examined + 1);
+        }
         let lag = queue.bounds.max - from;
         if lag > 0 {
             messages += lag;
@@ -113,8 +119,10 @@ pub(super) fn scan(shared: &Shared, group: &str, binding: Binding<'_>, top: usiz
             );
         }
     };
-    let (offsets, prefix) = (shared.tables.offsets(), light::lite_prefix(binding.parent));
-    if binding.wildcard {
+    let (offsets, prefix) = (shared.tables.offsets(), light::lite_prefix(parent));
+    let config = shared.tables.groups().get(group);
+    let binding = config.as_ref().and_then(|it| Binding::of(&it.attributes));
+    if binding.is_some_and(|it| it.wildcard && it.parent == parent) {
         let mut cursor = Some(0);
         while let Some(at) = cursor {
             cursor = shared.store.light_queues(&prefix, at, |name, queue| {
@@ -122,7 +130,7 @@ pub(super) fn scan(shared: &Shared, group: &str, binding: Binding<'_>, top: usiz
             });
         }
     } else {
-        (offsets.light()).each_behind(binding.parent, group, |name, committed| {
+        (offsets.light()).each_behind(parent, group, |name, committed| {
             if let Some(queue) = shared.store.light_queue(name) {
                 note(name, queue, committed);
             }
@@ -150,13 +158,13 @@ fn stored_at(shared: &Shared, queue: &str, offset: i64) -> i64 {
 }
 
 impl Lite {
-    /// The lag of a group, if it is bound to `topic`. Not on an I/O thread.
+    /// The lag of a group, if `topic` is one of its [`sums`]. Not on an I/O thread.
     pub(crate) fn lag(self: &Arc<Self>, topic: &str, group: &str) -> Option<Lag> {
         let config = self.shared.tables.groups().get(group)?;
-        let binding = Binding::of(&config.attributes).filter(|it| it.parent == topic)?;
-        let (messages, oldest) =
-            (self.last_scan(group)).unwrap_or_else(|| self.rescan(group, binding));
-        let cell = self.cell(group);
+        sums(&self.shared, &config).find(|it| *it == topic)?;
+        let key = (topic.to_owned(), group.to_owned());
+        let (messages, oldest) = self.last_scan(&key).unwrap_or_else(|| self.rescan(key));
+        let cell = self.cell(group).filter(|it| *it.parent == *topic);
         let in_flight = cell.map_or(0, |it| it.view(Group::messages_in_flight));
         let age = |at| self.shared.now().since(Timestamp::from_millis(at)).max(0);
         Some(Lag {
@@ -167,30 +175,25 @@ impl Lite {
     }
 
     /// The result of a slow scan, whose successor is started if it is due.
-    fn last_scan(self: &Arc<Self>, group: &str) -> Option<(i64, Option<i64>)> {
+    fn last_scan(self: &Arc<Self>, key: &(String, String)) -> Option<(i64, Option<i64>)> {
         let mut slow = self.lags.0.lock();
-        let last = slow.get_mut(group)?;
+        let last = slow.get_mut(key)?;
         if last.next_at.is_some_and(|at| at <= Instant::now()) {
-            let (lite, group) = (Arc::clone(self), group.to_owned());
+            let (lite, key) = (Arc::clone(self), key.clone());
             let capacity = self.shared.settings.get().admin_queue_capacity.get() as usize;
             let begun = self.shared.process.workers.run(capacity, move || {
-                let config = lite.shared.tables.groups().get(&group);
-                match config.as_ref().and_then(|it| Binding::of(&it.attributes)) {
-                    Some(binding) => _ = lite.rescan(&group, binding),
-                    None => _ = lite.lags.0.lock().remove(&group),
-                }
+                lite.rescan(key);
             });
             last.next_at = last.next_at.filter(|_| begun.is_err());
         }
         Some((last.messages, last.oldest))
     }
 
-    fn rescan(&self, group: &str, binding: Binding<'_>) -> (i64, Option<i64>) {
+    fn rescan(&self, key: (String, String)) -> (i64, Option<i64>) {
         let began = Instant::now();
-        let scan = scan(&self.shared, group, binding, 0);
+        let scan = scan(&self.shared, &key.0, &key.1, 0);
         let (messages, oldest, took) = (scan.messages, scan.oldest(), began.elapsed());
-        let is_slow =
-            took > QUICK_SCAN_MAX && self.shared.store.lite_topic_count(binding.parent) > AGES_MIN;
+        let is_slow = took > QUICK_SCAN_MAX && self.shared.store.light_queue_count() > AGES_MIN;
         let mut slow = self.lags.0.lock();
         if is_slow {
             let last = SlowScan {
@@ -198,9 +201,9 @@ impl Lite {
                 oldest,
                 next_at: Some(began + (took * SLOW_SCAN_SHARE).min(Duration::from_mins(1))),
             };
-            slow.insert(group.to_owned(), last);
+            slow.insert(key, last);
         } else {
-            slow.remove(group);
+            slow.remove(&key);
         }
         (messages, oldest)
     }

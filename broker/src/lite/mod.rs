@@ -50,12 +50,12 @@ use std::{
 };
 
 use parking_lot::RwLock;
-use rmq_pop::Now;
+use rmq_pop::{MessageState, Now};
 use rmq_protocol::{
     body::{SubscriptionGroupConfig, TopicConfig},
     lite::{Binding, is_parent},
 };
-use rmq_types::{Moment, light};
+use rmq_types::{Moment, light, system::LMQ_PREFIX};
 use rustc_hash::FxHashMap;
 
 use crate::shared::{Failure, Scheduler, Shared};
@@ -126,6 +126,12 @@ impl Lite {
         }
     }
 
+    /// The state of a message of a lite topic, if it is in a batch in flight.
+    pub(crate) fn state_of(&self, queue: &str, group: &str, offset: i64) -> Option<MessageState> {
+        let (cell, offset) = (self.cell(group)?, u64::try_from(offset).ok()?);
+        cell.view(|it| it.state_of(self.now(), queue, offset))
+    }
+
     fn now(&self) -> Now {
         Now {
             wall: self.shared.now(),
@@ -193,6 +199,17 @@ pub(crate) fn bindings(shared: &Shared) -> Vec<(String, String)> {
         exists.then(|| (parent.to_owned(), config.group_name.clone()))
     });
     bound.collect()
+}
+
+/// The names under which a group's lag in light queues is summed: its parent, and `%LMQ%` for all without one.
+pub(crate) fn sums<'g>(
+    shared: &Shared,
+    group: &'g SubscriptionGroupConfig,
+) -> impl Iterator<Item = &'g str> {
+    let parent = Binding::of(&group.attributes).map(|it| it.parent);
+    let offsets = shared.tables.offsets().light();
+    let plain = offsets.reads_plain(&group.group_name).then_some(LMQ_PREFIX);
+    parent.into_iter().chain(plain)
 }
 
 /// A topic that must be a parent.

@@ -317,11 +317,13 @@ impl OffsetTable {
     /// Groups with progress in a topic.
     #[must_use]
     pub(crate) fn groups_of(&self, topic: &str) -> Vec<String> {
+        let light: Vec<_> = self.light.groups_in(topic).map(String::from).collect();
         let state = self.lock();
         let groups = state.topics.get(topic).into_iter().flatten();
         groups
             .filter(|(group, queues)| has_offset(queues) && ***group != *UNKNOWN_READERS)
             .map(|(group, _)| group.to_string())
+            .chain(light)
             .collect()
     }
 

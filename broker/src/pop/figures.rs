@@ -12,7 +12,7 @@ use rustc_hash::FxHashMap;
 use super::{Cell, Place, Pops, Taken, Wish, metrics::ReviveLatency};
 use crate::{
     metrics::Stat,
-    shared::{Shared, Tally, light},
+    shared::{Shared, Tally},
 };
 
 /// A number that grows.
@@ -141,14 +141,26 @@ impl Pops {
             let (stored, group, _) = cell.place.key();
             if is_light(stored) {
                 let count = cell.lock().queue.figures().in_flight as i64;
-                tally.add(
-                    HoldingKind::InFlight,
-                    light::listed_as(stored),
-                    Some(group),
-                    count,
-                );
+                let listed = tally.listed_as(stored);
+                tally.add(HoldingKind::InFlight, listed, Some(group), count);
             }
         }
+    }
+
+    /// What a group has in flight in light queues, and what its lag there differs by from that of its offsets.
+    pub(crate) fn in_light_queues(&self, group: &str) -> (i64, i64) {
+        let (mut in_flight, mut correction) = (0, 0);
+        for cell in self.cells.all() {
+            let (stored, owner, _) = cell.place.key();
+            if owner == group && is_light(stored) {
+                let one = cell.lock().queue.figures();
+                let committed = self.offsets().committed(stored, group, 0);
+                let passed = committed.map_or(0, |it| one.position.get() as i64 - it);
+                in_flight += one.in_flight as i64;
+                correction += one.in_flight as i64 + one.again as i64 - passed.max(0);
+            }
+        }
+        (in_flight, correction)
     }
 
     /// Messages in flight, checkpoints in memory only, bytes of state: of all queues.

@@ -47,6 +47,17 @@ pub(crate) fn check(
     before: Option<&Attributes>,
     after: &Attributes,
 ) -> Result<(), Failure> {
+    let settings = shared.settings.get();
+    let of_parent = |it: &Attributes| retention::stated(it, &settings).filter(|_| is_parent(it));
+    let had = before.and_then(of_parent).map_or(0, Retention::millis);
+    let limit = had.max(retention::log_millis(&settings));
+    if let Some(asked) = of_parent(after).filter(|it| it.millis() > limit) {
+        return Err(Failure::parameter(format!(
+            "topic {topic} cannot have the type Lite and a retention of {asked}: lite topics are not read from \
+             the archive; choose at most {}h, or raise fileReservedTime",
+            settings.file_reserved_time.get()
+        )));
+    }
     let asked = Retention::of(after).filter(|it| Some(*it) != before.and_then(Retention::of));
     let Some(asked) = asked else {
         return Ok(());
@@ -56,7 +67,6 @@ pub(crate) fn check(
             "{topic} is a system topic, which keeps its messages as long as the log; remove the retention"
         )));
     }
-    let settings = shared.settings.get();
     if !settings.has_archive() && asked.millis() > retention::log_millis(&settings) {
         return Err(Failure::parameter(format!(
             "a retention of {asked} exceeds the {} hours for which the volumes keep the log \

@@ -40,6 +40,14 @@ pub(crate) struct Retentions {
 impl Retentions {
     /// Hides what has expired before the first request is served.
     pub(crate) fn open(shared: Arc<Shared>, delays: Arc<dyn ReplicatedTable>) -> Self {
+        for config in shared.tables.topics().snapshot().1 {
+            if change::lite_millis(&shared.settings.get(), &config).is_some() {
+                tracing::warn!(
+                    topic = %config.topic_name,
+                    "lite topics keep their messages for fileReservedTime, which is less than their parent's retention"
+                );
+            }
+        }
         let retentions = Self {
             shared,
             delays,

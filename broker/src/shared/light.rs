@@ -21,13 +21,6 @@ pub(crate) fn owner(topic: &str) -> &str {
     light::split(topic).map_or(topic, |(parent, _)| parent)
 }
 
-/// The topic under which a list of holdings counts a name.
-pub(crate) fn listed_as(topic: &str) -> &str {
-    Some(owner(topic))
-        .filter(|it| !light::is_light(it))
-        .unwrap_or(system::LMQ_PREFIX)
-}
-
 /// Lets `topic` name the lite topic that a request gives in its field `liteTopic`.
 #[inline]
 pub(crate) fn descend(topic: &mut Cow<'_, str>, lite: Option<&str>) {
@@ -47,7 +40,12 @@ pub(crate) fn is_light_group(group: &str) -> bool {
 impl Tables {
     /// A light queue always exists, and a lite topic as long as its parent does.
     pub(super) fn light_queue(&self, name: &str) -> Result<Arc<TopicConfig>, Failure> {
-        light::check(name).map_err(|error| Failure::parameter(error.to_string()))?;
+        // No message can enter these two, so they read as empty: tools ask for the name under which all light queues
+        // are counted, and MQTT puts client ids with commas into names.
+        if name != system::LMQ_PREFIX {
+            let checked = light::check(name).or_else(|_| light::check(&name.replace(',', "_")));
+            checked.map_err(|error| Failure::parameter(error.to_string()))?;
+        }
         let perm = match light::split(name) {
             Some((parent, _)) => {
                 let found = self.topics().get(parent);
@@ -61,6 +59,21 @@ impl Tables {
             perm,
             ..TopicConfig::named(name)
         }))
+    }
+
+    /// Whether a name means a light queue. Earlier releases let clients create an ordinary topic with the prefix.
+    pub(crate) fn is_light_queue(&self, name: &str) -> bool {
+        light::is_light(name) && !self.topics().contains(name)
+    }
+
+    /// Fails for a light queue, which has no `what` of its own.
+    pub(crate) fn check_not_light(&self, name: &str, what: &str) -> Result<(), Failure> {
+        if self.is_light_queue(name) {
+            return Err(Failure::parameter(format!(
+                "a light queue has no {what} of its own; name the topic to which its messages were sent"
+            )));
+        }
+        Ok(())
     }
 
     /// The settings of a group that may pull this topic without being in the table.
@@ -110,17 +123,45 @@ impl Shared {
         admitted.or_else(|failure| table.contains(topic, group).then_some(()).ok_or(failure))
     }
 
+    fn is_unretained(&self, bytes: &[u8]) -> bool {
+        Record::decode(bytes).is_ok_and(|(record, _)| {
+            record.queue_offset < self.retained_start(record.topic, record.queue_id as u32)
+                || is_for_deleted_topic(&self.store, &record, record.topic)
+        })
+    }
+
+    /// The first offset from `from` on that a light queue still shows; `from` for any other name. It is an estimate if
+    /// the queue mixes topics, so no read relies on it. May wait for the disk.
+    pub(crate) fn shown_from(&self, name: &str, from: i64) -> i64 {
+        let Some(queue) = self.store.light_queue(name) else {
+            return from;
+        };
+        let (mut low, mut high) = (from.max(queue.bounds.min), queue.bounds.max);
+        if let Some((parent, _)) = light::split(name) {
+            if self.reads.starts.of(parent).is_empty() {
+                return low;
+            } else if self.retained_since(parent) > Some(queue.last_stored_at.millis()) {
+                return low.max(high);
+            }
+        }
+        // Usually the first message is shown, and one read is enough.
+        let mut probe = low;
+        while low < high {
+            let at = self.store.log_offset_of(name, 0, probe).ok().flatten();
+            match at.map(|at| self.store.read_at(at)) {
+                Some(Ok(record)) if self.is_unretained(&record) => low = probe + 1,
+                _ => high = probe,
+            }
+            probe = low.midpoint(high);
+        }
+        low
+    }
+
     /// Takes the messages out of a light queue's read that their own topic no longer shows, because they have expired
     /// or it was deleted. The reader passes them like those that its filter rejects.
     pub(super) fn hide_unretained(&self, outcome: &mut ReadOutcome) {
-        let is_hidden = |bytes: &[u8]| {
-            Record::decode(bytes).is_ok_and(|(record, _)| {
-                record.queue_offset < self.retained_start(record.topic, record.queue_id as u32)
-                    || is_for_deleted_topic(&self.store, &record, record.topic)
-            })
-        };
         for index in (0..outcome.messages.len()).rev() {
-            if is_hidden(&outcome.messages[index]) {
+            if self.is_unretained(&outcome.messages[index]) {
                 outcome.bytes -= outcome.messages.remove(index).len();
                 outcome.queue_offsets.remove(index);
             }

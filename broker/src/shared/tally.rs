@@ -11,7 +11,7 @@ use rmq_protocol::{
     body::{Holding, HoldingKind, Holdings},
     message::Record,
 };
-use rmq_types::Timestamp;
+use rmq_types::{Timestamp, light, system::LMQ_PREFIX};
 
 use super::{QueueCursor, Shared};
 
@@ -46,7 +46,16 @@ impl<'a> Tally<'a> {
 
     /// Whether the list includes what lies in none of a topic's own queues.
     pub(crate) fn is_of_whole_topics(&self) -> bool {
-        self.queues == ALL_QUEUES
+        let is_light = self.topic.is_some_and(light::is_light);
+        self.queues == ALL_QUEUES || (is_light && self.queues.contains(&0))
+    }
+
+    /// The topic under which this list counts a name. A light queue keeps its own only in a list that is about it.
+    pub(crate) fn listed_as<'n>(&self, name: &'n str) -> &'n str {
+        if self.topic == Some(name) || !light::is_light(name) {
+            return name;
+        }
+        light::split(name).map_or(LMQ_PREFIX, |(parent, _)| parent)
     }
 
     pub(crate) fn covers(&self, topic: &str) -> bool {

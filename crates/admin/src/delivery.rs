@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a state that cannot be established is reported as unknown, with the reason.
 
-use std::{collections::BTreeSet, fmt, time::Duration};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use rmq_protocol::{
     body::{
@@ -212,17 +212,10 @@ impl AdminClient {
         }
     }
 
-    /// The state of a message in every group that consumes its topic on its broker.
+    /// The state of a message in every group that consumes its topic or one of its light queues on its broker.
     pub async fn deliveries(&self, found: &Found) -> Result<Vec<Delivery>, ReadError> {
         let addr = self.master_of(&found.queue.broker).await?;
-        let groups = match TopicName::parse(&found.message.topic) {
-            Ok(topic) => self.readers_at(&addr, &topic).await?,
-            Err(_) => BTreeSet::new(),
-        };
-        let groups = groups
-            .iter()
-            .filter_map(|group| GroupName::parse(group).ok())
-            .collect();
+        let groups = Vec::from_iter(self.readers_of(&addr, &found.message).await?);
         let (addr, message) = (addr.as_str(), &found.message);
         // A user may be denied the system topic in which retries wait for their delay.
         let delayed = match self.copies_in(addr, system::SCHEDULE_TOPIC, message).await {
@@ -230,17 +223,49 @@ impl AdminClient {
             delayed => delayed?,
         };
         let delayed = &delayed;
-        let deliveries = in_parallel(groups, |group: GroupName| async move {
-            let delivery = self.delivery(addr, &group, message, delayed).await;
-            delivery.unwrap_or_else(|error| Delivery {
-                group: group.to_string(),
-                state: DeliveryState::Unknown(error.to_string()),
-                copies: Vec::new(),
-                visible_at: None,
-                ordered: None,
-            })
-        });
+        let deliveries = in_parallel(
+            groups,
+            |(group, topic): (GroupName, TopicName)| async move {
+                let delivery = self.delivery(addr, &group, &topic, message, delayed).await;
+                delivery.unwrap_or_else(|error| Delivery {
+                    group: group.to_string(),
+                    state: DeliveryState::Unknown(error.to_string()),
+                    copies: Vec::new(),
+                    visible_at: None,
+                    ordered: None,
+                })
+            },
+        );
         Ok(deliveries.await)
+    }
+
+    /// Each group that reads a message, with the topic or light queue through which it does.
+    async fn readers_of(
+        &self,
+        addr: &str,
+        of: &Message,
+    ) -> Result<BTreeMap<GroupName, TopicName>, AskError> {
+        let (mut names, mut readers) = (vec![of.topic.as_str()], BTreeMap::new());
+        names.extend(of.light_places().map(|it| it.0));
+        for name in names {
+            let Ok(topic) = TopicName::parse_for_reader(name) else {
+                continue;
+            };
+            let groups = match self.readers_at(addr, &topic).await {
+                // A user may be denied a light queue, and with it its groups.
+                Err(error) if name != of.topic && error.is_denial() => continue,
+                groups => groups?.into_iter(),
+            };
+            readers.extend(groups.filter_map(|it| Some((it.parse().ok()?, topic.clone()))));
+        }
+        Ok(readers)
+    }
+
+    /// Whether a light queue has another message or none at this one's offset, because it was deleted.
+    async fn has_left(&self, addr: &str, message: &Message) -> bool {
+        let (at, own) = (wire(message.queue_offset), message.commit_log_offset);
+        let read = self.read_light_queue(addr, &message.topic, at, at.saturating_add(1));
+        (read.await).is_ok_and(|all| all.iter().all(|it| it.message.commit_log_offset != own))
     }
 
     /// The first offset of a queue that a group has not finished.
@@ -269,9 +294,13 @@ impl AdminClient {
         &self,
         addr: &str,
         group: &GroupName,
+        topic: &TopicName,
         message: &Message,
         delayed: &[Message],
     ) -> Result<Delivery, AskError> {
+        let (is_moved, mut moved) = (topic.as_str() != message.topic, message.clone());
+        moved.move_to(topic.as_str());
+        let message = &moved;
         let copies = self.copies(addr, group.as_str(), message).await?;
         let newest = copies.last().unwrap_or(message);
         let retry_topic = system::retry_topic(group.as_str());
@@ -290,6 +319,8 @@ impl AdminClient {
             DeliveryState::Retrying
         } else if !copies.is_empty() && newest.topic.starts_with(system::DLQ_PREFIX) {
             DeliveryState::Dead
+        } else if is_moved && self.has_left(addr, message).await {
+            DeliveryState::Unknown(format!("{topic} was deleted or no longer holds it"))
         } else if let Some(state) =
             state_by_subscription(newest, &self.subscriptions_at(addr, group).await?)
         {
@@ -311,7 +342,7 @@ impl AdminClient {
             group: group.to_string(),
             state,
             visible_at: queue.visible_at.map(Timestamp::from_millis),
-            ordered: queue.ordered.filter(|_| copies.is_empty()),
+            ordered: queue.ordered.filter(|_| copies.is_empty() && !is_moved),
             copies,
         })
     }

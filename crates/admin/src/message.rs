@@ -13,7 +13,7 @@ use rmq_protocol::message::{
     properties::{self, names},
     sys_flag,
 };
-use rmq_types::{QueueOffset, Timestamp};
+use rmq_types::{QueueOffset, Timestamp, light};
 
 use crate::offset::offset;
 
@@ -125,6 +125,19 @@ impl Message {
         found.map(|(_, value)| value.as_str())
     }
 
+    /// The light queues that it has entered, each with its offset there.
+    pub(crate) fn light_places(&self) -> impl Iterator<Item = (&str, u64)> {
+        light_places(|name| self.property(name)).filter(|_| light::dispatches(&self.topic))
+    }
+
+    /// If `topic` is one of its light queues, gives it its place there. Its record has that in its own topic.
+    pub(crate) fn move_to(&mut self, topic: &str) {
+        let place = self.light_places().find(|it| it.0 == topic);
+        if let Some(offset) = place.map(|it| QueueOffset::new(it.1)) {
+            (self.topic, self.queue, self.queue_offset) = (topic.to_owned(), 0, offset);
+        }
+    }
+
     /// Its tag.
     #[must_use]
     pub fn tags(&self) -> Option<&str> {
@@ -152,6 +165,16 @@ impl Message {
         }
         .to_string()
     }
+}
+
+/// The light queues and offsets that a record's properties list.
+pub(crate) fn light_places<'a>(
+    property: impl Fn(&'static str) -> Option<&'a str>,
+) -> impl Iterator<Item = (&'a str, u64)> {
+    let list = |name| property(name).unwrap_or_default().split(light::SEPARATOR);
+    let places = list(names::INNER_MULTI_DISPATCH).zip(list(names::INNER_MULTI_QUEUE_OFFSET));
+    let places = places.filter(|it| light::is_light(it.0));
+    places.filter_map(|(name, offset)| Some((name, offset.parse().ok()?)))
 }
 
 fn readable(record: &Record<'_>, bytes: &Bytes, max: usize) -> (Bytes, BodyForm) {

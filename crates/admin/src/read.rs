@@ -83,8 +83,8 @@ impl AdminClient {
         let answer = self.pull(addr, &header, self.options.timeout).await?;
         match answer.code {
             response_code::SUCCESS => {
-                let found = self.decode(addr, code, &answer.body)?.into_iter().next();
-                match found.filter(|message| message.queue_offset == place.offset) {
+                let found = self.pulled(addr, &place.topic, &answer.body)?;
+                match found.into_iter().find(|it| it.queue_offset == place.offset) {
                     Some(message) => Ok((queue, message)),
                     None => Err(no_message(&queue, place, &answer, addr)),
                 }
@@ -169,6 +169,20 @@ impl AdminClient {
             response_code::QUERY_NOT_FOUND => Ok(Vec::new()),
             _ => Err(refused(addr, code, answer)),
         }
+    }
+
+    /// The messages of a pull of `topic`, which may be a light queue, with their places in it.
+    pub(crate) fn pulled(
+        &self,
+        addr: &str,
+        topic: &TopicName,
+        bytes: &Bytes,
+    ) -> Result<Vec<Message>, AskError> {
+        let mut messages = self.decode(addr, request_code::PULL_MESSAGE, bytes)?;
+        for message in &mut messages {
+            message.move_to(topic.as_str());
+        }
+        Ok(messages)
     }
 
     pub(crate) fn decode(

@@ -191,7 +191,7 @@ impl Counter<'_> {
             .pull(self.addr, &header, admin.options.timeout)
             .await?;
         let messages = match response.code {
-            response_code::SUCCESS => admin.decode(self.addr, code, &response.body)?,
+            response_code::SUCCESS => admin.pulled(self.addr, self.topic, &response.body)?,
             response_code::PULL_NOT_FOUND
             | response_code::PULL_RETRY_IMMEDIATELY
             | response_code::PULL_OFFSET_MOVED => Vec::new(),

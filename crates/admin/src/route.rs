@@ -11,11 +11,12 @@ use rmq_protocol::{
     remoting::{Command, request_code, response_code},
     shard,
 };
-use rmq_types::{TopicName, limits};
+use rmq_types::{TopicName, light, limits};
 use tokio::time::{Instant, sleep};
 
 use crate::{
     AdminClient, Gap, NameServerError, Target,
+    answers::ask_all,
     client::{body, refused, request},
 };
 
@@ -292,10 +293,43 @@ impl AdminClient {
         Ok(route)
     }
 
-    /// The route as clients get it, without missing groups (code 105).
+    /// The route as clients get it, without missing groups (code 105). That of a light queue is made here.
     pub async fn registered_route(&self, topic: &TopicName) -> Result<TopicRoute, NameServerError> {
         let (addr, answer) = self.ask_name_servers(&route_request(topic)).await?;
+        if answer.code != response_code::SUCCESS && light::is_light(topic.as_str()) {
+            return Box::pin(self.light_route(topic.clone())).await;
+        }
         read_route(topic, addr, answer)
+    }
+
+    /// NameServers know no light queue, so it is on each group whose master does not say that it lacks it.
+    async fn light_route(&self, topic: TopicName) -> Result<TopicRoute, NameServerError> {
+        let (addr, info) = self.expected_brokers().await?;
+        let (groups, name) = (info.broker_addr_table, &topic);
+        let work = |addr: String| async move { self.topic_status_at(&addr, name).await };
+        let masters = groups.values().map(Target::master).collect();
+        let (answers, mut data) = (ask_all(masters, work).await, TopicRouteData::default());
+        for (answer, (broker_name, group)) in answers.into_iter().zip(groups) {
+            match answer.outcome {
+                Ok(queues) if queues.iter().all(|it| it.max <= 0) => continue,
+                Err(error) if error.code() == Some(response_code::TOPIC_NOT_EXIST) => continue,
+                _ => data.broker_datas.push(group),
+            }
+            data.queue_datas.push(QueueData {
+                broker_name,
+                perm: PERM_READ,
+                read_queue_nums: 1,
+                ..QueueData::default()
+            });
+        }
+        if data.queue_datas.is_empty() {
+            return Err(NameServerError::NoSuchTopic { topic, addr });
+        }
+        Ok(TopicRoute {
+            topic,
+            name_server: addr,
+            data,
+        })
     }
 
     /// Waits until the route of a topic holds all these broker groups; false if it did not within

@@ -7,7 +7,7 @@ use rmq_protocol::{
     header::{DELETED_EVERYWHERE_AT, DeleteTopicFromNameServer, KvKey, TopicHeader},
     remoting::{Command, request_code},
 };
-use rmq_types::{Clock as _, ClusterName, SystemClock, TopicName};
+use rmq_types::{Clock as _, ClusterName, SystemClock, TopicName, light::is_light};
 
 use crate::{
     AdminClient, Answers, AskError, Scope, Target, TargetError, answers::ask_all, client::request,
@@ -28,7 +28,7 @@ pub struct NameServerAnswer {
 pub struct TopicDeletion {
     /// Each broker.
     pub brokers: Answers<()>,
-    /// Each NameServer; empty if a broker failed, for then the route was left alone.
+    /// Each NameServer; empty for a light queue, and if a broker failed, for then the route was left alone.
     pub name_servers: Vec<NameServerAnswer>,
 }
 
@@ -132,7 +132,7 @@ impl AdminClient {
     ) -> TopicDeletion {
         let work = |addr: String| async move { self.tell_to_delete(&addr, topic, reach).await };
         let brokers = ask_all(targets, work).await;
-        if !brokers.is_complete() {
+        if !brokers.is_complete() || is_light(topic.as_str()) {
             return TopicDeletion {
                 brokers,
                 name_servers: Vec::new(),

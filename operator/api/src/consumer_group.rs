@@ -119,6 +119,10 @@ pub struct LiteSpec {
     #[serde(default = "subscriptions_per_client")]
     #[schemars(range(min = 1))]
     pub max_subscriptions_per_client: i32,
+    /// Whether clients receive every lite topic of the parent, without subscribing. If omitted, the
+    /// brokers' setting stays, which is off for a new group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wildcard: Option<bool>,
 }
 
 /// How many clients of a group may subscribe to one lite topic.

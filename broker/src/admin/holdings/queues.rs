@@ -19,7 +19,7 @@ use rmq_types::{
 use crate::{
     admin::is_system_topic,
     features::Features,
-    shared::{Queues, Shared, Tally, light, retention::log_millis},
+    shared::{Queues, Shared, Tally, retention::log_millis},
 };
 
 /// The topics through which a message moves.
@@ -95,7 +95,7 @@ pub(in crate::admin) fn hidden(features: &Features) -> Vec<(String, u64)> {
 }
 
 /// The groups that a retry topic may belong to, each with the topic that it pops, or else the retry topic itself.
-fn retrying(shared: &Shared, stored: &str) -> Vec<(String, String)> {
+fn retrying(shared: &Shared, stored: &str, tally: &Tally<'_>) -> Vec<(String, String)> {
     let (tables, both) = (
         &shared.tables,
         stored.strip_prefix(RETRY_PREFIX).unwrap_or(stored),
@@ -103,7 +103,7 @@ fn retrying(shared: &Shared, stored: &str) -> Vec<(String, String)> {
     let popped = both.match_indices(['_', '+']).filter_map(|(at, _)| {
         let topic = unescaped(&both[at + 1..]);
         tables.topic(&topic).ok()?;
-        Some((both[..at].to_owned(), light::listed_as(&topic).to_owned()))
+        Some((both[..at].to_owned(), tally.listed_as(&topic).to_owned()))
     });
     let mut all: Vec<_> = popped
         .chain([(both.to_owned(), stored.to_owned())])
@@ -127,7 +127,7 @@ impl<'a> Counted<'a> {
         let name = config.topic_name.as_str();
         let mut readers = Vec::new();
         if Stage::of(name) == Stage::Retried {
-            for (group, popped) in retrying(shared, name) {
+            for (group, popped) in retrying(shared, name, tally) {
                 if tally.covers(&popped) && tally.is_of_whole_topics() {
                     readers.push((group, popped));
                 } else if tally.covers(name) {

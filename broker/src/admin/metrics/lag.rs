@@ -7,8 +7,9 @@
 use std::collections::{BTreeSet, HashMap};
 
 use rmq_protocol::body::MessageModel;
-use rmq_types::pop::popped_topic;
+use rmq_types::{light::is_light, pop::popped_topic};
 
+use super::super::progress::summed_lag;
 use crate::{features::Features, lite, metadata::QueueProgress, shared::session::Subscribed};
 
 /// One group in one topic.
@@ -36,9 +37,11 @@ pub(crate) fn all(features: &Features) -> Vec<Lag> {
         features.shared.sessions.consumers().subscribed().collect();
     let mut lags = Vec::new();
     let mut seen: BTreeSet<(Box<str>, Box<str>)> = BTreeSet::new();
-    for (topic, group) in lite::bindings(&features.shared) {
-        if let Some(lag) = features.lite.lag(&topic, &group) {
-            lags.push(of_lite_topics(&topic, &group, lag));
+    for config in features.shared.tables.groups().snapshot().1 {
+        let (group, sums) = (&*config.group_name, lite::sums(&features.shared, &config));
+        for topic in sums.filter(|it| features.shared.tables.topic(it).is_ok()) {
+            let lag = summed_lag(features, topic, group);
+            lags.extend(lag.map(|lag| of_lite_topics(topic, group, lag)));
             seen.insert((topic.into(), group.into()));
         }
     }
@@ -52,6 +55,7 @@ pub(crate) fn all(features: &Features) -> Vec<Lag> {
                     of.model != MessageModel::Broadcasting
                         && (of.topics.is_empty()
                             || of.topics.contains(&*topic)
+                            || is_light(popped_topic(&topic, &group))
                             || of.topics.contains(popped_topic(&topic, &group)))
                 }
                 None => features.shared.tables.groups().contains(&group),

@@ -1,7 +1,8 @@
 //! Short keys for a light queue and a group.
 //!
 //! A lite topic has the key `<number>$<lite>`, where the number stands for its parent and the group, which a million
-//! rows share. Any other key is `<queue without %LMQ%>,<group>`.
+//! rows share. Other light queues have `%LMQ%` in place of a parent. The key of a group without a number is
+//! `<queue without %LMQ%>,<group>`.
 //!
 //! **Invariant:** a number keeps its meaning as long as the process lives, and no key leaves the process. Only groups
 //! that are in the table of groups get numbers, which bounds them.
@@ -27,7 +28,21 @@ pub(super) struct Keys(RwLock<Numbers>);
 
 /// The parent and the lite topic, if the key has a number.
 fn numbered<'q>(queue: &'q str, group: &str) -> Option<(&'q str, &'q str)> {
-    light::split(queue).filter(|_| !light::is_light(group) && !system::is_system_group(group))
+    parts(queue).filter(|_| !light::is_light(group) && !system::is_system_group(group))
+}
+
+/// The parent or `%LMQ%`, and the rest of the name.
+pub(super) fn parts(queue: &str) -> Option<(&str, &str)> {
+    let lite = light::split(queue).filter(|it| it.0 != LMQ_PREFIX);
+    lite.or_else(|| Some((LMQ_PREFIX, queue.strip_prefix(LMQ_PREFIX)?)))
+}
+
+/// The inverse of [`parts`].
+pub(super) fn joined(parent: &str, rest: &str) -> String {
+    match parent {
+        LMQ_PREFIX => [parent, rest].concat(),
+        _ => light::lite_queue(parent, rest),
+    }
 }
 
 impl Keys {
@@ -66,7 +81,7 @@ impl Keys {
         let (number, lite) = key.split_once('$')?;
         let numbers = self.0.read();
         let (parent, group) = numbers.names.get(usize::from_str_radix(number, 16).ok()?)?;
-        Some((light::lite_queue(parent, lite), group.to_string()))
+        Some((joined(parent, lite), group.to_string()))
     }
 
     /// What the keys of a group in the lite topics of a parent begin with.

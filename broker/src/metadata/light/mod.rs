@@ -23,7 +23,7 @@ use std::{
 
 use parking_lot::Mutex;
 use rmq_store::{MessageStore, NameMap};
-use rmq_types::light;
+use rmq_types::{light, system::LMQ_PREFIX};
 
 use crate::files::LoadError;
 use file::File;
@@ -230,10 +230,21 @@ impl LightOffsets {
         }
     }
 
+    /// The groups with an offset in a queue, without those of devices and of the system.
+    pub(crate) fn groups_in(&self, queue: &str) -> impl Iterator<Item = Box<str>> {
+        let groups = keys::parts(queue).map(|it| self.keys.groups_of(it.0));
+        let groups = groups.into_iter().flatten();
+        groups.filter(move |group| self.contains(queue, group))
+    }
+
+    /// Whether such a group has had an offset in a light queue that is no lite topic.
+    pub(crate) fn reads_plain(&self, group: &str) -> bool {
+        self.keys.prefix(LMQ_PREFIX, group).is_some()
+    }
+
     /// Removes the offsets of all lite groups in one lite topic.
     pub(crate) fn remove_lite_topic(&self, queue: &str) {
-        let parent = light::split(queue).map(|(parent, _)| parent);
-        for group in parent.map(|it| self.keys.groups_of(it)).unwrap_or_default() {
+        for group in self.groups_in(queue) {
             self.remove(queue, &group);
         }
     }
@@ -294,12 +305,12 @@ impl LightOffsets {
     }
 
     /// Visits the lite topics of a parent in which a group is behind, with its offsets, in no order and under no lock.
-    /// It allocates nothing for each.
+    /// It allocates nothing for each. The parent `%LMQ%` stands for all other light queues.
     pub(crate) fn each_behind(&self, parent: &str, group: &str, mut visit: impl FnMut(&str, i64)) {
         let Some(number) = self.keys.prefix(parent, group) else {
             return;
         };
-        let mut queue = light::lite_prefix(parent);
+        let mut queue = keys::joined(parent, "");
         let (before_name, mut names, mut rows) = (queue.len(), String::new(), Vec::new());
         for shard in 0..SHARDS {
             names.clear();

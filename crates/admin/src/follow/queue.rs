@@ -233,7 +233,7 @@ impl Puller {
                 let next = next()?;
                 let admin = self.shared.routes.admin();
                 let messages = admin
-                    .decode(addr, code, &answer.body)
+                    .pulled(addr, &self.shared.topic, &answer.body)
                     .map_err(Failure::Lasting)?;
                 let after = |message: &Message| message.queue_offset.advance(1);
                 let next = messages.last().map_or(next, |last| next.max(after(last)));

@@ -27,6 +27,8 @@ pub struct LiteChange {
     pub reset_on_unsubscribe: Option<bool>,
     /// The most lite topics that one client subscribes to.
     pub max_subscriptions: Option<i32>,
+    /// Whether its clients receive every lite topic of the parent.
+    pub wildcard: Option<bool>,
 }
 
 impl LiteChange {
@@ -71,6 +73,12 @@ impl LiteChange {
                 changed(self.max_subscriptions, now.client_quota),
             ),
         ];
+        // The attribute counts by its presence.
+        match self.wildcard.filter(|it| *it != now.wildcard) {
+            Some(true) => _ = attributes.insert(lite::WILDCARD.to_owned(), "true".to_owned()),
+            Some(false) => _ = attributes.remove(lite::WILDCARD),
+            None => {}
+        }
         let changes = changes.into_iter();
         attributes.extend(changes.filter_map(|(name, value)| Some((name.to_owned(), value?))));
     }

@@ -5,7 +5,6 @@
 use rmq_protocol::{
     body::{LiteTopicInfo, TopicOffset},
     header::{GetLiteTopicInfo, PullMessage, PullMessageResponse},
-    message::properties::names,
     remoting::{request_code, response_code},
 };
 use rmq_types::{TopicName, light};
@@ -71,16 +70,8 @@ pub struct LiteMessage {
 
 impl LiteMessage {
     fn new(message: Message, queue: &str) -> Self {
-        let list = |name| {
-            message
-                .property(name)
-                .unwrap_or_default()
-                .split(light::SEPARATOR)
-        };
-        let offset = list(names::INNER_MULTI_DISPATCH)
-            .zip(list(names::INNER_MULTI_QUEUE_OFFSET))
-            .find(|(name, _)| *name == queue)
-            .and_then(|(_, offset)| offset.parse().ok());
+        let place = message.light_places().find(|it| it.0 == queue);
+        let offset = place.and_then(|it| i64::try_from(it.1).ok());
         Self { offset, message }
     }
 }
@@ -193,7 +184,7 @@ impl AdminClient {
         self.ask_scope(&Scope::Having(parent.clone()), work).await
     }
 
-    async fn read_light_queue(
+    pub(crate) async fn read_light_queue(
         &self,
         addr: &str,
         queue: &str,

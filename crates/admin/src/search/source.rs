@@ -17,6 +17,7 @@ use super::{Search, cursor::Position};
 use crate::{
     AdminClient, AskError, Message, TOOLS_GROUP, TopicRoute,
     client::{fields, refused, request},
+    message::light_places,
     read::pull_header,
 };
 
@@ -99,10 +100,8 @@ impl Source {
         };
         // A copy, so that a small result does not keep a whole response in memory.
         let bytes = Bytes::copy_from_slice(&next.bytes);
-        let mut decoded =
-            context
-                .admin
-                .decode(self.addr(context)?, request_code::PULL_MESSAGE, &bytes)?;
+        let (addr, topic) = (self.addr(context)?, &context.search.topic);
+        let mut decoded = context.admin.pulled(addr, topic, &bytes)?;
         match &mut self.position {
             Some(Position::Queue { end, .. }) if context.search.newest_first => {
                 *end = next.queue_offset;
@@ -182,7 +181,7 @@ impl Source {
         if next <= from {
             return Err(refused(addr, code, response));
         }
-        let mut records = split(addr, code, &response.body)?;
+        let mut records = split(addr, code, search.topic.as_str(), &response.body)?;
         records.retain(|record| (from..end).contains(&record.queue_offset));
         if response.code == response_code::PULL_OFFSET_MOVED || !search.newest_first {
             start = records.first().map_or(next, |first| first.queue_offset);
@@ -230,7 +229,7 @@ impl Source {
             .and_then(|it| it.parse().ok())
             .map(Timestamp::from_millis);
         let mut records = match response.code {
-            response_code::SUCCESS => split(addr, code, &response.body)?,
+            response_code::SUCCESS => split(addr, code, search.topic.as_str(), &response.body)?,
             response_code::QUERY_NOT_FOUND => return Ok(None),
             _ => return Err(refused(addr, code, response)),
         };
@@ -272,7 +271,7 @@ impl Stored {
     }
 }
 
-fn split(addr: &str, request: i32, body: &Bytes) -> Result<Vec<Stored>, AskError> {
+fn split(addr: &str, request: i32, topic: &str, body: &Bytes) -> Result<Vec<Stored>, AskError> {
     let mut records = Vec::new();
     let mut at = 0;
     while at < body.len() {
@@ -281,10 +280,12 @@ fn split(addr: &str, request: i32, body: &Bytes) -> Result<Vec<Stored>, AskError
             request,
             source,
         })?;
+        let mut places = light_places(|name| properties::get_str(record.properties, name));
+        let light = places.find(|it| it.0 == topic);
         records.push(Stored {
             time: record.stored_at,
             log_offset: record.physical_offset,
-            queue_offset: record.queue_offset as u64,
+            queue_offset: light.map_or(record.queue_offset as u64, |it| it.1),
             bytes: body.slice(at..at + length),
         });
         at += length;

@@ -60,6 +60,9 @@ impl Advice for NameServerError {
                  request {request}; pass a NameServer's address with --namesrv"
             ),
             Self::Refused(error) => with(self, advice_for(error)),
+            Self::NoSuchTopic { topic, .. } if rmq_types::light::is_light(topic.as_str()) => {
+                with(self, "no broker has a light queue of this name")
+            }
             Self::NoSuchTopic { topic, .. } => with(
                 self,
                 &format!(

@@ -29,7 +29,7 @@ const COMMIT_EVERY: Duration = Duration::from_secs(1);
 #[derive(Debug, clap::Args)]
 pub(super) struct ConsumeArgs {
     /// Name of the topic
-    #[arg(value_name = "TOPIC")]
+    #[arg(value_name = "TOPIC", value_parser = TopicName::parse_for_reader)]
     topic: TopicName,
     /// Where to start; with --group, applies only to queues without a committed offset [default:
     /// last]

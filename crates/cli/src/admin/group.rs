@@ -1,6 +1,6 @@
 //! `admin group`: list, create, delete; progress is in its own file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use clap::Subcommand;
@@ -126,6 +126,7 @@ struct LiteView {
     reset_on_takeover: bool,
     reset_on_unsubscribe: bool,
     max_subscriptions: i32,
+    wildcard: bool,
 }
 
 async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Result<()> {
@@ -176,6 +177,7 @@ fn list_view(answers: &Answers<Groups>, all: bool) -> ListView {
                 reset_on_takeover: it.reset_on_takeover,
                 reset_on_unsubscribe: it.reset_on_unsubscribe,
                 max_subscriptions: it.client_quota,
+                wildcard: it.wildcard,
             }),
         })
     };
@@ -221,6 +223,7 @@ fn list_text(view: &ListView) -> String {
             yes(lite.reset_on_takeover),
             yes(lite.reset_on_unsubscribe),
             lite.max_subscriptions.to_string(),
+            yes(lite.wildcard),
         ])
     });
     let head = [
@@ -230,6 +233,7 @@ fn list_text(view: &ListView) -> String {
         "RESET ON TAKEOVER",
         "RESET ON UNSUBSCRIBE",
         "MAX SUBSCRIPTIONS",
+        "WILDCARD",
     ];
     format!("{groups}\n\n{}", table(head, rows))
 }
@@ -270,7 +274,8 @@ async fn delete(admin: &AdminClient, args: &DeleteArgs, out: Output) -> anyhow::
     }
     if !args.deletion.yes {
         let held = admin.given_up_with_group(group, keep, &scope).await;
-        if !args.deletion.proceeds(&held.map_err(advise)?, out)? {
+        let held = held.map_err(advise)?;
+        if !args.deletion.proceeds(&held, &BTreeSet::new(), out)? {
             return Ok(());
         }
     }

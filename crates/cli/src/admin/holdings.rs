@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** a broker that cannot list its messages counts as holding some.
 
+use std::collections::BTreeSet;
 use std::io::{IsTerminal as _, stderr, stdin};
 
 use anyhow::{Context as _, bail, ensure};
@@ -20,7 +21,7 @@ use crate::say::say;
 #[derive(Debug, clap::Args)]
 pub(super) struct HoldingsArgs {
     /// Name of the topic [default: everything on the brokers]
-    #[arg(value_name = "TOPIC")]
+    #[arg(value_name = "TOPIC", value_parser = TopicName::parse_for_reader)]
     topic: Option<TopicName>,
     /// Show only this queue of the topic
     #[arg(
@@ -106,10 +107,38 @@ fn show(answers: &Answers<Holdings>, out: Output) -> anyhow::Result<()> {
     out.report(&View::of(answers), answers, View::text)
 }
 
-/// Fails with the list, unless a change of the topic hides nothing that is needed.
-pub(super) fn guard(answers: &Answers<Holdings>, out: Output) -> anyhow::Result<()> {
+fn warn_of(cut_off: &BTreeSet<String>) {
+    for group in cut_off {
+        say!("warning: this cuts off the lite consumers of group {group}");
+    }
+}
+
+/// Asks at a terminal, and fails unless the person agrees. Returns whether there was one.
+fn confirm(remains: &Remains) -> anyhow::Result<bool> {
+    if !stdin().is_terminal() || !stderr().is_terminal() {
+        return Ok(false);
+    }
+    let loss = (!remains.is_clear()).then(|| format!("this gives up {remains}. "));
+    say!("{}Type yes to continue:", loss.unwrap_or_default());
+    let line = stdin().lines().next().transpose();
+    let line = line.context("cannot read the confirmation")?;
+    ensure!(
+        line.is_some_and(|it| it.trim() == "yes"),
+        "nothing was changed"
+    );
+    Ok(true)
+}
+
+/// Fails with the list if a change hides what is needed. One that cuts lite groups off is confirmed at a terminal.
+pub(super) fn guard(
+    answers: &Answers<Holdings>,
+    cut_off: &BTreeSet<String>,
+    dry_run: bool,
+    out: Output,
+) -> anyhow::Result<()> {
+    warn_of(cut_off);
     let remains = Remains::of_all(answers);
-    if remains.is_clear() {
+    if dry_run || (!cut_off.is_empty() && confirm(&remains)?) || remains.is_clear() {
         return Ok(());
     }
     show(answers, out).context("nothing was changed")?;
@@ -124,23 +153,16 @@ impl DeletionArgs {
     pub(super) fn proceeds(
         &self,
         answers: &Answers<Holdings>,
+        cut_off: &BTreeSet<String>,
         out: Output,
     ) -> anyhow::Result<bool> {
+        warn_of(cut_off);
         if self.dry_run {
             return show(answers, out).map(|()| false);
         }
         let remains = Remains::of_all(answers);
-        if remains.is_clear() {
-            return Ok(true);
-        }
-        if stdin().is_terminal() && stderr().is_terminal() {
-            say!("this gives up {remains}. Type yes to continue:");
-            let mut line = String::new();
-            stdin()
-                .read_line(&mut line)
-                .context("cannot read the confirmation")?;
-            ensure!(line.trim() == "yes", "nothing was deleted");
-        } else if remains.messages() > 0 {
+        let is_harmless = remains.is_clear() && cut_off.is_empty();
+        if !is_harmless && !confirm(&remains)? && remains.messages() > 0 {
             out.remark(&format!("giving up {remains}"));
         }
         Ok(true)

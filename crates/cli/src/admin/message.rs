@@ -38,6 +38,7 @@ pub(super) struct MessageArgs {
         short = 't',
         long,
         value_name = "TOPIC",
+        value_parser = TopicName::parse_for_reader,
         required_unless_present = "id"
     )]
     topic: Option<TopicName>,

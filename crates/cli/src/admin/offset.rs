@@ -32,7 +32,7 @@ pub(super) struct SkipArgs {
     #[arg(short = 'g', long, value_name = "GROUP")]
     group: GroupName,
     /// Name of the topic
-    #[arg(short = 't', long, value_name = "TOPIC")]
+    #[arg(short = 't', long, value_name = "TOPIC", value_parser = TopicName::parse_for_reader)]
     topic: TopicName,
     /// Name of the broker; needed if several brokers have the queue
     #[arg(short = 'b', long, value_name = "NAME")]
@@ -55,7 +55,7 @@ pub(super) struct ResetArgs {
     #[arg(short = 'g', long, value_name = "GROUP")]
     group: GroupName,
     /// Name of the topic
-    #[arg(short = 't', long, value_name = "TOPIC")]
+    #[arg(short = 't', long, value_name = "TOPIC", value_parser = TopicName::parse_for_reader)]
     topic: TopicName,
     #[command(flatten)]
     destination: Destination,

@@ -3,7 +3,7 @@
 use anyhow::bail;
 use rmq_admin::{AdminClient, Answers, GroupProgress, Scope};
 use rmq_protocol::body::{GroupHistory, MessageModel};
-use rmq_types::{GroupName, TopicName};
+use rmq_types::{GroupName, TopicName, system::LMQ_PREFIX};
 use serde::Serialize;
 
 use super::{
@@ -20,7 +20,7 @@ pub(super) struct ProgressArgs {
     #[arg(value_name = "GROUP")]
     group: GroupName,
     /// Show only this topic
-    #[arg(short = 't', long, value_name = "TOPIC")]
+    #[arg(short = 't', long, value_name = "TOPIC", value_parser = TopicName::parse_for_reader)]
     topic: Option<TopicName>,
     #[command(flatten)]
     scope: ScopeArgs,
@@ -170,12 +170,14 @@ fn view(group: &GroupName, progress: &GroupProgress, history: GroupHistory) -> P
 
 fn queues_text(view: &ProgressView) -> String {
     let rows = view.queues.iter().map(|queue| {
-        let is_queue = view.lite_parent.as_ref() != Some(&queue.topic);
+        let is_queue = view.lite_parent.as_ref() != Some(&queue.topic) && queue.topic != LMQ_PREFIX;
         [
             queue.topic.clone(),
             queue.broker.clone(),
             if is_queue {
                 queue.queue.to_string()
+            } else if queue.topic == LMQ_PREFIX {
+                "light".to_owned()
             } else {
                 "lite".to_owned()
             },

@@ -52,7 +52,7 @@ impl FromStr for OwnRetention {
 #[derive(Debug, Default, Serialize)]
 struct ListView {
     topics: Vec<OnBroker<TopicRetention>>,
-    /// Groups whose figures of the archive are absent or old.
+    /// Groups whose figures of the archive are absent or old, and parents whose lite topics keep less.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
@@ -64,6 +64,12 @@ impl ListView {
             view.topics.extend(report.topics.iter().map(|it| OnBroker {
                 broker: broker.to_owned(),
                 report: it.clone(),
+            }));
+            view.warnings.extend(report.topics.iter().filter_map(|it| {
+                let (topic, time) = (&it.topic, show(it.lite_millis?));
+                Some(format!(
+                    "the lite topics of {topic} on {broker} keep messages for only {time}"
+                ))
             }));
             view.warnings.extend(report.problem.as_ref().map(|it| {
                 format!(

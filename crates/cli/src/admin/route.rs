@@ -16,7 +16,7 @@ use super::{
 #[derive(Debug, clap::Args)]
 pub(super) struct StatusArgs {
     /// Name of the topic
-    #[arg(value_name = "TOPIC")]
+    #[arg(value_name = "TOPIC", value_parser = TopicName::parse_for_reader)]
     topic: TopicName,
 }
 

@@ -135,7 +135,7 @@ pub(super) struct AlterArgs {
 #[derive(Debug, clap::Args)]
 pub(super) struct DeleteArgs {
     /// Name of the topic
-    #[arg(value_name = "TOPIC")]
+    #[arg(value_name = "TOPIC", value_parser = TopicName::parse_for_reader)]
     topic: TopicName,
     /// Delete only from this cluster [default: every cluster in the topic's route]
     #[arg(short = 'c', long, value_name = "NAME")]
@@ -197,7 +197,9 @@ pub(super) async fn run(admin: &AdminClient, verb: &TopicVerb, out: Output) -> a
         TopicVerb::List(args) => list(admin, args, out).await,
         TopicVerb::Create(args) => create(admin, args, out).await,
         TopicVerb::Alter(args) => alter(admin, args, out).await,
-        TopicVerb::Delete(args) => delete(admin, args, out).await,
+        TopicVerb::Delete(it) => {
+            delete(admin, &it.topic, it.cluster.as_ref(), &it.deletion, out).await
+        }
         TopicVerb::Route(args) => route::show(admin, args, out).await,
         TopicVerb::Status(args) => route::status(admin, args, out).await,
         TopicVerb::Retention(args) => retention::list(admin, args, out).await,
@@ -333,9 +335,11 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         let held = admin.hidden_by(topic, &change_of, &scope).await;
         let held = held.map_err(|error| nothing_to("alter", error))?;
         hidden = Remains::of_all(&held);
-        if !args.dry_run {
-            holdings::guard(&held, out)?;
-        }
+        let mut groups = bound_groups(admin, topic).await;
+        let is_removed = change_of.remove.contains("message.type");
+        let kind = change_of.set.get("message.type");
+        groups.retain(|_| is_removed || kind.is_some_and(|it| it != MESSAGE_TYPE));
+        holdings::guard(&held, &groups, args.dry_run, out)?;
     }
     if change_of.touches_lite_expiry() && !args.yes {
         let previews = admin.preview_lite_expiry(topic, &change_of, &scope).await;
@@ -420,19 +424,30 @@ fn brief(config: &TopicConfig) -> String {
     text
 }
 
-async fn delete(admin: &AdminClient, args: &DeleteArgs, out: Output) -> anyhow::Result<()> {
-    let topic = &args.topic;
-    if !args.deletion.yes {
-        let scope =
-            (args.cluster.clone()).map_or_else(|| Scope::Having(topic.clone()), Scope::Cluster);
+/// The lite groups that depend on a parent, even if they have read everything.
+async fn bound_groups(admin: &AdminClient, topic: &TopicName) -> BTreeSet<String> {
+    let masters = admin.lite_parent(topic).await;
+    let reports = masters.iter().flat_map(Answers::successes);
+    reports.flat_map(|(_, it)| it.groups.clone()).collect()
+}
+
+pub(super) async fn delete(
+    admin: &AdminClient,
+    topic: &TopicName,
+    cluster: Option<&ClusterName>,
+    args: &DeletionArgs,
+    out: Output,
+) -> anyhow::Result<()> {
+    if !args.yes {
+        let scope = (cluster.cloned()).map_or_else(|| Scope::Having(topic.clone()), Scope::Cluster);
         let held = admin.holdings(Part::Topic(topic), &scope).await;
         let held = held.map_err(|error| nothing_to("delete", error))?;
-        if !args.deletion.proceeds(&held, out)? {
+        if !args.proceeds(&held, &bound_groups(admin, topic).await, out)? {
             return Ok(());
         }
     }
     let deletion = admin
-        .delete_topic(topic, args.cluster.as_ref())
+        .delete_topic(topic, cluster)
         .await
         .map_err(|error| nothing_to("delete", error))?;
     report_deletion(topic, &deletion, out)

@@ -127,7 +127,14 @@ impl Context {
     }
 
     pub(crate) fn topic(&self) -> Result<TopicName> {
-        self.require("topic")
+        self.source()?.map_or_else(|| self.require("topic"), Ok)
+    }
+
+    /// The topic or light queue that a page reads.
+    pub(crate) fn source(&self) -> Result<Option<TopicName>> {
+        let name = self.param("topic").map(str::trim);
+        let parsed = name.map(TopicName::parse_for_reader).transpose();
+        parsed.map_err(|error| Error::invalid(format!("invalid topic: {error}")))
     }
 
     pub(crate) fn group(&self) -> Result<GroupName> {

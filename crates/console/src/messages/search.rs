@@ -33,7 +33,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
     let tab = cx
         .choice("tab", &["topic", "key", "id"])?
         .unwrap_or_else(|| tab_for(key));
-    let topic = cx.parse::<TopicName>("topic")?;
+    let topic = cx.source()?;
     let mut view = SearchView {
         tab,
         command: None,
@@ -176,7 +176,7 @@ pub(super) async fn tail(cx: Context) -> Result<View> {
         command: None,
         results: None,
     };
-    if let Some(topic) = cx.parse::<TopicName>("topic")? {
+    if let Some(topic) = cx.source()? {
         let search = Search {
             budget: TAIL_BUDGET,
             ..query::search(&cx, topic)?

@@ -110,6 +110,7 @@ pub(super) fn binding(config: &SubscriptionGroupConfig) -> Value {
             "resetOffsetOnTakeover": it.reset_on_takeover,
             "resetOffsetOnUnsubscribe": it.reset_on_unsubscribe,
             "maxSubscriptionsPerClient": it.client_quota,
+            "wildcard": it.wildcard,
         })
     })
 }
@@ -126,6 +127,7 @@ pub(super) fn wanted_binding(
         exclusive: mode.map(|mode| mode == "Exclusive"),
         reset_on_takeover: cx.parse("liteResetOnTakeover")?,
         reset_on_unsubscribe: cx.parse("liteResetOnUnsubscribe")?,
+        wildcard: cx.parse("liteWildcard")?,
         max_subscriptions: limit.map(|it| i32::try_from(it.get()).unwrap_or(i32::MAX)),
         ..LiteChange::default()
     };
@@ -154,4 +156,5 @@ pub(super) fn binding_options(command: CommandLine, change: &LiteChange) -> Comm
         .optional("--lite-reset-on-takeover", change.reset_on_takeover)
         .optional("--lite-reset-on-unsubscribe", change.reset_on_unsubscribe)
         .optional("--lite-max-subscriptions", change.max_subscriptions)
+        .optional("--lite-wildcard", change.wildcard)
 }

@@ -14,14 +14,14 @@ pub(super) async fn plan(cx: Context) -> Result<Plan> {
     let topics: BTreeSet<_> = group
         .queues()
         .map(|queue| &queue.topic)
-        .filter(|topic| !topic.starts_with(system::RETRY_PREFIX))
+        .filter(|topic| !topic.starts_with(system::RETRY_PREFIX) && *topic != system::LMQ_PREFIX)
         .collect();
     let preview = json!({ "topics": topics });
     let plan = |preview: &Value| {
         Plan::new("group.reset", "groups/reset.html", preview).subject(&group.name)
     };
     let (Some(topic), Some(target)) = (
-        cx.parse::<TopicName>("topic")?,
+        cx.source()?,
         cx.choice("to", &["earliest", "latest", "time", "offset"])?,
     ) else {
         return Ok(plan(&preview).refuse("the parameters topic and to are required"));

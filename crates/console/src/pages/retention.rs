@@ -41,6 +41,7 @@ pub(super) async fn summary(cx: &Context, topic: &TopicName) -> Value {
     json!({
         "millis": sum.retention_millis,
         "source": sum.source,
+        "liteMillis": reports().flat_map(|it| &it.topics).filter_map(|it| it.lite_millis).min(),
         "differs": sum.differs,
         "hasArchive": reports().any(|report| report.has_archive),
         "archivedBytes": sum.archived_bytes,

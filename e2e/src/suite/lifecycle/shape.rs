@@ -167,7 +167,8 @@ impl Shape {
             Change::CreateConsumer(consumer) => self.consumers[consumer as usize] = true,
             Change::LengthenRetention(topic) => {
                 let retention = &mut topics[topic as usize].as_mut()?.retention;
-                if is_archived {
+                // Brokers refuse a parent of lite topics more than the log keeps.
+                if is_archived && topic != Topic::Sessions {
                     *retention = Retention::Long;
                 } else if *retention == Retention::Brief {
                     *retention = Retention::AsTheLog;

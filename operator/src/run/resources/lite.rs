@@ -120,6 +120,7 @@ pub(crate) fn bind(group: &ConsumerGroup, config: &mut SubscriptionGroupConfig) 
             reset_on_takeover: Some(lite.reset_offset_on_takeover),
             reset_on_unsubscribe: Some(lite.reset_offset_on_unsubscribe),
             max_subscriptions: Some(lite.max_subscriptions_per_client),
+            wildcard: lite.wildcard,
         },
         None => LiteChange {
             unbind: is_removed(managed, group.spec.managed),

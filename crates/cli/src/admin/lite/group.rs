@@ -35,6 +35,9 @@ pub(in crate::admin) struct BindingArgs {
     /// Maximum number of lite topics that one client subscribes to [default: 2000]
     #[arg(long, value_name = "N", value_parser = value_parser!(i32).range(1..))]
     lite_max_subscriptions: Option<i32>,
+    /// Whether clients receive every lite topic of the parent, without subscribing [default: false]
+    #[arg(long, value_name = "true|false")]
+    lite_wildcard: Option<bool>,
 }
 
 impl BindingArgs {
@@ -50,6 +53,7 @@ impl BindingArgs {
             reset_on_takeover: self.lite_reset_on_takeover,
             reset_on_unsubscribe: self.lite_reset_on_unsubscribe,
             max_subscriptions: self.lite_max_subscriptions,
+            wildcard: self.lite_wildcard,
             ..LiteChange::default()
         };
         let has_settings = settings != LiteChange::default();

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 pub(super) use group::BindingArgs;
 
-use super::output::Output;
+use super::{holdings::DeletionArgs, output::Output};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum LiteVerb {
@@ -28,6 +28,13 @@ pub(super) enum LiteVerb {
     Client(group::ClientArgs),
     /// Reset a consumer group's offset in one lite topic
     Reset(group::ResetArgs),
+    /// Delete one lite topic with the offsets of all groups in it
+    Delete {
+        #[command(flatten)]
+        which: topic::ShowArgs,
+        #[command(flatten)]
+        deletion: DeletionArgs,
+    },
 }
 
 /// What each broker reported about one subject.
@@ -44,5 +51,8 @@ pub(super) async fn run(admin: &AdminClient, verb: &LiteVerb, out: Output) -> an
         LiteVerb::Lag(args) => group::lag(admin, args, out).await,
         LiteVerb::Client(args) => group::client(admin, args, out).await,
         LiteVerb::Reset(args) => group::reset(admin, args, out).await,
+        LiteVerb::Delete { which, deletion } => {
+            super::topic::delete(admin, &which.queue()?, None, deletion, out).await
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use anyhow::bail;
 use rmq_admin::{AdminClient, LiteMessage, LiteName, LiteParent, LiteTopic, OnBroker, Queue};
-use rmq_types::TopicName;
+use rmq_types::{NameError, TopicName, light::lite_queue};
 use serde::Serialize;
 
 use super::ByBroker;
@@ -29,6 +29,12 @@ pub(in crate::admin) struct ShowArgs {
     /// Name of the lite topic
     #[arg(value_name = "LITE_TOPIC")]
     lite_topic: LiteName,
+}
+
+impl ShowArgs {
+    pub(super) fn queue(&self) -> Result<TopicName, NameError> {
+        TopicName::parse_for_reader(&lite_queue(self.topic.as_str(), self.lite_topic.as_str()))
+    }
 }
 
 #[derive(Debug, clap::Args)]

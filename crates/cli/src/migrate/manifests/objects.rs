@@ -126,6 +126,7 @@ fn lite_spec(binding: &Binding<'_>) -> LiteSpec {
         },
         reset_offset_on_takeover: binding.reset_on_takeover && binding.exclusive,
         reset_offset_on_unsubscribe: binding.reset_on_unsubscribe,
+        wildcard: binding.wildcard.then_some(true),
         max_subscriptions_per_client: match binding.client_quota {
             ..0 => i32::MAX,
             limit => limit.max(1),

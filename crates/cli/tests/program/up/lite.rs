@@ -102,7 +102,7 @@ fn a_binding_is_changed_setting_by_setting_and_removed_as_a_whole() {
     let binding = || cluster.admin("group list")["groups"][0]["lite"].clone();
     let mut wanted = json!({
         "parent": "sessions", "exclusive": true, "maxSubscriptions": 9,
-        "resetOnTakeover": false, "resetOnUnsubscribe": false,
+        "resetOnTakeover": false, "resetOnUnsubscribe": false, "wildcard": false,
     });
     assert_eq!(binding(), wanted);
     cluster.admin("group create agents --retries 3");
@@ -198,4 +198,139 @@ fn one_lite_topic_is_found_among_others_and_reset_alone() {
     ] {
         cluster.assert_refused(words, why);
     }
+}
+
+/// The state of a message in the only group that reads it.
+fn state(cluster: &Cluster, which: &str) -> String {
+    let view = cluster.admin(&format!("message {which} --groups"));
+    view["groups"][0]["state"].as_str().unwrap().to_owned()
+}
+
+/// Sends a message, and returns the option that names it.
+fn send(cluster: &Cluster, words: &str) -> String {
+    let sent = cluster.admin(&format!("send {words}"));
+    format!("--id {}", sent["offsetId"].as_str().unwrap())
+}
+
+#[test]
+fn a_wildcard_is_set_by_a_manifest_or_a_flag_and_listed() {
+    let cluster = Cluster::of(&MANIFEST.replace("mode: Exclusive", "wildcard: true"));
+    let wildcard = || cluster.admin("group list")["groups"][0]["lite"]["wildcard"].clone();
+    assert_eq!(wildcard(), true);
+    assert!(cluster.text(&["group", "list"]).contains("WILDCARD"));
+    for value in [false, true] {
+        cluster.admin(&format!("group create agents --lite-wildcard {value}"));
+        assert_eq!(wildcard(), value);
+    }
+}
+
+#[test]
+fn a_message_has_the_state_of_its_lite_topic_until_that_is_deleted_alone() {
+    let cluster = start();
+    let [first, second, other] =
+        ["a", "a", "b"].map(|it| send(&cluster, &format!("sessions x --lite-topic {it}")));
+    cluster.admin("lite reset agents a --offset 1");
+    assert_eq!(state(&cluster, &first), "consumed");
+    let preview = cluster.admin("lite delete sessions a --dry-run");
+    assert_eq!(preview["brokers"][0]["items"][0]["messages"], 1);
+    assert_eq!(state(&cluster, &second), "waiting");
+    cluster.admin("lite delete sessions a");
+    cluster.assert_refused("lite show sessions a", "no lite topic a");
+    cluster.assert_refused("lite delete sessions a", "nothing to delete");
+    send(&cluster, "sessions again --lite-topic a");
+    assert!(state(&cluster, &first).contains("was deleted"));
+    assert_eq!(state(&cluster, &other), "waiting");
+}
+
+#[test]
+fn commands_that_read_a_topic_take_a_light_queue() {
+    const QUEUE: &str = "%LMQ%home%#";
+    let cluster = start();
+    let admin = |words: &str| cluster.admin(&words.replace('Q', QUEUE));
+    admin("topic create devices -q 2");
+    admin("group create sensors");
+    let route = admin("topic route devices");
+    let broker = route["brokers"][1]["broker"].as_str().unwrap();
+    // The offsets in the topic differ from those in the light queue.
+    let ids = [0, 1, 2, 3, 4].map(|it| {
+        let place = format!("-b {broker} -q {}", it % 2);
+        send(
+            &cluster,
+            &format!("devices m{it} {place} -p INNER_MULTI_DISPATCH={QUEUE}"),
+        )
+    });
+    assert_eq!(admin("topic status Q")["messages"], 5);
+    assert_eq!(
+        column(&admin("topic route Q"), "brokers", "broker"),
+        json!([broker])
+    );
+    assert_eq!(admin("message -t Q -q 0 --offset 3")["body"], "m3");
+    let found = cluster.json(&["message", "-t", QUEUE, "--from", "1h"]);
+    let mut offsets: Vec<_> = found
+        .iter()
+        .filter_map(|it| it["offset"].as_i64())
+        .collect();
+    offsets.sort_unstable();
+    assert_eq!(offsets, [0, 1, 2, 3, 4]);
+
+    for (body, lag) in [("m0", 4), ("m1", 3)] {
+        assert_eq!(
+            admin("consume Q -g sensors --from first -m 1")["body"],
+            body
+        );
+        assert_eq!(admin("group progress sensors")["lag"], lag);
+    }
+    assert_eq!(state(&cluster, &ids[1]), "consumed");
+    assert_eq!(state(&cluster, &ids[2]), "waiting");
+    admin("offset skip -g sensors -t Q -q 0 --offset 2");
+    assert_eq!(admin("group progress sensors -t Q")["lag"], 2);
+    assert_eq!(
+        admin("offset reset -g sensors -t Q --to first --dry-run")["repeated"],
+        3
+    );
+    admin("offset reset -g sensors -t Q --to first");
+    assert_eq!(admin("holdings Q")["brokers"][0]["items"][0]["messages"], 5);
+    cluster.assert_refused(&format!("message -t {QUEUE} -k key"), "no key index");
+
+    admin("topic delete Q");
+    cluster.assert_refused(&format!("topic status {QUEUE}"), "no broker has");
+    assert_eq!(admin("group progress sensors")["lag"], 0);
+    assert_eq!(admin("topic status devices")["messages"], 5);
+}
+
+/// Runs a command at the terminal that util-linux's `script` provides, and returns what that showed.
+#[cfg(target_os = "linux")]
+fn at_terminal(cluster: &Cluster, words: &str, typed: &str) -> String {
+    let line = format!(
+        "'{}' {}",
+        env!("CARGO_BIN_EXE_rocketmq"),
+        cluster.args(&[words]).join(" ")
+    );
+    let input = std::fs::File::open(write(cluster.dir.path(), "typed", typed)).unwrap();
+    let mut script = std::process::Command::new("script");
+    script.args(["-qc", &line, "/dev/null"]).stdin(input);
+    String::from_utf8(script.output().unwrap().stdout).unwrap()
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn cutting_off_a_lite_group_is_confirmed_at_a_terminal_and_not_in_a_script() {
+    let cluster = start();
+    let alter = "topic alter sessions -a message.type=NORMAL";
+    for words in [alter, "topic delete sessions"] {
+        let shown = at_terminal(&cluster, words, "no\n");
+        assert!(
+            shown.contains("group agents") && shown.contains("Type yes"),
+            "{shown}"
+        );
+        cluster.admin("lite summary sessions");
+    }
+    cluster.admin(alter);
+    cluster.admin("topic alter sessions -a message.type=LITE");
+    send(&cluster, "sessions unread --lite-topic a");
+    cluster.assert_refused(alter, "pass --yes");
+    assert!(at_terminal(&cluster, alter, "yes\n").contains("gives up 1 message"));
+    cluster.assert_refused("lite summary sessions", "not LITE");
+    cluster.admin("topic alter sessions -a message.type=LITE");
+    cluster.admin("topic delete sessions");
 }

@@ -190,3 +190,52 @@ fn a_dead_letter_is_not_resent_into_the_queues_of_others_that_it_names() {
         .to_string();
     assert!(plan.contains("is bound to orders"), "{plan}");
 }
+
+#[test]
+fn a_wildcard_is_set_and_one_lite_topic_is_deleted_from_its_page() {
+    let (cluster, _) = with_session(false);
+    cluster.run_command_of("/groups/billing/edit?liteWildcard=true");
+    let settings = &cluster.view("/groups/billing/edit")["preview"]["settings"];
+    assert_eq!(settings["lite"]["wildcard"], true);
+    assert!(
+        cluster
+            .page("/topics/orders/lite?name=s1")
+            .contains("%25LMQ%25%24orders%24s1")
+    );
+    let delete = "/topics/%25LMQ%25%24orders%24s1/delete";
+    assert_eq!(
+        cluster.view(delete)["preview"]["holdings"][0]["messages"],
+        2
+    );
+    cluster.apply(delete, "%LMQ%$orders$s1");
+    cluster.holds("s1", &[]);
+}
+
+#[test]
+fn pages_that_read_a_topic_take_a_light_queue() {
+    const QUEUE: &str = "%25LMQ%25a%23";
+    let (cluster, _) = with_session(false);
+    cluster.apply("/new-group?name=sensors", "yes");
+    cluster
+        .admin("send orders measured -p INNER_MULTI_DISPATCH=%LMQ%a#")
+        .unwrap();
+    assert_eq!(cluster.view(&format!("/topics/{QUEUE}"))["messages"], 1);
+    assert!(
+        !cluster
+            .page(&format!("/topics/{QUEUE}"))
+            .contains("Retention")
+    );
+    assert!(
+        cluster
+            .page(&format!("/messages?topic={QUEUE}"))
+            .contains("measured")
+    );
+    cluster.apply(
+        &format!("/groups/sensors/reset?topic={QUEUE}&to=earliest"),
+        "yes",
+    );
+    let message = cluster.view(&format!("/message?topic={QUEUE}&queue=0&offset=0"));
+    assert_eq!(message["groups"][0]["group"], "sensors");
+    assert_eq!(cluster.view("/groups/sensors")["queues"][0]["ready"], 1);
+    assert!(cluster.page("/groups/sensors").contains("All light queues"));
+}

@@ -78,7 +78,7 @@ pub(super) fn verify(
     match options.issuer.as_str() {
         // Google documents both spellings.
         google @ "https://accounts.google.com" => {
-            rules.set_issuer(&[google, "accounts.google.com"])
+            rules.set_issuer(&[google, "accounts.google.com"]);
         }
         issuer => rules.set_issuer(&[issuer]),
     }

@@ -20,7 +20,7 @@ const USES: &[(&str, &str)] = &[
         "admin",
         "access peers reads sessions stats store tables writes",
     ),
-    ("archive", "reads store tables"),
+    ("archive", "peers reads store tables"),
     ("clients", "access sessions store tables"),
     ("delay", "stats store tables"),
     ("features", "store tables"),

@@ -6,6 +6,7 @@ use std::{
     sync::Arc,
 };
 
+use rmq_auth::Actions;
 use rmq_protocol::{
     body::{
         ConsumeStats, ConsumeStatsList, ConsumeTimeSpan, CorrectionOffsets, MessageQueue,
@@ -22,7 +23,7 @@ use crate::{
     metrics::Stat,
     pop::GroupFigures,
     replication::FOR_REPLICA_FIELD,
-    shared::{Answer, Call, Failure, Queues, Shared, namespace, success},
+    shared::{Answer, Call, Failure, Queues, Shared, access::READ, namespace, success},
 };
 
 /// Most topics of one `topicList`.
@@ -56,6 +57,12 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
             topics.insert(topic);
         }
     }
+    authorize_topics(
+        &features.shared,
+        call,
+        group,
+        topics.iter().map(String::as_str),
+    )?;
     let mut stats = ConsumeStats::default();
     for topic in &topics {
         let Ok(config) = features.shared.tables.topic(topic) else {
@@ -71,6 +78,22 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         stats.offset_table = stats.offset_table.into_iter().map(shown).collect();
     }
     Ok(success().with_body(stats.to_json()))
+}
+
+/// A right on a group covers its progress in the topics that it consumes, and reveals no other topic's offsets.
+fn authorize_topics<'t>(
+    shared: &Shared,
+    call: &Call<'_>,
+    group: &str,
+    topics: impl IntoIterator<Item = &'t str>,
+) -> Result<(), Failure> {
+    shared.authorize(call, |on| {
+        on.cluster(Actions::GET | Actions::LIST).or_else(|_| {
+            let consumed: HashSet<_> = topics_of(shared, group).into_iter().collect();
+            let mut others = topics.into_iter().filter(|it| !consumed.contains(*it));
+            others.try_for_each(|topic| on.topic_metadata(topic, READ | Actions::PUB))
+        })
+    })
 }
 
 pub(super) fn add_queues(
@@ -186,6 +209,7 @@ pub(crate) fn time_span(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let mut header: QueryConsumeTimeSpan<'_> = call.decode()?;
     namespace::topic(&features.shared, call, &mut header.topic);
     namespace::group(&features.shared, call, &mut header.group);
+    authorize_topics(&features.shared, call, &header.group, [&*header.topic])?;
     let config = features.shared.tables.topic(&header.topic)?;
     let body = features.shared.estimate(|queues| {
         let of = |id| span(features, queues, (&header.topic, &header.group, id));
@@ -255,6 +279,7 @@ pub(crate) fn corrections(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: QueryCorrectionOffset<'_> = call.decode()?;
     namespace::topic(shared, call, &mut header.topic);
     namespace::group(shared, call, &mut header.compare_group);
+    shared.authorize(call, |on| on.group(&header.compare_group, READ))?;
     let topic = header.topic.as_ref();
     let left_out: HashSet<&str> = header
         .filter_groups

@@ -136,6 +136,7 @@ pub(crate) fn queue_entries(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     };
     if let Some(group) = &mut header.consumer_group {
         namespace::group(shared, call, group);
+        shared.authorize(call, |on| on.group(group, READ))?;
         let found = shared.sessions.consumers().subscription(group, topic);
         body.subscription_data = found.into_option();
         if body.subscription_data.is_none() {

@@ -6,13 +6,14 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use rmq_auth::Actions;
 use rmq_protocol::{
     body::ResetOffsetBody,
     header::{CloneGroupOffset, ResetOffset},
     lite::Binding,
 };
 use rmq_store::Boundary;
-use rmq_types::{GroupName, Timestamp, light};
+use rmq_types::{GroupName, Timestamp, light, system};
 
 use super::{delivery, is_left_behind, reset_notice};
 use crate::{
@@ -145,6 +146,14 @@ pub(crate) fn clone_offsets(features: &Arc<Features>, call: &Call<'_>) -> Answer
     } else {
         vec![topic.into_owned()]
     };
+    // Offsets make the group a reader of their topics. The source's retry topics need no further right.
+    let mut read = topics
+        .iter()
+        .filter(|it| !it.starts_with(system::RETRY_PREFIX));
+    let commit = Actions::SUB | Actions::UPDATE;
+    features.shared.authorize(call, |on| {
+        read.try_for_each(|topic| on.topic(topic, commit))
+    })?;
     for topic in topics
         .iter()
         .filter(|topic| features.shared.tables.topic(topic).is_ok())

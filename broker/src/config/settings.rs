@@ -143,7 +143,7 @@ settings! {
     Live forward_to_master: bool = true, "forwardToMaster", "Whether a member that is not master forwards clients' requests to the master instead of refusing them.";
     Live forward_hold_millis: Int<0, 60_000> = int(2000), "forwardHoldMillis", "Milliseconds for which requests wait when the group changes its master. Keep it below the clients' send timeout.";
     Live forward_bytes_max: Bytes32 = int(67_108_864), "forwardBytesMax", "Maximum bytes of requests that are held or being forwarded; by default at most an eighth of the container's memory.";
-    Live quota_hold_millis: Int<0, 60_000> = int(1500), "quotaHoldMillis", "Milliseconds for which a quota delays a send, or a read without long polling, before it refuses it. Keep it below the clients' send timeout.";
+    Live quota_hold_millis: Int<0, 60_000> = int(2600), "quotaHoldMillis", "Milliseconds for which a quota delays a send, or a read without long polling, before it refuses it. Keep it below the clients' send timeout.";
     Live quota_held_bytes_max: Bytes32 = int(67_108_864), "quotaHeldBytesMax", "Maximum bytes of the requests that quotas hold; by default at most an eighth of the container's memory. One quota gets a quarter of it.";
     Live client_route_lifetime_millis: Int<0, 3_600_000> = int(35_000), "clientRouteLifetimeMillis", "Milliseconds for which clients may keep an old route, and for which a stopping member keeps forwarding their requests.";
     Restart async_learner: bool = false, "asyncLearner", "Whether this broker is a learner, which replicates the log but is never elected.";

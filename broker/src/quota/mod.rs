@@ -45,7 +45,7 @@ use crate::{
 use lines::Lines;
 
 pub(crate) use lines::HeldServer;
-pub(crate) use toll::{Halt, Toll};
+pub(crate) use toll::{Halt, Toll, pay_send_back, refund};
 
 /// The feature's state.
 #[derive(Debug)]

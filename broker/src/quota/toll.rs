@@ -2,8 +2,8 @@
 //!
 //! Sends in a row mostly have one user and one topic, so their meters are read once and charged once.
 //!
-//! **Invariant:** a send that passes or is held is charged by the time the toll is dropped; a refused one never.
-//! A consumer's send to a retry or dead-letter topic is a send-back, and passes free.
+//! **Invariant:** a send that passes or is held is charged before it is served, and refunded if it is not
+//! stored. A user sends back free only as much as it has read.
 
 use std::{
     borrow::Cow,
@@ -13,14 +13,20 @@ use std::{
 };
 
 use rmq_net::ConnectionId;
-use rmq_protocol::{message::batch, remoting::request_code as code};
+use rmq_protocol::{
+    message::{
+        batch,
+        properties::{self, names},
+    },
+    remoting::request_code as code,
+};
 use rmq_types::system;
 use rustc_hash::FxBuildHasher;
 
 use super::{HeldServer, Quotas};
 use crate::shared::{
     Call, Failure, Shared,
-    limits::{Amount, Cause, Flow, Limits, Meters},
+    limits::{Amount, Cause, Limits, Meters},
     namespace,
 };
 
@@ -30,6 +36,8 @@ const FIELD_OVERHEAD_BYTES: usize = 112;
 /// How long a refusal waits at most, and what it occupies meanwhile.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(250);
 const REFUSAL_BYTES: usize = 1024;
+/// What a client may add to the properties of a message that it returns.
+const RETRY_NOTES_BYTES: u64 = 512;
 
 /// Why a request is not served now.
 #[derive(Debug)]
@@ -86,22 +94,33 @@ impl<'a> Toll<'a> {
     ) -> Result<(), Halt> {
         let quotas = self.quotas;
         let (topic, amount) = measure(&quotas.shared, call);
-        if topic.starts_with(system::RETRY_PREFIX) || topic.starts_with(system::DLQ_PREFIX) {
-            return Ok(());
-        }
-        let user = quotas.shared.limited_user(call);
+        let user = quotas.shared.access.user_name(call);
         if self.topic != topic || self.user != user.unwrap_or_default() {
             self.settle();
             self.meters = quotas.shared.meters(user, &topic, None);
             (*topic).clone_into(&mut self.topic);
             user.unwrap_or_default().clone_into(&mut self.user);
         }
-        self.meters.admit_connection(call)?;
+        let is_retry = topic.starts_with(system::RETRY_PREFIX);
+        if is_retry
+            && names_origin(call)
+            && self
+                .meters
+                .take_back(amount.bytes.saturating_sub(RETRY_NOTES_BYTES))
+        {
+            return Ok(());
+        }
+        // A person who sends a message by hand must not cost an application its connection.
+        if self.meters.limits_connections()
+            && producer_group(call) != Some(system::INNER_PRODUCER_GROUP)
+        {
+            self.meters.admit_connection(call)?;
+        }
         let ahead = self.last_of_lane(call);
         let mut debt = None;
         if !self.room.covers(amount) {
             self.settle();
-            match self.meters.room(Flow::Send, self.now) {
+            match self.meters.room(Some(&self.user), self.now) {
                 Ok(room) => self.room = room,
                 Err(found) => debt = Some(found),
             }
@@ -138,7 +157,7 @@ impl<'a> Toll<'a> {
         let shared = &self.quotas.shared;
         let settings = shared.settings.get();
         if wait > Limits::hold_time(&settings) {
-            return Err(refuse_slowly(shared, call, &cause));
+            return Err(refuse_slowly(shared, call, &cause, wait));
         }
         let room = shared
             .access
@@ -152,11 +171,11 @@ impl<'a> Toll<'a> {
         Ok(())
     }
 
-    fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         self.room = Amount::default();
         let unpaid = std::mem::take(&mut self.unpaid);
         if unpaid.messages > 0 {
-            self.meters.charge(Flow::Send, unpaid, self.now);
+            self.meters.charge(Some(&self.user), unpaid, self.now);
         }
     }
 }
@@ -167,10 +186,41 @@ impl Drop for Toll<'_> {
     }
 }
 
+/// Gives back what a send has paid, because it was not stored.
+#[cold]
+pub(crate) fn refund(shared: &Shared, call: &Call<'_>) {
+    let (topic, amount) = measure(shared, call);
+    // A retry may have passed free.
+    if !topic.starts_with(system::RETRY_PREFIX) {
+        let user = shared.access.user_name(call);
+        shared
+            .meters(user, &topic, None)
+            .refund(user.unwrap_or_default(), amount, Instant::now());
+    }
+}
+
+/// Charges a send-back of a message that its user has not read, and refuses it where a send would be refused.
+pub(crate) fn pay_send_back(shared: &Shared, call: &Call<'_>, bytes: u64) -> Result<(), Failure> {
+    let (user, now) = (shared.limited_user(call), Instant::now());
+    let meters = shared.meters(user, "", None);
+    if meters.take_back(bytes) {
+        return Ok(());
+    }
+    let most = Limits::hold_time(&shared.settings.get());
+    if let Err((wait, cause)) = meters.room(user, now)
+        && wait > most
+    {
+        return Err(cause.refuse_send(wait, most));
+    }
+    meters.charge(user, Amount { messages: 1, bytes }, now);
+    Ok(())
+}
+
 /// Responds after a pause, because a producer that is refused at once sends again at once, and keeps the broker
 /// as busy as it would without a quota.
-fn refuse_slowly(shared: &Shared, call: &Call<'_>, cause: &Cause) -> Halt {
-    let (failure, settings) = (cause.refuse(), shared.settings.get());
+fn refuse_slowly(shared: &Shared, call: &Call<'_>, cause: &Cause, wait: Duration) -> Halt {
+    let settings = shared.settings.get();
+    let failure = cause.refuse_send(wait, Limits::hold_time(&settings));
     let room = (!call.header.is_oneway()).then(|| {
         shared
             .access
@@ -228,12 +278,24 @@ fn measure<'c>(shared: &Shared, call: &Call<'c>) -> (Cow<'c, str>, Amount) {
 /// One producer on a connection. All producers of a JVM share a connection, and so do all gRPC clients of a proxy,
 /// which names the topic as their group; none of them waits for the quota of another.
 fn lane(shared: &Shared, call: &Call<'_>) -> u64 {
-    let field = if has_long_names(call.header.code) {
-        "producerGroup"
-    } else {
-        "a"
-    };
-    FxBuildHasher.hash_one((shared.access.user_name(call), call.header.ext.get(field)))
+    FxBuildHasher.hash_one((shared.access.user_name(call), producer_group(call)))
+}
+
+fn producer_group<'c>(call: &Call<'c>) -> Option<&'c str> {
+    let is_long = has_long_names(call.header.code);
+    call.header
+        .ext
+        .get(if is_long { "producerGroup" } else { "a" })
+}
+
+/// Orderly consumers return a message as a send, which names the topic that it came from.
+fn names_origin(call: &Call<'_>) -> bool {
+    let is_long = has_long_names(call.header.code);
+    let text = call
+        .header
+        .ext
+        .get(if is_long { "properties" } else { "i" });
+    text.is_some_and(|text| properties::get(text.as_bytes(), names::RETRY_TOPIC).is_some())
 }
 
 fn bytes_of(call: &Call<'_>) -> usize {

@@ -7,6 +7,7 @@
 mod check;
 mod count;
 mod light;
+mod origin;
 mod prepare;
 mod reply;
 pub(crate) mod request_reply;
@@ -25,6 +26,7 @@ use crate::{
     config::{Settings, WhenFull},
     delay::Delays,
     metrics::Tally,
+    quota,
     shared::{
         Call, Failure, Shared,
         commit::{self, Position, busy, no_room},
@@ -60,7 +62,7 @@ pub(crate) fn serve<'a>(
     let now = sends.shared.now();
     if let Some(failure) = refusal(&sends.shared, &settings, now) {
         for (out, call) in calls {
-            refuse(&call, &failure, &mut tally, outs[out]);
+            refuse(&sends.shared, &call, &failure, &mut tally, outs[out]);
         }
         return;
     }
@@ -75,13 +77,20 @@ pub(crate) fn serve<'a>(
             }
         };
         if let Err(failure) = taken {
-            refuse(&call, &failure, &mut tally, outs[out]);
+            refuse(&sends.shared, &call, &failure, &mut tally, outs[out]);
         }
     }
     finish(&sends.shared, (&settings, &mut tally), (group, since), outs);
 }
 
-fn refuse(call: &Call<'_>, failure: &Failure, tally: &mut Tally<'_>, out: &mut BytesMut) {
+fn refuse(
+    shared: &Shared,
+    call: &Call<'_>,
+    failure: &Failure,
+    tally: &mut Tally<'_>,
+    out: &mut BytesMut,
+) {
+    quota::refund(shared, call);
     tally.add(call.answered(failure.code));
     if !call.header.is_oneway() {
         write_failure(out, call.header.opaque, failure);
@@ -117,7 +126,7 @@ fn serve_off_thread(sends: &Arc<Sends>, call: &Call<'_>) {
         .err();
     if let Some(failure) = failure {
         shared.stats.send_refused();
-        refuse(call, &failure, &mut tally, &mut out);
+        refuse(shared, call, &failure, &mut tally, &mut out);
     } else {
         let outs = &mut [&mut out];
         finish(shared, (&settings, &mut tally), (group, call.since), outs);
@@ -168,11 +177,13 @@ fn finish(
             Ok(both) => both,
             Err(error) => {
                 shared.stats.send_refused();
-                let failure = not_stored(shared, error);
-                tally.add(prepared.answered(failure.code));
-                if prepared.wants_reply {
-                    write_failure(out, prepared.opaque, &failure);
-                }
+                refuse(
+                    shared,
+                    &prepared.call,
+                    &not_stored(shared, error),
+                    tally,
+                    out,
+                );
                 continue;
             }
         };

@@ -4,7 +4,6 @@
 
 use std::{borrow::Cow, ops::Range, sync::Arc, time::Duration};
 
-use rmq_net::Connection;
 use rmq_protocol::{
     body::TopicConfig,
     header::SendMessageV2,
@@ -21,7 +20,7 @@ use rmq_types::{Timestamp, light::dispatches, limits, system};
 use super::{
     Sends, check,
     light::{self, Dispatch},
-    scan, send_back,
+    origin, scan, send_back,
     target::{Target, queue_of_priority},
 };
 use crate::{
@@ -55,8 +54,8 @@ impl<E: Into<Failure>> From<E> for Refusal {
 /// One send of the group.
 #[derive(Debug)]
 pub(crate) struct Prepared<'a> {
-    /// The connection it came on, and the index of that one's buffer.
-    pub(crate) conn: &'a Arc<Connection>,
+    /// The request, and the index of its connection's buffer.
+    pub(crate) call: Call<'a>,
     pub(crate) out: usize,
     pub(crate) opaque: i32,
     pub(crate) code: i32,
@@ -283,7 +282,7 @@ impl<'a> Group<'a> {
         }
         let target = self.add_message(header, call, queue.clone(), source, reconsume)?;
         self.prepared.push(Prepared {
-            conn: call.conn,
+            call: *call,
             out,
             opaque: call.header.opaque,
             code: call.header.code,
@@ -377,7 +376,7 @@ impl<'a> Group<'a> {
             return Err(illegal("the batch contains no messages"));
         }
         self.prepared.push(Prepared {
-            conn: call.conn,
+            call: *call,
             out,
             opaque: call.header.opaque,
             code: call.header.code,
@@ -421,7 +420,8 @@ impl<'a> Group<'a> {
         // A retry or a dead letter keeps the names and offsets of its original, by which clients recognise it.
         let may_dispatch = (found.has_dispatch || found.lite.is_some()) && dispatches(&topic);
         found.has_dispatch &= may_dispatch;
-        self.write_text(text, &found);
+        let is_forged = found.has_origin && origin::is_forged(self.shared, call, &topic, text)?;
+        self.write_text(text, &found, is_forged);
         if may_dispatch {
             reserved += self.write_dispatch(call, &found)?;
         }
@@ -495,9 +495,10 @@ impl<'a> Group<'a> {
     }
 
     /// Copies the client's properties into the group's buffer, adds a unique key.
-    fn write_text(&mut self, text: &[u8], found: &scan::Scan<'_>) {
+    fn write_text(&mut self, text: &[u8], found: &scan::Scan<'_>, is_forged: bool) {
         let ignores_priority = found.priority.is_some() && found.kind() != MessageType::Priority;
         if found.internal
+            || is_forged
             || found.has_dispatch
             || ignores_priority
             || (found.timer && found.delay.is_some())
@@ -509,6 +510,7 @@ impl<'a> Group<'a> {
             if found.has_dispatch {
                 dropped.extend(scan::DISPATCH);
             }
+            dropped.extend(origin::CLAIMS.into_iter().filter(|_| is_forged));
             dropped.extend(ignores_priority.then_some(names::PRIORITY));
             properties::copy_without(text, &dropped, &mut self.texts);
         } else {

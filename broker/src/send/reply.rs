@@ -144,7 +144,7 @@ impl SendReplies {
         stored.push_ids(shared, &mut self.ids);
         self.keys.push_str(stored.keys);
         self.replies.push(SendReply {
-            conn: Arc::clone(stored.prepared.conn),
+            conn: Arc::clone(stored.prepared.call.conn),
             code: stored.prepared.code,
             numbers: stored.numbers(shared),
             ids: ids..self.ids.len(),

@@ -50,6 +50,8 @@ pub(super) struct Scan<'a> {
     pub(super) dispatch: Option<&'a [u8]>,
     /// Something of [`DISPATCH`] is there.
     pub(super) has_dispatch: bool,
+    /// It names a topic that it came from.
+    pub(super) has_origin: bool,
     /// Something of [`INTERNAL`] is there.
     pub(super) internal: bool,
 }
@@ -81,7 +83,7 @@ mod raw {
         ($($name:ident)*) => { $(pub(super) const $name: &[u8] = names::$name.as_bytes();)* };
     }
     raw! {
-        TAGS UNIQ_KEY WAIT DELAY TRAN_MSG SHARDING_KEY PRIORITY
+        TAGS UNIQ_KEY WAIT DELAY TRAN_MSG SHARDING_KEY PRIORITY RETRY_TOPIC DLQ_ORIGIN_TOPIC
         TIMER_DELAY_SEC TIMER_DELAY_MS TIMER_DELIVER_MS TIMER_DEL_UNIQKEY
         POP_CK REAL_TOPIC REAL_QID TIMER_OUT_MS TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS TIMER_ROLL_TIMES
         CLUSTER MSG_REGION TRACE_ON INNER_NUM LITE_TOPIC INNER_MULTI_DISPATCH INNER_MULTI_QUEUE_OFFSET
@@ -110,6 +112,7 @@ pub(super) fn scan(text: &[u8]) -> Scan<'_> {
             | raw::TIMER_DEL_UNIQKEY => found.timer = true,
             raw::PRIORITY => found.priority = Some(value),
             raw::SHARDING_KEY => found.sharded = true,
+            raw::RETRY_TOPIC | raw::DLQ_ORIGIN_TOPIC => found.has_origin = true,
             // Those of `INTERNAL`.
             raw::POP_CK
             | raw::REAL_TOPIC

@@ -87,6 +87,8 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
     let (record, _) = Record::decode(&slice)
         .map_err(|error| Failure::system(format!("look message by offset failed, {error}")))?;
     shared.authorize(call, |on| on.retained_record(&slice, Actions::SUB))?;
+    let bytes = record.body.len() + record.properties.len();
+    crate::quota::pay_send_back(shared, call, bytes as u64)?;
     let limit = retry_limit(call.header.version, header.max_reconsume_times, &config);
     let dead = header.delay_level < 0
         || record.reconsume_times >= limit

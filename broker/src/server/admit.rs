@@ -63,14 +63,19 @@ impl<'a> Admission<'a> {
         &mut self,
         calls: impl Iterator<Item = Call<'c>>,
     ) -> (usize, Option<(Call<'c>, Halt)>) {
-        let mut count = 0;
+        let (mut count, mut halted) = (0, None);
         for call in calls {
             if let Err(halt) = self.admit(&call) {
-                return (count, Some((call, halt)));
+                halted = Some((call, halt));
+                break;
             }
             count += 1;
         }
-        (count, None)
+        // A refund must find its charge.
+        if let Some(toll) = &mut self.toll {
+            toll.settle();
+        }
+        (count, halted)
     }
 }
 

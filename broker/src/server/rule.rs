@@ -10,18 +10,17 @@ use rmq_protocol::{
         LockBatchRequest, QueryAssignmentRequest, SetMessageRequestMode, SubscriptionGroupConfig,
         TopicConfigList,
     },
+    lite::BIND_TOPIC,
     pop::BatchAckRequest,
     remoting::request_code,
 };
-use rmq_types::system;
+use rmq_types::system::{self, TOOLS_GROUP};
 
 use crate::shared::{
     access::{READ, Rule, Scope, Verdict},
     namespace,
 };
 
-/// Tools browse topics as this group, which needs no permission of its own.
-const TOOLS_GROUP: &str = "TOOLS_CONSUMER";
 const COMMIT: Actions = Actions::SUB.or(Actions::UPDATE);
 const LIST: Actions = Actions::GET.or(Actions::LIST);
 
@@ -198,14 +197,14 @@ pub(super) const CONSUME_DIRECTLY: Rule =
     Rule::Change(|on| on.group(&on.group_field("consumerGroup"), COMMIT));
 pub(super) const GROUP_PUT: Rule = Rule::Change(|on| {
     with_body(SubscriptionGroupConfig::from_json(on.call.body), |body| {
-        put_group(on, &body.group_name)
+        put_group(on, &body)
     })
 });
 pub(super) const GROUPS_PUT: Rule = Rule::Change(|on| {
     with_body(GroupConfigList::from_json(on.call.body), |body| {
         body.group_config_list
             .iter()
-            .try_for_each(|one| put_group(on, &one.group_name))
+            .try_for_each(|one| put_group(on, one))
     })
 });
 pub(super) const GROUP_DELETE: Rule =
@@ -287,10 +286,16 @@ fn put_topic(on: &Scope<'_>, name: &str) -> Verdict {
     )
 }
 
-fn put_group(on: &Scope<'_>, name: &str) -> Verdict {
-    let name = on.group_name(name);
-    on.group(
-        &name,
-        put_actions(on.shared.tables.groups().contains(&name)),
-    )
+fn put_group(on: &Scope<'_>, config: &SubscriptionGroupConfig) -> Verdict {
+    let name = on.group_name(&config.group_name);
+    let current = on.shared.tables.groups().get(&name);
+    on.group(&name, put_actions(current.is_some()))?;
+    // A binding makes the group a reader of its parent, for which drains and resends wait.
+    let bound = current
+        .as_ref()
+        .and_then(|it| it.attributes.get(BIND_TOPIC));
+    let given = config.attributes.iter();
+    given
+        .filter(|(key, parent)| key.trim_start_matches('+') == BIND_TOPIC && Some(*parent) != bound)
+        .try_for_each(|(_, parent)| on.topic(parent, COMMIT))
 }

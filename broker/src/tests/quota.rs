@@ -303,7 +303,9 @@ async fn held_sends_keep_their_producers_order_and_nothing_else_waits_behind_the
         .await);
     let offset = broker.pull("H", ("T", 0), 0).await.offsets[0];
     ok(broker.send_back("H", &offset.to_string(), "1").await);
-    broker.send("%RETRY%G", "sent back").await;
+    ok(broker
+        .call(send("%RETRY%G", "sent back").with_ext("i", "RETRY_TOPIC\u{1}T"))
+        .await);
     assert_eq!(broker.bodies_from(LONG_DEBT).await, [""; 0]);
     assert_eq!(
         broker.pull("H", ("U", 0), 0).await.bodies,

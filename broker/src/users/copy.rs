@@ -12,7 +12,7 @@ use ring::rand::SystemRandom;
 use rmq_auth::{Revision, Sealer, StoredUser};
 use rmq_net::CallError;
 use rmq_protocol::{
-    body::{ClusterInfo, DataVersion},
+    body::{ClusterInfo, DataVersion, QuotaKind},
     remoting::{Command, request_code, response_code},
 };
 use rmq_requests::peer::GET_USER_TABLE;
@@ -277,7 +277,14 @@ impl Users {
         }
         let users = newer.len();
         self.begin_change()?;
+        let deleted = newer
+            .iter()
+            .filter(|user| user.revision().is_deleted() && directory.get(&user.username).is_some());
+        let deleted: Vec<_> = deleted.map(|user| user.username.clone()).collect();
         self.table().store(newer, now)?;
+        for name in deleted {
+            self.shared.forget_quota(QuotaKind::User, &name);
+        }
         self.shared.access.refresh();
         change_log::replicate(&self.shared);
         tracing::info!(group, users, "copied newer users from another broker group");

@@ -8,7 +8,10 @@ use rmq_protocol::body::{LimitUsage, Quota, QuotaLimit};
 use rmq_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::bucket::{Bucket, Recent};
+use super::{
+    bucket::{Bucket, Recent},
+    debtors::Debtors,
+};
 
 /// A limit counts as throttling for so long after it has held or refused a request.
 const THROTTLING_FOR: Duration = Duration::from_secs(10);
@@ -17,9 +20,12 @@ const TURNS_PER_SECOND: u64 = 20;
 /// The size of a message until one has been read.
 const FIRST_MESSAGE_BYTES: u64 = 4096;
 
+/// The most that a user can save up to return free: what a Java consumer buffers for one queue.
+const RETURNABLE_BYTES_MAX: u64 = 100 << 20;
+
 /// The direction of messages. Its value is the index of its first rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Flow {
+pub(super) enum Flow {
     Send = 0,
     Read = 2,
 }
@@ -101,6 +107,9 @@ pub(super) struct Account {
     quota: Quota,
     message_bytes: u64,
     unshared: Share,
+    /// What was read and has not been sent back.
+    returnable: Amount,
+    debtors: Debtors,
 }
 
 impl Account {
@@ -117,6 +126,8 @@ impl Account {
             quota: Quota::default(),
             message_bytes: FIRST_MESSAGE_BYTES,
             unshared: Share::default(),
+            returnable: Amount::default(),
+            debtors: Debtors::default(),
         }
     }
 
@@ -149,6 +160,43 @@ impl Account {
         Ok(Amount { messages, bytes })
     }
 
+    /// The same for one user's sends to a topic, which do not wait for the debts of other users.
+    pub(super) fn room_of(
+        &self,
+        user: &str,
+        now: Instant,
+    ) -> Result<Amount, (Duration, QuotaLimit)> {
+        self.room(Flow::Send, now)
+            .or_else(|(debt, limit)| match self.debtors.wait(user, now) {
+                Duration::ZERO => Ok(Amount::default()),
+                own => Err((own.min(debt), limit)),
+            })
+    }
+
+    /// Follows a charge or, with a `sign` of -1, a refund of a user's sends to a topic.
+    pub(super) fn attribute(&mut self, user: &str, amount: Amount, sign: f64, now: Instant) {
+        let [by_count, by_size] = amount.parts(Flow::Send).map(|(at, part)| {
+            let rate = self.quota.get(QuotaLimit::ALL[at]);
+            rate.map_or(0.0, |rate| part as f64 / rate.max(1) as f64)
+        });
+        let debt = self.room(Flow::Send, now).err().map(|(wait, _)| wait);
+        self.debtors.charge(
+            user,
+            sign * by_count.max(by_size),
+            debt.unwrap_or_default(),
+            now,
+        );
+    }
+
+    /// Whether so much was read and not yet sent back. If so, it now has been.
+    pub(super) fn take_back(&mut self, amount: Amount) -> bool {
+        let was_read = self.returnable.covers(amount);
+        if was_read {
+            self.returnable = self.returnable.minus(amount);
+        }
+        was_read
+    }
+
     /// The most messages that one read should return now.
     pub(super) fn read_size(&self, now: Instant) -> u64 {
         let most = |limit: QuotaLimit| {
@@ -171,12 +219,16 @@ impl Account {
 
     fn count(&mut self, flow: Flow, amount: Amount, now: Instant) {
         self.adjust(flow, amount, 1.0, now);
+        if flow == Flow::Read {
+            self.returnable = self.returnable.plus(amount);
+            self.returnable.bytes = self.returnable.bytes.min(RETURNABLE_BYTES_MAX);
+        }
         for (at, part) in amount.parts(flow) {
             self.rates[at].recent.add(part, now);
         }
     }
 
-    fn adjust(&mut self, flow: Flow, amount: Amount, sign: f64, now: Instant) {
+    pub(super) fn adjust(&mut self, flow: Flow, amount: Amount, sign: f64, now: Instant) {
         for (at, part) in amount.parts(flow) {
             if let Some(bucket) = &mut self.rates[at].bucket {
                 bucket.take(sign * part as f64, now);
@@ -303,6 +355,28 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn users_who_flood_a_topic_share_its_rate_and_a_modest_one_never_waits(
+            batches in prop::collection::vec(5u64..500, 1..5),
+        ) {
+            let start = Instant::now();
+            let mut topic = account(QuotaLimit::SendMessagesPerSecond, 100, start);
+            // When each user sends next, and how much. The first sends one message a second.
+            let mut users: Vec<_> = [1].into_iter().chain(batches).map(|size| (start, size)).collect();
+            let mut total = 0;
+            while users[0].0 < start + Duration::from_mins(10) {
+                let at = (0..users.len()).min_by_key(|at| users[*at].0).unwrap();
+                let ((now, size), name) = (users[at], at.to_string());
+                let wait = topic.room_of(&name, now).err().map_or(Duration::ZERO, |it| it.0);
+                prop_assert!(at > 0 || wait.is_zero());
+                topic.charge(Flow::Send, messages(size), now);
+                topic.attribute(&name, messages(size), 1.0, now);
+                total += size;
+                users[at].0 += wait + Duration::from_millis(if at == 0 { 1000 } else { 1 });
+            }
+            prop_assert!((57_000..=66_000).contains(&total), "{total}");
+        }
+
         #[test]
         fn the_queues_of_two_members_share_one_rate_and_none_starves(
             rate in 100u64..2_000, queues in 2usize..24,

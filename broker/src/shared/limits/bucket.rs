@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 /// An idle bucket saves up this many seconds of its rate.
-const BURST_SECONDS: f64 = 0.5;
+pub(super) const BURST_SECONDS: f64 = 0.5;
 /// A recent rate covers between one and two such periods.
 const PERIOD: Duration = Duration::from_secs(5);
 

@@ -167,6 +167,16 @@ impl Cause {
         self.meter.refuse(self.limit, remedy)
     }
 
+    /// Refuses a send that would have to wait for longer than `most`.
+    pub(crate) fn refuse_send(&self, wait: Duration, most: Duration) -> Failure {
+        let (wait, most) = (wait.as_millis(), most.as_millis());
+        let remedy = format!(
+            "paying for the earlier sends takes {wait} ms more, and a send waits at most {most} ms \
+             (quotaHoldMillis), so slow down, send smaller batches or raise the quota"
+        );
+        self.meter.refuse(self.limit, &remedy)
+    }
+
     pub(crate) fn note_hold(&self, now: Instant, until: Instant) {
         self.meter.account.lock().note_hold(self.limit, now, until);
     }
@@ -181,18 +191,33 @@ impl Meters {
         self.0.iter().flatten()
     }
 
+    pub(crate) fn limits_connections(&self) -> bool {
+        let user = self.0[0].as_ref();
+        user.is_some_and(|user| user.allowed(QuotaLimit::Connections).is_some())
+    }
+
     /// Fails if the request comes on a connection too many for its user.
     pub(crate) fn admit_connection(&self, call: &Call<'_>) -> Result<(), Failure> {
         let user = self.0[0].as_ref();
         user.map_or(Ok(()), |user| user.admit_connection(call))
     }
 
-    /// How much can pass all of them without a debt, or else the longest wait.
-    pub(crate) fn room(&self, flow: Flow, now: Instant) -> Result<Amount, (Duration, Cause)> {
+    /// How much can pass all of them without a debt, or else the longest wait. A read has no `sender`.
+    pub(crate) fn room(
+        &self,
+        sender: Option<&str>,
+        now: Instant,
+    ) -> Result<Amount, (Duration, Cause)> {
         let mut found: Result<Amount, (Duration, Cause)> = Ok(Amount::UNLIMITED);
         for meter in self.iter() {
             let revision = meter.revision.load(Ordering::Relaxed);
-            let room = meter.account.lock().room(flow, now);
+            let room = match (sender, meter.account.lock()) {
+                (Some(user), account) if meter.kind == QuotaKind::Topic => {
+                    account.room_of(user, now)
+                }
+                (Some(_), account) => account.room(Flow::Send, now),
+                (None, account) => account.room(Flow::Read, now),
+            };
             found = match (found, room) {
                 (Ok(least), Ok(room)) => Ok(least.least(room)),
                 (Err(longest), Ok(_)) => Err(longest),
@@ -210,9 +235,30 @@ impl Meters {
         found
     }
 
-    pub(crate) fn charge(&self, flow: Flow, amount: Amount, now: Instant) {
+    pub(crate) fn charge(&self, sender: Option<&str>, amount: Amount, now: Instant) {
         for meter in self.iter() {
-            meter.account.lock().charge(flow, amount, now);
+            let mut account = meter.account.lock();
+            account.charge(sender.map_or(Flow::Read, |_| Flow::Send), amount, now);
+            if let (Some(user), QuotaKind::Topic) = (sender, meter.kind) {
+                account.attribute(user, amount, 1.0, now);
+            }
         }
+    }
+
+    /// Undoes the charge of a send that was not stored.
+    pub(crate) fn refund(&self, sender: &str, amount: Amount, now: Instant) {
+        for meter in self.iter() {
+            let mut account = meter.account.lock();
+            account.adjust(Flow::Send, amount, -1.0, now);
+            if meter.kind == QuotaKind::Topic {
+                account.attribute(sender, amount, -1.0, now);
+            }
+        }
+    }
+
+    /// Whether the user may send a message of this size back without a charge.
+    pub(crate) fn take_back(&self, bytes: u64) -> bool {
+        let (user, amount) = (self.0[0].as_ref(), Amount { messages: 1, bytes });
+        user.is_none_or(|user| user.account.lock().take_back(amount))
     }
 }

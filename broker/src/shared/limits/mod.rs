@@ -3,7 +3,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `bucket`, `account` | the limiter (pure) |
+//! | `bucket`, `account`, `debtors` | the limiter (pure) |
 //! | `meter` | an account that threads share, and a user's connections |
 //! | `held` | the bound on the bytes of waiting requests |
 //! | `reading` | pulls and pops |
@@ -14,6 +14,7 @@
 mod account;
 mod bucket;
 mod creation;
+mod debtors;
 mod held;
 mod meter;
 mod reading;
@@ -40,7 +41,7 @@ use crate::{
     metadata::{ConfigTable, StoredQuota},
 };
 
-pub(crate) use account::{Amount, Flow, Share};
+pub(crate) use account::{Amount, Share};
 pub(crate) use held::HeldBytes;
 pub(crate) use meter::{Cause, Meter, Meters};
 pub(crate) use reading::{Reading, Turn};

@@ -7,7 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Amount, Flow, Limits, Meters};
+use rmq_auth::{Actions, Resource};
+use rmq_types::system::TOOLS_GROUP;
+
+use super::{Amount, Limits, Meters};
 use crate::shared::{Call, Failure, Shared, light};
 
 /// A read waits no longer, whatever its client allows.
@@ -41,8 +44,18 @@ impl Shared {
         if !self.access.limits.has_any() {
             return Ok(Reading::default());
         }
-        let meters = self.meters(self.limited_user(call), light::owner(topic), Some(group));
-        meters.admit_connection(call)?;
+        let topic = light::owner(topic);
+        let mut meters = self.meters(self.limited_user(call), topic, Some(group));
+        if group != TOOLS_GROUP {
+            meters.admit_connection(call)?;
+        } else if self
+            .access
+            .caller(call)
+            .may(Resource::topic(topic), Actions::GET)
+        {
+            // A search must not slow the topic's consumers.
+            meters.0[1] = None;
+        }
         Ok(Reading(meters))
     }
 }
@@ -58,14 +71,14 @@ impl Reading {
 
     /// Whether messages must wait for [`Self::wait_for_turn`].
     pub(crate) fn is_in_debt(&self) -> bool {
-        self.0.iter().next().is_some() && self.0.room(Flow::Read, Instant::now()).is_err()
+        self.0.iter().next().is_some() && self.0.room(None, Instant::now()).is_err()
     }
 
     pub(crate) fn charge(&self, messages: usize, bytes: usize) {
         if messages > 0 && self.0.iter().next().is_some() {
             let (messages, bytes) = (messages as u64, bytes as u64);
             let amount = Amount { messages, bytes };
-            self.0.charge(Flow::Read, amount, Instant::now());
+            self.0.charge(None, amount, Instant::now());
         }
     }
 
@@ -87,7 +100,7 @@ impl Reading {
         let (limits, now) = (&shared.access.limits, Instant::now());
         let mut events = limits.events.subscribe();
         let wakes = *events.borrow();
-        let Err((wait, cause)) = self.0.room(Flow::Read, now) else {
+        let Err((wait, cause)) = self.0.room(None, now) else {
             return Turn::Due;
         };
         let held = match limits.hold(&shared.settings.get(), &cause, READ_BYTES) {

@@ -7,6 +7,7 @@
 mod admin;
 mod app;
 mod archive;
+mod census;
 mod clients;
 pub mod config;
 mod delay;

@@ -443,6 +443,7 @@ impl CheckpointBuffer {
         self.unblocked = self.unblocked.min(from);
         if self.ranges.is_empty() && self.singles.is_empty() {
             self.timers.clear();
+            self.timers.shrink_to(128);
         }
     }
 

@@ -2,9 +2,12 @@
 //!
 //! **Invariant:** pure. A code without a row is neither served, forwarded nor passed on by the proxy.
 
+mod columns;
 mod table;
 
 use rmq_protocol::{header, remoting::request_code as code};
+
+pub use columns::{Kept, Names};
 
 /// Codes that only brokers send to each other.
 pub mod peer {
@@ -98,7 +101,17 @@ pub enum Via {
 
 macro_rules! lookups {
     ($($space:ident::$name:ident => $kind:ident $(($($handler:tt)*))?, $needs:ident, $rule:ident,
-        $class:ident, $via:ident $(($($field:literal),*))?;)*) => {
+        $class:ident, $via:ident $(($($field:literal),*))?, [$($kept:ident),*], [$($names:ident),*];)*) => {
+        /// What a request can leave behind. A debug build of the broker panics if it is charged for anything else.
+        pub const fn keeps(request: i32) -> &'static [Kept] {
+            match request { $($space::$name => &[$(Kept::$kept),*],)* _ => &[] }
+        }
+
+        /// Where a request has names that need a right, besides its header.
+        pub const fn names(request: i32) -> &'static [Names] {
+            match request { $($space::$name => &[$(Names::$names),*],)* _ => &[] }
+        }
+
         /// The name of each row's code.
         pub const NAMES: &[&str] = &[$(stringify!($name)),*];
 

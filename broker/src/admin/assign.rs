@@ -15,7 +15,11 @@ use rmq_types::{TopicName, system};
 use crate::{
     config::{RequestMode, Settings},
     features::Features,
-    shared::{Answer, Call, Failure, Shared, Tables, namespace, success},
+    shared::{
+        Answer, Call, Failure, Shared, Tables,
+        ledger::{Kept, SETTING_BYTES, key},
+        namespace, success,
+    },
 };
 
 /// Queue number that stands for all queues of a broker under pop.
@@ -218,6 +222,8 @@ pub(crate) fn set_mode(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     }
     shared.tables.topic(&mode.topic)?;
     shared.find_group_for(call, &mode.consumer_group)?;
+    let key = key(&["mode", &mode.topic, &mode.consumer_group]);
+    shared.charge(call, Kept::Setting, [(key, SETTING_BYTES)])?;
     shared.tables.modes().set(mode)?;
     Ok(success())
 }

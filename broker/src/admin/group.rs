@@ -22,8 +22,10 @@ use super::{
 use crate::{
     metadata::{GroupProblem, change_group_attributes},
     shared::{
-        Answer, Call, Capability, Failure, Shared, Tables, light::is_light_group, namespace,
-        success,
+        Answer, Call, Capability, Failure, Shared, Tables,
+        ledger::{Kept, SETTING_BYTES, group_bytes, key},
+        light::is_light_group,
+        namespace, success,
     },
 };
 
@@ -59,6 +61,10 @@ pub(crate) fn create_list(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 fn put(shared: &Shared, call: &Call<'_>, groups: Vec<SubscriptionGroupConfig>) -> Answer {
     let names: Vec<_> = groups.iter().map(|it| it.group_name.clone()).collect();
     shared.create_within_quota(call, (QuotaKind::ConsumerGroup, &names), || {
+        let size_of = |name| shared.tables.groups().get(name).map(|it| group_bytes(&it));
+        let sizes = names.iter().zip(groups.iter().map(group_bytes));
+        let grown = sizes.filter(|it| size_of(it.0.as_str()) < Some(it.1));
+        shared.charge(call, Kept::Group, grown.map(|it| (key(&[it.0]), it.1)))?;
         shared.tables.groups().put(groups, shared.now())?;
         Ok(success())
     })
@@ -206,6 +212,8 @@ pub(crate) fn forbid(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         if !shared.tables.topics().contains(topic) {
             return Err(Failure::no_topic(topic));
         }
+        let ban = (!readable).then(|| (key(&["ban", topic, group]), SETTING_BYTES));
+        shared.charge(call, Kept::Setting, ban)?;
         groups.set_readable((group, topic), readable, shared.now())?;
     }
     let body = GroupForbidden {

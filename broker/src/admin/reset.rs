@@ -35,7 +35,7 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let (topic, group) = (header.topic.as_ref(), header.group.as_ref());
     let config = shared.tables.topic(topic)?;
     shared.tables.check_reader(topic, group)?;
-    shared.admit_light_offset(topic, group)?;
+    shared.admit_offset(call, &config, group, header.queue_id)?;
     // Lite consumers never read the parent's own queues, so such a reset would succeed and change nothing.
     if let Some(reader) = shared.tables.groups().get(group)
         && Binding::of(&reader.attributes).is_some_and(|it| it.parent == topic)
@@ -159,7 +159,8 @@ pub(crate) fn clone_offsets(features: &Arc<Features>, call: &Call<'_>) -> Answer
         .filter(|topic| features.shared.tables.topic(topic).is_ok())
     {
         if header.offline || !is_left_behind(&features.shared, from, topic) {
-            features.shared.admit_light_offset(topic, to)?;
+            let config = features.shared.tables.topic(topic)?;
+            features.shared.admit_offset(call, &config, to, 0)?;
             clone_topic(features, topic, from, to);
         }
     }

@@ -19,7 +19,8 @@ use crate::{
     metadata::{check_attributes, check_settings},
     retention::change,
     shared::{
-        Answer, Call, Capability, Failure, Shared, Tables, namespace, retention::stated, success,
+        Answer, Call, Capability, Failure, Shared, Tables, ledger::Kept, namespace,
+        retention::stated, success,
     },
 };
 
@@ -123,6 +124,9 @@ fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer
     }
     let names: Vec<_> = topics.iter().map(|it| it.topic_name.clone()).collect();
     shared.create_within_quota(call, (QuotaKind::Topic, &names), || {
+        for topic in &topics {
+            shared.charge_topic(&shared.payer(call, Kept::Topic), topic)?;
+        }
         Ok(shared.put_topics(topics)?)
     })?;
     if moves_starts {

@@ -16,6 +16,7 @@ use super::{listener::Arrivals, local_time};
 use crate::{
     admin,
     archive::{self, Archive, ArchiveReads},
+    census::Census,
     config::{
         self, FlushDiskType, Identity, LiveSettings, Settings, parse_addresses, parse_levels,
         tuning,
@@ -275,6 +276,7 @@ fn open_features(
         archive.clone(),
         deletions.clone(),
         kv_backup.clone(),
+        Arc::new(Census::open(shared.clone(), lite.clone(), folder)),
     ];
     let registry = Arc::new(Registry::new(
         tables,

@@ -12,7 +12,10 @@ use rmq_types::{GroupName, Timestamp, system};
 use crate::{
     metadata::{PERM_READ, PERM_WRITE},
     shared::{
-        Answer, Call, Channel, Failure, Shared, namespace,
+        Answer, Call, Channel, Failure, Shared,
+        access::HOLD_MILLIS,
+        ledger::{ENTRY_BYTES, Kept, Visit, key},
+        namespace,
         session::{GROUPS_OF_A_CONNECTION_MAX, Heartbeat, Member},
         success,
     },
@@ -66,6 +69,7 @@ pub(crate) fn heartbeat(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     if !call.conn.is_open() {
         return Err(Failure::system("the connection is closed"));
     }
+    charge(shared, call, &data)?;
     shared.access.note_client(call, &data.client_id);
     let (sessions, connection, now) = (&shared.sessions, call.conn.id().0, shared.now());
     // A member that forwards sends `ns` without `nsd`, because it has already resolved the names.
@@ -98,6 +102,58 @@ pub(crate) fn heartbeat(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         .with_ext("IS_SUPPORT_HEART_BEAT_V2", "true")
         .with_ext("IS_SUB_CHANGE", changed.to_string())
         .with_ext("version", rmq_protocol::remoting::VERSION.to_string()))
+}
+
+/// Charges for what a heartbeat adds. Both the group and each member keep a copy of the subscriptions.
+fn charge(shared: &Shared, call: &Call<'_>, data: &HeartbeatData) -> Result<(), Failure> {
+    let (id, connection) = (data.client_id.as_str(), call.conn.id().0.to_string());
+    let (own, mut things) = (4 * (ENTRY_BYTES + id.len()), Vec::new());
+    for producer in &data.producer_data_set {
+        let groups = namespace::producer_groups(shared, call, &producer.group_name).into_iter();
+        things.extend(groups.map(|group| (key(&[&group, id, &connection]), own)));
+    }
+    let consumers = data.consumer_data_set.iter();
+    for (group, list) in consumers.flat_map(|it| namespace::memberships(shared, call, it)) {
+        let mut sum = own;
+        for it in list {
+            let tags: usize = it.tags_set.iter().map(|tag| 64 + tag.len()).sum();
+            let texts = 2 * it.topic.len() + it.sub_string.len() + it.expression_type.len();
+            let bytes = ENTRY_BYTES + texts + tags + 16 * it.code_set.len();
+            things.push((key(&[&group, &it.topic]), bytes));
+            sum += bytes;
+        }
+        things.push((key(&[&group, id, &connection]), sum));
+    }
+    shared.charge(call, Kept::Client, things)?;
+    // A user keeps its client id beyond the connection.
+    let held = shared.access.is_enforced().then(|| (key(&[id]), own / 4));
+    let payer = shared.payer(call, Kept::Client);
+    shared.enter(&payer, Kept::Client, held, (HOLD_MILLIS, 100))
+}
+
+/// Visits what [`charge`] has entered and is still there.
+pub(crate) fn count(shared: &Shared, visit: Visit<'_>) {
+    let sessions = &shared.sessions;
+    let groups: Vec<_> = sessions.consumers().subscribed().collect();
+    let mut member = |group: &str, it: &Member<Channel>| {
+        visit(&[group, &it.client_id, &it.channel.id().0.to_string()], 0);
+    };
+    for (group, members) in sessions.producers().iter() {
+        for it in members {
+            member(group, it);
+        }
+    }
+    for (group, _) in &groups {
+        let view = sessions.consumers().view(group);
+        view.iter()
+            .flat_map(|it| &it.members)
+            .for_each(|it| member(group, it));
+    }
+    for (group, it) in &groups {
+        for topic in &it.topics {
+            visit(&[group, topic], 0);
+        }
+    }
 }
 
 fn member(call: &Call<'_>, data: &HeartbeatData, seen: Timestamp) -> Member<Channel> {
@@ -165,8 +221,12 @@ fn consumer_beat(
     let retry = system::retry_topic(group);
     if config.retry_queue_nums > 0
         && shared.role.check_leads().is_ok()
-        && let Err(failure) =
-            shared.own_topic(&retry, config.retry_queue_nums, PERM_READ | PERM_WRITE)
+        && let Err(failure) = shared.own_topic(
+            Some(call),
+            &retry,
+            config.retry_queue_nums,
+            PERM_READ | PERM_WRITE,
+        )
     {
         tracing::warn!(
             topic = retry,
@@ -190,7 +250,18 @@ fn consumer_beat(
     if !without {
         let member = (group, data.client_id.as_str());
         let history = shared.tables.history();
-        history.note_subscriptions(&shared.sessions, member, beat.message_model, subscriptions);
+        let pay = |bytes| {
+            shared
+                .charge(call, Kept::Setting, [(key(&[group]), bytes)])
+                .is_ok()
+        };
+        history.note_subscriptions(
+            &shared.sessions,
+            member,
+            beat.message_model,
+            subscriptions,
+            pay,
+        );
     }
     if change.any() {
         shared.notify_members(group);

@@ -14,8 +14,9 @@ use crate::{
     shared::{
         Answer, Call, Failure, Shared,
         commit::{self, Position, no_room},
+        ledger::{ENTRY_BYTES, Kept, key},
         namespace,
-        session::{LockChange, QueueKey},
+        session::{LOCK_MILLIS, LockChange, QueueKey},
         success,
     },
 };
@@ -68,9 +69,13 @@ pub(crate) fn lock_batch(shared: &Shared, call: &Call<'_>) -> Result<Option<Comm
         let none = LockBatchResponse::default();
         return Ok(Some(success().with_body(none.to_json())));
     }
+    let (group, client_id) = (body.consumer_group, body.client_id);
+    let bytes = 2 * ENTRY_BYTES + client_id.len().next_multiple_of(256);
+    let thing = |(topic, id): &QueueKey| (key(&[&group, topic, &id.to_string()]), bytes);
+    let (payer, things) = (shared.payer(call, Kept::Lock), queues.iter().map(thing));
+    shared.enter(&payer, Kept::Lock, things, (LOCK_MILLIS, 100))?;
     let term = shared.role.term();
     let mut locks = shared.sessions.locks();
-    let (group, client_id) = (body.consumer_group, body.client_id);
     let is_renewal = locks.holds_all(&group, &client_id, &queues);
     let won = locks.lock(shared.now(), &group, &client_id, queues.iter().cloned());
     let change = LockChange {

@@ -41,7 +41,9 @@ pub(crate) fn parse_properties(loaded: &mut Loaded, text: &str) -> Result<(), Co
 
 /// The settings that a broker starts with, or everything that would keep it from starting.
 pub fn read(sources: &Sources) -> Result<Outcome<Settings>, Problems> {
-    let defaults = memory::defaults_within(rmq_store::container_memory());
+    let data = rustix::process::getrlimit(rustix::process::Resource::Data).current;
+    let memory_bytes = rmq_store::physical_memory().min(data.unwrap_or(u64::MAX));
+    let defaults = memory::defaults_within(memory_bytes);
     let mut reader = Reader::new(&TABLE, defaults, sources);
     reset_id_of_master(&mut reader);
     reader.check_tls(|settings| &settings.tls);

@@ -11,6 +11,8 @@ pub(super) fn defaults_within(memory_bytes: u64) -> Settings {
     shrink(&mut settings.archive_read_ahead_bytes, memory_bytes / 64);
     shrink(&mut settings.forward_bytes_max, memory_bytes / 8);
     shrink(&mut settings.quota_held_bytes_max, memory_bytes / 8);
+    shrink(&mut settings.stored_bytes_max, memory_bytes / 3);
+    shrink(&mut settings.session_bytes_max, memory_bytes / 6);
     settings
 }
 

@@ -145,6 +145,9 @@ settings! {
     Live forward_bytes_max: Bytes32 = int(67_108_864), "forwardBytesMax", "Maximum bytes of requests that are held or being forwarded; by default at most an eighth of the container's memory.";
     Live quota_hold_millis: Int<0, 60_000> = int(2600), "quotaHoldMillis", "Milliseconds for which a quota delays a send, or a read without long polling, before it refuses it. Keep it below the clients' send timeout.";
     Live quota_held_bytes_max: Bytes32 = int(67_108_864), "quotaHeldBytesMax", "Maximum bytes of the requests that quotas hold; by default at most an eighth of the container's memory. One quota gets a quarter of it.";
+    Live stored_bytes_max: Int<1, { 1 << 44 }> = int(1 << 36), "storedStateBytesMax", "Memory for topics, groups, light queues and offsets at which new ones are refused; by default at most a third of the broker's memory.";
+    Live session_bytes_max: Int<1_048_576, { 1 << 44 }> = int(1 << 35), "sessionStateBytesMax", "Memory for clients, subscriptions, locks, waiting requests, popped messages and open transactions at which new ones are refused; by default at most a sixth of the broker's memory.";
+    Live user_share_percent: Percent = int(50), "userSharePercent", "Percentage that one user may take of what the others leave of a shared limit. It does not apply to Super users.";
     Live client_route_lifetime_millis: Int<0, 3_600_000> = int(35_000), "clientRouteLifetimeMillis", "Milliseconds for which clients may keep an old route, and for which a stopping member keeps forwarding their requests.";
     Restart async_learner: bool = false, "asyncLearner", "Whether this broker is a learner, which replicates the log but is never elected.";
     Restart sync_from_last_file: bool = false, "syncFromLastFile", "Whether an empty replica starts copying from the master's newest file.";

@@ -21,7 +21,10 @@ use tokio::sync::Notify;
 use super::Lite;
 use crate::{
     metrics::{Counter, Stat},
-    shared::Shared,
+    shared::{
+        Failure, Shared,
+        ledger::{Account, ENTRY_BYTES, Kept, Visit, key, light_bytes},
+    },
 };
 
 pub(super) type Group = rmq_pop::lite::Group<Line>;
@@ -76,6 +79,10 @@ pub(super) struct Cell {
     pub(super) acks: Arc<Counter>,
     /// Changes of subscriptions that a quota has refused.
     pub(super) refused: AtomicU64,
+    /// The user of the newest client, who pays for the offsets that deliveries make.
+    payer: Mutex<Arc<Account>>,
+    /// A lite topic was left out, because the payer had no room for its offset.
+    is_starved: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -89,6 +96,8 @@ impl Cell {
             needs_scan: AtomicBool::new(false),
             acks: shared.stats.counter(Stat::GroupAckNums, &key),
             refused: AtomicU64::new(0),
+            payer: Mutex::new(Arc::clone(&shared.access.ledger.common)),
+            is_starved: AtomicBool::new(false),
             state: Mutex::new(State {
                 group: Group::new(binding.wildcard),
                 alarm: None,
@@ -116,6 +125,27 @@ impl Cell {
 pub(super) struct GroupOffsets<'a> {
     shared: &'a Shared,
     group: &'a str,
+    cell: &'a Cell,
+}
+
+/// Deliveries may exceed the limits, so that a user who has filled its share with lite topics can still read them.
+const DELIVERY_PERCENT: i64 = 150;
+
+impl GroupOffsets<'_> {
+    /// Charges for a client that is new to the group.
+    pub(super) fn admit(
+        &self,
+        group: &Group,
+        id: &str,
+        payer: &Arc<Account>,
+    ) -> Result<(), Failure> {
+        if group.client(id, 0).is_none() {
+            let client = (key(&[self.group, id, ""]), 2 * ENTRY_BYTES + id.len());
+            self.shared.enter(payer, Kept::Client, [client], (0, 100))?;
+            *self.cell.payer.lock() = Arc::clone(payer);
+        }
+        Ok(())
+    }
 }
 
 impl Offsets for GroupOffsets<'_> {
@@ -128,6 +158,16 @@ impl Offsets for GroupOffsets<'_> {
         let offsets = self.shared.tables.offsets();
         let (_, committed) = offsets.place_for_pop(queue, self.group, 0);
         if committed.is_none() && self.shared.role.keeps_progress() {
+            let (names, payer) = ([queue, self.group], self.cell.payer.lock());
+            let (offset, terms) = ([(key(&names), light_bytes(&names))], (0, DELIVERY_PERCENT));
+            if self
+                .shared
+                .enter(&payer, Kept::LightOffset, offset, terms)
+                .is_err()
+            {
+                self.cell.is_starved.store(true, Ordering::Relaxed);
+                return 0..0;
+            }
             // From now on the lite topic counts in the group's lag.
             self.commit(queue, 0);
         }
@@ -154,6 +194,7 @@ impl Lite {
         let mut offsets = GroupOffsets {
             shared: &self.shared,
             group: &cell.group,
+            cell,
         };
         let mut state = cell.state.lock();
         let (before, had_clients) = (state.group.subscriptions(), state.group.client_count() > 0);
@@ -177,6 +218,33 @@ impl Lite {
             self.scheduler.wake_at(self.instant(due));
         }
         outcome
+    }
+
+    /// Offers the lite topics that were left out, or says why there is still no room.
+    pub(super) fn resume(&self, cell: &Cell, payer: &Arc<Account>) -> Result<(), Failure> {
+        if cell.is_starved.load(Ordering::Relaxed) {
+            let (settings, more) = (self.shared.settings.get(), (1, 4 * ENTRY_BYTES));
+            payer.check(&settings, Kept::LightOffset, more, DELIVERY_PERCENT)?;
+            *cell.payer.lock() = Arc::clone(payer);
+            cell.is_starved.store(false, Ordering::Relaxed);
+            self.scan_soon(cell);
+        }
+        Ok(())
+    }
+
+    /// Visits the clients, or else their subscriptions.
+    pub(crate) fn count(&self, kind: Kept, visit: Visit<'_>) {
+        for cell in self.all_cells() {
+            for id in cell.view(|group| group.clients().cloned().collect::<Vec<_>>()) {
+                if kind == Kept::Client {
+                    visit(&[&cell.group, &id, ""], 0);
+                } else if let Some(client) = cell.view(|group| group.client(&id, usize::MAX)) {
+                    for queue in client.topics {
+                        visit(&[&cell.group, &id, &queue], ENTRY_BYTES);
+                    }
+                }
+            }
+        }
     }
 
     pub(super) fn scan_soon(&self, cell: &Cell) {

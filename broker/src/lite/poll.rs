@@ -32,6 +32,7 @@ use crate::{
     pop::handler::write_notification,
     shared::{
         Call, Failure,
+        ledger::Charge,
         limits::{Reading, Turn},
         namespace, write_failure,
     },
@@ -64,6 +65,7 @@ pub(super) struct Poll {
     /// `None` for a notification.
     pub(super) wanted: Option<Wanted>,
     pub(super) reading: Reading,
+    pub(super) charge: Arc<Charge>,
     /// It has waited for its quotas.
     pub(super) has_turn: bool,
     /// `None`: it waits for no message, or no longer.
@@ -134,6 +136,7 @@ fn admit(lite: &Lite, call: &Call<'_>) -> Result<Poll, Failure> {
             Some(_) => shared.reading(call, &header.topic, &header.consumer_group)?,
             None => Reading::default(),
         },
+        charge: shared.hold_read(call, header.client_id.len())?,
         parent: header.topic.into(),
         group: header.consumer_group.into(),
         client: header.client_id.into(),

@@ -17,7 +17,11 @@ use rmq_types::Timestamp;
 use rustc_hash::FxHashSet;
 
 use super::{Cell, Lite, binding, check_client_id, parent, queue_of, short_name};
-use crate::shared::{Answer, Call, Failure, Needs, Shared, change_log, namespace, success};
+use crate::shared::{
+    Answer, Call, Failure, Needs, Shared, change_log,
+    ledger::{ENTRY_BYTES, Kept, key},
+    namespace, success,
+};
 
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
@@ -65,11 +69,14 @@ fn add(
         return Err(illegal(remark));
     }
     let queues = queues(entry, binding)?;
-    let moves = moves(shared, entry, &queues)?;
+    let thing = |queue: &Name| (key(&[&entry.group, id, queue]), ENTRY_BYTES + queue.len());
+    shared.charge(call, Kept::LiteSubscription, queues.iter().map(thing))?;
+    let moves = moves(shared, call, entry, &queues)?;
     let cell = lite.cell_for(&entry.group, binding);
     let not_expiring = lite.expiry.deleting.read();
     let displaced = lite.with(&cell, |group, offsets| {
         shared.role.refuses(Needs::Progress).map_or(Ok(()), Err)?;
+        offsets.admit(group, id, &shared.payer(call, Kept::Client))?;
         group.admit(lite.now(), id)?;
         if let Some(line) = group.waiters(id) {
             line.connect(call.conn, namespace);
@@ -124,6 +131,7 @@ fn rules(lite: &Lite, binding: Binding<'_>) -> Rules {
 /// The offsets that the option of a partial subscription changes.
 fn moves(
     shared: &Shared,
+    call: &Call<'_>,
     entry: &LiteSubscription,
     queues: &FxHashSet<Name>,
 ) -> Result<Vec<(Name, u64)>, Failure> {
@@ -154,7 +162,7 @@ fn moves(
             })?,
         };
         if target != committed.unwrap_or(0) {
-            shared.admit_light_offset(queue, &entry.group)?;
+            shared.admit_offset(call, &*shared.tables.topic(queue)?, &entry.group, 0)?;
             moves.push((Arc::clone(queue), target.max(0) as u64));
         }
     }

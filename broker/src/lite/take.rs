@@ -65,7 +65,9 @@ pub(super) fn attempt(lite: &Lite, poll: &Poll, patience: Patience, out: &mut By
                 write_notification(poll.opaque, (true, false), out);
                 return Ok(None);
             }
-            Found::Nothing(wait) => return Ok(Some(wait)),
+            Found::Nothing(wait) => {
+                return lite.resume(&cell, &poll.charge.payer).map(|()| Some(wait));
+            }
         };
         let read = read(lite, &cell, &popped, patience);
         if read.is_cold {
@@ -91,6 +93,7 @@ fn find(
         return Err(nothing());
     }
     let (now, client) = (lite.now(), &*poll.client);
+    offsets.admit(group, client, &poll.charge.payer)?;
     if !group.admit(now, client)? && poll.can_resubscribe {
         return Err(Failure::new(
             response_code::SUBSCRIPTION_NOT_EXIST,

@@ -147,6 +147,28 @@ impl OffsetTable {
         self.reset_pending(topic, group, queue).1
     }
 
+    /// Whether a group has any progress in a queue.
+    pub(crate) fn contains(&self, topic: &str, group: &str, queue: i32) -> bool {
+        if is_light(topic, queue) {
+            return self.light.contains(topic, group);
+        }
+        self.lock().find(topic, group, queue).is_some()
+    }
+
+    /// Makes an empty row, except in a light queue.
+    pub(crate) fn reserve(&self, topic: &str, group: &str, queue: i32) {
+        if !is_light(topic, queue) {
+            self.lock().progress(topic, group, queue);
+        }
+    }
+
+    /// Each group with any progress in a topic, and in how many queues.
+    pub(crate) fn sizes_in(&self, topic: &str) -> Vec<(Box<str>, usize)> {
+        let state = self.lock();
+        let groups = state.topics.get(topic).into_iter().flatten();
+        groups.map(|it| (it.0.clone(), it.1.len())).collect()
+    }
+
     /// Where a group last pulled.
     #[must_use]
     pub(crate) fn pulled(&self, topic: &str, group: &str, queue: i32) -> Option<i64> {

@@ -21,8 +21,13 @@ use super::{
     group_marks::Told,
     marks::{Kept, Marks, Slot},
 };
-use crate::metrics::{Counter, Stat, Stats, reader_key};
+use crate::{
+    metrics::{Counter, Stat, Stats, reader_key},
+    shared::ledger::{Account, Charge, Kept::InFlight},
+};
 
+/// The memory of an idle cell, with its names and its mark.
+pub(super) const CELL_BYTES: usize = 2048;
 /// No alarm is set.
 const NEVER: u64 = u64::MAX;
 
@@ -97,6 +102,20 @@ pub(super) struct State {
     pub(super) told_batch: Option<i64>,
     /// Its topic or group was deleted.
     pub(super) gone: bool,
+    /// Whoever popped last pays for it.
+    pub(super) charge: Option<Charge>,
+}
+
+impl State {
+    pub(super) fn bytes(&self) -> usize {
+        CELL_BYTES + self.queue.figures().bytes
+    }
+
+    pub(super) fn charge_to(&mut self, payer: &Arc<Account>) {
+        if !matches!(&self.charge, Some(it) if Arc::ptr_eq(&it.payer, payer)) {
+            self.charge = Some(payer.take(InFlight, 1, self.bytes()));
+        }
+    }
 }
 
 /// One queue.
@@ -133,6 +152,7 @@ impl Cell {
                 told: Told::Nothing,
                 told_batch: None,
                 gone: false,
+                charge: None,
             }),
             armed: AtomicU64::new(NEVER),
             missed: AtomicBool::new(false),

@@ -27,7 +27,10 @@ use crate::{
     config::Identity,
     metadata::{PERM_READ, PERM_WRITE},
     metrics::{MessageType, Stat},
-    shared::{Filter, Shared, change_log, copy},
+    shared::{
+        Filter, Shared, change_log, copy,
+        ledger::{Kept, key, offset_bytes},
+    },
 };
 
 /// Copies of one append.
@@ -185,6 +188,15 @@ fn own_topic(shared: &Shared, cell: &Cell, topic: &str, dead: bool) -> Option<Ar
         perm: PERM_READ | PERM_WRITE,
         ..TopicConfig::named(topic)
     };
+    // After a refusal the message stays in flight, and the copy is tried again.
+    let payer = Arc::clone(&cell.lock().charge.as_ref()?.payer);
+    shared.charge_topic(&payer, &made).ok()?;
+    if !dead {
+        let offset = (key(&[topic, cell.place.group.as_str()]), offset_bytes(1));
+        shared
+            .enter(&payer, Kept::Offset, [offset], (0, 100))
+            .ok()?;
+    }
     // Another broker group's dead letters of this name may have readers.
     let started = shared.start_new_queues(std::slice::from_ref(&made));
     match started.and_then(|_| shared.tables.topics().put_if_absent(made, shared.now())) {

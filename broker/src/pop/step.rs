@@ -83,6 +83,11 @@ pub(super) fn locked<R>(
     if state.gone {
         return result;
     }
+    let (topic, group) = (cell.place.topic.as_str(), cell.place.group.as_str());
+    match (state.bytes(), &mut state.charge) {
+        (bytes, Some(charge)) => charge.resize(bytes),
+        _ => state.charge_to(&pops.shared.access.ledger.reader(topic, group)),
+    }
     let commits = out[first..].iter().rev();
     let last = commits.filter_map(|action| match action {
         Action::Commit(offset) => Some(*offset),

@@ -22,7 +22,7 @@ use super::{Cell, Pops, archived, figures::note_taken, priority, step, wake_cell
 use crate::{
     metadata::PERM_READ,
     pull,
-    shared::{Filter, Queues, Shared, limits::Reading},
+    shared::{Filter, Queues, Shared, ledger::Charge, limits::Reading},
 };
 
 /// Reads of one queue in one pop: more only when a filter leaves everything out.
@@ -49,6 +49,8 @@ pub(crate) struct Wish {
     pub(crate) namespace: Option<Box<str>>,
     /// Its quotas.
     pub(crate) reading: Reading,
+    /// Its memory.
+    pub(crate) charge: Arc<Charge>,
     /// Messages, or to hear of them.
     pub(crate) kind: WishKind,
 }
@@ -175,7 +177,9 @@ fn repeated_sources(pops: &Pops, wish: &Wish, random: u32) -> Vec<Source> {
 
 fn cell_of(pops: &Pops, wish: &Wish, source: Source) -> Option<Arc<Cell>> {
     let (topic, group) = (&wish.topic.topic_name, &wish.group.group_name);
-    pops.cell_or_made((topic, source.topic), group, source.queue)
+    let cell = pops.cell_or_made((topic, source.topic), group, source.queue)?;
+    cell.lock().charge_to(&wish.charge.payer);
+    Some(cell)
 }
 
 /// What the store and the offset table say of a queue.

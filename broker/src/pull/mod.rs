@@ -29,7 +29,9 @@ use rmq_types::Timestamp;
 
 use crate::{
     metrics::Answered,
-    shared::{Filter, NewMessage, NewMessages, Shared, Subsystem, commit, limits::Reading},
+    shared::{
+        Filter, NewMessage, NewMessages, Shared, Subsystem, commit, ledger::Charge, limits::Reading,
+    },
 };
 use hold::{Holds, Unvisited, Waiter};
 
@@ -52,6 +54,8 @@ pub(crate) struct HeldPull {
     pub filter: Filter,
     /// Its quotas.
     pub reading: Reading,
+    /// Its memory.
+    pub charge: Arc<Charge>,
     /// Its code.
     pub code: i32,
     /// When it was read from its connection.

@@ -95,7 +95,7 @@ pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Result<Option<Com
             header.topic, header.queue_id
         )));
     }
-    shared.admit_light_offset(&header.topic, &header.consumer_group)?;
+    shared.admit_offset(call, &topic, &header.consumer_group, header.queue_id)?;
     let outcome = shared.tables.offsets().commit(
         &header.topic,
         &header.consumer_group,

@@ -23,8 +23,8 @@ use crate::{
     metadata::PERM_READ,
     metrics::Stats,
     shared::{
-        Call, Failure, Filter, Shared, commit::answered, light, limits::Reading, namespace,
-        session::Found, write_failure,
+        Call, Failure, Filter, Shared, commit::answered, ledger::Charge, light, limits::Reading,
+        namespace, session::Found, write_failure,
     },
 };
 
@@ -44,6 +44,7 @@ struct Admitted<'a> {
     /// The namespace that was added to the topic.
     namespace: Option<&'a str>,
     reading: Reading,
+    charge: Arc<Charge>,
     /// It has waited for its quotas.
     has_turn: bool,
 }
@@ -101,6 +102,7 @@ pub(super) fn answer_in_turn(
         topic,
         namespace: held.namespace.as_deref(),
         reading: held.reading.clone(),
+        charge: Arc::clone(&held.charge),
         has_turn: true,
     };
     answer(pulls, &pulls.shared.settings.get(), &call, &admitted, out);
@@ -321,10 +323,10 @@ fn admit<'a>(
         );
         return Err(forbidden(5, remark));
     }
-    if header.sys_flag & PULL_COMMIT_OFFSET != 0 {
-        shared.admit_light_offset(&header.topic, group)?;
+    if header.sys_flag & PULL_COMMIT_OFFSET != 0 || !rmq_types::light::is_light(&header.topic) {
+        shared.admit_offset(call, &topic, group, header.queue_id)?;
     }
-    let filter = filter_of(shared, &header, &config)?;
+    let (filter, text) = filter_of(shared, &header, &config)?;
     let reading = shared.reading(call, &header.topic, group)?;
     header.max_msg_nums = reading.shorten(header.max_msg_nums);
     Ok(Some(Admitted {
@@ -333,16 +335,17 @@ fn admit<'a>(
         topic,
         namespace,
         reading,
+        charge: shared.hold_read(call, text)?,
         has_turn: false,
     }))
 }
 
-/// The filter of a pull: from the request itself, or from the group's last heartbeat.
+/// The filter of a pull and the length of its text: from the request itself, or from the group's last heartbeat.
 fn filter_of(
     shared: &Shared,
     header: &PullMessage<'_>,
     config: &SubscriptionGroupConfig,
-) -> Result<Filter, Refused> {
+) -> Result<(Filter, usize), Refused> {
     let own_retry = header.topic.starts_with(system::RETRY_PREFIX);
     let (expression, kind): (Cow<'_, str>, Cow<'_, str>) = if header.sys_flag & PULL_SUBSCRIPTION
         != 0
@@ -390,9 +393,9 @@ fn filter_of(
         )
     };
     if own_retry {
-        return Ok(Filter::All);
+        return Ok((Filter::All, 0));
     }
-    Ok(shared.filter(&kind, &expression)?)
+    Ok((shared.filter(&kind, &expression)?, expression.len()))
 }
 
 fn commit(shared: &Shared, header: &PullMessage<'_>) {
@@ -604,6 +607,7 @@ fn held(call: &Call<'_>, admitted: &Admitted<'_>) -> HeldPull {
         namespace: admitted.namespace.map(Box::from),
         filter: admitted.filter.clone(),
         reading: admitted.reading.clone(),
+        charge: Arc::clone(&admitted.charge),
         code: call.header.code,
         since: call.since,
     }

@@ -78,7 +78,7 @@ impl Routes {
         if kept.len() >= TOPICS_MAX {
             kept.retain(|_, entry| now.since(entry.at) < FRESH_MILLIS);
         }
-        if kept.len() < TOPICS_MAX {
+        if kept.len() < TOPICS_MAX && rmq_types::TopicName::check(topic).is_ok() {
             let entry = Kept {
                 at: now,
                 queues: queues.clone(),

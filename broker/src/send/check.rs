@@ -10,7 +10,7 @@ use rmq_types::{TopicName, light, system};
 use crate::{
     config::Settings,
     metadata::{PERM_INHERIT, PERM_READ, PERM_WRITE},
-    shared::{Call, Failure, Shared, namespace},
+    shared::{Call, Failure, Shared, ledger::Kept, namespace},
 };
 
 /// Reads either form of the header, with the topic resolved in its namespace.
@@ -52,7 +52,7 @@ pub(crate) fn topic_for_send(
     }
     if let Some(group) = topic.strip_prefix(system::RETRY_PREFIX) {
         shared.tables.group(group)?;
-        shared.own_topic(topic, 1, PERM_READ | PERM_WRITE)?;
+        shared.own_topic(Some(call), topic, 1, PERM_READ | PERM_WRITE)?;
         return Ok(());
     }
     if light::is_light(topic) {
@@ -91,6 +91,7 @@ pub(crate) fn topic_for_send(
         ..TopicConfig::named(topic)
     };
     shared.create_within_quota(call, (QuotaKind::Topic, &[topic.to_owned()]), || {
+        shared.charge_topic(&shared.payer(call, Kept::Topic), &made)?;
         tracing::info!(topic, queues, "creating a topic automatically for a send");
         shared.add_topic(made)
     })

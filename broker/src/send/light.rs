@@ -10,10 +10,13 @@ use rmq_auth::Actions;
 use rmq_protocol::{body::TopicConfig, lite, message::properties::names, remoting::response_code};
 use rmq_types::light::{self, LITE_BYTES_MAX, SEPARATOR};
 
-use super::scan::Scan;
+use super::{Sends, scan::Scan, target::Target};
 use crate::{
     config::Settings,
-    shared::{Call, Capability, Failure, Shared},
+    shared::{
+        Call, Capability, Failure, Shared,
+        ledger::{Kept, key, light_bytes},
+    },
 };
 
 /// Names of one message. Each costs an entry of the index under the lock that all sends need.
@@ -88,6 +91,28 @@ impl Dispatch {
         self.created.extend(new);
         Ok(())
     }
+}
+
+/// Charges for the new queues of a list. A message that waits holds them until it is due.
+pub(super) fn charge(
+    sends: &Sends,
+    call: &Call<'_>,
+    list: &str,
+    target: Target,
+) -> Result<(), Failure> {
+    let shared = &sends.shared;
+    let is_new = |name: &&str| shared.store.light_queue(name).is_none();
+    let mut new = list.split(SEPARATOR).filter(is_new).peekable();
+    let millis = match target {
+        _ if new.peek().is_none() => return Ok(()),
+        Target::Direct => 0,
+        Target::Delay(level) => sends.delays.table.delay(sends.delays.table.clamp(level)),
+        Target::Timer(slot) => slot.0 - shared.now().millis(),
+        Target::Half => shared.settings.get().file_reserved_time.get() * 3_600_000,
+    };
+    let things = new.map(|name| (key(&[name]), light_bytes(&[name])));
+    let payer = shared.payer(call, Kept::LightQueue);
+    shared.enter(&payer, Kept::LightQueue, things, (millis, 100))
 }
 
 /// Room for the offsets that the store adds to a message with these names.

@@ -101,7 +101,11 @@ fn refuse(
 fn defer(sends: &Arc<Sends>, call: &Call<'_>) -> Result<(), Failure> {
     let (owned, kept) = (Arc::clone(sends), call.kept());
     let queue_max = sends.shared.settings.get().admin_queue_capacity.get() as usize;
-    let job = move || serve_off_thread(&owned, &kept.call());
+    let charge = sends.shared.hold_request(call)?;
+    let job = move || {
+        serve_off_thread(&owned, &kept.call());
+        drop(charge);
+    };
     sends
         .shared
         .process

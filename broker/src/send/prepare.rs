@@ -28,7 +28,10 @@ use crate::{
     delay,
     metadata::PERM_WRITE,
     metrics::{Answered, MessageType, Outcome},
-    shared::{Call, Capability, Failure, Shared},
+    shared::{
+        Call, Capability, Failure, Shared,
+        ledger::{Charge, ENTRY_BYTES, Kept},
+    },
     timer, transaction,
 };
 
@@ -132,6 +135,8 @@ pub(crate) struct Group<'a> {
     /// Topic of the last send, which mostly is that of the next.
     topic: Option<Arc<TopicConfig>>,
     dispatch: Dispatch,
+    /// The charge for each half message, with its index.
+    halves: Vec<(usize, Charge)>,
     prepared: Vec<Prepared<'a>>,
     messages: Vec<Message<'a>>,
     texts: Vec<u8>,
@@ -184,6 +189,7 @@ impl<'a> Group<'a> {
             may_wait: false,
             topic: None,
             dispatch: Dispatch::default(),
+            halves: Vec::new(),
             prepared: Vec::with_capacity(count),
             messages: Vec::with_capacity(count),
             texts: Vec::with_capacity(count * TEXT_BYTES_USUAL),
@@ -327,7 +333,7 @@ impl<'a> Group<'a> {
             if !self.may_wait {
                 return Err(Refusal::NeedsWork);
             }
-            send_back::make_dead_letter_topic(self.shared, &letter)?;
+            send_back::make_dead_letter_topic(self.shared, call, &letter)?;
         }
         Ok(Some(letter))
     }
@@ -423,7 +429,7 @@ impl<'a> Group<'a> {
         let is_forged = found.has_origin && origin::is_forged(self.shared, call, &topic, text)?;
         self.write_text(text, &found, is_forged);
         if may_dispatch {
-            reserved += self.write_dispatch(call, &found)?;
+            reserved += self.write_dispatch(call, &found, target)?;
         }
         if origin == Origin::Single {
             let own = self.shared.writes.own_fields.properties(self.settings);
@@ -446,6 +452,10 @@ impl<'a> Group<'a> {
         }
         message.text.end = self.texts.len();
         check_text(message.text.len(), reserved)?;
+        if target == Target::Half {
+            let charge = self.shared.hold(call, Kept::Transaction, 2 * ENTRY_BYTES)?;
+            self.halves.push((self.messages.len(), charge));
+        }
         self.messages.push(message);
         Ok(target)
     }
@@ -537,11 +547,15 @@ impl<'a> Group<'a> {
         &mut self,
         call: &Call<'_>,
         found: &scan::Scan<'_>,
+        target: Target,
     ) -> Result<usize, Refusal> {
         let topic = self.topic.as_ref().ok_or(Refusal::NeedsWork)?;
         let list = self
             .dispatch
             .names((self.shared, self.settings), call, topic, found)?;
+        if let Some(list) = &list {
+            light::charge(self.sends, call, list, target)?;
+        }
         Ok(list.map_or(0, |list| {
             properties::push(
                 &mut self.texts,
@@ -576,6 +590,12 @@ impl<'a> Group<'a> {
             let patience = self.settings.wait_time_mills_in_send_queue.get();
             let patience = Duration::from_millis(patience.unsigned_abs());
             shared.store.append_within(patience, &appends, &mut results);
+        }
+        for (index, charge) in self.halves {
+            if let Some(Ok(half)) = results.get(index) {
+                let mut charges = self.sends.transactions.charges.lock();
+                charges.insert(half.queue_offset.get(), charge);
+            }
         }
         AppendedGroup {
             prepared: self.prepared,

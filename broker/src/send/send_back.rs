@@ -59,9 +59,10 @@ pub(crate) fn retry_limit(
 /// Makes a dead-letter topic; tools read it, so it can be read and written.
 pub(crate) fn make_dead_letter_topic(
     shared: &Shared,
+    call: &Call<'_>,
     topic: &str,
 ) -> Result<Arc<TopicConfig>, Failure> {
-    shared.own_topic(topic, 1, PERM_READ | PERM_WRITE)
+    shared.own_topic(Some(call), topic, 1, PERM_READ | PERM_WRITE)
 }
 
 /// Code 36.
@@ -98,7 +99,7 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
     } else {
         (system::retry_topic(group), config.retry_queue_nums)
     };
-    let target = shared.own_topic(&topic, queues, PERM_READ | PERM_WRITE)?;
+    let target = shared.own_topic(Some(call), &topic, queues, PERM_READ | PERM_WRITE)?;
     if target.perm & PERM_WRITE == 0 {
         return Err(Failure::no_permission(format!(
             "the topic[{topic}] sending message is forbidden"
@@ -113,6 +114,8 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
         if dead { None } else { Some(header.delay_level) },
     )?;
     let origin = properties::get_str(record.properties, names::RETRY_TOPIC);
+    // The producer may have chosen that name, and statistics go only with their topic.
+    let origin = origin.filter(|it| shared.tables.topics().contains(it));
     let key = format!("{}@{group}", origin.unwrap_or(record.topic));
     shared.stats.add(Stat::SendBackNums, &key, 1);
     if dead {

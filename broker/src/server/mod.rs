@@ -199,9 +199,10 @@ impl Server {
 fn pass_reply_on(shared: &Arc<Shared>, kept: KeptCall, needs: Needs) -> Result<(), Failure> {
     let reply = send::request_reply::begin(shared, &kept)?;
     let (workers, bounds) = (&shared.process.workers, shared.worker_bounds(&kept));
-    let shared = Arc::clone(shared);
+    let (charge, shared) = (shared.hold_request(&kept.call())?, Arc::clone(shared));
     workers.wait_for_peer(bounds, async move {
         let pushed = reply.push().await;
+        drop(charge);
         let begun = shared.serve_on_worker(kept.clone(), needs, |shared, call| {
             pushed.finish(shared, call)
         });

@@ -76,7 +76,7 @@ macro_rules! is {
 }
 
 macro_rules! bind {
-    ($($space:ident::$name:ident => $kind:ident $(($($handler:tt)*))?, $needs:ident, $rule:ident, $class:ident, $via:expr;)*) => {
+    ($($space:ident::$name:ident => $kind:ident $(($($handler:tt)*))?, $needs:ident, $rule:ident, $class:ident, $via:expr, $keeps:tt, $names:tt;)*) => {
         /// The row of a request code, if this broker serves it.
         #[inline]
         pub(crate) fn row(request: i32) -> Option<Row> {

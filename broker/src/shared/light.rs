@@ -100,27 +100,18 @@ impl Tables {
 }
 
 impl Shared {
-    /// Fails if the group would need a new offset in a light queue, and cannot get one now.
-    #[inline]
-    pub(crate) fn admit_light_offset(&self, topic: &str, group: &str) -> Result<(), Failure> {
-        if !light::is_light(topic) {
+    /// Fails if no new offset in a light queue can be stored now.
+    pub(super) fn admit_light_offset(&self) -> Result<(), Failure> {
+        self.role.require(Capability::LightQueues)?;
+        let max = self.settings.get().light_offsets_max.get();
+        if self.tables.offsets().light().len() < max as usize {
             return Ok(());
         }
-        let (table, max) = (
-            self.tables.offsets().light(),
-            self.settings.get().light_offsets_max.get(),
+        let remark = format!(
+            "this broker holds {max} offsets in light queues, which is its limit; delete unused \
+             groups or raise lightOffsetsMax"
         );
-        let admitted = self.role.require(Capability::LightQueues).and_then(|()| {
-            if table.len() < max as usize {
-                return Ok(());
-            }
-            let remark = format!(
-                "this broker holds {max} offsets in light queues, which is its limit; delete unused \
-                 groups or raise lightOffsetsMax"
-            );
-            Err(Failure::new(response_code::LMQ_QUOTA_EXCEEDED, remark))
-        });
-        admitted.or_else(|failure| table.contains(topic, group).then_some(()).ok_or(failure))
+        Err(Failure::new(response_code::LMQ_QUOTA_EXCEEDED, remark))
     }
 
     fn is_unretained(&self, bytes: &[u8]) -> bool {

@@ -29,6 +29,7 @@ pub(crate) mod elsewhere;
 mod filter;
 mod gate;
 mod history;
+pub(crate) mod ledger;
 pub(crate) mod light;
 pub(crate) mod limits;
 pub(crate) mod namespace;
@@ -265,7 +266,11 @@ impl Shared {
     }
 
     /// The group, made when the settings allow it. Not on an io thread unless it exists.
-    pub(crate) fn find_group(&self, group: &str) -> Result<Arc<SubscriptionGroupConfig>, Failure> {
+    pub(crate) fn find_group(
+        &self,
+        call: &Call<'_>,
+        group: &str,
+    ) -> Result<Arc<SubscriptionGroupConfig>, Failure> {
         if let Some(found) = self.tables.groups().get(group) {
             return Ok(found);
         }
@@ -290,6 +295,8 @@ impl Shared {
         self.role.check_leads()?;
         self.role.check_tables_complete()?;
         let made = SubscriptionGroupConfig::named(group);
+        let thing = (ledger::key(&[group]), ledger::group_bytes(&made));
+        self.charge(call, ledger::Kept::Group, [thing])?;
         self.tables.groups().put_if_absent(made, self.now())?;
         self.tables.group(group)
     }
@@ -311,6 +318,7 @@ impl Shared {
     /// A topic that the broker itself needs (`%RETRY%`, `%DLQ%`): found or made.
     pub(crate) fn own_topic(
         &self,
+        cause: Option<&Call<'_>>,
         name: &str,
         queues: i32,
         perm: i32,
@@ -326,6 +334,9 @@ impl Shared {
             perm,
             ..TopicConfig::named(name)
         };
+        if let Some(call) = cause {
+            self.charge_topic(&self.payer(call, ledger::Kept::Topic), &topic)?;
+        }
         self.add_topic(topic)?;
         self.tables.topic(name)
     }

@@ -40,6 +40,7 @@ impl Shared {
             request_code::HEART_BEAT => 31_000,
             _ => self.settings.get().wait_time_mills_in_admin_queue.get(),
         };
+        let charge = self.hold_request(&kept.call())?;
         let (shared, queued_at) = (Arc::clone(self), self.now());
         self.process
             .workers
@@ -53,6 +54,7 @@ impl Shared {
                 } else {
                     shared.keep(needs, || handler(&shared, &call))
                 };
+                drop(charge);
                 shared.reply_later(&call, answer);
             })
     }
@@ -65,11 +67,13 @@ impl Shared {
         job: impl FnOnce(&Call<'_>, &mut BytesMut) + Send + 'static,
     ) -> Result<(), Failure> {
         let kept = Call { body: &[], ..*call }.kept();
+        let charge = self.hold_request(&kept.call())?;
         self.process
             .workers
             .run(self.worker_bounds(&kept).0, move || {
                 let mut buffer = BytesMut::new();
                 job(&kept.call(), &mut buffer);
+                drop(charge);
                 if !buffer.is_empty() {
                     // A connection that has closed needs no response.
                     let _ = kept.conn.send_frame(&buffer);

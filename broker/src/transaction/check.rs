@@ -34,6 +34,9 @@ pub(super) fn run(transactions: &Transactions) {
         let open = transactions
             .refresh(&mut state)
             .map_or(0, |ledger| ledger.open().len());
+        if let Some(ledger) = &state.ledger {
+            (transactions.charges.lock()).retain(|offset, _| ledger.is_open(*offset));
+        }
         // Also on a volume that refuses sends: old files go only after copies and progress are written.
         let leads = shared.role.leads() && !shared.role.is_stopping();
         let moves_more = state.ledger.as_mut().filter(|_| leads).is_some_and(|ledger| {
@@ -145,7 +148,7 @@ fn take_step(
         .read(TRANS_HALF_TOPIC, due.offset)
         .map_err(unavailable)?;
     if producer.is_none() {
-        shared.own_topic(TRANS_CHECK_MAX_TIME_TOPIC, 1, PERM_READ | PERM_WRITE)?;
+        shared.own_topic(None, TRANS_CHECK_MAX_TIME_TOPIC, 1, PERM_READ | PERM_WRITE)?;
     }
     let mut state = transactions.state.lock();
     let Some(ledger) = state

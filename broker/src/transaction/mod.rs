@@ -53,7 +53,7 @@ use crate::{
     config::Settings,
     files::{LoadError, PersistError},
     metrics::Page,
-    shared::{Capability, Failure, Promotion, Scheduler, Shared, Subsystem},
+    shared::{Capability, Failure, Promotion, Scheduler, Shared, Subsystem, ledger::Charge},
 };
 
 /// The transactions of a broker.
@@ -65,6 +65,8 @@ pub(crate) struct Transactions {
     clock: LedgerClock,
     /// The number of open transactions at the last refresh, which sends read without the lock.
     open: AtomicUsize,
+    /// Who pays for those that began on this master, by their offsets in the half queue.
+    pub(crate) charges: Mutex<BTreeMap<u64, Charge>>,
     counters: Counters,
 }
 
@@ -88,6 +90,7 @@ impl Transactions {
             clock: LedgerClock::new(),
             scheduler: Scheduler::default(),
             open: AtomicUsize::new(0),
+            charges: Mutex::default(),
             counters: Counters::default(),
         };
         keep::pin_log(&transactions);
@@ -229,6 +232,7 @@ impl Subsystem for Transactions {
     }
 
     fn demote(&self) {
+        self.charges.lock().clear();
         *self.state.lock() = State::default();
     }
 

@@ -78,7 +78,7 @@ pub use mmap::{RecordSlice, name_service::use_built_in_name_services};
 pub use name_map::NameMap;
 pub use options::{
     Arrival, FlushMode, NoListener, ReadLimits, RecoveryProgress, StoreListener, StoreOptions,
-    TagsCodeOf,
+    TagsCodeOf, physical_memory,
 };
 pub use part::{LogBounds, LogPart};
 pub use platform::cgroup::container_memory;

@@ -156,7 +156,7 @@ impl StoreOptions {
 }
 
 /// Memory of the computer, or of the container if that may use less.
-fn physical_memory() -> u64 {
+pub fn physical_memory() -> u64 {
     crate::platform::installed_memory().min(crate::container_memory())
 }
 

@@ -19,8 +19,13 @@ use rmq_types::{
 use crate::{
     config::LiveSettings,
     metadata::PERM_READ,
-    pop::{Pops, Wish, WishKind},
-    shared::{Call, Failure, Filter, Shared, Tables, limits::Reading, namespace},
+    pop::{Pops, Wish, WishKind, cell::CELL_BYTES},
+    shared::{
+        Call, Failure, Filter, Shared, Tables,
+        ledger::{self, Charge, Kept},
+        limits::Reading,
+        namespace,
+    },
 };
 
 /// Official clients send a UUID. It is kept with an ordered batch, on disk and at every replica.
@@ -40,7 +45,7 @@ pub(super) struct Admitted {
 pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Failure> {
     let shared = &pops.shared;
     if call.header.code == request_code::NOTIFICATION {
-        return notification(shared, call);
+        return notification(pops, call);
     }
     let mut header: PopMessage<'_> = call.decode()?;
     let namespace = namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
@@ -63,6 +68,7 @@ pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Fa
     let reading = shared.reading(call, &header.topic, &header.consumer_group)?;
     let max = reading.shorten(header.max_msg_nums) as usize;
     let wish = Wish {
+        charge: charge(pops, call, &topic, &group, header.queue_id)?,
         topic,
         group,
         queue: u32::try_from(header.queue_id).ok(),
@@ -91,7 +97,8 @@ pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Fa
     }))
 }
 
-fn notification(shared: &Shared, call: &Call<'_>) -> Result<Option<Admitted>, Failure> {
+fn notification(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Failure> {
+    let shared = &pops.shared;
     let mut header: Notification<'_> = call.decode()?;
     let namespace = namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     let names = (&*header.topic, &*header.consumer_group);
@@ -99,6 +106,7 @@ fn notification(shared: &Shared, call: &Call<'_>) -> Result<Option<Admitted>, Fa
         return Ok(None);
     };
     let wish = Wish {
+        charge: charge(pops, call, &topic, &group, header.queue_id)?,
         topic,
         group,
         queue: u32::try_from(header.queue_id).ok(),
@@ -126,6 +134,7 @@ pub(super) fn peek(pops: &Pops, call: &Call<'_>) -> Result<Wish, Failure> {
     let (topic, group) = found.ok_or_else(|| Failure::no_group(&header.consumer_group))?;
     let invisible = Invisible::of_pop(1).map_err(|error| Failure::system(error.to_string()))?;
     Ok(Wish {
+        charge: charge(pops, call, &topic, &group, header.queue_id)?,
         topic,
         group,
         queue: u32::try_from(header.queue_id).ok(),
@@ -140,6 +149,36 @@ pub(super) fn peek(pops: &Pops, call: &Call<'_>) -> Result<Wish, Failure> {
             init: Init::Min,
         },
     })
+}
+
+/// Charges for the request, if its sender has room for the queues and messages that it may leave in flight.
+fn charge(
+    pops: &Pops,
+    call: &Call<'_>,
+    topic: &TopicConfig,
+    group: &SubscriptionGroupConfig,
+    queue: i32,
+) -> Result<Arc<Charge>, Failure> {
+    let (name, settings) = (&topic.topic_name, pops.shared.settings.get());
+    let length = |field| call.header.ext.get(field).map_or(0, str::len);
+    let charge = pops
+        .shared
+        .hold_read(call, length("exp") + length("attemptId"))?;
+    let queues = if queue < 0 {
+        ledger::queue_count(topic)
+    } else {
+        1
+    };
+    let last = u32::try_from(queue).unwrap_or(topic.read_queue_nums.max(1) as u32 - 1);
+    let new = pops
+        .cell(name, &group.group_name, last)
+        .map_or(queues, |_| 0);
+    (charge.payer).check(&settings, Kept::InFlight, (0, 1 + new * CELL_BYTES), 100)?;
+    // Each light queue may come to need a retry topic, when no client is there to hear of a refusal.
+    if light::is_light(name) && !pops.offsets().contains(name, &group.group_name, 0) {
+        (charge.payer).check(&settings, Kept::Topic, (1, ledger::topic_bytes(topic)), 100)?;
+    }
+    Ok(charge)
 }
 
 fn check_late(pops: &Pops, born: i64, poll_millis: i64) -> Result<(), Failure> {
@@ -178,8 +217,8 @@ fn check(
     check_group(&shared.tables, &group_config, topic)?;
     if light::is_light(topic) {
         check_light(topic, group)?;
-        shared.admit_light_offset(topic, group)?;
     }
+    shared.admit_offset(call, &config, group, queue)?;
     // A group whose offsets were lost would start at the end of its queues.
     if let Err(failure) = shared.role.check_tables_complete()
         && shared.tables.offsets().of_group(topic, group).is_empty()

@@ -18,7 +18,7 @@ use super::{Access, Caller, Scope, Verdict};
 use crate::shared::{Call, Failure, Shared};
 
 /// How long after its last heartbeat a user keeps a client id, so that nobody takes it during a reconnection.
-const HOLD_MILLIS: i64 = 120_000;
+pub(crate) const HOLD_MILLIS: i64 = 120_000;
 /// Above this number, ids are held only by open connections.
 const HOLDS_MAX: usize = 100_000;
 

@@ -20,12 +20,14 @@ use crate::{
     config::{Settings, access},
     error::StartError,
     metadata::ConfigTable,
+    shared::ledger::Ledger,
     shared::limits::Limits,
 };
 use caller::Caller;
 use clients::ClientIds;
 use logins::Logins;
 
+pub(crate) use clients::HOLD_MILLIS;
 pub(crate) use directory::Directory;
 pub(crate) use guard::{Guard, Rule};
 pub(crate) use scope::{READ, Scope, Verdict};
@@ -50,6 +52,7 @@ pub(crate) struct Access {
     client_ids: ClientIds,
     pub(crate) audit: AuditLog,
     pub(crate) limits: Limits,
+    pub(crate) ledger: Ledger,
 }
 
 impl Access {
@@ -80,6 +83,7 @@ impl Access {
             client_ids: ClientIds::default(),
             audit: AuditLog::default(),
             limits: Limits::open(folder)?,
+            ledger: Ledger::default(),
         };
         access.refresh();
         Ok(access)

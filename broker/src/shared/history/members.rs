@@ -48,6 +48,7 @@ impl History {
         (group, client): (&str, &str),
         model: MessageModel,
         list: &[SubscriptionData],
+        pay: impl Fn(usize) -> bool,
     ) {
         let topics = list
             .iter()
@@ -61,7 +62,7 @@ impl History {
         if new.topics.is_empty() {
             return;
         }
-        self.subscribed(group, &new);
+        self.subscribed(group, &new, pay);
         let mut groups = self.members.lock();
         let members = groups.entry(group.to_owned()).or_default();
         if members.by_client.get(client) == Some(&new) {

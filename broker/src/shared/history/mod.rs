@@ -18,6 +18,7 @@ use rmq_protocol::body::{ResentRange, Subscriptions};
 use rmq_types::system;
 use serde::{Deserialize, Serialize};
 
+use super::ledger::{ENTRY_BYTES, Visit};
 use crate::files::read_json;
 use ranges::Ranges;
 
@@ -78,6 +79,11 @@ struct Entry {
     last: Subscriptions,
     /// By topic and queue.
     marks: BTreeMap<String, BTreeMap<u32, Marks>>,
+}
+
+fn filter_bytes(last: &Subscriptions) -> usize {
+    let texts = last.topics.iter().map(|it| it.0.len() + it.1.text.len());
+    texts.map(|text| ENTRY_BYTES + 4 * text).sum()
 }
 
 /// The form of the file and of a change in the log.
@@ -186,7 +192,14 @@ impl History {
         last.unwrap_or_default()
     }
 
-    fn subscribed(&self, group: &str, subscriptions: &Subscriptions) {
+    pub(crate) fn count_filters(&self, visit: Visit<'_>) {
+        for (group, entry) in &self.state.lock().groups {
+            visit(&[group], filter_bytes(&entry.last));
+        }
+    }
+
+    /// Filters for whose bytes `pay` fails are not remembered.
+    fn subscribed(&self, group: &str, subscriptions: &Subscriptions, pay: impl Fn(usize) -> bool) {
         let mut last = subscriptions.clone();
         let mut bytes = 0;
         // Most groups filter nothing, and so need no entry.
@@ -197,6 +210,9 @@ impl History {
             }
         });
         if self.last_subscriptions(group) != last {
+            if !pay(filter_bytes(&last)) {
+                last.topics.clear();
+            }
             self.state.lock().change(group, |entry| entry.last = last);
         }
     }

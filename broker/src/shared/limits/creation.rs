@@ -60,11 +60,11 @@ impl Shared {
     ) -> Result<Arc<SubscriptionGroupConfig>, Failure> {
         let may_be_new = matches!(self.group_of_reader(group), Ok(None));
         if !may_be_new || system::is_system_group(group) || !self.role.leads() {
-            return self.find_group(group);
+            return self.find_group(call, group);
         }
         let new = [group.to_owned()];
         self.create_within_quota(call, (QuotaKind::ConsumerGroup, &new), || {
-            self.find_group(group)
+            self.find_group(call, group)
         })
     }
 

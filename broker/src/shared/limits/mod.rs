@@ -162,7 +162,7 @@ impl Shared {
     }
 
     /// Super users are left out, so that a default does not stop the administration of the cluster.
-    fn takes_default(&self, user: &str) -> bool {
+    pub(super) fn takes_default(&self, user: &str) -> bool {
         let directory = self.access.directory();
         directory.get(user).is_some_and(|user| !user.is_super())
     }

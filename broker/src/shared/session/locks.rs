@@ -10,7 +10,7 @@ use rmq_types::{CommitLogOffset, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Most locks of all groups together; above, no queue that nobody holds is given out.
-const LOCKS_MAX: usize = 100_000;
+pub(crate) const LOCKS_MAX: usize = 100_000;
 
 /// How long a lock lasts without renewal.
 pub(crate) const LOCK_MILLIS: i64 = 60_000;

@@ -20,7 +20,7 @@ use super::{
 };
 
 pub(crate) use consumers::{Consumers, Found, Heartbeat, Member, Subscribed};
-pub(crate) use locks::{LOCK_MILLIS, LockChange, QueueKey, QueueLocks};
+pub(crate) use locks::{LOCK_MILLIS, LOCKS_MAX, LockChange, QueueKey, QueueLocks};
 pub(crate) use producers::{GROUPS_OF_A_CONNECTION_MAX, Producers};
 
 /// The clients of this broker. Each table has its own lock.

@@ -219,3 +219,13 @@ async fn required_peers_without_authentication_leave_clients_and_tools_open() {
         assert_eq!(response.code, 16, "{code}: {response:?}");
     }
 }
+
+#[test]
+fn the_rows_that_declare_names_in_the_body_are_those_whose_rights_are_tried_with_one() {
+    for &Case(codes, _, names) in CASES {
+        for &code in codes {
+            let is_declared = rmq_requests::names(code).contains(&rmq_requests::Names::Body);
+            assert_eq!(is_declared, names.starts_with('{'), "{code}");
+        }
+    }
+}

@@ -1,5 +1,6 @@
 //! Authentication and authorization, and what their tests share.
 
+pub(super) mod bounds;
 mod clients;
 mod light;
 mod matrix;

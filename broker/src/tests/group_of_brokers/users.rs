@@ -15,7 +15,7 @@ use super::Group;
 use crate::shared::Needs;
 use crate::tests::{
     Peer, TestBroker,
-    access::{INNER, PASSWORD, Secrets, anonymous, login, send, user_request},
+    access::{INNER, PASSWORD, Secrets, anonymous, bounds::commit, login, send, user_request},
     fixture::heartbeat,
     migrate::source::{OldMaster, follower, progress},
     ok, refused,
@@ -241,4 +241,20 @@ async fn a_group_that_follows_an_old_master_takes_users_and_serves_them_from_its
     group.brokers[1].kill();
     assert_eq!(group.master().await, 0);
     check_rights(&group.brokers[0]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_failover_gives_a_user_no_new_allowance() {
+    let secrets = Secrets::new();
+    let mut group = secured_pair(&secrets, PeerMode::Require, "lightOffsetsMax=8").await;
+    let user = group.brokers[0].user("app", &["*=All"]).await;
+    for number in 0..4 {
+        ok(group.brokers[0].call_as(&user, commit(number)).await);
+    }
+    let ledger = &group.brokers[1].shared().access.ledger;
+    eventually("the replica knows the owner", async || ledger.owners().flatten().count() == 4).await;
+    group.brokers[0].kill();
+    assert_eq!(group.master().await, 1);
+    let response = group.brokers[1].call_as(&user, commit(4)).await;
+    refused(&response, 2017, "the user app");
 }

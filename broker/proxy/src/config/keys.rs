@@ -154,7 +154,7 @@ const KEYS: &[Key<Draft>] = &[
     key!(Draft, Restart "grpcReceivesMax": Count => options.limits.receives_max,
         "Maximum number of concurrent calls that wait for messages."),
     key!(Draft, Restart "grpcClientsMax": Count => options.limits.clients_max,
-        "Maximum number of gRPC clients."),
+        "Maximum number of gRPC clients; by default at most one for each 16 KiB of the container's memory."),
     key!(Draft, Restart "registeredClientsMax": Count => options.limits.registered_max,
         "Maximum number of clients that are registered with brokers."),
     key!(Draft, Restart "grpcDeliveryBytesMax": Bytes => options.limits.delivery_bytes_max,

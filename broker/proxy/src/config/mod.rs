@@ -231,6 +231,7 @@ impl Options {
         let limits = &mut defaults.limits;
         limits.delivery_bytes_max = limits.delivery_bytes_max.min(quarter);
         limits.remoting_bytes_max = limits.remoting_bytes_max.min(quarter);
+        limits.clients_max = limits.clients_max.min(quarter / 4096);
         let mut reader = Reader::new(&TABLE, Draft::new(defaults), sources);
         reader.check_tls(|draft| &draft.options.remoting_tls);
         if reader.config.options.access.authentication {

@@ -15,6 +15,7 @@ mod recall;
 mod receive;
 mod send;
 mod sessions;
+mod shares;
 mod telemetry;
 mod transaction;
 
@@ -74,6 +75,8 @@ pub(crate) struct Gateway {
     requests: Arc<Semaphore>,
     receives: Arc<Semaphore>,
     telemetries: Arc<Semaphore>,
+    receive_shares: shares::Shares,
+    telemetry_shares: shares::Shares,
     /// Seats of clients that brokers know.
     registered: Arc<Semaphore>,
     questions: members::Questions,
@@ -122,6 +125,8 @@ impl Gateway {
             telemetries: Arc::new(Semaphore::new(limits.clients_max)),
             registered: Arc::new(Semaphore::new(limits.registered_max)),
             questions: members::Questions::default(),
+            receive_shares: shares::Shares::default(),
+            telemetry_shares: shares::Shares::default(),
             channels: AtomicU64::new(0),
             reachable: Mutex::new(Err("no NameServer has been contacted yet".to_owned())),
             waiting: AtomicUsize::new(0),

@@ -111,6 +111,8 @@ async fn attempt(
         return Err(no_room());
     }
     let mut context = Context::admit(gateway, "ReceiveMessage", &mut request).await?;
+    let limit = ("grpcReceivesMax", gateway.options.limits.receives_max);
+    let share = (gateway.receive_shares).take(context.caller.name(), limit, 1)?;
     let claim = context.claim.take();
     let needed = request.get_ref().permissions();
     let plan = plan(gateway, context, request.into_inner()).await?;
@@ -120,6 +122,7 @@ async fn attempt(
     let task = Arc::clone(gateway);
     gateway.tasks.spawn(async move {
         let outcome = pop(&task, plan, seat).await;
+        drop(share);
         // A delivery that nobody takes gives its messages back when it is dropped.
         let _ = sender.send(outcome);
     });

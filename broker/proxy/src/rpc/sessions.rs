@@ -10,9 +10,10 @@ use parking_lot::Mutex;
 use rmq_protocol::remoting::Language;
 use rmq_types::{Moment, Timestamp};
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc};
 
 use super::members::Line;
+use super::shares::Shares;
 use crate::access::Claim;
 use crate::proto::v2::{ClientType, Code, Settings, TelemetryCommand};
 use crate::rules::refusal::Refusal;
@@ -69,6 +70,8 @@ struct Session {
     channels: Vec<Channel>,
     /// The user who holds the client id until the session ends, also between two streams.
     owner: Option<String>,
+    /// One for each KiB of its largest settings.
+    seats: Vec<OwnedSemaphorePermit>,
 }
 
 impl Session {
@@ -98,12 +101,14 @@ impl Session {
 pub(crate) struct Sessions {
     table: Mutex<HashMap<String, Session>>,
     max: usize,
+    shares: Shares,
 }
 
 impl Sessions {
     pub(crate) fn new(max: usize) -> Self {
         Self {
             table: Mutex::default(),
+            shares: Shares::default(),
             max,
         }
     }
@@ -127,6 +132,11 @@ impl Sessions {
                 "the proxy has reached its limit of gRPC clients",
             ));
         }
+        let held = table.get(client).into_iter().flat_map(|it| &it.seats);
+        let wanted = 1 + prost::Message::encoded_len(&settings) / 1024;
+        let more = wanted.saturating_sub(held.map(OwnedSemaphorePermit::num_permits).sum());
+        let limit = ("grpcClientsMax", self.max);
+        let seats = self.shares.take(channel.user.as_deref(), limit, more)?;
         let settings = Arc::new(settings);
         let session = table.entry(client.to_owned()).or_insert_with(|| Session {
             client: Client {
@@ -141,9 +151,11 @@ impl Sessions {
             beaten: now,
             channels: Vec::new(),
             owner: None,
+            seats: Vec::new(),
         });
         session.check_owner(channel.user.as_deref())?;
         session.owner.clone_from(&channel.user);
+        session.seats.extend((more > 0).then_some(seats));
         if session.client.settings != settings {
             session.client.changed = wall;
         }

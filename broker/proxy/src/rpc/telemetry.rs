@@ -40,6 +40,8 @@ pub(super) async fn open(
     let mut opening = Request::from_parts(headers, extensions, Settings::default());
     let context = Context::admit(gateway, "Telemetry", &mut opening).await;
     let context = context.map_err(|refusal| ended(&refusal))?;
+    let limit = ("grpcClientsMax", gateway.options.limits.clients_max);
+    let share = (gateway.telemetry_shares).take(context.caller.name(), limit, 1);
     let (sender, receiver) = mpsc::channel(QUEUE);
     let stream = Telemetry {
         gateway: Arc::clone(gateway),
@@ -54,7 +56,7 @@ pub(super) async fn open(
         },
         told: false,
         needed: None,
-        _seat: seat,
+        _seats: [share.map_err(|refusal| ended(&refusal))?, seat],
     };
     gateway.tasks.spawn(stream.run(inbound));
     Ok(ReceiverStream::new(receiver))
@@ -81,7 +83,7 @@ struct Telemetry {
     told: bool,
     /// The permissions of settings that were just accepted.
     needed: Option<Vec<Permission>>,
-    _seat: OwnedSemaphorePermit,
+    _seats: [OwnedSemaphorePermit; 2],
 }
 
 impl Telemetry {

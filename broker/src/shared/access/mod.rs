@@ -20,8 +20,7 @@ use crate::{
     config::{Settings, access},
     error::StartError,
     metadata::ConfigTable,
-    shared::ledger::Ledger,
-    shared::limits::Limits,
+    shared::{ledger::Ledger, limits::Limits},
 };
 use caller::Caller;
 use clients::ClientIds;

@@ -31,17 +31,24 @@ pub(in crate::tests) fn commit(number: usize) -> Command {
 
 fn send_with(topic: &str, properties: &str) -> Command {
     let mut command = send(topic);
-    command.ext.set("i", properties.replace('=', "\u{1}").replace(' ', "\u{2}"));
+    command
+        .ext
+        .set("i", properties.replace('=', "\u{1}").replace(' ', "\u{2}"));
     command
 }
 
 fn subscribe(number: usize) -> Command {
     let entry = json!({"clientId": format!("c{number}"), "group": "L", "topic": "P", "liteTopicSet": ["a"]});
-    with_body(code::LITE_SUBSCRIPTION_CTL, &json!({"subscriptionSet": [entry]}))
+    with_body(
+        code::LITE_SUBSCRIPTION_CTL,
+        &json!({"subscriptionSet": [entry]}),
+    )
 }
 
 fn pop(topic: &str, millis: u32) -> Command {
-    let fields = format!("topic={topic} consumerGroup=G queueId=0 maxMsgNums=1 invisibleTime={millis} pollTime=0 initMode=0");
+    let fields = format!(
+        "topic={topic} consumerGroup=G queueId=0 maxMsgNums=1 invisibleTime={millis} pollTime=0 initMode=0"
+    );
     request(code::POP_MESSAGE, &fields)
 }
 
@@ -67,9 +74,17 @@ impl TestBroker {
 
     async fn lite_pair(&self, wildcard: &str) {
         let parent = json!({"topicName": "P", "attributes": {"message.type": "LITE"}});
-        ok(self.call(with_body(code::UPDATE_AND_CREATE_TOPIC_LIST, &json!({"topicConfigList": [parent]}))).await);
-        let group = json!({"groupName": "L", "attributes": {"lite.bind.topic": "P", wildcard: "true"}});
-        ok(self.call(with_body(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &group)).await);
+        ok(self
+            .call(with_body(
+                code::UPDATE_AND_CREATE_TOPIC_LIST,
+                &json!({"topicConfigList": [parent]}),
+            ))
+            .await);
+        let group =
+            json!({"groupName": "L", "attributes": {"lite.bind.topic": "P", wildcard: "true"}});
+        ok(self
+            .call(with_body(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &group))
+            .await);
     }
 }
 
@@ -80,9 +95,13 @@ async fn no_user_can_use_up_a_shared_limit() {
         ("lightOffsetsMax=40", commit),
         ("maxLiteSubscriptionCount=40", subscribe),
         ("autoCreateTopicMax=40", |it| send(&format!("t{it}"))),
-        ("autoCreateSubscriptionGroupMax=40", |it| pull(&format!("g{it}"), "T")),
+        ("autoCreateSubscriptionGroupMax=40", |it| {
+            pull(&format!("g{it}"), "T")
+        }),
         // These queues do not exist until the messages are due.
-        ("maxLmqConsumeQueueNum=40", |it| send_with("T", &format!("DELAY=18 INNER_MULTI_DISPATCH=%LMQ%{it}"))),
+        ("maxLmqConsumeQueueNum=40", |it| {
+            send_with("T", &format!("DELAY=18 INNER_MULTI_DISPATCH=%LMQ%{it}"))
+        }),
         ("transactionOpenMax=40", |_| {
             let mut half = send_with("T", "TRAN_MSG=true PGROUP=p");
             half.ext.set("f", "4");
@@ -109,7 +128,12 @@ async fn a_restart_gives_no_new_allowance_and_a_deletion_does() {
     let user = super::login("a", super::PASSWORD);
     refused(&broker.call_as(&user, commit(20)).await, 2017, "the user a");
     ok(broker.call_as(&user, commit(0)).await);
-    ok(broker.call_as(&user, request(code::DELETE_SUBSCRIPTIONGROUP, "groupName=%LMQ%g")).await);
+    ok(broker
+        .call_as(
+            &user,
+            request(code::DELETE_SUBSCRIPTIONGROUP, "groupName=%LMQ%g"),
+        )
+        .await);
     broker.passes_later(&user, commit(20)).await;
 }
 
@@ -146,8 +170,15 @@ async fn heartbeats_and_popped_queues_are_charged_until_they_are_gone() {
         request
     };
     assert!(broker.fits(&second, "sessionStateBytesMax", wide).await > 50);
-    ok(broker.call(request(code::DELETE_TOPIC_IN_BROKER, "topic=Wide")).await);
-    ok(broker.call_as(&first, request(code::UNREGISTER_CLIENT, "clientID=c consumerGroup=g0")).await);
+    ok(broker
+        .call(request(code::DELETE_TOPIC_IN_BROKER, "topic=Wide"))
+        .await);
+    ok(broker
+        .call_as(
+            &first,
+            request(code::UNREGISTER_CLIENT, "clientID=c consumerGroup=g0"),
+        )
+        .await);
     broker.passes_later(&first, beat(count)).await;
 }
 
@@ -156,13 +187,26 @@ async fn the_retry_topics_of_light_queues_count_against_the_user_who_popped() {
     let broker = Secured::start("autoCreateTopicMax=40").await;
     let (first, second) = (broker.user("a", ALL).await, broker.user("b", ALL).await);
     let queues: Vec<_> = (0..60).map(|it| format!("%LMQ%{it}")).collect();
-    ok(broker.call(send_with("T", &format!("INNER_MULTI_DISPATCH={}", queues.join(",")))).await);
+    ok(broker
+        .call(send_with(
+            "T",
+            &format!("INNER_MULTI_DISPATCH={}", queues.join(",")),
+        ))
+        .await);
     for queue in &queues {
         broker.call_as(&first, pop(queue, 100)).await;
     }
-    let is_refusal = |it: &str| it.starts_with("rocketmq_state_refused_total") && !it.ends_with(" 0");
-    eventually("a retry topic is refused", async || broker.metrics().lines().any(is_refusal)).await;
-    refused(&broker.call_as(&first, pop("%LMQ%new", 100)).await, 215, "autoCreateTopicMax");
+    let is_refusal =
+        |it: &str| it.starts_with("rocketmq_state_refused_total") && !it.ends_with(" 0");
+    eventually("a retry topic is refused", async || {
+        broker.metrics().lines().any(is_refusal)
+    })
+    .await;
+    refused(
+        &broker.call_as(&first, pop("%LMQ%new", 100)).await,
+        215,
+        "autoCreateTopicMax",
+    );
     ok(broker.call_as(&second, send("New")).await);
 }
 
@@ -171,12 +215,19 @@ async fn a_lite_group_without_room_for_offsets_is_told_so_and_later_gets_the_res
     let broker = Secured::start("lightOffsetsMax=4").await;
     broker.lite_pair("lite.sub.wildcard").await;
     for number in 0..4 {
-        ok(broker.call(send_with("P", &format!("INNER_MULTI_DISPATCH=%LMQ%$P${number}"))).await);
+        ok(broker
+            .call(send_with(
+                "P",
+                &format!("INNER_MULTI_DISPATCH=%LMQ%$P${number}"),
+            ))
+            .await);
     }
     let user = broker.user("a", ALL).await;
     let fields = "topic=P consumerGroup=L clientId=c maxMsgNum=1 invisibleTime=600000 pollTime=200";
     let pop = request(code::POP_LITE_MESSAGE, fields);
     broker.fits(&user, "lightOffsetsMax", |_| pop.clone()).await;
-    ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, "lightOffsetsMax=40").await);
+    ok(broker
+        .ask_body(code::UPDATE_BROKER_CONFIG, "lightOffsetsMax=40")
+        .await);
     broker.passes_later(&user, pop).await;
 }

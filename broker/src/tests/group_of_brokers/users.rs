@@ -252,7 +252,10 @@ async fn a_failover_gives_a_user_no_new_allowance() {
         ok(group.brokers[0].call_as(&user, commit(number)).await);
     }
     let ledger = &group.brokers[1].shared().access.ledger;
-    eventually("the replica knows the owner", async || ledger.owners().flatten().count() == 4).await;
+    eventually("the replica knows the owner", async || {
+        ledger.owners().flatten().count() == 4
+    })
+    .await;
     group.brokers[0].kill();
     assert_eq!(group.master().await, 1);
     let response = group.brokers[1].call_as(&user, commit(4)).await;

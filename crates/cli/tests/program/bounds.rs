@@ -39,7 +39,11 @@ struct Subject {
 impl Subject {
     fn new(topic: &str, group: &str, other: &str) -> Self {
         let [topic, group, other] = [topic, group, other].map(str::to_owned);
-        Self { topic, group, other }
+        Self {
+            topic,
+            group,
+            other,
+        }
     }
 
     /// Each mixture of existing and new names that takes another way through a handler.
@@ -62,25 +66,42 @@ impl Subject {
     }
 
     fn body(&self, request: i32) -> Value {
-        let Self { topic, group, other } = self;
+        let Self {
+            topic,
+            group,
+            other,
+        } = self;
         match request {
-            code::HEART_BEAT => json!({"clientID": other, "producerDataSet": [{"groupName": group}],
-                "consumerDataSet": [{"groupName": group, "subscriptionDataSet": [{"topic": topic, "subString": other}]}]}),
-            code::LOCK_BATCH_MQ | code::UNLOCK_BATCH_MQ => json!({"consumerGroup": group, "clientId": other,
-                "mqSet": [{"topic": topic, "brokerName": "b", "queueId": 0}]}),
-            code::QUERY_ASSIGNMENT | code::SET_MESSAGE_REQUEST_MODE => json!({"consumerGroup": group, "topic": topic,
-                "clientId": other, "mode": "POP", "strategyName": "AVG"}),
+            code::HEART_BEAT => {
+                json!({"clientID": other, "producerDataSet": [{"groupName": group}],
+                "consumerDataSet": [{"groupName": group, "subscriptionDataSet": [{"topic": topic, "subString": other}]}]})
+            }
+            code::LOCK_BATCH_MQ | code::UNLOCK_BATCH_MQ => {
+                json!({"consumerGroup": group, "clientId": other,
+                "mqSet": [{"topic": topic, "brokerName": "b", "queueId": 0}]})
+            }
+            code::QUERY_ASSIGNMENT | code::SET_MESSAGE_REQUEST_MODE => {
+                json!({"consumerGroup": group, "topic": topic,
+                "clientId": other, "mode": "POP", "strategyName": "AVG"})
+            }
             code::BATCH_ACK_MESSAGE => json!({"brokerName": "b",
                 "acks": [{"c": group, "t": topic, "r": "0", "so": 0, "q": 0, "rq": 0, "pt": 1, "it": 1, "b": "AQ=="}]}),
             code::LITE_SUBSCRIPTION_CTL => json!({"subscriptionSet":
                 [{"clientId": other, "group": group, "topic": topic, "liteTopicSet": [self.lite()]}]}),
-            code::UPDATE_AND_CREATE_TOPIC_LIST => json!({"topicConfigList": [{"topicName": topic}]}),
+            code::UPDATE_AND_CREATE_TOPIC_LIST => {
+                json!({"topicConfigList": [{"topicName": topic}]})
+            }
             code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => json!({"groupName": group}),
-            code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => json!({"groupConfigList": [{"groupName": group}]}),
+            code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => {
+                json!({"groupConfigList": [{"groupName": group}]})
+            }
             code::DELETE_TOPIC_IN_BROKER_LIST => json!({"topicList": [topic]}),
             code::DELETE_SUBSCRIPTION_GROUP_LIST => json!({"groupNameList": [group]}),
             _ => {
-                assert!(!rmq_requests::names(request).contains(&Names::Body), "give request {request} a body");
+                assert!(
+                    !rmq_requests::names(request).contains(&Names::Body),
+                    "give request {request} a body"
+                );
                 json!({})
             }
         }
@@ -91,10 +112,15 @@ impl Subject {
         let mut command = Command::request(request).with_body(self.body(request).to_string());
         let names = [
             ("b topic parentTopic", &self.topic),
-            ("a producerGroup consumerGroup group groupName destGroup", &self.group),
+            (
+                "a producerGroup consumerGroup group groupName destGroup",
+                &self.group,
+            ),
             ("clientId clientID key subscription", &self.other),
         ];
-        let names = names.into_iter().flat_map(|(fields, name)| fields.split(' ').map(move |it| (it, name.as_str())));
+        let names = names
+            .into_iter()
+            .flat_map(|(fields, name)| fields.split(' ').map(move |it| (it, name.as_str())));
         let fixed = FIELDS.split(' ').filter_map(|it| it.split_once('='));
         for (field, value) in fixed {
             command.ext.set(field, value);
@@ -111,7 +137,13 @@ struct User(Client, String);
 impl User {
     fn login(name: &str, address: &str) -> Self {
         let credentials = Some(Credentials::new(name, PASSWORD));
-        Self(Client::secured(ClientSecurity { tls: None, credentials }), address.to_owned())
+        Self(
+            Client::secured(ClientSecurity {
+                tls: None,
+                credentials,
+            }),
+            address.to_owned(),
+        )
     }
 
     async fn call(&self, request: Command) -> Command {
@@ -127,7 +159,9 @@ impl User {
 
     async fn is_refused(&self, requests: impl IntoIterator<Item = Command>) -> bool {
         let responses = join_all(requests.into_iter().map(|it| self.call(it))).await;
-        responses.iter().any(|it| it.remark.as_deref().is_some_and(|it| it.contains(REFUSAL)))
+        responses
+            .iter()
+            .any(|it| it.remark.as_deref().is_some_and(|it| it.contains(REFUSAL)))
     }
 
     /// Says whether the limit was reached within `most` requests.
@@ -147,8 +181,15 @@ impl User {
             for repetition in 0..3 {
                 let subjects = Subject::all(round * 100_000 + row * 100 + repetition);
                 // What the other rows use must stay.
-                let subjects = &subjects[if NAMES[row].starts_with("DELETE") { 4..5 } else { 0..7 }];
-                if self.is_refused(subjects.iter().map(|it| it.request(request, &[]))).await {
+                let subjects = &subjects[if NAMES[row].starts_with("DELETE") {
+                    4..5
+                } else {
+                    0..7
+                }];
+                if self
+                    .is_refused(subjects.iter().map(|it| it.request(request, &[])))
+                    .await
+                {
                     refused.insert(NAMES[row]);
                 }
             }
@@ -183,37 +224,59 @@ fn start(folder: &std::path::Path) -> Running {
 async fn prepare(root: &User) {
     let with = |request, body: Value| Command::request(request).with_body(body.to_string());
     for name in ["greedy", "modest"] {
-        root.ok(with(code::AUTH_CREATE_USER, json!({"password": PASSWORD})).with_ext("username", name)).await;
-        let entries = ["Topic:*", "Group:*"].map(|it| json!({"resource": it, "actions": ["All"], "decision": "Allow"}));
+        root.ok(
+            with(code::AUTH_CREATE_USER, json!({"password": PASSWORD})).with_ext("username", name)
+        )
+        .await;
+        let entries = ["Topic:*", "Group:*"]
+            .map(|it| json!({"resource": it, "actions": ["All"], "decision": "Allow"}));
         let subject = format!("User:{name}");
         let acl = json!({"subject": subject, "policies": [{"entries": entries}]});
-        root.ok(with(code::AUTH_CREATE_ACL, acl).with_ext("subject", subject)).await;
+        root.ok(with(code::AUTH_CREATE_ACL, acl).with_ext("subject", subject))
+            .await;
     }
     let limits = json!({"topics": 1000, "consumerGroups": 1000, "connections": 10, "sendMessagesPerSecond": 100_000});
     let quota: Quota = serde_json::from_value(limits).unwrap();
-    let quotas = vec![QuotaEntry { kind: QuotaKind::DefaultUser, name: String::new(), quota }];
-    root.ok(Command::request(SET_QUOTAS).with_body(QuotaList { quotas }.to_json())).await;
+    let quotas = vec![QuotaEntry {
+        kind: QuotaKind::DefaultUser,
+        name: String::new(),
+        quota,
+    }];
+    root.ok(Command::request(SET_QUOTAS).with_body(QuotaList { quotas }.to_json()))
+        .await;
     let parent = json!({"topicName": "Parent", "attributes": {"message.type": "LITE"}});
-    root.ok(with(code::UPDATE_AND_CREATE_TOPIC_LIST, json!({"topicConfigList": [parent]}))).await;
+    root.ok(with(
+        code::UPDATE_AND_CREATE_TOPIC_LIST,
+        json!({"topicConfigList": [parent]}),
+    ))
+    .await;
     let groups = json!({"groupConfigList": [{"groupName": "G"}, {"groupName": "idle1"}, {"groupName": "idle2"},
         {"groupName": "Lite", "attributes": {"lite.bind.topic": "Parent"}}]});
-    root.ok(with(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, groups)).await;
-    root.ok(Subject::new("T", "G", "").request(code::SEND_MESSAGE_V2, &[])).await;
+    root.ok(with(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, groups))
+        .await;
+    root.ok(Subject::new("T", "G", "").request(code::SEND_MESSAGE_V2, &[]))
+        .await;
 }
 
 /// Takes the user's whole share, with the requests that leave the most behind.
 async fn fill(user: &User) {
     let own = Subject::new("T", "G", "c");
     let dispatch = |number| {
-        let names: Vec<_> = (0..100).map(|it| format!("%LMQ%{it}-{number:y<240}")).collect();
+        let names: Vec<_> = (0..100)
+            .map(|it| format!("%LMQ%{it}-{number:y<240}"))
+            .collect();
         let properties = format!("INNER_MULTI_DISPATCH\u{1}{}", names.join(","));
         own.request(code::SEND_MESSAGE_V2, &[("i", &properties)])
     };
     assert!(!user.flood(560, dispatch).await, "56,000 light queues fit");
     let commit = |number| {
         let name = format!("%LMQ%{number:z<250}");
-        let request = Command::request(code::UPDATE_CONSUMER_OFFSET).with_ext("queueId", "0").with_ext("commitOffset", "0");
-        request.with_ext("topic", name.clone()).with_ext("consumerGroup", name)
+        let request = Command::request(code::UPDATE_CONSUMER_OFFSET)
+            .with_ext("queueId", "0")
+            .with_ext("commitOffset", "0");
+        request
+            .with_ext("topic", name.clone())
+            .with_ext("consumerGroup", name)
     };
     assert!(user.flood(40_000, commit).await, "offsets have no bound");
     let beat = |number| {
@@ -238,7 +301,8 @@ async fn a_user_who_repeats_every_request_with_new_names_is_refused_by_name_and_
     let mut broker = start(folder.path());
     let ready = broker.json();
     broker.stop_listening();
-    let [root, greedy, modest] = ["root", "greedy", "modest"].map(|it| User::login(it, ready["address"].as_str().unwrap()));
+    let [root, greedy, modest] =
+        ["root", "greedy", "modest"].map(|it| User::login(it, ready["address"].as_str().unwrap()));
     prepare(&root).await;
     assert_eq!(rows().count(), NAMES.len());
     assert_eq!(greedy.walk(1).await, BTreeSet::new());
@@ -246,32 +310,59 @@ async fn a_user_who_repeats_every_request_with_new_names_is_refused_by_name_and_
     fill(&greedy).await;
     // These polls wait until the end, and the topic takes what is credited meanwhile.
     let filter = "x".repeat(30_000);
-    let waits = [("sysFlag", "6"), ("suspendTimeoutMillis", "300000"), ("subscription", &filter)];
+    let waits = [
+        ("sysFlag", "6"),
+        ("suspendTimeoutMillis", "300000"),
+        ("subscription", &filter),
+    ];
     let poll = Subject::new("%LMQ%empty", "G", "").request(code::PULL_MESSAGE, &waits);
     let polls = (0..60).map(|_| Box::pin(greedy.is_refused([poll.clone()])));
     let (is_refused, _, _waiting) = futures::future::select_all(polls).await;
     assert!(is_refused);
     let wide = [("readQueueNums", "8192")];
-    root.ok(Subject::new("Wide", "", "").request(code::UPDATE_AND_CREATE_TOPIC, &wide)).await;
+    root.ok(Subject::new("Wide", "", "").request(code::UPDATE_AND_CREATE_TOPIC, &wide))
+        .await;
 
     let refused = greedy.walk(2).await;
     // These two only add to what a pop or a subscription was admitted for.
-    let followers = [code::CHANGE_MESSAGE_INVISIBLETIME, code::TRIGGER_LITE_DISPATCH];
+    let followers = [
+        code::CHANGE_MESSAGE_INVISIBLETIME,
+        code::TRIGGER_LITE_DISPATCH,
+    ];
     let is_charged = |request| keeps(request).iter().any(|it| Kept::CHARGED.contains(it));
     let charged = rows().filter(|it| is_charged(it.0) && !followers.contains(&it.0));
-    assert_eq!(&refused ^ &charged.map(|it| NAMES[it.1]).collect(), BTreeSet::new());
+    assert_eq!(
+        &refused ^ &charged.map(|it| NAMES[it.1]).collect(),
+        BTreeSet::new()
+    );
 
     let own = Subject::new("Own", "Own", "*");
-    for request in [code::SEND_MESSAGE_V2, code::HEART_BEAT, code::LOCK_BATCH_MQ, code::PULL_MESSAGE, code::POP_MESSAGE] {
+    for request in [
+        code::SEND_MESSAGE_V2,
+        code::HEART_BEAT,
+        code::LOCK_BATCH_MQ,
+        code::PULL_MESSAGE,
+        code::POP_MESSAGE,
+    ] {
         modest.ok(own.request(request, &[])).await;
     }
-    modest.ok(Subject::new("Second", "", "").request(code::UPDATE_AND_CREATE_TOPIC, &[])).await;
-    modest.ok(Subject::new("Parent", "Lite", "own").request(code::LITE_SUBSCRIPTION_CTL, &[])).await;
-    modest.ok(Subject::new("%LMQ%own", "Own", "").request(code::UPDATE_CONSUMER_OFFSET, &[])).await;
-    greedy.ok(Subject::new("T", "G", "").request(code::SEND_MESSAGE_V2, &[])).await;
+    modest
+        .ok(Subject::new("Second", "", "").request(code::UPDATE_AND_CREATE_TOPIC, &[]))
+        .await;
+    modest
+        .ok(Subject::new("Parent", "Lite", "own").request(code::LITE_SUBSCRIPTION_CTL, &[]))
+        .await;
+    modest
+        .ok(Subject::new("%LMQ%own", "Own", "").request(code::UPDATE_CONSUMER_OFFSET, &[]))
+        .await;
+    greedy
+        .ok(Subject::new("T", "G", "").request(code::SEND_MESSAGE_V2, &[]))
+        .await;
 
     let (_, page) = get(ready["http"].as_str().unwrap(), "/metrics").unwrap();
-    let mut refusals = page.lines().filter(|it| it.starts_with("rocketmq_state_refused_total") && !it.ends_with(" 0"));
+    let mut refusals = page
+        .lines()
+        .filter(|it| it.starts_with("rocketmq_state_refused_total") && !it.ends_with(" 0"));
     assert!(refusals.clone().count() > 5 && refusals.all(|it| it.contains("greedy")));
     let status = std::fs::read_to_string(format!("/proc/{}/status", broker.child.id())).unwrap();
     let mut words = status.split_whitespace().skip_while(|it| *it != "VmHWM:");

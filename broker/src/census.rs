@@ -21,7 +21,7 @@ use crate::{
     metadata::{Changes, TakeOverError, UNKNOWN_READERS},
     metrics::{Page, counter, gauge},
     shared::{
-        ReplicatedTable, Scheduler, Shared, Subsystem,
+        Capability, ReplicatedTable, Scheduler, Shared, Subsystem,
         ledger::{self, Kept, Owners, SETTING_BYTES, Visit},
     },
 };
@@ -52,6 +52,12 @@ impl Census {
             path,
             saved_rows: AtomicUsize::new(0),
             scheduler: Scheduler::default(),
+        }
+    }
+
+    fn log(&self, owners: &Owners, out: &Changes) {
+        if !owners.is_empty() && self.shared.role.require(Capability::SafeChanges).is_ok() {
+            out.push(FILE, line(owners));
         }
     }
 
@@ -201,9 +207,7 @@ impl ReplicatedTable for Census {
         let news: Owners = books
             .flat_map(|it| std::mem::take(&mut it.lock().unsent))
             .collect();
-        if !news.is_empty() {
-            out.push(FILE, line(&news));
-        }
+        self.log(&news, out);
     }
 
     fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
@@ -214,7 +218,7 @@ impl ReplicatedTable for Census {
 
     fn snapshot(&self, out: &Changes) {
         for page in self.shared.access.ledger.owners() {
-            out.push(FILE, line(&page));
+            self.log(&page, out);
         }
     }
 }

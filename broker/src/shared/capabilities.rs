@@ -24,7 +24,7 @@ pub(crate) enum Capability {
     Quotas,
     /// Light queues, lite topics and their offsets.
     LightQueues,
-    /// Records of deletions, copies of history from a former archive, and the mark before a cut-over's fence.
+    /// Records of deletions and owners, copies of history from a former archive, and the mark before a cut-over's fence.
     SafeChanges,
 }
 

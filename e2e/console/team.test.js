@@ -40,6 +40,7 @@ before(async () => {
       object('ConsumerGroup', 'billing'),
       object('User', 'root', { type: 'Super' }),
       object('User', 'shop-people', { permissions: [reads, sends('audits')] }),
+      object('User', 'watcher', { permissions: [{ cluster: true, actions: ['Get'] }] }),
       object('User', 'shop-app', { permissions: [sends('orders')], quota }),
       object('User', 'payroll-app', { permissions: [sends('salaries')], quota }),
     ],
@@ -49,12 +50,14 @@ before(async () => {
     await cluster.admin(...asRoot, 'offset', 'reset', '-g', 'billing', '-t', topic, '--to', 'first');
   }
   assert.equal(await post('root', 'send', { topic: 'orders', body: 'later', delaySeconds: 3600 }), 200);
+  assert.equal(await post('root', 'quotas/set', { kind: 'DefaultUser', connections: 100 }), 200);
   browser = await launch();
 });
 after(() => Promise.all([browser?.close(), cluster.stop()]));
 
-test('every link that a team member is offered opens', () =>
-  as('shop-people', async (page) => {
+/** Follows every link that a user is offered. */
+const crawl = (user, expected) =>
+  as(user, async (page) => {
     const found = new Map([['/', '']]);
     const refused = [];
     for (const [path, source] of found) {
@@ -66,10 +69,14 @@ test('every link that a team member is offered opens', () =>
       }
     }
     assert.deepEqual(refused, []);
-    for (const path of ['/topics/audits', '/groups/billing', '/messages?topic=orders', '/timers?topic=orders']) {
-      assert(found.has(path), path);
-    }
-  }));
+    for (const path of expected) assert(found.has(path), path);
+  });
+
+test('every link that a team member is offered opens', () =>
+  crawl('shop-people', ['/topics/audits', '/groups/billing', '/messages?topic=orders', '/timers?topic=orders']));
+
+test('every link opens for a user who may read only the state of the cluster', () =>
+  crawl('watcher', ['/producers', '/users/shop-app', '/quotas?q=shop-app']));
 
 test("a team member sees that the team's application is slowed, and nothing of another team's", () =>
   as('shop-people', async (page) => {
@@ -79,10 +86,11 @@ test("a team member sees that the team's application is slowed, and nothing of a
       assert.match((await texts(page, '#throttled')).join(), /shop-app.*Messages sent \/ s: 2/);
     });
     await page.goto('/quotas');
-    assert.deepEqual(await texts(page, '#quotas bdi'), ['shop-app']);
-    assert.equal(await page.locator('#quotas .usage svg').count(), 3);
+    assert.deepEqual(await texts(page, '#quotas [data-name$=app] bdi'), ['shop-app']);
+    await shows(page, 'tr[data-kind=DefaultUser]', 'Connections: 100');
+    assert.equal(await page.locator('[data-name=shop-app] .usage svg').count(), 3);
     await shows(page, '#quotas [data-limit=sendMessagesPerSecond]', /\/ 2\s.*in total/s);
-    await follow(page, '#quotas a');
+    await follow(page, '[data-name=shop-app] a');
     assert.equal(await page.locator('#usage [data-limit=sendMessagesPerSecond]').count(), 2);
   }));
 
@@ -98,7 +106,7 @@ test('a quota for a misspelt name gets a warning in the CLI, in the preview and 
     await shows(page, '#unknown', 'biling does not exist');
     await page.goto('/quotas');
     assert.deepEqual(await texts(page, '#quotas tr:has-text("No such user") bdi'), ['shop-ap']);
-    assert.deepEqual(await texts(page, '[data-stat=names] .value'), ['5']);
+    assert.deepEqual(await texts(page, '[data-stat=names] .value'), [String(await page.locator('#quotas tbody tr').count())]);
   }));
 
 test("only a super user ends somebody's sessions, and the login page then says so", () =>

@@ -68,6 +68,8 @@ pub(super) struct TestBroker {
     faults: Option<Arc<dyn FaultHook>>,
     clock: Arc<Ahead>,
     born: Instant,
+    /// The ports of its earlier runs. Its peers still call there, and must not reach another test's broker.
+    former_ports: Vec<ReservedPort>,
     // Dropped last: the broker writes into it.
     folder: tempfile::TempDir,
 }
@@ -188,6 +190,7 @@ impl TestBroker {
             faults,
             clock,
             born: Instant::now(),
+            former_ports: Vec::new(),
             folder,
         }
     }
@@ -243,6 +246,12 @@ impl TestBroker {
     /// Stops in order while requests may be on their way.
     pub(super) async fn stop(&mut self) {
         self.begin_stop().await;
+        self.keep_port();
+    }
+
+    fn keep_port(&mut self) {
+        let port = ReservedPort::take(self.address.parse().unwrap());
+        self.former_ports.extend(port);
     }
 
     /// The same, for a test that asks the broker before it awaits the end.
@@ -260,6 +269,7 @@ impl TestBroker {
     /// Ends it as a kill does: nothing is written any more.
     pub(super) fn kill(&mut self) {
         drop(self.broker.take().unwrap());
+        self.keep_port();
     }
 
     /// Leaves the folder of a stopped broker as a power cut that took its whole log.

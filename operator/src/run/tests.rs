@@ -401,6 +401,12 @@ fn make_pods(world: &mut World) {
     }
 }
 
+/// Chooses the writes after which an operator is cut off: every fifth, or all in a thorough run.
+fn cuts() -> impl FnMut(&usize) -> bool {
+    let mut turns = (0..rmq_testing::effort(5, 1)).cycle();
+    move |_| turns.next() == Some(0)
+}
+
 /// Everything but times and serial numbers.
 fn essence(world: &World) -> BTreeMap<String, Value> {
     let mut objects = world.objects.clone();

@@ -560,7 +560,7 @@ fn problems_of_the_manifest_are_all_in_the_status() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(rmq_testing::effort(16, 48)))]
 
     #[test]
     fn a_status_at_rest_is_the_same_again_and_again(

@@ -39,7 +39,7 @@ fn mend(master: &mut Master<'_>, start: u64, now: i64) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(rmq_testing::effort(16, 64)))]
 
     #[test]
     fn whatever_is_deleted_the_window_is_true_and_is_whole_again_once_it_is_put_back(mask: u64, file in 0..5_u64) {

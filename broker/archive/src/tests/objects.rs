@@ -14,7 +14,7 @@ fn sample() -> Vec<u8> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(32))]
+    #![proptest_config(ProptestConfig::with_cases(rmq_testing::effort(12, 32)))]
 
     #[test]
     fn any_log_comes_back_byte_for_byte(

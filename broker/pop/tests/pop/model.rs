@@ -184,7 +184,7 @@ fn steps(crashes: bool, most: usize) -> impl Strategy<Value = Vec<Step>> {
 /// Schedules of each kind; `PROPTEST_CASES` asks for more.
 fn cases() -> u32 {
     let asked = std::env::var("PROPTEST_CASES").ok();
-    asked.and_then(|text| text.parse().ok()).unwrap_or(600)
+    asked.map_or(rmq_testing::effort(150, 600), |text| text.parse().unwrap())
 }
 
 proptest! {

@@ -386,7 +386,7 @@ fn the_offline_check_reports_damage_and_loss_and_changes_nothing() {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: 24,
+        cases: rmq_testing::effort(8, 24),
         failure_persistence: None,
         rng_seed: proptest::test_runner::RngSeed::Fixed(18),
         ..ProptestConfig::default()

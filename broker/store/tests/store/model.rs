@@ -82,7 +82,7 @@ fn append(store: &MessageStore, model: &mut Model, group: &[(u8, u8, u16)], seed
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: rmq_testing::effort(20, 60), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn every_history_reads_as_the_model_says(

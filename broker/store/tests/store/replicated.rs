@@ -110,7 +110,7 @@ fn fill(store: &MessageStore, lengths: &[u16]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 40, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: rmq_testing::effort(12, 40), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn a_log_that_is_copied_in_any_pieces_is_the_same_in_every_byte_and_queue(

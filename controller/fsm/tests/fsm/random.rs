@@ -206,7 +206,7 @@ impl Seen {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(rmq_testing::effort(100, 300)))]
 
     #[test]
     fn every_sequence_of_commands_keeps_the_invariants_and_gives_the_same_state_everywhere(

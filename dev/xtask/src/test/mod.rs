@@ -39,6 +39,7 @@ const SIMULATION: Step = Step::tests(
 )
 .with(&[("SIM_SEEDS", "2000")])
 .in_turn(Turn::Background);
+const THOROUGH: Step = Step::workspace("Rust tests, all cases").with(&[("RMQ_THOROUGH", "1")]);
 const BUILD_PROGRAMS: &[&str] = &["build", "--workspace", "--bins"];
 const PROGRAMS: Step = Step::cargo("build of the binaries", BUILD_PROGRAMS);
 const BUILD: Step = Step::cargo(
@@ -193,6 +194,7 @@ const MORE: &[Step] = &[
 
 /// What only the full run has.
 const REST: &[Step] = &[
+    THOROUGH,
     SIMULATION,
     DURABILITY,
     FAILOVER_NETWORK,

@@ -658,7 +658,7 @@ impl Life {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(ProptestConfig::with_cases(rmq_testing::effort(32, 128)))]
 
     #[test]
     fn whatever_happens_to_replicas_in_the_end_every_member_has_everything(

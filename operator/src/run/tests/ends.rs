@@ -104,13 +104,14 @@ async fn the_one_end_of(mut scene: Scene) -> Scene {
     let mut end = scene.clone();
     end.settle().await;
     end.assert_stable();
+    let mut cuts = cuts();
     loop {
         let start = scene.clone();
         let Some(writes) = scene.pass(usize::MAX).await else {
             return end;
         };
         // Every pass is that of a new operator: `end` was reached with an end after the last write.
-        for count in 1..writes.len() {
+        for count in (1..writes.len()).filter(&mut cuts) {
             let (mut cut, written) = (start.clone(), &writes[..count]);
             cut.pass(count).await;
             cut.settle().await;

@@ -245,13 +245,14 @@ async fn a_roll_of_replicas_that_is_cut_off_after_any_write_replaces_each_pod_an
     end.assert_well();
     assert_eq!(end.group.brokers.each_ref().map(|one| one.starts), [2; 3]);
     assert_eq!((end.group.controller.starts, end.group.switchovers), (2, 1));
+    let mut cuts = cuts();
     loop {
         let start = scene.clone();
         let Some(writes) = scene.pass(usize::MAX).await else {
             return;
         };
         // Every pass is that of a new operator: `end` was reached with an end after the last write.
-        for count in 1..writes.len() {
+        for count in (1..writes.len()).filter(&mut cuts) {
             let (mut cut, written) = (start.clone(), &writes[..count]);
             cut.pass(count).await;
             cut.settle().await;

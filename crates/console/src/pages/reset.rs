@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rmq_admin::{OffsetMove, Queue, ResetTo};
-use rmq_types::{QueueOffset, TopicName, system};
+use rmq_types::{QueueOffset, system};
 use serde_json::{Value, json};
 
 use super::{change::Applied, group::Group, topic::ROWS_MAX};

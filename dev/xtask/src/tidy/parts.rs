@@ -21,6 +21,7 @@ const USES: &[(&str, &str)] = &[
         "access peers reads sessions stats store tables writes",
     ),
     ("archive", "peers reads store tables"),
+    ("census", "access store tables"),
     ("clients", "access sessions store tables"),
     ("delay", "stats store tables"),
     ("features", "store tables"),

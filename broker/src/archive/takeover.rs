@@ -188,7 +188,7 @@ impl<'a> Takeover<'a> {
         let former = table.memory().former.into_iter().next();
         let name = former.map_or(origin.place.incarnation, |it| it.url);
         let is_restore = table.origin().is_some();
-        // An older successor would end a copy that has begun, and the rest would never be looked for again.
+        // An older successor can end a copy early: it drops `copiedTo`, and takes any `restoreUrl` for the origin.
         if !is_restore
             && !self.is_claimed
             && let Err(failure) = shared.role.require(Capability::SafeChanges)

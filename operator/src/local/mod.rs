@@ -41,4 +41,6 @@ pub use ready_line::ReadyLine;
 pub use report::{BrokerReport, NameServerReport, Report, Row, ServerReport};
 pub use security::SecurityPlan;
 pub use state::{Phase, ProcessState};
-pub use status::{Facts, cluster_columns, cluster_status, group_columns, group_status};
+pub use status::{
+    Facts, cluster_columns, cluster_status, group_columns, group_objects, group_status,
+};

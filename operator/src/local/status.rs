@@ -176,7 +176,8 @@ pub fn cluster_columns(name: &str, age: Duration, status: &RocketMQClusterStatus
 }
 
 /// Each group as a `BrokerGroup` object.
-pub(super) fn group_objects(
+#[must_use]
+pub fn group_objects(
     groups: &[GroupSight],
     now: Timestamp,
     called: &dyn Fn(&str) -> Option<String>,

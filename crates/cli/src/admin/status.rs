@@ -13,7 +13,7 @@ use rmq_admin::{
     GroupArchive, GroupLag, GroupLags, GroupSight, GroupView, MemberView, Presence, Problem,
     Report, Scope, Survey, TOOLS_GROUP, split_addresses,
 };
-use rmq_operator::local::{Columns, group_columns, group_status};
+use rmq_operator::local::{Columns, group_columns, group_objects, group_status};
 use rmq_operator_api::{BrokerGroupStatus, LogStatus, WaitingStatus};
 use rmq_types::{ClusterName, build, system};
 use serde::Serialize;
@@ -221,7 +221,11 @@ fn view(survey: &Survey, lags: Option<&Answers<GroupLags>>) -> StatusView {
         archives: BTreeMap::new(),
         failures,
         warnings: warnings(survey),
-        columns: group_columns(&survey.groups, Timestamp::UNIX_EPOCH, &|_| None),
+        columns: group_columns(&group_objects(
+            &survey.groups,
+            Timestamp::UNIX_EPOCH,
+            &|_| None,
+        )),
     }
 }
 

@@ -147,7 +147,8 @@ async fn a_popped_queue_keeps_only_its_offset_once_everything_is_acknowledged() 
         let broker = with_parent("").await;
         let ask = Ask {
             order,
-            invisible: 60_000,
+            // The state is dropped only after its alarm, which is set for this time.
+            invisible: 10_000,
             ..POP
         };
         broker.send("T", "other").await;

@@ -16,8 +16,8 @@ type Run = fn(u64, Option<Bug>) -> Report;
 
 /// Checks that no seed breaks a promise, and that each of the counted things has happened.
 fn holds<const N: usize>(run: Run, seeds_max: u64, counted: fn(Counts) -> [u64; N]) {
-    let (first, seeds) = (number("SIM_FIRST", 0), number("SIM_SEEDS", 8));
-    let seeds = seeds.min(seeds_max);
+    let first = number("SIM_FIRST", 0);
+    let seeds = number("SIM_SEEDS", rmq_testing::effort(2, 8)).min(seeds_max);
     let (mut total, mut failed) = (Counts::default(), Vec::new());
     for seed in first..first + seeds {
         let report = run(seed, None);

@@ -41,7 +41,7 @@ fn outcome(seed: u64, ack: AckPolicy) -> Counts {
 fn the_cluster_keeps_its_word_over_all_seeds() {
     let first = number("SIM_FIRST").unwrap_or(0);
     let hours = number("SIM_HOURS");
-    let seeds = number("SIM_SEEDS").unwrap_or(40);
+    let seeds = number("SIM_SEEDS").unwrap_or(rmq_testing::effort(8, 40));
     let mut total = Counts::default();
     let mut failed = Vec::new();
     let mut seed = first;

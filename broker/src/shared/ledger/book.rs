@@ -132,7 +132,7 @@ impl Ledger {
             let key = key(names);
             match book.lock().entries.get_mut(&key) {
                 Some(it) if !is_light || it.until > now || !it.charge.payer.user.is_empty() => {
-                    it.is_found = true
+                    it.is_found = true;
                 }
                 _ => rest = (rest.0 + 1, rest.1 + bytes),
             }

@@ -285,7 +285,7 @@ async fn fill(user: &User) {
         let body = json!({"clientID": format!("c{number}"), "consumerDataSet": [group]});
         Command::request(code::HEART_BEAT).with_body(body.to_string())
     };
-    user.flood(16, beat).await;
+    user.flood(WINDOW, beat).await;
     let lock = |number| {
         let queue = |it| json!({"topic": format!("%LMQ%{it}-{number:y<240}"), "brokerName": "b", "queueId": 0});
         let queues: Vec<_> = (0..100).map(queue).collect();

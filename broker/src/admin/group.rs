@@ -188,6 +188,7 @@ pub(super) fn delete_all(shared: &Shared, groups: &[String], clean_offset: bool)
         shared.each_subsystem(|it| it.group_deleted(group));
         if clean_offset {
             shared.tables.offsets().remove_group(group);
+            shared.tables.modes().remove_group(group)?;
         }
         shared.stats.forget(group);
         tracing::info!(group, clean_offset, "group deleted");

@@ -58,9 +58,10 @@ pub(super) struct Compaction<'a> {
 /// member that has not responded counts as too old.
 fn may_compact(shared: &Shared) -> bool {
     shared.role.member().is_none_or(|replication| {
-        let others = replication.other_addresses().len();
+        // The members are counted only once their list is known, because it may arrive at any moment.
+        let others = || replication.other_addresses().len();
         shared.knows_all_members()
-            && (shared.role.capabilities()).is_confirmed(Capability::Retention, others)
+            && (shared.role.capabilities()).is_confirmed(Capability::Retention, others())
     })
 }
 

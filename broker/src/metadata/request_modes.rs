@@ -59,12 +59,29 @@ impl RequestModes {
 
     /// Sets a mode; waits for the disk.
     pub(crate) fn set(&self, mode: SetMessageRequestMode) -> Result<(), PersistError> {
+        self.edit(|next| {
+            next.message_request_mode_map
+                .entry(mode.topic.clone())
+                .or_default()
+                .insert(mode.consumer_group.clone(), mode);
+        })
+    }
+
+    /// Forgets a group's modes; waits for the disk.
+    pub(crate) fn remove_group(&self, group: &str) -> Result<(), PersistError> {
+        self.edit(|next| {
+            next.message_request_mode_map
+                .retain(|_, groups| groups.remove(group).is_none() || !groups.is_empty());
+        })
+    }
+
+    fn edit(&self, change: impl FnOnce(&mut MessageRequestModes)) -> Result<(), PersistError> {
         let mut table = self.table.lock();
         let mut next = table.clone();
-        next.message_request_mode_map
-            .entry(mode.topic.clone())
-            .or_default()
-            .insert(mode.consumer_group.clone(), mode);
+        change(&mut next);
+        if next == *table {
+            return Ok(());
+        }
         files::write_json(&self.path, &next.to_json_pretty())?;
         if let Some(changes) = self.changes.get() {
             changes.push(Self::FILE, next.to_json());

@@ -63,7 +63,7 @@ const CASES: &[Case] = &[
     Case(&[code::CONSUME_MESSAGE_DIRECTLY, header::MARK_RESENT], &["Group:G=Update"], "consumerGroup=G"),
     Case(&[code::UPDATE_AND_GET_GROUP_FORBIDDEN, code::INVOKE_BROKER_TO_RESET_OFFSET],
         &["Group:G=Update", "Topic:T=Update"], "group=G topic=T"),
-    Case(&[code::CLONE_GROUP_OFFSET], &["Group:G=Get", "Group:H=Update"], "srcGroup=G destGroup=H"),
+    Case(&[code::CLONE_GROUP_OFFSET], &["Group:G=Get", "Group:H=Update", "Topic:T=Sub"], "srcGroup=G destGroup=H topic=T"),
     Case(&[code::SET_MESSAGE_REQUEST_MODE], &["Group:G=Update"], r#"{"consumerGroup":"G","topic":"T"}"#),
     Case(&[code::UPDATE_AND_CREATE_TOPIC], &["Topic:A=Create"], "topic=A"),
     Case(&[code::UPDATE_AND_CREATE_TOPIC_LIST], &["Topic:A=Create", "Topic:T=Update"],

@@ -162,3 +162,18 @@ async fn a_deny_on_lite_topics_is_refused_because_their_parent_decides() {
         refused(&broker.call(allow.with_body(deny)).await, 29, "parent");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_is_deleted_with_its_offsets_leaves_no_request_mode_to_pay_for() {
+    let broker = Secured::start("").await;
+    let mode = r#"{"consumerGroup":"G","topic":"T","mode":"POP"}"#;
+    ok(broker
+        .call(Command::request(code::SET_MESSAGE_REQUEST_MODE).with_body(mode))
+        .await);
+    for (fields, left) in [("groupName=G", 1), ("groupName=G cleanOffset=true", 0)] {
+        ok(broker
+            .call(request(code::DELETE_SUBSCRIPTIONGROUP, fields))
+            .await);
+        assert_eq!(broker.shared().tables.modes().len(), left);
+    }
+}

@@ -269,7 +269,7 @@ async fn reads_of_a_lite_topic_are_charged_to_the_quota_of_its_parent() {
     ok(broker
         .ask_body(rmq_protocol::header::SET_QUOTAS, body)
         .await);
-    assert!((1..10).contains(&broker.light_bodies(A).await.len()));
+    assert!((1..10).contains(&broker.pull("G", (A, 0), 0).await.bodies.len()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

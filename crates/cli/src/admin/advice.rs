@@ -221,6 +221,11 @@ fn advice_for(error: &AskError) -> &'static str {
         response_code::FLOW_CONTROL if remark.contains("has reached its quota") => {
             "see `rocketmq admin quota usage`"
         }
+        response_code::SYSTEM_BUSY | response_code::FLOW_CONTROL
+            if remark.ends_with("raise the limit") =>
+        {
+            "the metric rocketmq_state_bytes shows what each user holds"
+        }
         response_code::SYSTEM_BUSY | response_code::FLOW_CONTROL => {
             "the broker is overloaded or a quota is exceeded; retry at a lower rate"
         }

@@ -145,6 +145,8 @@ const DECLARED: &[(&str, &str, &str)] = &[
     ("rocketmq_restore_planned_bytes", "gauge", ""),
     ("rocketmq_send_to_dlq_messages_total", "counter", "consumer_group topic is_system"),
     ("rocketmq_standby_behind_seconds", "gauge", ""),
+    ("rocketmq_state_bytes", "gauge", "kind pool user"),
+    ("rocketmq_state_refused_total", "counter", "kind pool user"),
     ("rocketmq_throughput_out_total", "counter", GROUP_LABELS),
     ("rocketmq_half_messages", "gauge", "topic"),
     ("rocketmq_commit_messages_total", "counter", "topic"),

@@ -209,6 +209,7 @@ async fn take_whole(
         replication.metadata.set_incomplete(false);
         if taking.whole_of.replace(epoch) != Some(epoch) {
             tracing::info!(%epoch, "copied the master's metadata tables");
+            shared.role.capabilities().outdated.notify_one();
         }
         Ok(())
     });

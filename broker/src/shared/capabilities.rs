@@ -72,7 +72,7 @@ pub(crate) struct Capabilities {
     missing: AtomicU32,
     /// The members whose reports that is based on.
     reported: AtomicUsize,
-    /// A replica has connected. It may have restarted with another release, so all members are asked again.
+    /// A replica has connected to a master. Either may run another release now, so all members are asked again.
     pub(crate) outdated: Notify,
 }
 

@@ -70,16 +70,18 @@ pub(super) fn deletion(lab: &Lab) -> anyhow::Result<String> {
     until_done(LIMIT, "the other group", || {
         group.admin_verb(&["topic", "create", "again", "-b", "upgraded"])
     })?;
+    let config = group.cluster.data_of(&mixed.members[NEW].0).join("config");
+    until(LIMIT, "a replica that knows its master's release", || {
+        let joined = fs::read_to_string(config.join("joined.json"));
+        Ok(joined.is_ok_and(|it| it.contains(&i64::MAX.to_string())))
+    })?;
     // Only the other group records this deletion.
     for verb in ["create", "delete", "create"] {
         group.admin_verb(&["topic", verb, "again"])?;
     }
     group.cluster.end(&mixed.members[OLD].0, End::Orderly)?;
     let successor = &mixed.members[NEW].0;
-    let records = group
-        .cluster
-        .data_of(successor)
-        .join("config/deletions.json");
+    let records = config.join("deletions.json");
     until(LIMIT, "a successor that has dealt with the record", || {
         Ok(fs::read_to_string(&records).is_ok_and(|it| it.contains("topic:again")))
     })?;

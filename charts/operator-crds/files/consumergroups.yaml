@@ -123,6 +123,12 @@ spec:
                     minLength: 1
                     pattern: ^[%|a-zA-Z0-9_-]+$
                     type: string
+                  wildcard:
+                    description: |-
+                      Whether clients receive every lite topic of the parent, without subscribing. If omitted, the
+                      brokers' setting stays, which is off for a new group.
+                    nullable: true
+                    type: boolean
                 required:
                 - topic
                 type: object

@@ -426,8 +426,9 @@ impl<'a> Group<'a> {
         // A retry or a dead letter keeps the names and offsets of its original, by which clients recognise it.
         let may_dispatch = (found.has_dispatch || found.lite.is_some()) && dispatches(&topic);
         found.has_dispatch &= may_dispatch;
-        let is_forged = found.has_origin && origin::is_forged(self.shared, call, &topic, text)?;
-        self.write_text(text, &found, is_forged);
+        let mut text = Cow::Borrowed(text);
+        let is_forged = found.has_origin && origin::is_forged(self.shared, call, &topic, &mut text)?;
+        self.write_text(&text, &found, is_forged);
         if may_dispatch {
             reserved += self.write_dispatch(call, &found, target)?;
         }

@@ -177,3 +177,23 @@ async fn a_group_that_is_deleted_with_its_offsets_leaves_no_request_mode_to_pay_
         assert_eq!(broker.shared().tables.modes().len(), left);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_message_returned_in_a_namespace_is_stored_with_the_origin_that_was_checked() {
+    let broker = Secured::start("").await;
+    let app = broker.user("app", &["Topic:dev%T=All", "Group:dev%G=All"]).await;
+    for topic in ["dev%T", "dev%Secret", "%DLQ%dev%G"] {
+        broker.topic(topic, 1).await;
+    }
+    broker.group("dev%G").await;
+    let forged = send("%DLQ%dev%G").with_ext("i", "RETRY_TOPIC\u{1}Secret");
+    refused(&broker.call_as(&app, forged).await, 16, "Topic:dev%Secret");
+    let prefixed = send("%DLQ%dev%G");
+    let beside = send("%DLQ%G").with_ext("ns", "dev").with_ext("nsd", "true");
+    for letter in [prefixed, beside] {
+        ok(broker.call_as(&app, letter.with_ext("i", "RETRY_TOPIC\u{1}T")).await);
+    }
+    let stored = ok(broker.call(pull("G", "%DLQ%dev%G")).await);
+    let text = String::from_utf8_lossy(&stored.body);
+    assert_eq!(text.matches("RETRY_TOPIC\u{1}dev%T").count(), 2, "{text}");
+}

@@ -106,6 +106,12 @@ impl Account {
             return within(limit, pools.map(|it| bytes(it.0)), more.1);
         }
         let limit = ("sessionStateBytesMax", settings.session_bytes_max.get());
+        // Reads and requests have a reserve, or a limit that is lowered too far would refuse even its own correction.
+        let [own, all] = both.map(|it| it[kind as usize].bytes.load(Relaxed));
+        let reserve = (limit.1 / 8 - (all - own)) * share / 100;
+        if matches!(kind, Kept::Read | Kept::Request) && own + (more.1 as i64) <= reserve {
+            return Ok(());
+        }
         within(limit, pools.map(|it| bytes(it.1)), more.1)
     }
 

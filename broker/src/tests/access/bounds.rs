@@ -231,3 +231,21 @@ async fn a_lite_group_without_room_for_offsets_is_told_so_and_later_gets_the_res
         .await);
     broker.passes_later(&user, pop).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bound_lowered_far_below_its_use_lets_others_read_and_can_be_raised_again() {
+    let broker = Secured::start("").await;
+    let (first, second) = (broker.user("a", ALL).await, broker.user("b", ALL).await);
+    ok(broker.call(send("T")).await);
+    broker.topic("Wide", 1000).await;
+    broker.group("G").await;
+    for queue in 0..1000 {
+        let mut wide = pop("Wide", 60_000);
+        wide.ext.set("queueId", queue.to_string());
+        broker.call_as(&first, wide).await;
+    }
+    ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, "sessionStateBytesMax=1048576").await);
+    refused(&broker.call_as(&first, pop("T", 60_000)).await, 2, "sessionStateBytesMax");
+    ok(broker.call_as(&second, pull("G", "T")).await);
+    ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, "sessionStateBytesMax=104857600").await);
+}

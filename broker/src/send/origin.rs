@@ -42,7 +42,12 @@ fn in_namespace_of(target: &str, claim: &str) -> Option<String> {
     Some(format!("{namespace}%{claim}"))
 }
 
-fn check(shared: &Shared, call: &Call<'_>, target: &str, text: &mut Cow<'_, [u8]>) -> Result<(), Failure> {
+fn check(
+    shared: &Shared,
+    call: &Call<'_>,
+    target: &str,
+    text: &mut Cow<'_, [u8]>,
+) -> Result<(), Failure> {
     let sent = text.clone();
     shared.authorize(call, |on| {
         for property in CLAIMS {

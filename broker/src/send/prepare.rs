@@ -427,7 +427,8 @@ impl<'a> Group<'a> {
         let may_dispatch = (found.has_dispatch || found.lite.is_some()) && dispatches(&topic);
         found.has_dispatch &= may_dispatch;
         let mut text = Cow::Borrowed(text);
-        let is_forged = found.has_origin && origin::is_forged(self.shared, call, &topic, &mut text)?;
+        let is_forged =
+            found.has_origin && origin::is_forged(self.shared, call, &topic, &mut text)?;
         self.write_text(&text, &found, is_forged);
         if may_dispatch {
             reserved += self.write_dispatch(call, &found, target)?;

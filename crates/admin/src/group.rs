@@ -98,6 +98,16 @@ impl AdminClient {
             .await
     }
 
+    /// The settings of a group on each broker of `scope`. Rights on this group are enough.
+    pub async fn find_group(
+        &self,
+        group: &GroupName,
+        scope: &Scope,
+    ) -> Result<Answers<Option<SubscriptionGroupConfig>>, TargetError> {
+        let work = |addr: String| async move { self.find_group_at(&addr, group).await };
+        self.ask_scope(scope, work).await
+    }
+
     /// Whether each broker of `scope` has a group. A user who may not list all groups needs rights on this one only.
     pub async fn has_group(
         &self,
@@ -108,25 +118,36 @@ impl AdminClient {
         self.ask_scope(scope, work).await
     }
 
-    /// The list comes first, because a Java broker creates a group that is asked for by name.
     pub(crate) async fn has_group_at(
         &self,
         addr: &str,
         group: &GroupName,
     ) -> Result<bool, AskError> {
+        Ok(self.find_group_at(addr, group).await?.is_some())
+    }
+
+    /// The list comes first, because a Java broker creates a group that is asked for by name.
+    async fn find_group_at(
+        &self,
+        addr: &str,
+        group: &GroupName,
+    ) -> Result<Option<SubscriptionGroupConfig>, AskError> {
         match self.groups_at(addr).await {
             Err(error) if error.code() == Some(response_code::NO_PERMISSION) => {}
-            listed => return Ok(listed?.contains_key(group.as_str())),
+            listed => return Ok(listed?.remove(group.as_str())),
         }
         let header = GroupHeader {
             group: group.as_str().into(),
         };
         let request = request(request_code::GET_SUBSCRIPTIONGROUP_CONFIG, &header);
-        match self.ask(addr, request).await {
+        match self
+            .fetch(addr, request, SubscriptionGroupConfig::from_json)
+            .await
+        {
             Err(error) if error.code() == Some(response_code::SUBSCRIPTION_GROUP_NOT_EXIST) => {
-                Ok(false)
+                Ok(None)
             }
-            found => found.map(|_| true),
+            found => found.map(Some),
         }
     }
 
@@ -138,9 +159,6 @@ impl AdminClient {
     }
 
     /// Creates a group on every broker of `scope`, or changes it where it is (codes 201 and 200).
-    ///
-    /// The table is asked for instead of the one group (352), for that question creates the group
-    /// on brokers that make groups by themselves.
     pub async fn put_group(
         &self,
         group: &GroupName,
@@ -157,7 +175,7 @@ impl AdminClient {
         group: &GroupName,
         change: &GroupChange,
     ) -> Result<GroupOutcome, AskError> {
-        let before = self.groups_at(addr).await?.remove(group.as_str());
+        let before = self.find_group_at(addr, group).await?;
         let is_new = before.is_none();
         let before = before.unwrap_or_else(|| SubscriptionGroupConfig::named(group.as_str()));
         let after = change.apply(before.clone());

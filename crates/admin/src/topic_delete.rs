@@ -3,9 +3,11 @@
 //! **Invariant:** a route is taken away only when every broker has let go of the topic. A broker
 //! that keeps it would bring the route back with its next registration.
 
+use std::time::Duration;
+
 use rmq_protocol::{
     header::{DELETED_EVERYWHERE_AT, DeleteTopicFromNameServer, KvKey, TopicHeader},
-    remoting::{Command, request_code},
+    remoting::{Command, request_code, response_code},
 };
 use rmq_types::{Clock as _, ClusterName, SystemClock, TopicName, light::is_light};
 
@@ -123,6 +125,21 @@ impl AdminClient {
         self.tell(addr, reach.mark(delete)).await
     }
 
+    /// Only administrators may remove a route, but it also goes when the brokers register without the topic.
+    async fn loses_route(&self, addr: &str, topic: &TopicName) -> bool {
+        let header = TopicHeader {
+            topic: topic.as_str().into(),
+        };
+        for _ in 0..30 {
+            let question = request(request_code::GET_ROUTEINFO_BY_TOPIC, &header);
+            if let Err(error) = self.tell(addr, question).await {
+                return error.code() == Some(response_code::TOPIC_NOT_EXIST);
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        false
+    }
+
     pub(crate) async fn delete_topic_at(
         &self,
         topic: &TopicName,
@@ -143,7 +160,15 @@ impl AdminClient {
             cluster_name: cluster.map(|name| name.as_str().into()),
         };
         let delete = request(request_code::DELETE_TOPIC_IN_NAMESRV, &header);
-        let name_servers = self.ask_every_name_server(&delete).await;
+        let mut name_servers = self.ask_every_name_server(&delete).await;
+        for answer in &mut name_servers {
+            let code = answer.outcome.as_ref().err().and_then(AskError::code);
+            if code == Some(response_code::NO_PERMISSION)
+                && self.loses_route(&answer.addr, topic).await
+            {
+                answer.outcome = Ok(());
+            }
+        }
         let order = KvKey {
             namespace: ORDER_NAMESPACE.into(),
             key: topic.as_str().into(),

@@ -244,8 +244,16 @@ async fn a_bound_lowered_far_below_its_use_lets_others_read_and_can_be_raised_ag
         wide.ext.set("queueId", queue.to_string());
         broker.call_as(&first, wide).await;
     }
-    ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, "sessionStateBytesMax=1048576").await);
-    refused(&broker.call_as(&first, pop("T", 60_000)).await, 2, "sessionStateBytesMax");
+    ok(broker
+        .ask_body(code::UPDATE_BROKER_CONFIG, "sessionStateBytesMax=1048576")
+        .await);
+    refused(
+        &broker.call_as(&first, pop("T", 60_000)).await,
+        2,
+        "sessionStateBytesMax",
+    );
     ok(broker.call_as(&second, pull("G", "T")).await);
-    ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, "sessionStateBytesMax=104857600").await);
+    ok(broker
+        .ask_body(code::UPDATE_BROKER_CONFIG, "sessionStateBytesMax=104857600")
+        .await);
 }

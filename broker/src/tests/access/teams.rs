@@ -181,7 +181,9 @@ async fn a_group_that_is_deleted_with_its_offsets_leaves_no_request_mode_to_pay_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_message_returned_in_a_namespace_is_stored_with_the_origin_that_was_checked() {
     let broker = Secured::start("").await;
-    let app = broker.user("app", &["Topic:dev%T=All", "Group:dev%G=All"]).await;
+    let app = broker
+        .user("app", &["Topic:dev%T=All", "Group:dev%G=All"])
+        .await;
     for topic in ["dev%T", "dev%Secret", "%DLQ%dev%G"] {
         broker.topic(topic, 1).await;
     }
@@ -191,7 +193,9 @@ async fn a_message_returned_in_a_namespace_is_stored_with_the_origin_that_was_ch
     let prefixed = send("%DLQ%dev%G");
     let beside = send("%DLQ%G").with_ext("ns", "dev").with_ext("nsd", "true");
     for letter in [prefixed, beside] {
-        ok(broker.call_as(&app, letter.with_ext("i", "RETRY_TOPIC\u{1}T")).await);
+        ok(broker
+            .call_as(&app, letter.with_ext("i", "RETRY_TOPIC\u{1}T"))
+            .await);
     }
     let stored = ok(broker.call(pull("G", "%DLQ%dev%G")).await);
     let text = String::from_utf8_lossy(&stored.body);

@@ -96,6 +96,23 @@ fn assert_refused(outcome: Result<String, String>, reason: &str) {
 }
 
 #[test]
+fn a_team_creates_and_deletes_its_own_without_a_right_on_the_cluster() {
+    let cluster = Secured::start();
+    for line in [
+        "user create billing --password-file one",
+        "acl set billing Group:own Topic:orders --allow All",
+    ] {
+        cluster.root(line).unwrap();
+    }
+    let team = |line: &str| cluster.admin("billing", "one", line);
+    assert!(team("group create own").unwrap().contains("created"));
+    assert!(!team("group create own").unwrap().contains("created"));
+    assert_refused(team("group create other"), "Group:other");
+    team("group delete own").unwrap();
+    team("topic delete orders").unwrap();
+}
+
+#[test]
 fn a_user_is_created_granted_rotated_and_revoked_on_every_group() {
     let cluster = Secured::start();
     cluster

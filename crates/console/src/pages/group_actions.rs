@@ -23,13 +23,10 @@ pub(super) async fn create(cx: Context) -> Result<Plan> {
     let Some(name) = cx.parse::<GroupName>("name")? else {
         return Ok(plan.refuse("the parameter name is required"));
     };
-    let tables = cx.admin().groups(&cx.scope()).await?;
+    let tables = cx.admin().has_group(&name, &cx.scope()).await?;
     Error::unless_any(&tables)?;
     // Where only some brokers have the group, creating it again adds it to the others.
-    if tables
-        .successes()
-        .all(|(_, groups)| groups.contains_key(name.as_str()))
-    {
+    if tables.successes().all(|(_, exists)| *exists) {
         return Err(Error::invalid(format!(
             "consumer group {name} already exists"
         )));
@@ -54,11 +51,9 @@ pub(super) async fn edit(cx: Context) -> Result<Plan> {
 }
 
 async fn config(cx: &Context, name: &GroupName) -> Result<Option<SubscriptionGroupConfig>> {
-    let tables = cx.admin().groups(&cx.scope()).await?;
+    let tables = cx.admin().find_group(name, &cx.scope()).await?;
     Error::unless_any(&tables)?;
-    let found = tables
-        .successes()
-        .find_map(|(_, groups)| groups.get(name.as_str()));
+    let found = tables.successes().find_map(|(_, config)| config.as_ref());
     if let (None, Some((_, error))) = (found, tables.failures().next()) {
         return Err(error.into());
     }

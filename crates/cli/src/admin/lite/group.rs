@@ -59,10 +59,11 @@ impl BindingArgs {
         let has_settings = settings != LiteChange::default();
         let change = settings.with_parent(self.lite_parent.as_ref());
         if has_settings && change.parent.is_none() {
-            let tables = admin.groups(scope).await.map_err(advise)?;
-            let is_bound = tables.successes().all(|(_, groups)| {
-                let config = groups.get(group.as_str());
-                config.is_some_and(|it| Binding::of(&it.attributes).is_some())
+            let tables = admin.find_group(group, scope).await.map_err(advise)?;
+            let is_bound = tables.successes().all(|(_, config)| {
+                config
+                    .as_ref()
+                    .is_some_and(|it| Binding::of(&it.attributes).is_some())
             });
             ensure!(
                 is_bound && !change.unbind,

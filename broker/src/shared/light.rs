@@ -108,7 +108,7 @@ impl Shared {
             return Ok(());
         }
         let remark = format!(
-            "this broker holds {max} offsets in light queues, which is its limit; delete unused \
+            "this broker has reached its limit of {max} offsets in light queues; delete unused \
              groups or raise lightOffsetsMax"
         );
         Err(Failure::new(response_code::LMQ_QUOTA_EXCEEDED, remark))

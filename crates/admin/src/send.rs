@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// The producer group that tools use (`MixAll.TOOLS_…`).
-pub(crate) const PRODUCER_GROUP: &str = rmq_types::system::INNER_PRODUCER_GROUP;
+pub(crate) const PRODUCER_GROUP: &str = system::INNER_PRODUCER_GROUP;
 /// How often one message is tried.
 const ATTEMPTS_MAX: usize = 3;
 

@@ -1,11 +1,12 @@
 //! `rmq-e2e compare-quotas`: how exact and how cheap quotas are, and what a busy neighbour costs a paced client.
 //!
-//! **Invariant:** every row has a fresh broker, and its ratios are between runs that take turns on that broker.
+//! **Invariant:** every row has fresh brokers, and its ratios are between runs that take turns.
 
 use super::alone::{Alone, Side};
 use super::row::{Figure, Figures, Row, Series};
 use super::turns::{Priority, Turns, Window, bench, bench_at, beside, fill};
 use super::{Output, catch_up, duration, jit, measure_each, select_from};
+use crate::access::{APPLICATION, ROOT, broker_keys};
 use crate::java::JavaTools;
 use anyhow::Context as _;
 use rmq_protocol::body::{Quota, QuotaEntry, QuotaKind, QuotaLimit, QuotaList};
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 const RATE: &str = "rate against the quota";
 const UNREACHED: &str = "10,000 quotas that are not reached";
+const SIGNED: &str = "signed sends below a quota, against 0.2.0";
 const LIMITED: &str = "beside a flood that has a quota";
 const UNLIMITED: &str = "beside a flood without a quota";
 const DISK: &str = "beside a consumer that catches up from disk";
@@ -40,7 +42,7 @@ const CONNECTION_MIB: f64 = 1.0 / 16.0;
 /// Which rows are measured, and for how long.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Only rows whose names contain one of these: rate reached has without disk memory
+    /// Only rows whose names contain one of these: rate reached signed has without disk memory
     #[arg(long, num_args = 1.., value_delimiter = '|', value_name = "PART")]
     only: Vec<String>,
     /// Runs of each load
@@ -104,11 +106,12 @@ impl Options {
 
 /// Measures the selected rows. Returns whether all of them were measured and met their goals.
 pub fn compare_quotas(options: &Options) -> anyhow::Result<bool> {
-    let all = vec![RATE, UNREACHED, LIMITED, UNLIMITED, DISK, MEMORY];
+    let all = vec![RATE, UNREACHED, SIGNED, LIMITED, UNLIMITED, DISK, MEMORY];
     let names = select_from(all, &options.only)?;
     measure_each(&names, options.output, |name| match name {
         RATE => rates(options),
         UNREACHED => unreached(options),
+        SIGNED => signed(options),
         LIMITED => limited_flood(options),
         UNLIMITED => unlimited_flood(options),
         DISK => {
@@ -210,11 +213,7 @@ fn unreached(options: &Options) -> anyhow::Result<Row> {
         let value = name.starts_with("quotas").then_some(1_000_000_000);
         let each = |number| send_quota(&format!("topic-{number}"), value);
         set_quotas(&broker, (0..10_000).map(each).collect())?;
-        let shape = if name.ends_with("64×1") {
-            "-c64"
-        } else {
-            "-c8 -w32"
-        };
+        let shape = shape_of(name);
         let load = format!("send {shape} --topic=topic-0");
         Ok(bench(&broker.address, &load, turns.window)?.figures())
     })?;
@@ -223,6 +222,51 @@ fn unreached(options: &Options) -> anyhow::Result<Row> {
         row.compare(pair[1], pair[0], &[Figure::MessagesPerSecond.goal(0.95)]);
     }
     Ok(row)
+}
+
+/// An ordinary user sends, while both it and its topic have a quota.
+fn signed(options: &Options) -> anyhow::Result<Row> {
+    const NAMES: [&str; 4] = ["0.2.0, 64×1", "ours, 64×1", "0.2.0, 8×32", "ours, 8×32"];
+    let (folder, user) = (tempfile::tempdir()?, APPLICATION.user);
+    let (keys, password) = (broker_keys(folder.path())?, folder.path().join("password"));
+    std::fs::write(&password, APPLICATION.password)?;
+    let earlier = crate::suite::quota_baseline_binary()?;
+    let mut brokers = Vec::new();
+    for side in [Side::Binary(&earlier), Side::Ours] {
+        let broker = Alone::start_with(side, &keys, ROOT.security())?;
+        APPLICATION.create(&broker.address, "*", "All")?;
+        let (limit, high) = (QuotaLimit::SendMessagesPerSecond, Some(1_000_000_000));
+        set_quotas(
+            &broker,
+            vec![
+                quota(QuotaKind::User, user, limit, high),
+                send_quota("signed", high),
+            ],
+        )?;
+        brokers.push(broker);
+    }
+    let (turns, password) = (options.turns(), password.display());
+    let series = turns.take(&NAMES, |name| {
+        let broker = &brokers[usize::from(name.starts_with("ours"))];
+        let shape = shape_of(name);
+        let load =
+            format!("send {shape} --topic=signed --access-key={user} --secret-key-file={password}");
+        Ok(bench(&broker.address, &load, turns.window)?.figures())
+    })?;
+    let mut row = Row::new(SIGNED, series);
+    for pair in NAMES.chunks(2) {
+        row.compare(pair[1], pair[0], &[Figure::MessagesPerSecond.goal(0.97)]);
+    }
+    Ok(row)
+}
+
+/// The connections and requests in flight that the name of a series ends with.
+fn shape_of(name: &str) -> &'static str {
+    if name.ends_with("64×1") {
+        "-c64"
+    } else {
+        "-c8 -w32"
+    }
 }
 
 /// The paced client in series with these names, each beside a flood of the broker at that address, if there is one.

@@ -27,8 +27,8 @@ pub(crate) mod unnoticed;
 
 pub use archive::retention::{RetentionOptions, compare_retention};
 pub use archive::{ArchiveOptions, compare_archive};
-pub(crate) use durability::baseline_binary;
 pub use durability::{CampaignOptions, CostOptions, compare_cost, run_campaign};
+pub(crate) use durability::{baseline_binary, quota_baseline_binary};
 pub use failover::compare::compare_failover;
 pub(crate) use failover::{Endurance, Said};
 pub(crate) use fixtures::trio::Trio;

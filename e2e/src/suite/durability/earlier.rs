@@ -25,6 +25,11 @@ pub(crate) fn baseline_binary() -> anyhow::Result<PathBuf> {
     binary(FORMAT_2, Profile::Release)
 }
 
+/// The release build that the cost of quotas is compared with: the first that has them.
+pub(crate) fn quota_baseline_binary() -> anyhow::Result<PathBuf> {
+    binary(FORMAT_3, Profile::Release)
+}
+
 /// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1), `E2E_FORMAT_2_BIN` or `E2E_FORMAT_3_BIN` names a ready one.
 pub(in crate::suite) fn binary(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
     let variable = match commit {

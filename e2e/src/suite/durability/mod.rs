@@ -22,7 +22,7 @@ use rig::{Rig, Shape};
 
 pub use campaign::{CampaignOptions, run_campaign};
 pub use cost::{CostOptions, compare_cost};
-pub(crate) use earlier::baseline_binary;
+pub(crate) use earlier::{baseline_binary, quota_baseline_binary};
 
 type Play = fn() -> anyhow::Result<String>;
 

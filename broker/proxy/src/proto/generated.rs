@@ -119,7 +119,9 @@ pub struct SystemProperties {
     pub trace_context: ::core::option::Option<::prost::alloc::string::String>,
     /// A half message is asked about after this time.
     #[prost(message, optional, tag = "19")]
-    pub orphaned_transaction_recovery_duration: ::core::option::Option<::prost_types::Duration>,
+    pub orphaned_transaction_recovery_duration: ::core::option::Option<
+        ::prost_types::Duration,
+    >,
     #[prost(message, optional, tag = "20")]
     pub dead_letter_queue: ::core::option::Option<DeadLetterQueue>,
     #[prost(string, optional, tag = "21")]
@@ -132,8 +134,10 @@ pub struct Message {
     #[prost(message, optional, tag = "1")]
     pub topic: ::core::option::Option<Resource>,
     #[prost(map = "string, string", tag = "2")]
-    pub user_properties:
-        ::std::collections::HashMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub user_properties: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     #[prost(message, optional, tag = "3")]
     pub system_properties: ::core::option::Option<SystemProperties>,
     #[prost(bytes = "bytes", tag = "4")]
@@ -250,8 +254,10 @@ pub struct Settings {
     #[prost(message, optional, tag = "8")]
     pub metric: ::core::option::Option<Metric>,
     #[prost(map = "string, string", tag = "9")]
-    pub client_properties:
-        ::std::collections::HashMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub client_properties: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     #[prost(oneof = "settings::PubSub", tags = "5, 6")]
     pub pub_sub: ::core::option::Option<settings::PubSub>,
 }
@@ -582,7 +588,17 @@ pub struct OffsetOption {
 }
 /// Nested message and enum types in `OffsetOption`.
 pub mod offset_option {
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
     #[repr(i32)]
     pub enum Policy {
         Last = 0,
@@ -805,7 +821,9 @@ impl Code {
             Self::IllegalInvisibleTime => "ILLEGAL_INVISIBLE_TIME",
             Self::IllegalDeliveryTime => "ILLEGAL_DELIVERY_TIME",
             Self::InvalidReceiptHandle => "INVALID_RECEIPT_HANDLE",
-            Self::MessagePropertyConflictWithType => "MESSAGE_PROPERTY_CONFLICT_WITH_TYPE",
+            Self::MessagePropertyConflictWithType => {
+                "MESSAGE_PROPERTY_CONFLICT_WITH_TYPE"
+            }
             Self::UnrecognizedClientType => "UNRECOGNIZED_CLIENT_TYPE",
             Self::MessageCorrupted => "MESSAGE_CORRUPTED",
             Self::ClientIdRequired => "CLIENT_ID_REQUIRED",
@@ -864,7 +882,9 @@ impl Code {
             "ILLEGAL_INVISIBLE_TIME" => Some(Self::IllegalInvisibleTime),
             "ILLEGAL_DELIVERY_TIME" => Some(Self::IllegalDeliveryTime),
             "INVALID_RECEIPT_HANDLE" => Some(Self::InvalidReceiptHandle),
-            "MESSAGE_PROPERTY_CONFLICT_WITH_TYPE" => Some(Self::MessagePropertyConflictWithType),
+            "MESSAGE_PROPERTY_CONFLICT_WITH_TYPE" => {
+                Some(Self::MessagePropertyConflictWithType)
+            }
             "UNRECOGNIZED_CLIENT_TYPE" => Some(Self::UnrecognizedClientType),
             "MESSAGE_CORRUPTED" => Some(Self::MessageCorrupted),
             "CLIENT_ID_REQUIRED" => Some(Self::ClientIdRequired),
@@ -887,7 +907,9 @@ impl Code {
             "PRECONDITION_FAILED" => Some(Self::PreconditionFailed),
             "TOO_MANY_REQUESTS" => Some(Self::TooManyRequests),
             "LITE_TOPIC_QUOTA_EXCEEDED" => Some(Self::LiteTopicQuotaExceeded),
-            "LITE_SUBSCRIPTION_QUOTA_EXCEEDED" => Some(Self::LiteSubscriptionQuotaExceeded),
+            "LITE_SUBSCRIPTION_QUOTA_EXCEEDED" => {
+                Some(Self::LiteSubscriptionQuotaExceeded)
+            }
             "REQUEST_HEADER_FIELDS_TOO_LARGE" => Some(Self::RequestHeaderFieldsTooLarge),
             "MESSAGE_PROPERTIES_TOO_LARGE" => Some(Self::MessagePropertiesTooLarge),
             "INTERNAL_ERROR" => Some(Self::InternalError),
@@ -1334,10 +1356,10 @@ pub mod messaging_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     #[derive(Debug, Clone)]
     pub struct MessagingServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1376,13 +1398,14 @@ pub mod messaging_service_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             MessagingServiceClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -1420,76 +1443,108 @@ pub mod messaging_service_client {
         pub async fn query_route(
             &mut self,
             request: impl tonic::IntoRequest<super::QueryRouteRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueryRouteResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::QueryRouteResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/QueryRoute",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "QueryRoute",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("apache.rocketmq.v2.MessagingService", "QueryRoute"),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn heartbeat(
             &mut self,
             request: impl tonic::IntoRequest<super::HeartbeatRequest>,
-        ) -> std::result::Result<tonic::Response<super::HeartbeatResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::HeartbeatResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/Heartbeat",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "Heartbeat",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("apache.rocketmq.v2.MessagingService", "Heartbeat"),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn send_message(
             &mut self,
             request: impl tonic::IntoRequest<super::SendMessageRequest>,
-        ) -> std::result::Result<tonic::Response<super::SendMessageResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::SendMessageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/SendMessage",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "SendMessage",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("apache.rocketmq.v2.MessagingService", "SendMessage"),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn query_assignment(
             &mut self,
             request: impl tonic::IntoRequest<super::QueryAssignmentRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueryAssignmentResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::QueryAssignmentResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/QueryAssignment",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "QueryAssignment",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "apache.rocketmq.v2.MessagingService",
+                        "QueryAssignment",
+                    ),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Status, messages, time of delivery.
@@ -1500,58 +1555,83 @@ pub mod messaging_service_client {
             tonic::Response<tonic::codec::Streaming<super::ReceiveMessageResponse>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/ReceiveMessage",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "ReceiveMessage",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "apache.rocketmq.v2.MessagingService",
+                        "ReceiveMessage",
+                    ),
+                );
             self.inner.server_streaming(req, path, codec).await
         }
         pub async fn ack_message(
             &mut self,
             request: impl tonic::IntoRequest<super::AckMessageRequest>,
-        ) -> std::result::Result<tonic::Response<super::AckMessageResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::AckMessageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/AckMessage",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "AckMessage",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("apache.rocketmq.v2.MessagingService", "AckMessage"),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn forward_message_to_dead_letter_queue(
             &mut self,
-            request: impl tonic::IntoRequest<super::ForwardMessageToDeadLetterQueueRequest>,
+            request: impl tonic::IntoRequest<
+                super::ForwardMessageToDeadLetterQueueRequest,
+            >,
         ) -> std::result::Result<
             tonic::Response<super::ForwardMessageToDeadLetterQueueResponse>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/ForwardMessageToDeadLetterQueue",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "ForwardMessageToDeadLetterQueue",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "apache.rocketmq.v2.MessagingService",
+                        "ForwardMessageToDeadLetterQueue",
+                    ),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn pull_message(
@@ -1561,93 +1641,133 @@ pub mod messaging_service_client {
             tonic::Response<tonic::codec::Streaming<super::PullMessageResponse>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/PullMessage",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "PullMessage",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("apache.rocketmq.v2.MessagingService", "PullMessage"),
+                );
             self.inner.server_streaming(req, path, codec).await
         }
         pub async fn update_offset(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateOffsetRequest>,
-        ) -> std::result::Result<tonic::Response<super::UpdateOffsetResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::UpdateOffsetResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/UpdateOffset",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "UpdateOffset",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "apache.rocketmq.v2.MessagingService",
+                        "UpdateOffset",
+                    ),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn get_offset(
             &mut self,
             request: impl tonic::IntoRequest<super::GetOffsetRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetOffsetResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::GetOffsetResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/GetOffset",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "GetOffset",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("apache.rocketmq.v2.MessagingService", "GetOffset"),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn query_offset(
             &mut self,
             request: impl tonic::IntoRequest<super::QueryOffsetRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueryOffsetResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::QueryOffsetResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/QueryOffset",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "QueryOffset",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("apache.rocketmq.v2.MessagingService", "QueryOffset"),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn end_transaction(
             &mut self,
             request: impl tonic::IntoRequest<super::EndTransactionRequest>,
-        ) -> std::result::Result<tonic::Response<super::EndTransactionResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::EndTransactionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/EndTransaction",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "EndTransaction",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "apache.rocketmq.v2.MessagingService",
+                        "EndTransaction",
+                    ),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn telemetry(
@@ -1657,18 +1777,23 @@ pub mod messaging_service_client {
             tonic::Response<tonic::codec::Streaming<super::TelemetryCommand>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/Telemetry",
             );
             let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "Telemetry",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("apache.rocketmq.v2.MessagingService", "Telemetry"),
+                );
             self.inner.streaming(req, path, codec).await
         }
         pub async fn notify_client_termination(
@@ -1678,18 +1803,26 @@ pub mod messaging_service_client {
             tonic::Response<super::NotifyClientTerminationResponse>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/NotifyClientTermination",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "NotifyClientTermination",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "apache.rocketmq.v2.MessagingService",
+                        "NotifyClientTermination",
+                    ),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn change_invisible_duration(
@@ -1699,56 +1832,84 @@ pub mod messaging_service_client {
             tonic::Response<super::ChangeInvisibleDurationResponse>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/ChangeInvisibleDuration",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "ChangeInvisibleDuration",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "apache.rocketmq.v2.MessagingService",
+                        "ChangeInvisibleDuration",
+                    ),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn recall_message(
             &mut self,
             request: impl tonic::IntoRequest<super::RecallMessageRequest>,
-        ) -> std::result::Result<tonic::Response<super::RecallMessageResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::RecallMessageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/RecallMessage",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "RecallMessage",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "apache.rocketmq.v2.MessagingService",
+                        "RecallMessage",
+                    ),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn sync_lite_subscription(
             &mut self,
             request: impl tonic::IntoRequest<super::SyncLiteSubscriptionRequest>,
-        ) -> std::result::Result<tonic::Response<super::SyncLiteSubscriptionResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::SyncLiteSubscriptionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::proto::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/apache.rocketmq.v2.MessagingService/SyncLiteSubscription",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "apache.rocketmq.v2.MessagingService",
-                "SyncLiteSubscription",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "apache.rocketmq.v2.MessagingService",
+                        "SyncLiteSubscription",
+                    ),
+                );
             self.inner.unary(req, path, codec).await
         }
     }
@@ -1760,7 +1921,7 @@ pub mod messaging_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with MessagingServiceServer.
@@ -1769,33 +1930,52 @@ pub mod messaging_service_server {
         async fn query_route(
             &self,
             request: tonic::Request<super::QueryRouteRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueryRouteResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::QueryRouteResponse>,
+            tonic::Status,
+        >;
         async fn heartbeat(
             &self,
             request: tonic::Request<super::HeartbeatRequest>,
-        ) -> std::result::Result<tonic::Response<super::HeartbeatResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::HeartbeatResponse>,
+            tonic::Status,
+        >;
         async fn send_message(
             &self,
             request: tonic::Request<super::SendMessageRequest>,
-        ) -> std::result::Result<tonic::Response<super::SendMessageResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::SendMessageResponse>,
+            tonic::Status,
+        >;
         async fn query_assignment(
             &self,
             request: tonic::Request<super::QueryAssignmentRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueryAssignmentResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::QueryAssignmentResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the ReceiveMessage method.
         type ReceiveMessageStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ReceiveMessageResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Status, messages, time of delivery.
         async fn receive_message(
             &self,
             request: tonic::Request<super::ReceiveMessageRequest>,
-        ) -> std::result::Result<tonic::Response<Self::ReceiveMessageStream>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<Self::ReceiveMessageStream>,
+            tonic::Status,
+        >;
         async fn ack_message(
             &self,
             request: tonic::Request<super::AckMessageRequest>,
-        ) -> std::result::Result<tonic::Response<super::AckMessageResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::AckMessageResponse>,
+            tonic::Status,
+        >;
         async fn forward_message_to_dead_letter_queue(
             &self,
             request: tonic::Request<super::ForwardMessageToDeadLetterQueueRequest>,
@@ -1806,32 +1986,49 @@ pub mod messaging_service_server {
         /// Server streaming response type for the PullMessage method.
         type PullMessageStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::PullMessageResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         async fn pull_message(
             &self,
             request: tonic::Request<super::PullMessageRequest>,
-        ) -> std::result::Result<tonic::Response<Self::PullMessageStream>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<Self::PullMessageStream>,
+            tonic::Status,
+        >;
         async fn update_offset(
             &self,
             request: tonic::Request<super::UpdateOffsetRequest>,
-        ) -> std::result::Result<tonic::Response<super::UpdateOffsetResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::UpdateOffsetResponse>,
+            tonic::Status,
+        >;
         async fn get_offset(
             &self,
             request: tonic::Request<super::GetOffsetRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetOffsetResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::GetOffsetResponse>,
+            tonic::Status,
+        >;
         async fn query_offset(
             &self,
             request: tonic::Request<super::QueryOffsetRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueryOffsetResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::QueryOffsetResponse>,
+            tonic::Status,
+        >;
         async fn end_transaction(
             &self,
             request: tonic::Request<super::EndTransactionRequest>,
-        ) -> std::result::Result<tonic::Response<super::EndTransactionResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::EndTransactionResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the Telemetry method.
         type TelemetryStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::TelemetryCommand, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         async fn telemetry(
             &self,
@@ -1854,11 +2051,17 @@ pub mod messaging_service_server {
         async fn recall_message(
             &self,
             request: tonic::Request<super::RecallMessageRequest>,
-        ) -> std::result::Result<tonic::Response<super::RecallMessageResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RecallMessageResponse>,
+            tonic::Status,
+        >;
         async fn sync_lite_subscription(
             &self,
             request: tonic::Request<super::SyncLiteSubscriptionRequest>,
-        ) -> std::result::Result<tonic::Response<super::SyncLiteSubscriptionResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::SyncLiteSubscriptionResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct MessagingServiceServer<T> {
@@ -1881,7 +2084,10 @@ pub mod messaging_service_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -1936,11 +2142,15 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/QueryRoute" => {
                     #[allow(non_camel_case_types)]
                     struct QueryRouteSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService> tonic::server::UnaryService<super::QueryRouteRequest>
-                        for QueryRouteSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::QueryRouteRequest>
+                    for QueryRouteSvc<T> {
                         type Response = super::QueryRouteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::QueryRouteRequest>,
@@ -1977,9 +2187,15 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/Heartbeat" => {
                     #[allow(non_camel_case_types)]
                     struct HeartbeatSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService> tonic::server::UnaryService<super::HeartbeatRequest> for HeartbeatSvc<T> {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::HeartbeatRequest>
+                    for HeartbeatSvc<T> {
                         type Response = super::HeartbeatResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::HeartbeatRequest>,
@@ -2016,11 +2232,15 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/SendMessage" => {
                     #[allow(non_camel_case_types)]
                     struct SendMessageSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService> tonic::server::UnaryService<super::SendMessageRequest>
-                        for SendMessageSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::SendMessageRequest>
+                    for SendMessageSvc<T> {
                         type Response = super::SendMessageResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SendMessageRequest>,
@@ -2057,19 +2277,23 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/QueryAssignment" => {
                     #[allow(non_camel_case_types)]
                     struct QueryAssignmentSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::UnaryService<super::QueryAssignmentRequest>
-                        for QueryAssignmentSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::QueryAssignmentRequest>
+                    for QueryAssignmentSvc<T> {
                         type Response = super::QueryAssignmentResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::QueryAssignmentRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as MessagingService>::query_assignment(&inner, request).await
+                                <T as MessagingService>::query_assignment(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -2099,21 +2323,24 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/ReceiveMessage" => {
                     #[allow(non_camel_case_types)]
                     struct ReceiveMessageSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::ServerStreamingService<super::ReceiveMessageRequest>
-                        for ReceiveMessageSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::ServerStreamingService<super::ReceiveMessageRequest>
+                    for ReceiveMessageSvc<T> {
                         type Response = super::ReceiveMessageResponse;
                         type ResponseStream = T::ReceiveMessageStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ReceiveMessageRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as MessagingService>::receive_message(&inner, request).await
+                                <T as MessagingService>::receive_message(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -2143,11 +2370,15 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/AckMessage" => {
                     #[allow(non_camel_case_types)]
                     struct AckMessageSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService> tonic::server::UnaryService<super::AckMessageRequest>
-                        for AckMessageSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::AckMessageRequest>
+                    for AckMessageSvc<T> {
                         type Response = super::AckMessageResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::AckMessageRequest>,
@@ -2183,23 +2414,32 @@ pub mod messaging_service_server {
                 }
                 "/apache.rocketmq.v2.MessagingService/ForwardMessageToDeadLetterQueue" => {
                     #[allow(non_camel_case_types)]
-                    struct ForwardMessageToDeadLetterQueueSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::UnaryService<super::ForwardMessageToDeadLetterQueueRequest>
-                        for ForwardMessageToDeadLetterQueueSvc<T>
-                    {
+                    struct ForwardMessageToDeadLetterQueueSvc<T: MessagingService>(
+                        pub Arc<T>,
+                    );
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<
+                        super::ForwardMessageToDeadLetterQueueRequest,
+                    > for ForwardMessageToDeadLetterQueueSvc<T> {
                         type Response = super::ForwardMessageToDeadLetterQueueResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::ForwardMessageToDeadLetterQueueRequest>,
+                            request: tonic::Request<
+                                super::ForwardMessageToDeadLetterQueueRequest,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
                                 <T as MessagingService>::forward_message_to_dead_letter_queue(
-                                    &inner, request,
-                                )
-                                .await
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -2229,14 +2469,16 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/PullMessage" => {
                     #[allow(non_camel_case_types)]
                     struct PullMessageSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::ServerStreamingService<super::PullMessageRequest>
-                        for PullMessageSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::ServerStreamingService<super::PullMessageRequest>
+                    for PullMessageSvc<T> {
                         type Response = super::PullMessageResponse;
                         type ResponseStream = T::PullMessageStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PullMessageRequest>,
@@ -2273,19 +2515,23 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/UpdateOffset" => {
                     #[allow(non_camel_case_types)]
                     struct UpdateOffsetSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::UnaryService<super::UpdateOffsetRequest>
-                        for UpdateOffsetSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::UpdateOffsetRequest>
+                    for UpdateOffsetSvc<T> {
                         type Response = super::UpdateOffsetResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::UpdateOffsetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as MessagingService>::update_offset(&inner, request).await
+                                <T as MessagingService>::update_offset(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -2315,9 +2561,15 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/GetOffset" => {
                     #[allow(non_camel_case_types)]
                     struct GetOffsetSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService> tonic::server::UnaryService<super::GetOffsetRequest> for GetOffsetSvc<T> {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::GetOffsetRequest>
+                    for GetOffsetSvc<T> {
                         type Response = super::GetOffsetResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetOffsetRequest>,
@@ -2354,11 +2606,15 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/QueryOffset" => {
                     #[allow(non_camel_case_types)]
                     struct QueryOffsetSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService> tonic::server::UnaryService<super::QueryOffsetRequest>
-                        for QueryOffsetSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::QueryOffsetRequest>
+                    for QueryOffsetSvc<T> {
                         type Response = super::QueryOffsetResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::QueryOffsetRequest>,
@@ -2395,19 +2651,23 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/EndTransaction" => {
                     #[allow(non_camel_case_types)]
                     struct EndTransactionSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::UnaryService<super::EndTransactionRequest>
-                        for EndTransactionSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::EndTransactionRequest>
+                    for EndTransactionSvc<T> {
                         type Response = super::EndTransactionResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::EndTransactionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as MessagingService>::end_transaction(&inner, request).await
+                                <T as MessagingService>::end_transaction(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -2437,17 +2697,21 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/Telemetry" => {
                     #[allow(non_camel_case_types)]
                     struct TelemetrySvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::StreamingService<super::TelemetryCommand>
-                        for TelemetrySvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::StreamingService<super::TelemetryCommand>
+                    for TelemetrySvc<T> {
                         type Response = super::TelemetryCommand;
                         type ResponseStream = T::TelemetryStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::TelemetryCommand>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::TelemetryCommand>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
@@ -2481,19 +2745,27 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/NotifyClientTermination" => {
                     #[allow(non_camel_case_types)]
                     struct NotifyClientTerminationSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::UnaryService<super::NotifyClientTerminationRequest>
-                        for NotifyClientTerminationSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::NotifyClientTerminationRequest>
+                    for NotifyClientTerminationSvc<T> {
                         type Response = super::NotifyClientTerminationResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::NotifyClientTerminationRequest>,
+                            request: tonic::Request<
+                                super::NotifyClientTerminationRequest,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as MessagingService>::notify_client_termination(&inner, request)
+                                <T as MessagingService>::notify_client_termination(
+                                        &inner,
+                                        request,
+                                    )
                                     .await
                             };
                             Box::pin(fut)
@@ -2524,19 +2796,27 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/ChangeInvisibleDuration" => {
                     #[allow(non_camel_case_types)]
                     struct ChangeInvisibleDurationSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::UnaryService<super::ChangeInvisibleDurationRequest>
-                        for ChangeInvisibleDurationSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::ChangeInvisibleDurationRequest>
+                    for ChangeInvisibleDurationSvc<T> {
                         type Response = super::ChangeInvisibleDurationResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::ChangeInvisibleDurationRequest>,
+                            request: tonic::Request<
+                                super::ChangeInvisibleDurationRequest,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as MessagingService>::change_invisible_duration(&inner, request)
+                                <T as MessagingService>::change_invisible_duration(
+                                        &inner,
+                                        request,
+                                    )
                                     .await
                             };
                             Box::pin(fut)
@@ -2567,19 +2847,23 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/RecallMessage" => {
                     #[allow(non_camel_case_types)]
                     struct RecallMessageSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::UnaryService<super::RecallMessageRequest>
-                        for RecallMessageSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::RecallMessageRequest>
+                    for RecallMessageSvc<T> {
                         type Response = super::RecallMessageResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RecallMessageRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as MessagingService>::recall_message(&inner, request).await
+                                <T as MessagingService>::recall_message(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -2609,19 +2893,25 @@ pub mod messaging_service_server {
                 "/apache.rocketmq.v2.MessagingService/SyncLiteSubscription" => {
                     #[allow(non_camel_case_types)]
                     struct SyncLiteSubscriptionSvc<T: MessagingService>(pub Arc<T>);
-                    impl<T: MessagingService>
-                        tonic::server::UnaryService<super::SyncLiteSubscriptionRequest>
-                        for SyncLiteSubscriptionSvc<T>
-                    {
+                    impl<
+                        T: MessagingService,
+                    > tonic::server::UnaryService<super::SyncLiteSubscriptionRequest>
+                    for SyncLiteSubscriptionSvc<T> {
                         type Response = super::SyncLiteSubscriptionResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SyncLiteSubscriptionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as MessagingService>::sync_lite_subscription(&inner, request)
+                                <T as MessagingService>::sync_lite_subscription(
+                                        &inner,
+                                        request,
+                                    )
                                     .await
                             };
                             Box::pin(fut)
@@ -2649,19 +2939,25 @@ pub mod messaging_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(
-                        http::header::CONTENT_TYPE,
-                        tonic::metadata::GRPC_CONTENT_TYPE,
-                    );
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }

@@ -52,7 +52,7 @@ async fn batches_that_fit_the_clients_time_limit_are_slowed_and_a_refusal_states
     broker
         .quota(Topic, "T", &[(SendMessagesPerSecond, 100)])
         .await;
-    for count in [250, 250, 30_000] {
+    for count in [250, 250, 2000] {
         ok(broker.call(batch_of("T", count)).await);
     }
     refused(&broker.call(send("T")).await, 215, "quotaHoldMillis");

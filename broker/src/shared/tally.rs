@@ -17,7 +17,7 @@ use super::{QueueCursor, Shared};
 
 /// Bytes of records that one list reads to learn their topics.
 const READ_BYTES_MAX: usize = 256 << 20;
-/// What a record costs beyond its body, which bounds their number.
+/// What a record costs beyond its body and properties, which bounds their number.
 const RECORD_BYTES: usize = 2048;
 const ALL_QUEUES: Range<u32> = 0..u32::MAX;
 
@@ -88,7 +88,7 @@ impl<'a> Tally<'a> {
                 if offset >= offsets.end || self.read_bytes >= READ_BYTES_MAX {
                     return ControlFlow::Break(());
                 }
-                self.read_bytes += RECORD_BYTES + record.body.len();
+                self.read_bytes += RECORD_BYTES + record.body.len() + record.properties.len();
                 visit(self, record);
                 ControlFlow::Continue(())
             });

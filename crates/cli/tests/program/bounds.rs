@@ -7,7 +7,7 @@ use rmq_auth::Credentials;
 use rmq_net::{Client, ClientSecurity};
 use rmq_protocol::{
     body::{Quota, QuotaEntry, QuotaKind, QuotaList},
-    header::SET_QUOTAS,
+    header::{GET_HOLDINGS, SET_QUOTAS},
     remoting::{Command, request_code as code},
 };
 use rmq_requests::{Kept, NAMES, Names, index, keeps};
@@ -177,15 +177,18 @@ impl User {
     /// Repeats every request of the table, and returns the rows that met the limit.
     async fn walk(&self, round: usize) -> BTreeSet<&'static str> {
         let mut refused = BTreeSet::new();
-        for (request, row) in rows() {
+        // The charged ones come first, because the user's locks are credited after a minute.
+        let (charged, others): (Vec<_>, Vec<_>) = rows().partition(|it| is_charged(it.0));
+        for (request, row) in [charged, others].concat() {
             for repetition in 0..3 {
                 let subjects = Subject::all(round * 100_000 + row * 100 + repetition);
-                // What the other rows use must stay.
-                let subjects = &subjects[if NAMES[row].starts_with("DELETE") {
-                    4..5
-                } else {
-                    0..7
-                }];
+                // What the other rows use must stay. Listing what `T` holds takes seconds, and is done once below.
+                let subjects =
+                    &subjects[if NAMES[row].starts_with("DELETE") || request == GET_HOLDINGS {
+                        4..5
+                    } else {
+                        0..7
+                    }];
                 if self
                     .is_refused(subjects.iter().map(|it| it.request(request, &[])))
                     .await
@@ -196,6 +199,10 @@ impl User {
         }
         refused
     }
+}
+
+fn is_charged(request: i32) -> bool {
+    keeps(request).iter().any(|it| Kept::CHARGED.contains(it))
 }
 
 fn rows() -> impl Iterator<Item = (i32, usize)> {
@@ -329,12 +336,16 @@ async fn a_user_who_repeats_every_request_with_new_names_is_refused_by_name_and_
         code::CHANGE_MESSAGE_INVISIBLETIME,
         code::TRIGGER_LITE_DISPATCH,
     ];
-    let is_charged = |request| keeps(request).iter().any(|it| Kept::CHARGED.contains(it));
     let charged = rows().filter(|it| is_charged(it.0) && !followers.contains(&it.0));
     assert_eq!(
         &refused ^ &charged.map(|it| NAMES[it.1]).collect(),
         BTreeSet::new()
     );
+
+    let held = greedy
+        .call(Command::request(GET_HOLDINGS).with_ext("topic", "T"))
+        .await;
+    assert!(String::from_utf8_lossy(&held.body).contains("too many to read"));
 
     let own = Subject::new("Own", "Own", "*");
     for request in [

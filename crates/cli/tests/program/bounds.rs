@@ -370,7 +370,7 @@ async fn a_user_who_repeats_every_request_with_new_names_is_refused_by_name_and_
         .ok(Subject::new("T", "G", "").request(code::SEND_MESSAGE_V2, &[]))
         .await;
 
-    let (_, page) = get(ready["http"].as_str().unwrap(), "/metrics").unwrap();
+    let (_, page) = get(ready["health"].as_str().unwrap(), "/metrics").unwrap();
     let mut refusals = page
         .lines()
         .filter(|it| it.starts_with("rocketmq_state_refused_total") && !it.ends_with(" 0"));

@@ -93,6 +93,7 @@ impl Census {
                         visit(&["ban", topic, &group], SETTING_BYTES);
                     }
                 }
+                self.shared.count_statistics(visit);
                 tables.history().count_filters(visit);
             }
             Kept::LightQueue => {

@@ -9,7 +9,7 @@ pub enum Kept {
     Group,
     /// The offsets, history and statistics of a group in a topic.
     Offset,
-    /// A group's request mode, ban from a topic, or last filters.
+    /// A group's request mode, ban from a topic, last filters, or statistics of send-backs and pulled lite topics.
     Setting,
     LightQueue,
     LightOffset,

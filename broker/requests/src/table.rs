@@ -45,9 +45,9 @@ macro_rules! read_rows { ($reader:ident) => { $reader! {
     code::UNLOCK_BATCH_MQ => Quick(shared, queue_lock::unlock_batch), Progress, LOCK, Progress, Queues, [Log], [Body];
 
     // Pull consumers.
-    code::PULL_MESSAGE => Poll(pulls, pull::serve), Any, PULL, Pull, Waiting("suspendTimeoutMillis"), [Read, Group, Offset, LightOffset], [];
-    code::LITE_PULL_MESSAGE => Poll(pulls, pull::serve), Any, PULL, Pull, Waiting("suspendTimeoutMillis"), [Read, Group, Offset, LightOffset], [];
-    code::CONSUMER_SEND_MSG_BACK => Slow(sends, send_back::send_back), Master, SEND_BACK, Message, NamedIn("bname", "originTopic"), [Log, Topic, Offset], [Stored];
+    code::PULL_MESSAGE => Poll(pulls, pull::serve), Any, PULL, Pull, Waiting("suspendTimeoutMillis"), [Read, Group, Offset, Setting, LightOffset], [];
+    code::LITE_PULL_MESSAGE => Poll(pulls, pull::serve), Any, PULL, Pull, Waiting("suspendTimeoutMillis"), [Read, Group, Offset, Setting, LightOffset], [];
+    code::CONSUMER_SEND_MSG_BACK => Slow(sends, send_back::send_back), Master, SEND_BACK, Message, NamedIn("bname", "originTopic"), [Log, Topic, Offset, Setting], [Stored];
     code::QUERY_CONSUMER_OFFSET => Quick(shared, offset::query), Log, OFFSET_GET, GroupQuery, Named, [], [];
     code::UPDATE_CONSUMER_OFFSET => Parking(shared, offset::update), Progress, OFFSET_COMMIT, Progress, Named, [Offset, LightOffset], [];
     code::GET_MAX_OFFSET => Quick(shared, offset::max), Log, TOPIC_GET, LogQuery, Named, [], [];

@@ -65,6 +65,15 @@ fn put(shared: &Shared, call: &Call<'_>, groups: Vec<SubscriptionGroupConfig>) -
         let sizes = names.iter().zip(groups.iter().map(group_bytes));
         let grown = sizes.filter(|it| size_of(it.0.as_str()) < Some(it.1));
         shared.charge(call, Kept::Group, grown.map(|it| (key(&[it.0]), it.1)))?;
+        for new in &groups {
+            // A group would otherwise keep statistics for every parent that it was ever bound to.
+            if let Some(old) = shared.tables.groups().get(new.group_name.as_str())
+                && let Some(was) = Binding::of(&old.attributes)
+                && Binding::of(&new.attributes).is_none_or(|it| it.parent != was.parent)
+            {
+                shared.stats.forget(&new.group_name);
+            }
+        }
         shared.tables.groups().put(groups, shared.now())?;
         Ok(success())
     })

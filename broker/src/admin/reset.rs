@@ -35,7 +35,6 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let (topic, group) = (header.topic.as_ref(), header.group.as_ref());
     let config = shared.tables.topic(topic)?;
     shared.tables.check_reader(topic, group)?;
-    shared.admit_offset(call, &config, group, header.queue_id)?;
     // Lite consumers never read the parent's own queues, so such a reset would succeed and change nothing.
     if let Some(reader) = shared.tables.groups().get(group)
         && Binding::of(&reader.attributes).is_some_and(|it| it.parent == topic)
@@ -51,6 +50,7 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
             header.queue_id
         )));
     }
+    shared.admit_offset(call, &config, group, header.queue_id)?;
     let targets: BTreeMap<i32, i64> = if header.queue_id < 0 {
         shared.ask_queues(|queues| {
             let of = |id| (id, offset_at(queues, topic, id, header.timestamp));

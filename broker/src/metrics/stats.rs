@@ -291,6 +291,10 @@ impl Stats {
         find_or_make(self.family(stat), key)
     }
 
+    pub(crate) fn contains(&self, stat: Stat, key: &str) -> bool {
+        self.family(stat).read().contains_key(key)
+    }
+
     /// What a topic takes in. Who stores many messages keeps it for them all.
     #[must_use]
     pub(crate) fn topic(&self, topic: &str) -> Arc<TopicTraffic> {

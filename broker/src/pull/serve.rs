@@ -21,7 +21,7 @@ use super::{HeldPull, Pulls, archived, hold::Waiter, throttle};
 use crate::{
     config::Settings,
     metadata::PERM_READ,
-    metrics::Stats,
+    metrics::{Stat, Stats},
     shared::{
         Call, Failure, Filter, Shared, commit::answered, ledger::Charge, light, limits::Reading,
         namespace, session::Found, write_failure,
@@ -164,7 +164,7 @@ fn answer(
     if waits && hold(pulls, settings, call, admitted, masterless) {
         return;
     }
-    note(shared, header, &outcome);
+    note(shared, header, &admitted.charge, &outcome);
     admitted
         .reading
         .charge(outcome.messages.len(), outcome.bytes);
@@ -679,7 +679,7 @@ fn deliver(
     let frame = |code, outcome: &ReadOutcome| frame(shared, held, topic, code, outcome);
     let mut code = code_of(outcome, header.queue_offset);
     // Before the client can have it and pull on; what finds no room counts as read all the same.
-    note(shared, header, outcome);
+    note(shared, header, &held.charge, outcome);
     if !outcome.messages.is_empty() {
         if !shared.access.has_changed_since(held.since) {
             held.reading.charge(outcome.messages.len(), outcome.bytes);
@@ -691,7 +691,7 @@ fn deliver(
         code = response_code::PULL_RETRY_IMMEDIATELY;
         outcome.messages.clear();
         outcome.next = header.queue_offset;
-        note(shared, header, outcome);
+        note(shared, header, &held.charge, outcome);
     }
     (code, held.conn.send_frame(&frame(code, outcome)))
 }
@@ -717,8 +717,8 @@ fn frame(
     out
 }
 
-fn note(shared: &Shared, header: &PullMessage<'_>, outcome: &ReadOutcome) {
-    let (topic, group) = (&header.topic, &header.consumer_group);
+fn note(shared: &Shared, header: &PullMessage<'_>, charge: &Charge, outcome: &ReadOutcome) {
+    let (topic, mut group) = (&*header.topic, &*header.consumer_group);
     let offsets = shared.tables.offsets();
     offsets.note_pull(topic, group, header.queue_id, outcome.next);
     if outcome.messages.is_empty() {
@@ -729,6 +729,9 @@ fn note(shared: &Shared, header: &PullMessage<'_>, outcome: &ReadOutcome) {
         shared.note_cold_read(group, outcome.bytes);
     }
     let (count, bytes) = (outcome.messages.len() as u64, outcome.bytes as u64);
+    if rmq_types::light::split(topic).is_some() {
+        group = shared.counted_group(&charge.payer, Stat::GroupGetNums, topic, group);
+    }
     shared.stats.delivered(topic, group, count, bytes);
 }
 

@@ -23,8 +23,8 @@ use super::Sends;
 use crate::{
     delay,
     metadata::{PERM_READ, PERM_WRITE},
-    metrics::Stat,
-    shared::{Answer, Call, Failure, Shared, commit, copy, namespace, success},
+    metrics::{Stat, reader_key},
+    shared::{Answer, Call, Failure, Shared, commit, copy, ledger::Kept, namespace, success},
 };
 
 /// Level of the first redelivery.
@@ -116,7 +116,10 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
     let origin = properties::get_str(record.properties, names::RETRY_TOPIC);
     // The producer may have chosen that name, and statistics go only with their topic.
     let origin = origin.filter(|it| shared.tables.topics().contains(it));
-    let key = format!("{}@{group}", origin.unwrap_or(record.topic));
+    let origin = origin.unwrap_or(record.topic);
+    let payer = shared.payer(call, Kept::Setting);
+    let counted = shared.counted_group(&payer, Stat::SendBackNums, origin, group);
+    let key = reader_key(origin, counted);
     shared.stats.add(Stat::SendBackNums, &key, 1);
     if dead {
         shared.stats.add(Stat::DlqPutNums, &key, 1);

@@ -36,7 +36,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(8);
 #[derive(Debug)]
 pub(crate) struct Line {
     way: Arc<dyn Upstream>,
-    _seat: OwnedSemaphorePermit,
+    _seats: [OwnedSemaphorePermit; 2],
 }
 
 /// Why a client did not respond to a request.
@@ -96,7 +96,7 @@ impl Gateway {
         let Ok(caller) = admitted.await else {
             return;
         };
-        let Some(line) = self.line(client, &known) else {
+        let Some(line) = self.line(client, caller.name(), &known) else {
             return;
         };
         let mut masters = BTreeSet::new();
@@ -130,10 +130,17 @@ impl Gateway {
     }
 
     /// The client's connections, opened if it has none and there is room.
-    fn line(self: &Arc<Self>, client: &str, known: &Client) -> Option<Arc<Line>> {
+    fn line(
+        self: &Arc<Self>,
+        client: &str,
+        user: Option<&str>,
+        known: &Client,
+    ) -> Option<Arc<Line>> {
         if let Some(line) = &known.line {
             return Some(Arc::clone(line));
         }
+        let limit = ("registeredClientsMax", self.options.limits.registered_max);
+        let share = self.registered_shares.take(user, limit, 1).ok()?;
         let seat = Arc::clone(&self.registered).try_acquire_owned().ok()?;
         let peer = Asked {
             gateway: Arc::downgrade(self),
@@ -141,7 +148,7 @@ impl Gateway {
         };
         let line = Line {
             way: self.cluster.line(Arc::new(peer)),
-            _seat: seat,
+            _seats: [share, seat],
         };
         self.sessions.connect(client, Arc::new(line))
     }

@@ -77,6 +77,7 @@ pub(crate) struct Gateway {
     telemetries: Arc<Semaphore>,
     receive_shares: shares::Shares,
     telemetry_shares: shares::Shares,
+    registered_shares: shares::Shares,
     /// Seats of clients that brokers know.
     registered: Arc<Semaphore>,
     questions: members::Questions,
@@ -127,6 +128,7 @@ impl Gateway {
             questions: members::Questions::default(),
             receive_shares: shares::Shares::default(),
             telemetry_shares: shares::Shares::default(),
+            registered_shares: shares::Shares::default(),
             channels: AtomicU64::new(0),
             reachable: Mutex::new(Err("no NameServer has been contacted yet".to_owned())),
             waiting: AtomicUsize::new(0),

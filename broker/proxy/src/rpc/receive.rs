@@ -445,7 +445,7 @@ fn keep(gateway: &Gateway, plan: &Plan, parcels: &[Parcel]) {
             visible_at,
             consumed: attempt.unwrap_or(1) - 1,
         };
-        if !table.keep(&plan.owner, kept, now) {
+        if !table.keep(plan.caller.name(), &plan.owner, kept, now) {
             gateway.metrics.not_kept.fetch_add(1, Ordering::Relaxed);
         }
     }

@@ -8,6 +8,7 @@
 //! comes again when its time has passed.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rmq_types::Timestamp;
@@ -57,6 +58,7 @@ struct Entry {
     /// Its client is done with it.
     over: bool,
     is_lite: bool,
+    _share: Option<Arc<()>>,
 }
 
 impl Entry {
@@ -102,6 +104,8 @@ pub(crate) struct Renewals {
     owners: HashMap<Owner, HashMap<String, Entry>>,
     /// See [`Renewals::held`].
     held: HashMap<Owner, usize>,
+    /// Each of a user's entries holds a clone, so the references count them.
+    shares: HashMap<String, Arc<()>>,
     count: usize,
     max: usize,
 }
@@ -111,6 +115,7 @@ impl Renewals {
         Self {
             owners: HashMap::new(),
             held: HashMap::new(),
+            shares: HashMap::new(),
             count: 0,
             max,
         }
@@ -135,9 +140,16 @@ impl Renewals {
             .collect()
     }
 
-    /// Keeps a message that was just popped; false if there is no room.
-    pub(crate) fn keep(&mut self, owner: &Owner, kept: Kept, now: Timestamp) -> bool {
-        if self.count >= self.max {
+    /// Keeps a message that was just popped; false if there is no room. A user gets half of the room.
+    pub(crate) fn keep(
+        &mut self,
+        user: Option<&str>,
+        owner: &Owner,
+        kept: Kept,
+        now: Timestamp,
+    ) -> bool {
+        let share = user.map(|it| &*self.shares.entry(it.to_owned()).or_default());
+        if self.count >= self.max || share.map_or(0, Arc::strong_count) > self.max.div_ceil(2) {
             return false;
         }
         let first = kept.handle.clone();
@@ -149,6 +161,7 @@ impl Renewals {
             failures: 0,
             busy: false,
             over: false,
+            _share: share.cloned(),
         };
         let entries = self.owners.entry(owner.clone()).or_default();
         if entries.insert(first, entry).is_none() {

@@ -14,6 +14,7 @@ use parking_lot::{Mutex, RwLock};
 use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
 
 use super::{Call, Failure, Shared};
+use crate::metrics::{Stat, reader_key};
 
 pub(crate) use account::{Account, Charge};
 pub(crate) use book::{Book, Owners, Visit, key};
@@ -143,6 +144,34 @@ impl Shared {
         let offsets = |group: String| (key(&[name, &group]), offset_bytes(queue_count(topic)));
         let readers = self.readers_of(name).into_iter();
         self.enter(payer, Kept::Offset, readers.map(offsets), (0, 100))
+    }
+
+    /// Charges for a group's statistics in a topic where it needs no offset, and returns the group to count under.
+    /// Without room that is `%LMQ%`, because no message should be refused for the sake of a statistic.
+    pub(crate) fn counted_group<'a>(
+        &self,
+        payer: &Arc<Account>,
+        stat: Stat,
+        topic: &str,
+        group: &'a str,
+    ) -> &'a str {
+        let name = reader_key(topic, group);
+        let thing = std::iter::once_with(|| (key(&["statistics", &name]), SETTING_BYTES));
+        if self.stats.contains(stat, &name)
+            || self.enter(payer, Kept::Setting, thing, (0, 100)).is_ok()
+        {
+            return group;
+        }
+        rmq_types::system::LMQ_PREFIX
+    }
+
+    /// Visits what [`Self::counted_group`] may have entered.
+    pub(crate) fn count_statistics(&self, visit: Visit<'_>) {
+        for stat in [Stat::GroupGetNums, Stat::SendBackNums] {
+            for (name, _) in self.stats.list(stat) {
+                visit(&["statistics", &name], 0);
+            }
+        }
     }
 
     /// Fails if a group has no progress in a queue yet, and cannot get any.

@@ -8,7 +8,14 @@ use rmq_testing::eventually;
 use serde_json::{Value, json};
 
 use super::{Secured, pull, send};
-use crate::tests::{TestBroker, fixture::heartbeat, ok, refused};
+use crate::{
+    metrics::Stat,
+    tests::{
+        TestBroker,
+        fixture::{Pulled, heartbeat},
+        ok, refused,
+    },
+};
 
 const ALL: &[&str] = &["*=All"];
 
@@ -256,4 +263,64 @@ async fn a_bound_lowered_far_below_its_use_lets_others_read_and_can_be_raised_ag
     ok(broker
         .ask_body(code::UPDATE_BROKER_CONFIG, "sessionStateBytesMax=104857600")
         .await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reset_of_a_queue_that_does_not_exist_leaves_nothing_behind() {
+    let broker = TestBroker::start().await;
+    broker.topic("T", 1).await;
+    broker.group("G").await;
+    let fields = "topic=T group=G queueId=7 timestamp=0 isForce=true";
+    let reset = request(code::INVOKE_BROKER_TO_RESET_OFFSET, fields);
+    assert!(
+        broker
+            .call(reset)
+            .await
+            .remark
+            .unwrap()
+            .contains("out of range")
+    );
+    assert!(!broker.shared().tables.offsets().contains("T", "G", 7));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn send_backs_and_pulls_of_lite_topics_pass_without_room_for_their_statistics() {
+    let broker = TestBroker::start().await;
+    broker.lite_pair("-lite.sub.wildcard").await;
+    broker.group("G").await;
+    broker.topic("%RETRY%G", 1).await;
+    ok(broker
+        .call(send_with("P", "INNER_MULTI_DISPATCH=%LMQ%$P$a"))
+        .await);
+    ok(broker.call(send("T")).await);
+    let offset = Pulled::from(broker.call(pull("G", "T")).await).offsets[0];
+    let fields = format!("group=G delayLevel=1 offset={offset}");
+    let stats = &broker.shared().stats;
+    for (bound, has_room) in [
+        ("storedStateBytesMax=1", false),
+        ("storedStateBytesMax=104857600", true),
+    ] {
+        ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, bound).await);
+        ok(broker
+            .call(request(code::CONSUMER_SEND_MSG_BACK, &fields))
+            .await);
+        ok(broker.call(pull("G", "%LMQ%$P$a")).await);
+        assert_eq!(stats.contains(Stat::SendBackNums, "T@G"), has_room);
+        assert_eq!(stats.contains(Stat::GroupGetNums, "P@G"), has_room);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lite_group_keeps_no_statistics_of_a_former_parent() {
+    let broker = TestBroker::start().await;
+    broker.lite_pair("-lite.sub.wildcard").await;
+    ok(broker.call(subscribe(0)).await);
+    let stats = &broker.shared().stats;
+    for (parent, is_kept) in [("P", true), ("Q", false)] {
+        let group = json!({"groupName": "L", "attributes": {"+lite.bind.topic": parent}});
+        ok(broker
+            .call(with_body(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &group))
+            .await);
+        assert_eq!(stats.contains(Stat::GroupAckNums, "P@L"), is_kept);
+    }
 }

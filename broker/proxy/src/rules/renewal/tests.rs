@@ -27,7 +27,7 @@ fn kept(handle: &str, visible_in: i64) -> Kept {
 #[test]
 fn a_message_is_renewed_ten_seconds_ahead_and_its_first_handle_leads_to_the_newest() {
     let mut table = Renewals::new(10);
-    table.keep(&owner(), kept("h1", 60_000), T0);
+    table.keep(None, &owner(), kept("h1", 60_000), T0);
     assert!(table.due(T0.plus_millis(49_999)).is_empty());
     let now = T0.plus_millis(50_000);
     let due = table.due(now);
@@ -44,7 +44,7 @@ fn a_message_is_renewed_ten_seconds_ahead_and_its_first_handle_leads_to_the_newe
 #[test]
 fn the_handle_of_a_failed_ack_stays_for_the_next_try_and_is_not_renewed() {
     let mut table = Renewals::new(10);
-    table.keep(&owner(), kept("h", 60_000), T0);
+    table.keep(None, &owner(), kept("h", 60_000), T0);
     for _ in 0..2 {
         assert_eq!(table.take(&owner(), "h"), Taken::Newest("h".into()));
         assert_eq!(table.take(&owner(), "h"), Taken::Busy);
@@ -60,7 +60,7 @@ fn the_handle_of_a_failed_ack_stays_for_the_next_try_and_is_not_renewed() {
 fn what_a_client_was_done_with_is_not_given_back_when_it_leaves() {
     let mut table = Renewals::new(10);
     for handle in ["a", "b", "c"] {
-        table.keep(&owner(), kept(handle, 60_000), T0);
+        table.keep(None, &owner(), kept(handle, 60_000), T0);
     }
     table.take(&owner(), "a");
     table.take(&owner(), "b");
@@ -75,7 +75,7 @@ fn what_a_client_was_done_with_is_not_given_back_when_it_leaves() {
 #[test]
 fn renewals_grow_longer_up_to_an_hour_and_end_after_three() {
     let mut table = Renewals::new(10);
-    table.keep(&owner(), kept("h", 60_000), T0);
+    table.keep(None, &owner(), kept("h", 60_000), T0);
     let (mut now, mut steps) = (T0.plus_millis(50_000), Vec::new());
     while table.len() > 0 {
         let due = table.due(now);
@@ -98,7 +98,7 @@ fn renewals_grow_longer_up_to_an_hour_and_end_after_three() {
 #[test]
 fn a_message_that_cannot_be_renewed_again_and_again_is_left_to_its_time() {
     let mut table = Renewals::new(10);
-    table.keep(&owner(), kept("h", 10_000), T0);
+    table.keep(None, &owner(), kept("h", 10_000), T0);
     for _ in 0..FAILURES_MAX {
         assert_eq!(table.len(), 1);
         let due = table.due(T0);
@@ -110,7 +110,7 @@ fn a_message_that_cannot_be_renewed_again_and_again_is_left_to_its_time() {
 #[test]
 fn a_message_whose_time_has_passed_is_not_kept_after_a_failure() {
     let mut table = Renewals::new(10);
-    table.keep(&owner(), kept("h", 1_000), T0);
+    table.keep(None, &owner(), kept("h", 1_000), T0);
     let due = table.due(T0);
     table.done(&due[0], None, T0.plus_millis(1_000));
     assert_eq!(table.len(), 0);
@@ -119,9 +119,9 @@ fn a_message_whose_time_has_passed_is_not_kept_after_a_failure() {
 #[test]
 fn a_full_table_takes_no_more_and_a_client_that_leaves_makes_room() {
     let mut table = Renewals::new(2);
-    assert!(table.keep(&owner(), kept("a", 60_000), T0));
-    assert!(table.keep(&owner(), kept("b", 60_000), T0));
-    assert!(!table.keep(&owner(), kept("c", 60_000), T0));
+    assert!(table.keep(None, &owner(), kept("a", 60_000), T0));
+    assert!(table.keep(None, &owner(), kept("b", 60_000), T0));
+    assert!(!table.keep(None, &owner(), kept("c", 60_000), T0));
     assert_eq!(table.leave("other").len(), 0);
     let left: BTreeSet<_> = table
         .leave("c")
@@ -135,7 +135,7 @@ fn a_full_table_takes_no_more_and_a_client_that_leaves_makes_room() {
 #[test]
 fn an_outcome_for_a_client_that_left_changes_nothing() {
     let mut table = Renewals::new(2);
-    table.keep(&owner(), kept("a", 0), T0);
+    table.keep(None, &owner(), kept("a", 0), T0);
     let due = table.due(T0);
     assert!(
         table.leave("c").is_empty(),
@@ -159,7 +159,7 @@ proptest! {
                 0 => {
                     // A handle is never given twice while it is known.
                     let new = !model.contains_key(&handle);
-                    if new && table.keep(&owner(), kept(&handle, 60_000), now) {
+                    if new && table.keep(None, &owner(), kept(&handle, 60_000), now) {
                         model.insert(handle, (T0.plus_millis(60_000), false));
                     }
                 }
@@ -195,4 +195,15 @@ proptest! {
             prop_assert!(table.len() <= 3);
         }
     }
+}
+
+#[test]
+fn a_user_gets_half_of_the_renewals_and_gets_back_what_it_releases() {
+    let mut table = Renewals::new(4);
+    for (handle, fits) in [("1", true), ("2", true), ("3", false)] {
+        assert_eq!(table.keep(Some("a"), &owner(), kept(handle, 1), T0), fits);
+    }
+    assert!(table.keep(Some("b"), &owner(), kept("4", 1), T0));
+    table.remove(&owner(), "1");
+    assert!(table.keep(Some("a"), &owner(), kept("3", 1), T0));
 }

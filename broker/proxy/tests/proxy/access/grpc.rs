@@ -417,3 +417,32 @@ fn a_custom_java_class_is_refused_by_name() {
     let error = read("com.example.Ldap").unwrap_err().to_string();
     assert!(error.contains("com.example.Ldap"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_user_cannot_take_all_registrations_with_brokers() {
+    let proxy = "authenticationEnabled=true\nauthorizationEnabled=true\nregisteredClientsMax=2\n";
+    let rig = Rig::start(Setup { proxy, ..SECURED }).await;
+    let mut open = Vec::new();
+    for (user, id) in [
+        ("alice", "a1"),
+        ("alice", "a2"),
+        ("alice", "a3"),
+        ("bob", "bob"),
+    ] {
+        let caller = Caller {
+            id: id.to_owned(),
+            ..rig.user(user).await
+        };
+        open.push((caller.stream(consumer()).await.unwrap(), caller));
+    }
+    let broker = &rig.brokers[0];
+    let list = rmq_protocol::remoting::Command::request(code::GET_CONSUMER_CONNECTION_LIST)
+        .with_ext("consumerGroup", "g");
+    eventually("the second user is registered", async || {
+        broker.has_consumers("g").await
+            && String::from_utf8_lossy(&broker.done(list.clone()).await.body).contains("bob")
+    })
+    .await;
+    drop(open);
+    rig.stop().await;
+}

@@ -2,7 +2,7 @@
 //
 //	jobs JOURNAL
 //
-// The runner's failover/jobs.rs describes the orders on standard input, and the journal.
+// The runner's fixtures/jobs.rs describes the orders on standard input, and the journal.
 package main
 
 import (

@@ -21,7 +21,7 @@ import rmq.e2e.jobs.Job;
  */
 public final class GrpcJobs {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
-    /** Where a body of {@code failover/wire.rs} has its number. */
+    /** Where a body of {@code fixtures/wire.rs} has its number. */
     private static final int NUMBER_AT = 8;
 
     private GrpcJobs() {

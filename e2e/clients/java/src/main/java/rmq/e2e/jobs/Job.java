@@ -12,7 +12,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
 
 /**
- * One line of the runner's orders, whose format and journal {@code failover/jobs.rs} describes. It uses no client
+ * One line of the runner's orders, whose format and journal {@code fixtures/jobs.rs} describes. It uses no client
  * class, so that both Java clients can share it. {@code user} is null for a job without credentials.
  */
 public record Job(String kind, String name, String address, String topic, String user, String password, List<String> more) {

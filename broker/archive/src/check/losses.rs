@@ -77,7 +77,8 @@ impl Head {
             for base in line.bases_until(line.end) {
                 whole_since = (base.log_start >= lost_to).then_some(whole_since.unwrap_or(base.at));
             }
-            whole_since.take_if(|_| self.went_elsewhere(line));
+            // The log went on without this archive. Its lineage cannot tell, because it may have changed meanwhile.
+            whole_since.take_if(|_| line.replaced_at.is_some() && line.end < self.line.start);
         }
         let from = window.from.max(whole_since?);
         Some(ArchiveWindow {

@@ -87,8 +87,8 @@ impl Head {
                     to,
                 },
                 reason: format!(
-                    "the group lost or rolled back its volumes, and does not serve the retained history of its \
-                     earlier log, which stays in the bucket; {remedy} to read it, or give it up with \
+                    "the group lost or rolled back its volumes or went on without this archive, and does not serve \
+                     the retained history of its earlier log, which stays in the bucket; {remedy} to read it, or give it up with \
                      archiveGiveUp={}",
                     line.name()
                 ),

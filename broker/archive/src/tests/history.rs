@@ -319,3 +319,18 @@ fn the_time_that_a_group_spent_in_another_archive_is_not_recoverable_in_the_firs
     let gaps = |time| plan(&storage.memory, Some(time)).unwrap().gaps.len();
     assert_eq!([left_at - HOUR, left_at + 1000].map(gaps), [0, 1]);
 }
+
+#[test]
+fn the_time_away_from_an_archive_is_not_recoverable_if_the_group_gained_replicas_meanwhile() {
+    let storage = Metered::default();
+    let mut group = with_history(&storage);
+    group.place = place("j");
+    group.change_lineage();
+    group.start();
+    group.run(4);
+    let returned_at = group.now;
+    group.place = place("i");
+    group.start();
+    group.run(1);
+    assert!(group.writer.head().recoverable().unwrap().from > returned_at);
+}

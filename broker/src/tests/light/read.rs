@@ -203,7 +203,9 @@ async fn a_popped_message_that_is_not_acknowledged_comes_again_after_a_restart_a
     ok(broker
         .ack_as(&again.messages[0], |ack| ack.topic = ask.topic.into())
         .await);
-    assert_eq!(broker.features().pops.totals().0, 0);
+    // The copy can be popped before its revival has finished the earlier pop.
+    let in_flight = || broker.features().pops.totals().0;
+    eventually("nothing is in flight", async || in_flight() == 0).await;
     assert_eq!(broker.light_end(ask.topic).await, 1);
 }
 

@@ -125,6 +125,10 @@ impl Subject {
         for (field, value) in fixed {
             command.ext.set(field, value);
         }
+        // A ban would keep this group's pops from reaching the limit.
+        if self.group == "Lite" {
+            command.ext.set("readable", "true");
+        }
         for (field, value) in names.chain(changes.iter().copied()) {
             command.ext.set(field, value.to_owned());
         }

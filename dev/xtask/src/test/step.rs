@@ -200,7 +200,7 @@ impl Step {
                 "nextest",
                 "run",
                 "--color=never",
-                "--final-status-level=fail",
+                "--final-status-level=flaky",
             ]);
         } else {
             let cores = std::thread::available_parallelism().map_or(1, usize::from);

@@ -121,6 +121,8 @@ test("only a super user ends somebody's sessions, and the login page then says s
       await member.goto('/topics');
       await member.waitForSelector('#session-ended');
       await admin.goto('/sessions');
-      assert.deepEqual(await texts(admin, '#sessions bdi'), ['root']);
+      // Earlier tests may have left other users logged in.
+      const left = await texts(admin, '#sessions bdi');
+      assert.ok(left.includes('root') && !left.includes('shop-people'), left.join());
     }),
   ));

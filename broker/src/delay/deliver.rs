@@ -30,7 +30,7 @@ pub(crate) fn run(delays: &Delays) {
     while delays.scheduler.wait() {
         let mut wait = NAP;
         // A replica delivers nothing and keeps what its master told: it may be elected after a power cut.
-        let levels = if delays.shared.role.leads() {
+        let levels = if delays.may_deliver() {
             delays.table.levels.len()
         } else {
             0
@@ -102,7 +102,8 @@ fn deliver_level(delays: &Delays, level: i32) -> Next {
             next_due.set(Some(due));
             return ControlFlow::Break(());
         }
-        refused = !deliver(&delays.shared, record);
+        let _delivering = delays.delivering.lock();
+        refused = !(delays.may_deliver() && deliver(&delays.shared, record));
         if refused {
             return ControlFlow::Break(());
         }

@@ -10,7 +10,7 @@ mod rest;
 mod table;
 mod waiting;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rmq_protocol::{body::DelayOffsets, remoting::request_code};
@@ -26,6 +26,8 @@ pub(crate) use rest::rest;
 pub(crate) use table::{ADDED_BYTES, DelayTable, queue_of};
 
 const FILE: &str = "delayOffset.json";
+/// A delivery that waits longer for a stalled disk must not hold up a hand-over; it is repeated.
+const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The delay levels of a broker.
 #[derive(Debug)]
@@ -34,6 +36,8 @@ pub(crate) struct Delays {
     pub(crate) table: DelayTable,
     scheduler: Scheduler,
     counted: Mutex<waiting::Counted>,
+    /// Held from the check of the role until a delivery is counted as progress.
+    delivering: Mutex<()>,
 }
 
 impl Delays {
@@ -43,7 +47,13 @@ impl Delays {
             table,
             scheduler: Scheduler::default(),
             counted: Mutex::default(),
+            delivering: Mutex::default(),
         }
+    }
+
+    /// A delivery behind a master's last record of progress would be repeated by the next master.
+    fn may_deliver(&self) -> bool {
+        self.shared.role.leads() && !self.shared.role.is_stopping()
     }
 }
 
@@ -59,6 +69,14 @@ impl Subsystem for Delays {
     fn promote(&self, _promotion: &Promotion) -> Result<(), LoadError> {
         self.truncate();
         Ok(())
+    }
+
+    fn fence(&self) {
+        drop(self.delivering.try_lock_for(DELIVERY_WAIT_MAX));
+    }
+
+    fn close(&self) {
+        self.fence();
     }
 
     fn wake(&self) {

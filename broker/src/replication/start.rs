@@ -147,13 +147,14 @@ impl Running {
 }
 
 fn hand_over(shared: &Shared) {
-    let Some(replication) = shared.role.member().filter(|one| one.admits()) else {
+    let Some(replication) = shared.role.member().filter(|one| one.admits_progress()) else {
         return;
     };
     shared.each_subsystem(|it| it.close());
     change_log::replicate_progress(shared);
     let end = shared.store.max_offset();
-    if !replication.await_acknowledged(end, HAND_OVER_MAX) {
+    // With too few replicas nothing is acknowledged, but this master's own log has the progress.
+    if replication.admits() && !replication.await_acknowledged(end, HAND_OVER_MAX) {
         tracing::warn!("shutting down before the replicas have copied this master's whole log");
     }
 }

@@ -7,7 +7,7 @@ use rmq_protocol::{
 use rmq_testing::eventually;
 
 use super::{
-    super::{ok, pull_header, send_header},
+    super::{TestBroker, ok, pull_header, send_header},
     Group,
 };
 
@@ -69,6 +69,38 @@ async fn a_replica_writes_down_which_delayed_messages_were_delivered() {
         (kept.offset_table.get(&1) == Some(&1)).then_some(())
     })
     .await;
+    group.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_group_that_stops_while_delayed_messages_fall_due_delivers_each_once() {
+    let mut group = Group::start(2, "messageDelayLevel=1s\n", &[]).await;
+    let master = group.in_sync(1).await;
+    group.brokers[master].topic("T", 1).await;
+    group.brokers[master].group("G").await;
+    let delay = async |broker: &TestBroker, sent: &mut Vec<String>| {
+        let body = sent.len().to_string();
+        ok(broker.send_to(("T", 0), &body, &[("DELAY", "1")]).await);
+        sent.push(body);
+    };
+    let mut sent = Vec::new();
+    eventually("the first messages fall due", async || {
+        delay(&group.brokers[master], &mut sent).await;
+        !group.read(master, "T").await.is_empty()
+    })
+    .await;
+    // The master then waits for its replica, while more messages fall due.
+    group.brokers[1 - master].stop().await;
+    group.brokers[master].stop().await;
+    group.brokers[master].start_again().await;
+    group.brokers[1 - master].start_again().await;
+    let master = group.in_sync(1).await;
+    delay(&group.brokers[master], &mut sent).await;
+    let read = eventually("the last message arrives", async || {
+        Some(group.read(master, "T").await).filter(|read| read.last() == sent.last())
+    })
+    .await;
+    assert_eq!(read, sent);
     group.stop().await;
 }
 

@@ -258,7 +258,7 @@ pub(crate) fn signal(process: u32, signal: Signal) -> anyhow::Result<()> {
         .with_context(|| format!("cannot signal process {process}"))
 }
 
-/// The binary under test: `ROCKETMQ_BIN`, else the newest build of this workspace.
+/// The binary under test: `ROCKETMQ_BIN`, else the release build, else the debug build.
 pub(crate) fn program() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("ROCKETMQ_BIN") {
         let path = PathBuf::from(path);

@@ -140,7 +140,10 @@ impl Endpoint {
             .connections
             .lock()
             .values()
-            .filter(|conn| conn.idle_ticks(now) > ticks_max)
+            // A closed connection stays listed until its thread runs.
+            .filter(|conn| {
+                conn.idle_ticks(now) > ticks_max && conn.outbound.phase() != Phase::Closed
+            })
             .cloned()
             .collect();
         for conn in silent {

@@ -48,7 +48,7 @@ enum Command {
     },
     /// Compare our servers with Apache RocketMQ, Kafka, NATS and the floor broker under the same loads
     ///
-    /// Measures the newest build there is, or the one in ROCKETMQ_BIN: build with --release first,
+    /// Measures the release build, or the binary in ROCKETMQ_BIN: build with --release first,
     /// and leave the computer alone. Succeeds if every row meets its goals.
     #[command(visible_alias = "compare")]
     CompareJava(CompareOptions),

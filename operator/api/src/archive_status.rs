@@ -8,19 +8,17 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// State of the archive.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterArchiveStatus {
     /// ID under which this cluster writes. A cluster that is created again gets a new one.
     pub incarnation: String,
     /// First moment to which every group can be restored. Absent while a group reports none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub recoverable_from: Option<Time>,
     /// Last such moment. An idle group advances it only every ten minutes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub recoverable_to: Option<Time>,
     /// When the objects in the bucket were last checked, in the group where that is longest ago.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub checked_at: Option<Time>,
     /// The two moments and the number of gaps, for `kubectl get`.
     pub summary: String,
@@ -34,7 +32,6 @@ pub struct ClusterArchiveStatus {
     pub sealed: bool,
     /// After a restore: whether this archive holds all that the cluster retains. Until then, keep the
     /// source's archive and `spec.restoreFrom`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub source_may_be_deleted: Option<bool>,
     /// The newest ranges that cannot be restored, at most 20.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -45,7 +42,6 @@ pub struct ClusterArchiveStatus {
     #[schemars(length(max = 128))]
     pub silent_groups: Vec<String>,
     /// When the figures were read. If nothing else changes, they are updated once a minute.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub updated_at: Option<Time>,
 }
 
@@ -88,38 +84,30 @@ words! {
 }
 
 /// State of the restore.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterRestoreStatus {
     /// `Restoring`, `Standby`, `Promoting` or `Completed`. From `Completed` on, `restoreFrom` is
     /// ignored.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub phase: Option<ClusterRestorePhase>,
     /// The incarnation of the source that is restored.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<String>,
     /// Whether the cluster was created as a standby.
     pub standby: bool,
     /// How the standby was promoted: `Planned` or `Forced`. It overrides `restoreFrom.standby`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub promotion: Option<Promotion>,
     /// Percentage of the log that is on the volumes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub percent: Option<i32>,
     /// Estimate of the time left.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub seconds_left: Option<i64>,
     /// Of a standby: the age of the newest moment that every group holds.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub behind_seconds: Option<i64>,
     /// The moment that the groups hold, or will hold when the restore ends.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_to: Option<Time>,
     /// When the source last wrote to the archive.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub source_written_at: Option<Time>,
     /// After this time the source may delete objects that the restore needs.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Time>,
     /// Whether the source has sealed every group, and the standby holds everything before the seals.
     pub sealed: bool,
@@ -141,7 +129,6 @@ pub struct ClusterRestoreStatus {
     pub groups: Vec<GroupRestoreStatus>,
     /// When the figures were read. If nothing else changes, they are updated every 15 seconds, and
     /// once a minute in a standby.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub updated_at: Option<Time>,
 }
 

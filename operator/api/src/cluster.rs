@@ -40,6 +40,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Desired state of a RocketMQ cluster.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[kube(
     group = "rocketmq.rs",
@@ -139,16 +140,13 @@ pub struct RocketMQClusterSpec {
     pub version: String,
 
     /// Container image. Omitted parts are derived from the operator's settings and `version`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<ImageSpec>,
 
     /// A ConfigMap that maps each version to an image. If set, the image for `version` is read from
     /// it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_catalog_ref: Option<ImageCatalogRef>,
 
     /// Cluster name that clients and tools see. Defaults to `metadata.name`. Immutable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 127), regex(pattern = r"^[%|a-zA-Z0-9_.-]+$"))]
     pub cluster_name: Option<String>,
 
@@ -175,24 +173,19 @@ pub struct RocketMQClusterSpec {
 
     /// Complete configuration files in the format of the Java servers. Their keys are merged into
     /// `brokers.config` and `nameServer.config`, which take precedence.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_files: Option<ConfigFiles>,
 
     /// The controllers, which elect the master of each broker group. If omitted, a cluster with
     /// replicas gets three controllers, and one without replicas gets none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controller: Option<ControllerSpec>,
 
     /// The proxy for gRPC clients. If omitted, no proxy runs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<ProxySpec>,
 
     /// The web console; `{}` runs it with the defaults. If omitted, no console runs on Kubernetes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub console: Option<Box<ConsoleSpec>>,
 
     /// The Apache RocketMQ dashboard. If omitted, no dashboard runs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dashboard: Option<DashboardSpec>,
 
     /// How clients reach the brokers. The cluster's own pods use the first listener, which must be
@@ -203,7 +196,6 @@ pub struct RocketMQClusterSpec {
 
     /// TLS and access control. If omitted, clients need no credentials, a new cluster gets mutual
     /// TLS between its servers, and an existing cluster keeps its internal links as they are.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new(
         "self.internalTls || (self.accessControl == 'Disabled' && self.tls.mode != 'Required' && \
          !has(self.tls.secretRef) && !has(self.tls.clientCertificates) && !self.tls.metrics)"
@@ -212,18 +204,15 @@ pub struct RocketMQClusterSpec {
 
     /// Limits of each user on each broker group, where the user's own `quota` omits them. Users exist
     /// only with `security.accessControl`. A change restarts no pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_user_quota: Option<Box<UserQuota>>,
 
     /// Continuous copy of the brokers' logs in object storage, from which the cluster can be
     /// restored. If omitted, nothing is archived.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<Box<ArchiveSpec>>,
 
     /// The archive from which a new cluster gets its data. It needs empty volumes and the source's
     /// `clusterName`, broker names and `brokers.groups`. Keep it until the restore is complete and,
     /// with `archive`, until `status.archive.sourceMayBeDeleted` is true.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_from: Option<Box<RestoreFromSpec>>,
 
     /// The Java cluster that a new cluster takes over from. Each group of `brokers.names` copies the
@@ -233,7 +222,6 @@ pub struct RocketMQClusterSpec {
     /// be able to reach those: for clients outside Kubernetes, make `listeners` a single `LoadBalancer`,
     /// `NodePort` or `HostPort` listener, and admit them in `networkPolicy.allowFrom` if that is set.
     /// Remove this section once every group has cut over and no client uses the old NameServers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migrate_from: Option<Box<MigrateFromSpec>>,
 
     /// How pods are replaced when their template changes.
@@ -302,6 +290,7 @@ pub struct ImageCatalogRef {
 }
 
 /// The NameServers.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct NameServerSpec {
@@ -328,7 +317,6 @@ pub struct NameServerSpec {
 
     /// Volume for each NameServer's KV configuration, which admin tools set at run time. If
     /// omitted, that configuration is lost with the pod. Immutable.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub storage: Option<ControllerStorageSpec>,
 
     /// Keys of `namesrv.conf`. Unknown keys are rejected.
@@ -338,15 +326,14 @@ pub struct NameServerSpec {
     pub config: BTreeMap<String, String>,
 
     /// Resource requests and limits of each NameServer.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
     /// Customization of the NameServer pods.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 }
 
 /// The controllers.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ControllerSpec {
@@ -367,11 +354,9 @@ pub struct ControllerSpec {
     pub storage: ControllerStorageSpec,
 
     /// Resource requests and limits of each controller.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
     /// Customization of the controller pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 }
 

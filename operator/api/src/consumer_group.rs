@@ -13,6 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Desired state of a consumer group.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[kube(
     group = "rocketmq.rs",
@@ -52,7 +53,6 @@ pub struct ConsumerGroupSpec {
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
     /// Name of the consumer group. Defaults to `metadata.name`. Immutable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 120), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))]
     pub group: Option<String>,
     /// Whether the group's consumers may consume.
@@ -75,13 +75,10 @@ pub struct ConsumerGroupSpec {
     pub retry_queues: i32,
     /// How long the group's dead letters can be read, such as `90d`. It follows the rules of a
     /// `Topic`'s `retention`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letter_retention: Option<LongDurationText>,
     /// Makes this a group of lite consumers, which subscribe to the lite topics of one parent topic.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lite: Option<LiteSpec>,
     /// Limits on each broker group, for all consumers of the group together.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<ConsumerGroupQuota>,
     /// What happens to the consumer group when this object is deleted. `Retain`: nothing. `Delete`:
     /// it is deleted on every broker, with its offsets.
@@ -136,20 +133,17 @@ pub enum LiteMode {
 }
 
 /// Observed state of a consumer group.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ConsumerGroupStatus {
     /// The `metadata.generation` that this status describes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Name of the consumer group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
     /// Number of connected consumers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<i32>,
     /// Unconsumed messages across all topics, rounded up to two significant digits.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<i64>,
     /// The topics with the highest lag, at most 10.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -157,7 +151,6 @@ pub struct ConsumerGroupStatus {
     pub topics: Vec<TopicLag>,
     /// What the brokers hold of the dead letters. Present with `deadLetterRetention`, if every broker
     /// group reports.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<StoredStatus>,
     /// Settings that the operator removes from the brokers when they leave the spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

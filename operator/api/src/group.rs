@@ -118,11 +118,11 @@ words! {
 }
 
 /// Observed state of a broker group.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BrokerGroupStatus {
     /// The `metadata.generation` that this status describes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Epoch of the current master, or 0 without controllers.
     #[serde(default)]
@@ -131,16 +131,12 @@ pub struct BrokerGroupStatus {
     #[serde(default)]
     pub sync_state_set_epoch: i64,
     /// The current master. Absent while the group has none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_master: Option<MasterStatus>,
     /// Pod of the previous master, while the group has none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_master: Option<String>,
     /// Pod that is about to become master.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_master: Option<String>,
     /// The change that is in progress on the group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transition: Option<Transition>,
     /// Broker IDs of the in-sync members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -153,17 +149,13 @@ pub struct BrokerGroupStatus {
     #[serde(default)]
     pub writable: bool,
     /// Why the group does not accept sends.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unwritable_reason: Option<String>,
     /// Why the controllers have not elected a master, and how to resolve it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<WaitingStatus>,
     /// When the controllers last rebuilt their record of the group from its members.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuilt_at: Option<Time>,
     /// The latest epoch whose election may have lost acknowledged messages: it was forced, or no member
     /// had the whole log.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lossy_epoch: Option<i64>,
     /// Ordinals of the members whose volumes hold confirmed messages that the master lacks, even if
     /// their pods are down. The operator deletes such a volume only if the loss is acknowledged.
@@ -172,7 +164,6 @@ pub struct BrokerGroupStatus {
     pub diverged: Vec<i32>,
     /// When the log end offsets in `members` were read. If nothing else changes, they are updated
     /// every five minutes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_ends_at: Option<Time>,
     /// Whether the group may ever have accepted sends. It is set once the group's metadata is
     /// complete, before the group is opened for sends.
@@ -189,13 +180,10 @@ pub struct BrokerGroupStatus {
     #[x_kube(merge_strategy = ListMerge::Map(vec!["pod".into()]))]
     pub members: Vec<MemberStatus>,
     /// Where slow consumers are directed to read.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_routing: Option<ReadRouting>,
     /// Whether the NameServers agree on the group's routes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routes: Option<RoutesStatus>,
     /// Progress of the group's removal.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<DrainStatus>,
     /// Values for the columns of `kubectl get`.
     #[serde(default)]
@@ -269,6 +257,7 @@ pub struct Transition {
 }
 
 /// A member of a group.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
@@ -277,7 +266,6 @@ pub struct MemberStatus {
     /// Ordinal of the pod in its StatefulSet.
     pub ordinal: i32,
     /// Broker ID. Absent if the broker could not be queried.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker_id: Option<i64>,
     /// Role of the member. A `Learner` replicates but is never in sync or elected. `Joining`: it is
     /// catching up for the first time. `Fenced`: it replicates but was taken out of service.
@@ -290,32 +278,24 @@ pub struct MemberStatus {
     /// Lag behind the master in bytes, rounded.
     pub lag_bytes: i64,
     /// Lag behind the master in milliseconds, rounded, as reported by the master.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag_millis: Option<i64>,
     /// Version that the member reports, or else that of its pod's template.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// Commit that the member was built from. Absent if it reports none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
     /// Revision of the pod's template.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<String>,
     /// Node that the pod runs on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// Zone of that node (`topology.kubernetes.io/zone`).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// Name of the member's PVC.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pvc: Option<String>,
     /// Number of container restarts.
     pub restarts: i32,
     /// Whether the member can be restarted safely now.
     pub safety: SafetyStatus,
     /// State of the member's log and volume. Absent if unknown.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<LogStatus>,
 }
 
@@ -342,14 +322,13 @@ words! {
 }
 
 /// A member's log and volume.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LogStatus {
     /// End offset of the log in bytes, as of `logEndsAt`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<i64>,
     /// Whether an election may rely on it; absent when the controllers do not report it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub trust: Option<Trust>,
     /// Damaged ranges that are not repaired yet.
     pub damaged_ranges: i64,
@@ -360,10 +339,8 @@ pub struct LogStatus {
     /// Truncated log tails that are saved on the volume; `rocketmq admin truncated list` shows them.
     pub saved_tails: i64,
     /// Why the broker cannot use its volume.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub storage_fault: Option<String>,
     /// What is wrong, and what to do about it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
 }
 
@@ -470,6 +447,7 @@ pub struct RoutesStatus {
 }
 
 /// How far the removal of a group has come.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainStatus {
@@ -480,16 +458,12 @@ pub struct DrainStatus {
     /// When the removal started.
     pub since: Time,
     /// When the routes stopped offering the group for sends.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed_at: Option<Time>,
     /// Messages that are waited for, once for each reason, rounded up to two significant digits.
     /// Never 0 while producers may still send, or something cannot be counted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining_messages: Option<i64>,
     /// The consumer group with the most unconsumed messages.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slowest_group: Option<String>,
     /// What the group still holds, and how to give it up.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<String>,
 }

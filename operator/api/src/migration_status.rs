@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// State of the migration.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterMigrationStatus {
@@ -17,14 +18,11 @@ pub struct ClusterMigrationStatus {
     pub groups: Vec<GroupMigrationStatus>,
     /// Which NameServers the consumers of the groups that have taken over use. Producers do not
     /// report theirs.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub consumers: Option<MigrationConsumers>,
     /// The Secret that the brokers mount. It stays mounted without `migrateFrom`, so that removing
     /// that section restarts no pod, and it can be deleted then.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials_secret: Option<String>,
     /// When the figures were read. If nothing else changes, they are updated every 15 seconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub updated_at: Option<Time>,
 }
 
@@ -55,6 +53,7 @@ words! {
 }
 
 /// State of the migration of one group.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupMigrationStatus {
@@ -65,22 +64,16 @@ pub struct GroupMigrationStatus {
     /// its master does not respond.
     pub phase: GroupMigrationPhase,
     /// Address of the old master.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
     /// Bytes of the old master's log that are not copied yet, rounded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind_bytes: Option<i64>,
     /// What the phase waits for.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
     /// Why the group cannot go on, or why it does not respond.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// When the group took over.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoted_at: Option<Time>,
     /// Bytes that the old master has stored since then, and that this group lacks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stray_bytes: Option<i64>,
     /// Offset IDs of the first messages among those bytes, at most 20.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

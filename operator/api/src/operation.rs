@@ -11,6 +11,7 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 /// The requested operation.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[kube(
     group = "rocketmq.rs",
@@ -86,45 +87,36 @@ pub struct OperationSpec {
     pub kind: OperationType,
     /// Zero-based index of the target broker group. If omitted, the operation applies to all
     /// groups.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 127))]
     pub group: Option<i32>,
     /// Name of the target pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub pod: Option<String>,
     /// For `ResetOffsets`: name of the consumer group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 120), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))]
     pub consumer_group: Option<String>,
     /// For `ResetOffsets`: the topic whose offsets are reset.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 127), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))]
     pub topic: Option<String>,
     /// Where it goes on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<ResetPlace>,
     /// With `to: Time`: consumption resumes at the first message stored at or after this time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
     /// Confirms that you accept that the operation may lose messages.
     #[serde(default)]
     pub acknowledge_data_loss: bool,
     /// For `Promote`: does not wait for the source's seals. Messages that the source has not
     /// archived are lost.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force: Option<bool>,
     /// For `CutOver`, where it is required and may be empty: the topics whose producers rely on the
     /// order of messages. Their queues stay in the routes, so their sends pause instead of moving to
     /// another group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 1024),
         inner(length(min = 1, max = 127), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))
     )]
     pub ordered_topics: Option<Vec<String>>,
     /// For `CutOver`: how long clients take to refresh their routes. If omitted, 30 seconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route_refresh: Option<DurationText>,
     /// The operation fails if it has not finished within this time.
     #[serde(default = "defaults::operation_timeout")]
@@ -193,24 +185,20 @@ words! {
 }
 
 /// Observed state of an operation.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OperationStatus {
     /// How far it is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<OperationPhase>,
     /// The step in progress.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
     /// One-sentence description of the progress or result.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The pod that is to become master.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<String>,
     /// Epoch of the group's master when the change was requested. The change is made only in that
     /// epoch.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
     /// Names of the broker groups on which the operation is complete, so that it is not repeated
     /// there.
@@ -218,10 +206,8 @@ pub struct OperationStatus {
     #[schemars(length(max = 128))]
     pub applied: Vec<String>,
     /// When the operation started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
     /// When the operation finished.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Time>,
     /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

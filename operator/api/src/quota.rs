@@ -9,67 +9,57 @@ use serde_json::Value;
 use std::borrow::Cow;
 
 /// Limits of a user on each broker group, its master and replicas together.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct UserQuota {
     /// Messages that the user may send per second.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub send_messages_per_second: Option<i32>,
     /// Bytes that the user may send per second, such as `10Mi`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub send_bytes_per_second: Option<ByteRate>,
     /// Messages that the user may read per second.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub read_messages_per_second: Option<i32>,
     /// Bytes that the user may read per second, such as `10Mi`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_bytes_per_second: Option<ByteRate>,
     /// Connections on which the user may send or read.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub connections: Option<i32>,
     /// Topics that the user may have created.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1_000_000_000))]
     pub topics: Option<i32>,
     /// Consumer groups that the user may have created.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1_000_000_000))]
     pub consumer_groups: Option<i32>,
 }
 
 /// Limits of a topic on each broker group, its master and replicas together.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TopicQuota {
     /// Messages that all producers may send per second.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub send_messages_per_second: Option<i32>,
     /// Bytes that all producers may send per second, such as `10Mi`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub send_bytes_per_second: Option<ByteRate>,
     /// Messages that all consumers may read per second.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub read_messages_per_second: Option<i32>,
     /// Bytes that all consumers may read per second, such as `10Mi`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_bytes_per_second: Option<ByteRate>,
 }
 
 /// Limits of a consumer group on each broker group, its master and replicas together.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ConsumerGroupQuota {
     /// Messages that the group's consumers may read per second.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub read_messages_per_second: Option<i32>,
     /// Bytes that the group's consumers may read per second, such as `10Mi`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_bytes_per_second: Option<ByteRate>,
 }
 

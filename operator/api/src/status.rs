@@ -15,35 +15,27 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Observed state of a cluster.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RocketMQClusterStatus {
     /// The `metadata.generation` that this status describes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Version of the operator that wrote this status.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator_version: Option<String>,
     /// Current and target versions of the servers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<VersionStatus>,
     /// One word for people; derived from the conditions.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
     /// Addresses that clients connect to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<Endpoints>,
     /// Status of the NameServers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_servers: Option<NameServersStatus>,
     /// Status of the controllers. Absent if there are none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controllers: Option<ControllersStatus>,
     /// Status of the proxies. Absent if there are none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxies: Option<ProxiesStatus>,
     /// Numbers of desired, ready, readable and writable broker groups.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<GroupCounts>,
     /// Topics with messages beyond their read queues, such as `orders on broker-0`. Consumers get
     /// those only if the number of read queues is raised again.
@@ -51,34 +43,25 @@ pub struct RocketMQClusterStatus {
     #[schemars(length(max = 20))]
     pub hidden_messages: Vec<String>,
     /// Security settings in effect, and the state of the certificates.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security: Option<SecurityStatus>,
     /// How far `spec.defaultUserQuota`, or its removal, is applied.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_user_quota: Option<DefaultUserQuotaStatus>,
     /// State of the archive. Absent without `spec.archive`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<Box<ClusterArchiveStatus>>,
     /// State of the restore. Absent unless the cluster was created with `spec.restoreFrom`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Box<ClusterRestoreStatus>>,
     /// State of the migration. Absent unless the cluster was created with `spec.migrateFrom`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<Box<ClusterMigrationStatus>>,
     /// The current or most recent rolling update.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,
     /// What the operator is waiting for before it continues.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_on: Option<WaitingOn>,
     /// The most recent master change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<FailoverRecord>,
     /// Number of failovers caused by the loss of a master, summed over the existing groups.
     #[serde(default)]
     pub failover_count: i64,
     /// Label selector of the broker pods, for autoscalers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
     /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -87,29 +70,27 @@ pub struct RocketMQClusterStatus {
 }
 
 /// Current and target versions of the servers.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct VersionStatus {
     /// Version that all pods run.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
     /// Version that the cluster should run.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
 }
 
 /// Addresses that clients connect to.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Endpoints {
     /// NameServer addresses in the format that clients expect: `a:9876;b:9876`.
     pub name_server: String,
     /// Proxy address for gRPC clients. Absent without proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_grpc: Option<String>,
     /// Proxy address for remoting (4.x) clients, which use it as their NameServer address. Absent
     /// without proxies.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_remoting: Option<String>,
     /// Registered broker addresses, for display: `broker-0 10.0.0.7:10911`. The clients of the
     /// first listener receive these addresses.
@@ -117,7 +98,6 @@ pub struct Endpoints {
     #[schemars(length(max = 128))]
     pub brokers: Vec<String>,
     /// Addresses for clients outside Kubernetes. Absent if the cluster is not exposed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub outside: Option<OutsideEndpoints>,
     /// Addresses for the clients of each additional listener, by its name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -126,17 +106,15 @@ pub struct Endpoints {
 }
 
 /// Where clients outside Kubernetes begin: addresses separated by semicolons, of which each leads there.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OutsideEndpoints {
     /// NameServer addresses.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub name_server: Option<String>,
     /// Proxy address for gRPC clients.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_grpc: Option<String>,
     /// Proxy address for remoting (4.x) clients.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_remoting: Option<String>,
 }
 
@@ -183,6 +161,7 @@ pub struct ProxiesStatus {
 }
 
 /// Controllers in numbers.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ControllersStatus {
@@ -191,14 +170,11 @@ pub struct ControllersStatus {
     /// Number of ready pods.
     pub ready: i32,
     /// Pod of the Raft leader.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
     /// Raft term of the leader.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<i64>,
     /// When the controllers last rebuilt their record of a group from its members, after losing
     /// their state.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub rebuilt_at: Option<Time>,
 }
 
@@ -223,13 +199,13 @@ pub struct GroupCounts {
 }
 
 /// A roll.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RolloutStatus {
     /// Revision being rolled out: that of the first component that is not fully updated.
     pub id: String,
     /// Component being updated: `namesrv` or a broker name.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub component: Option<String>,
     /// Number of pods that have the new template.
     pub updated: i32,
@@ -240,7 +216,6 @@ pub struct RolloutStatus {
     /// Whether the update was halted because an updated pod did not become healthy.
     pub halted: bool,
     /// What the update is waiting for.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub waiting_on: Option<WaitingOn>,
 }
 
@@ -260,13 +235,13 @@ pub struct WaitingOn {
 }
 
 /// One change of master.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverRecord {
     /// Broker name of the group.
     pub group: String,
     /// Pod of the previous master.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
     /// Pod of the new master.
     pub to: String,
@@ -277,10 +252,8 @@ pub struct FailoverRecord {
     /// When the loss of the master was detected.
     pub detected_at: Time,
     /// When the group accepted sends again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writable_at: Option<Time>,
     /// Milliseconds from `detectedAt` to `writableAt`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rto_millis: Option<i64>,
     /// Whether the change was a planned switchover.
     pub planned: bool,

@@ -12,6 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Desired state of a topic.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[kube(
     group = "rocketmq.rs",
@@ -71,7 +72,6 @@ pub struct TopicSpec {
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
     /// Name of the topic. Defaults to `metadata.name`. Immutable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 127), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))]
     pub topic: Option<String>,
     /// Message type of the topic. Immutable.
@@ -97,15 +97,12 @@ pub struct TopicSpec {
     /// How long messages can be read, such as `36h` or `400d`. More than the log's retention needs
     /// `archive` on the cluster; less hides messages and frees no space on the volumes. Shortening it
     /// waits for the annotation `rocketmq.rs/allow-retention`. If omitted, the cluster's default applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<LongDurationText>,
     /// With `type: Lite`: how long after its last message a lite topic is deleted, consumed or not.
     /// Whole minutes from `1m` to `30d`. Shortening it waits for the annotation
     /// `rocketmq.rs/allow-lite-topic-expiry`. If omitted, lite topics do not expire.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lite_topic_expiry: Option<LongDurationText>,
     /// Limits on each broker group, for all clients of the topic together.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<TopicQuota>,
     /// What happens to the topic when this object is deleted, and on a group that the topic has
     /// left. `Retain`: nothing. `Delete`: it is deleted, with its messages.
@@ -195,14 +192,13 @@ pub enum ManagedMode {
 }
 
 /// Observed state of a topic.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TopicStatus {
     /// The `metadata.generation` that this status describes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Name of the topic.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
     /// Names of the broker groups on which the topic matches this spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -218,11 +214,9 @@ pub struct TopicStatus {
     pub shrinking: Vec<LeavingGroup>,
     /// What the brokers hold. Present if the topic or the cluster's `archive` has a `retention`, and
     /// every broker group reports.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<StoredStatus>,
     /// Number of lite topics, rounded up to two significant digits. Present with `type: Lite`, if
     /// every broker group reports.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lite_topics: Option<i64>,
     /// Settings that the operator removes from the brokers when they leave the spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -238,16 +232,15 @@ pub struct TopicStatus {
 }
 
 /// What the brokers hold of a topic.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StoredStatus {
     /// The retention in force; the shortest, if the broker groups differ.
     pub retention: String,
     /// Its share of the archive in bytes, rounded. Absent without an archive.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub archived_bytes: Option<i64>,
     /// When the oldest message that can be read was stored. Absent if there is none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest_message_at: Option<Time>,
 }
 

@@ -12,6 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Desired state of a user.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[kube(
     group = "rocketmq.rs",
@@ -48,7 +49,6 @@ pub struct UserSpec {
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
     /// The access key that clients sign with. Defaults to `metadata.name`. Immutable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub username: Option<String>,
     /// `Normal`: the user may do what its permissions allow. `Super`: it may do everything.
@@ -58,7 +58,6 @@ pub struct UserSpec {
     #[serde(default = "enabled")]
     pub enabled: bool,
     /// A Secret that holds the password. If omitted, the operator generates one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<PasswordSecretRef>,
     /// How long the previous password stays valid after a change.
     #[serde(default = "password_overlap")]
@@ -68,7 +67,6 @@ pub struct UserSpec {
     #[schemars(length(max = 64))]
     pub permissions: Vec<Permission>,
     /// Limits on each broker group. Those that are omitted come from the cluster's `defaultUserQuota`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<UserQuota>,
     /// What happens to the user when this object is deleted. `Delete`: it is deleted on every
     /// broker. `Retain`: it stays, and so does its Secret.
@@ -99,17 +97,15 @@ pub struct PasswordSecretRef {
 }
 
 /// Observed state of a user.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UserStatus {
     /// The `metadata.generation` that this status describes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Name of the Secret that holds `accessKey` and `secretKey`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
     /// When the previous password stops working. Absent if only one password is valid.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_password_expires_at: Option<Time>,
     /// Settings that the operator removes from the brokers when they leave the spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

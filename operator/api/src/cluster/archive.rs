@@ -8,6 +8,7 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
 /// Continuous copy of the brokers' logs in object storage.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new(
@@ -22,33 +23,27 @@ pub struct ArchiveSpec {
     #[schemars(length(min = 1, max = 1024))]
     pub url: String,
     /// Server of an S3-compatible or other private store, such as `https://minio:9000`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub endpoint: Option<String>,
     /// Region of an S3 bucket.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub region: Option<String>,
     /// Whether the host name in `endpoint` includes the bucket, as Aliyun OSS requires.
     #[serde(default)]
     pub virtual_hosted: bool,
     /// Certificates that are trusted for `endpoint`, beside the public ones.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_bundle: Option<CaBundleRef>,
     /// Secret with the credentials: `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`,
     /// `GOOGLE_SERVICE_ACCOUNT_KEY`, or `AZURE_STORAGE_ACCOUNT_NAME` and
     /// `AZURE_STORAGE_ACCOUNT_KEY`. If omitted, brokers use the workload identity of
     /// `brokers.podTemplate.serviceAccountName`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub credentials_secret: Option<String>,
     /// Server-side encryption in S3: `AES256`, `aws:kms` or `aws:kms:dsse`. If omitted, the
     /// bucket's default applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^(AES256|aws:kms|aws:kms:dsse)$"))]
     pub encryption: Option<String>,
     /// ID or ARN of the KMS key for `encryption`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 2048))]
     pub kms_key_id: Option<String>,
     /// Time between uploads, which is the most that a disaster loses while the bucket responds. A
@@ -61,11 +56,11 @@ pub struct ArchiveSpec {
     /// How long topics without a `retention` of their own keep their messages, such as `90d`. If
     /// omitted, as long as the log (`fileReservedTime`). A change restarts no pod; shortening it
     /// waits for the annotation `rocketmq.rs/allow-retention`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<LongDurationText>,
 }
 
 /// The archive from which a new cluster gets its data.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new("!(self.standby && has(self.time))").message(rules::STANDBY_HAS_NO_TIME),
@@ -77,36 +72,29 @@ pub struct RestoreFromSpec {
     #[schemars(length(min = 1, max = 1024))]
     pub url: String,
     /// Server of an S3-compatible or other private store, such as `https://minio:9000`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub endpoint: Option<String>,
     /// Region of an S3 bucket.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub region: Option<String>,
     /// Whether the host name in `endpoint` includes the bucket, as Aliyun OSS requires.
     #[serde(default)]
     pub virtual_hosted: bool,
     /// Certificates that are trusted for `endpoint`, beside the public ones.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_bundle: Option<CaBundleRef>,
     /// Secret with the credentials, as in `archive`. If omitted, brokers use their workload
     /// identity.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub credentials_secret: Option<String>,
     /// Cluster name of the source. A restore keeps that name, so it must equal `clusterName`, or
     /// `metadata.name` without one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 127))]
     pub cluster: Option<String>,
     /// The source's `status.archive.incarnation`; `rocketmq archive list` shows them. Needed only if
     /// the choice among several is not evident.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 200))]
     pub incarnation: Option<String>,
     /// Moment to restore, such as `2030-01-31T09:00:00Z`. If omitted, the latest is restored.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), extend("format" = "date-time"))]
     pub time: Option<String>,
     /// Whether the cluster keeps following the archive, and serves no clients, until a `Promote`
@@ -123,17 +111,16 @@ pub struct RestoreFromSpec {
 const URL_RULE: &str = "self.url.matches('^((s3|gs|az)://[A-Za-z0-9._-]+(/[^?#]*)?|file:///.+)$')";
 
 /// PEM certificates in a Secret or a ConfigMap of the cluster's namespace.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(validation = Rule::new("has(self.secret) != has(self.configMap)")
     .message(rules::ONE_CA_SOURCE))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CaBundleRef {
     /// Name of the Secret.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret: Option<String>,
     /// Name of the ConfigMap.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub config_map: Option<String>,
     /// Key that holds the certificates.

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The broker groups.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new("self.replication.minInSync <= self.replicasPerGroup + 1")
@@ -106,17 +107,14 @@ pub struct BrokersSpec {
     pub placement: PlacementSpec,
 
     /// Resource requests and limits of each broker.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
     /// Customization of the broker pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 
     /// If set, a member whose node has been lost for this long, such as `30m`, gets a new pod and an
     /// empty volume, provided that the other members have all of its messages. Meant for local
     /// volumes. If omitted, the operator only reports the lost node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("duration(self) >= duration('30s')")
         .message(crate::rules::LOST_NODE_DELAY))]
     pub replace_on_lost_node_after: Option<DurationText>,
@@ -130,6 +128,7 @@ pub struct BrokersSpec {
 }
 
 /// The volume of each broker.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new(
@@ -143,7 +142,6 @@ pub struct BrokersSpec {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StorageSpec {
     /// Name of the StorageClass. If omitted, the default class is used. Immutable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub class: Option<String>,
     /// Size of the volume. It can only be increased.
@@ -159,7 +157,6 @@ pub struct StorageSpec {
     #[serde(default)]
     pub retain_policy: RetainPolicy,
     /// Automatic volume expansion. If omitted, volumes grow only when `size` is increased.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_expand: Option<AutoExpandSpec>,
 }
 
@@ -279,6 +276,7 @@ impl ReadMode {
 }
 
 /// Settings that differ for specific groups.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GroupOverride {
@@ -286,14 +284,11 @@ pub struct GroupOverride {
     #[schemars(length(min = 1, max = 128), inner(range(min = 0, max = 127)))]
     pub groups: Vec<i32>,
     /// Resource requests and limits of these groups' brokers. Replaces `brokers.resources`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
     /// Volume size of these groups' brokers. Replaces `brokers.storage.size`. It can only be
     /// increased.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_size: Option<ByteQuantity>,
     /// Zone that these groups run in (`topology.kubernetes.io/zone`).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub zone: Option<String>,
     /// Keys of `broker.conf` that extend and override `brokers.config`.

@@ -9,22 +9,20 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The web console: one pod that runs the cluster's image.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ConsoleSpec {
     /// Secret with the keys `username` and `password`: the login that allows changes on a cluster
     /// without access control. If omitted, the console of such a cluster is read-only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_secret_ref: Option<ConsoleSecretRef>,
 
     /// Secret with the keys `accessKey` and `secretKey`, such as that of a `User`. With access
     /// control, the console collects its lists and plots as this user. If omitted, the operator creates
     /// a read-only `User` for it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<ConsoleSecretRef>,
 
     /// Single sign-on through an OpenID Connect provider. Needs `security.accessControl: Enforced`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oidc: Option<OidcSpec>,
 
     /// Host names under which an Ingress or Gateway exposes the console, such as `mq.example.com`
@@ -37,7 +35,6 @@ pub struct ConsoleSpec {
     pub hosts: Vec<String>,
 
     /// Path under which the console is served, such as `/rocketmq`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128), regex(pattern = r"^(/[A-Za-z0-9_-]+)+$"))]
     pub path_prefix: Option<String>,
 
@@ -48,15 +45,14 @@ pub struct ConsoleSpec {
     pub allow_from: Vec<PeerSpec>,
 
     /// Resource requests and limits of the console.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
     /// Customization of the console pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 }
 
 /// The identity provider, and which of its groups act as which users.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OidcSpec {
@@ -71,16 +67,13 @@ pub struct OidcSpec {
     pub client_id: String,
 
     /// Secret with the key `clientSecret`. If omitted, the console is a public client.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret_ref: Option<ConsoleSecretRef>,
 
     /// Certificates that are trusted for the provider, beside the public ones.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_bundle: Option<CaBundleRef>,
 
     /// Scopes to request beside `openid`. If omitted, `profile` and `email`. Some providers send
     /// groups only for the scope `groups`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 16),
         inner(length(max = 256), regex(pattern = r"^[^, ]+$"))
@@ -88,13 +81,11 @@ pub struct OidcSpec {
     pub scopes: Option<Vec<String>>,
 
     /// Claim that names a person on pages and in the audit log. If omitted, `preferred_username`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub name_claim: Option<String>,
 
     /// Claim that lists a person's groups, or a path to it such as `realm_access.roles`. If
     /// omitted, `groups`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub groups_claim: Option<String>,
 

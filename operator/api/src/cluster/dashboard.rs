@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The dashboard: one pod that always knows the cluster's NameServers.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct DashboardSpec {
@@ -23,10 +24,8 @@ pub struct DashboardSpec {
     pub allow_from: Vec<PeerSpec>,
 
     /// Resource requests and limits of the dashboard.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
     /// Customization of the dashboard pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// A way for clients to reach the brokers.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new(
@@ -36,11 +37,9 @@ pub struct ListenerSpec {
     pub kind: ListenerType,
     /// Address that brokers advertise to clients. Defaults to `HostIP` for `NodePort` and
     /// `HostPort` listeners, and to `Service` for the others.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advertised: Option<AdvertisedSpec>,
     /// IP family of the Services of an additional listener, on a dual-stack cluster. Defaults to the
     /// cluster's primary family. To change it, rename the listener.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip_family: Option<IpFamily>,
     /// Annotations for the Services, such as settings for a cloud provider's load balancers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -72,6 +71,7 @@ pub enum IpFamily {
 }
 
 /// Which address clients are told.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new("has(self.template) == (self.from == 'Template')")
@@ -87,14 +87,12 @@ pub struct AdvertisedSpec {
     pub from: AdvertisedFrom,
     /// Address template, in which `{group}`, `{pod}`, `{cluster}` and `{namespace}` are
     /// substituted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 1, max = 253),
         regex(pattern = r"^([a-z0-9.-]|\{(group|pod|cluster|namespace)\})+$")
     )]
     pub template: Option<String>,
     /// Name of the pod annotation that holds the address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 317))]
     pub annotation: Option<String>,
 }

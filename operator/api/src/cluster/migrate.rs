@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The Java cluster that this one takes over from.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MigrateFromSpec {
@@ -22,11 +23,9 @@ pub struct MigrateFromSpec {
     pub name_servers: Vec<String>,
     /// Secret with the keys `accessKey` and `secretKey` of an administrator of the Java cluster.
     /// Needed only if that cluster has access control.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub credentials_secret: Option<String>,
     /// Most bytes that each group copies per second, such as `50Mi`. If omitted, there is no limit. A
     /// change restarts no pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_bytes_per_second: Option<ByteQuantity>,
 }

@@ -14,24 +14,22 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Container image. Omitted parts are derived from the operator's settings and `version`.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(validation = Rule::new("!(has(self.tag) && has(self.digest))")
     .message(rules::TAG_OR_DIGEST))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImageSpec {
     /// Image repository, such as `registry.example.com/rocketmq`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 1, max = 255),
         regex(pattern = r"^[a-z0-9]([-a-z0-9._/:]*[a-z0-9])?$")
     )]
     pub repository: Option<String>,
     /// Image tag. Defaults to `version` if neither a tag nor a digest is set.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$"))]
     pub tag: Option<String>,
     /// Image digest: `sha256:` followed by 64 hexadecimal digits.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^sha256:[0-9a-f]{64}$"))]
     pub digest: Option<String>,
     /// Image pull policy.
@@ -68,6 +66,7 @@ impl PullPolicy {
 }
 
 /// What a container asks for and what it may use at most.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(validation = Rule::new(
     "!has(self.requests) || !has(self.requests.memory) || !has(self.limits) || \
@@ -77,22 +76,19 @@ impl PullPolicy {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ResourcesSpec {
     /// Resources that the scheduler reserves for the container.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<ResourceAmounts>,
     /// Maximum resources that the container may use.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<ResourceAmounts>,
 }
 
 /// Amounts of each resource.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ResourceAmounts {
     /// CPU, such as `2` or `500m`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu: Option<CpuQuantity>,
     /// Memory, such as `2Gi`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<ByteQuantity>,
     /// Ephemeral storage on the node, such as `1Gi`.
     #[serde(
@@ -116,6 +112,7 @@ impl ResourcesSpec {
 }
 
 /// Additions to the pods of a role.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new("!self.hostNetwork || self.allowHostAccess")
@@ -143,7 +140,6 @@ pub struct PodTemplate {
     #[schemars(length(max = 64), transform = without_descriptions)]
     pub tolerations: Vec<Toleration>,
     /// Affinity, as in a Pod. It is added to the rules derived from `placement`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = without_descriptions)]
     pub affinity: Option<Affinity>,
     /// Topology spread constraints, as in a Pod. They replace those derived from `placement`.
@@ -151,19 +147,15 @@ pub struct PodTemplate {
     #[schemars(length(max = 16), transform = without_descriptions)]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
     /// Name of a PriorityClass.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub priority_class_name: Option<String>,
     /// Name of a RuntimeClass.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub runtime_class_name: Option<String>,
     /// Name of the scheduler.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub scheduler_name: Option<String>,
     /// Name of your own ServiceAccount. The one that the operator creates has no permissions.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub service_account_name: Option<String>,
     /// Additional environment variables of the server container, as in a Pod.
@@ -194,11 +186,9 @@ pub struct PodTemplate {
     )]
     pub sidecars: Vec<ExtraContainer>,
     /// Settings of the pod's `securityContext` in addition to `identity`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security_context: Option<ExtraSecurity>,
     /// User and group that the processes run as and that own the files. Both must be at least 1, so
     /// nothing runs as root.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<Identity>,
     /// Whether the pods use the host network. Requires `allowHostAccess`.
     #[serde(default)]
@@ -210,6 +200,7 @@ pub struct PodTemplate {
 
 /// An additional container. It has the same security restrictions as the server container, and
 /// mounts `volumes` but not the server's data.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExtraContainer {
@@ -220,41 +211,34 @@ pub struct ExtraContainer {
     )]
     pub name: String,
     /// Image with a tag or digest. Defaults to the cluster's image.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
     /// Entrypoint, as in a Pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub command: Option<Vec<String>>,
     /// Arguments, as in a Pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub args: Option<Vec<String>>,
     /// Environment variables, as in a Pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128), transform = without_descriptions)]
     pub env: Option<Vec<EnvVar>>,
     /// Resource requests and limits, in the same form as the server's `resources`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = without_descriptions)]
     pub resources: Option<ResourcesSpec>,
 }
 
 /// Fields of a Pod's `securityContext` that lift no restriction.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExtraSecurity {
     /// Additional group IDs of the processes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16), inner(range(min = 1, max = 2_147_483_647)))]
     pub supplemental_groups: Option<Vec<i64>>,
     /// Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16), transform = without_descriptions)]
     pub sysctls: Option<Vec<Sysctl>>,
     /// SELinux level, as `seLinuxOptions.level` in a Pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub se_linux_level: Option<String>,
 }
@@ -272,6 +256,7 @@ pub struct Identity {
 }
 
 /// An additional volume and its mount point.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(validation = Rule::new(
     "[has(self.configMap), has(self.secret), has(self.emptyDirSize), has(self.hostPath), \
@@ -293,22 +278,17 @@ pub struct ExtraVolume {
     #[serde(default = "yes")]
     pub read_only: bool,
     /// Name of the ConfigMap to mount.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub config_map: Option<String>,
     /// Name of the Secret to mount.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret: Option<String>,
     /// Size of an `emptyDir` volume, which lasts as long as the pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub empty_dir_size: Option<ByteQuantity>,
     /// Directory on the node to mount. Requires `allowHostAccess`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub host_path: Option<String>,
     /// Name of the PVC to mount. All pods of the role share it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub persistent_volume_claim: Option<String>,
 }

@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The proxy for gRPC clients.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new(
@@ -33,24 +34,19 @@ pub struct ProxySpec {
     pub replicas: i32,
 
     /// Scales the proxies with their CPU usage. If omitted, the number is fixed at `replicas`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub autoscaling: Option<AutoscalingSpec>,
 
     /// TLS for gRPC clients. If omitted, clients may connect with or without TLS, and the
     /// certificate is self-signed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<ProxyTlsSpec>,
 
     /// A Gateway API `GRPCRoute` that leads to the proxies. If omitted, none is created.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grpc_route: Option<Box<GrpcRouteSpec>>,
 
     /// Resource requests and limits of each proxy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourcesSpec>,
 
     /// Customization of the proxy pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<Box<PodTemplate>>,
 }
 
@@ -68,6 +64,7 @@ pub struct GrpcRouteSpec {
 }
 
 /// A Gateway, or one of its listeners.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GatewayRef {
@@ -75,11 +72,9 @@ pub struct GatewayRef {
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
     /// Namespace of the Gateway. Defaults to the cluster's namespace.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub namespace: Option<String>,
     /// Name of one listener of the Gateway. Defaults to all of them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub section_name: Option<String>,
 }

@@ -53,6 +53,7 @@ pub enum AccessControl {
 }
 
 /// TLS for clients.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ClientTlsSpec {
@@ -61,10 +62,8 @@ pub struct ClientTlsSpec {
     /// can disable TLS there.
     pub mode: TlsMode,
     /// Secret with the certificate that clients see. If omitted, they see the cluster's own.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<TlsSecretRef>,
     /// Verification of client certificates. If omitted, clients are not asked for one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub client_certificates: Option<ClientCertificatesSpec>,
     /// Whether `/metrics` is served only over HTTPS. Health probes always work over HTTP.
     pub metrics: bool,
@@ -119,6 +118,7 @@ impl Default for CertificatesSpec {
 }
 
 /// A cert-manager issuer.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct IssuerRef {
@@ -126,11 +126,9 @@ pub struct IssuerRef {
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
     /// `Issuer` (the default), `ClusterIssuer`, or the kind of an external issuer.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub kind: Option<String>,
     /// API group of an external issuer.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub group: Option<String>,
 }

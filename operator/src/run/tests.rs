@@ -31,6 +31,7 @@ mod refused;
 mod replace;
 mod replicas;
 mod restart;
+mod reversals;
 mod rollback;
 mod security;
 mod stand_ins;

@@ -20,6 +20,8 @@ words! {
         ReadReplicasServing,
         /// Every group would accept sends after the loss of any one zone.
         ZoneRedundant,
+        /// Every master is in `brokers.placement.masterZone`.
+        MastersInZone,
         /// Every NameServer gives the same routes.
         RoutesConsistent,
         /// Something is being changed.
@@ -110,6 +112,12 @@ words! {
         ZoneLossStopsGroup,
         /// ZoneRedundant: the zone of some pod is not known.
         ZonesUnknown,
+        /// MastersInZone: all of them are.
+        AllInZone,
+        /// MastersInZone: a master has yet to return.
+        ReturnPending,
+        /// MastersInZone: a group has no member there that can be master.
+        NoMemberInZone,
         /// RoutesConsistent: all the same.
         Agreed,
         /// RoutesConsistent: a NameServer lacks a broker.
@@ -539,6 +547,7 @@ impl ConditionType {
             Self::ReplicationHealthy => REPLICATION_HEALTHY,
             Self::ReadReplicasServing => READ_REPLICAS_SERVING,
             Self::ZoneRedundant => ZONE_REDUNDANT,
+Self::MastersInZone => &[R::AllInZone, R::ReturnPending, R::NoMemberInZone],
             Self::RoutesConsistent => ROUTES_CONSISTENT,
             Self::Progressing => PROGRESSING,
             Self::Degraded => DEGRADED,

@@ -13,6 +13,7 @@ mod drain;
 mod fence;
 mod group;
 mod labels;
+mod master_zone;
 mod members;
 mod name_servers;
 mod placement;
@@ -126,6 +127,7 @@ pub fn plan(observed: &Observed, desired: &Desired, now: Timestamp) -> Plan {
     if let Some(reason) = observed.security.pending() {
         draft.wait(Component::Shared, None, WaitKind::Security, &reason);
     }
+master_zone::plan(&mut draft);
     draft.plan
 }
 

@@ -152,7 +152,7 @@ fn every_condition_is_there_once_and_in_order_whatever_the_state() {
     for status in [status.clone(), run(&mut world, &desired, Some(status), 2)] {
         let types: Vec<_> = status.conditions.iter().map(|c| c.type_.as_str()).collect();
         let mut all: Vec<_> = T::ALL.iter().map(|kind| kind.as_str()).collect();
-        all.retain(|kind| !["Archived", "Restored", "Migrated"].contains(kind));
+        all.retain(|kind| !["MastersInZone", "Archived", "Restored", "Migrated"].contains(kind));
         assert_eq!(types, all);
     }
 }

@@ -1,6 +1,6 @@
 //! What the zones of the pods mean: whether one can be lost, and where each zone's consumers read.
 //!
-//! **Invariant:** the condition depends on placement alone, and never on which member is master.
+//! **Invariant:** `ZoneRedundant` depends on placement alone, and never on which member is master.
 
 use super::Facts;
 use super::conditions::{Conditions, Truth, find};
@@ -143,4 +143,31 @@ pub(super) fn reads(
         .filter_map(|pod| pod.zone.as_ref())
         .collect();
     zones.into_iter().map(of_zone).collect()
+}
+
+/// Sets `MastersInZone`, if the manifest prefers a zone.
+pub(super) fn masters(facts: &Facts<'_>, all: &mut Conditions<'_>) {
+    let Some(zone) = &facts.desired.master_zone else {
+        return;
+    };
+    let (mut away, mut without_member) = (Vec::new(), Vec::new());
+    for (index, wanted) in &facts.desired.groups {
+        let seen = facts.observed.groups.get(index);
+        let is_there = |ordinal| seen.and_then(|it| it.pod(ordinal)?.zone.as_ref()) == Some(zone);
+        if !(0..wanted.candidates()).any(is_there) {
+            without_member.push(wanted.broker_name.as_str());
+        } else if !seen.and_then(GroupSeen::master).is_some_and(is_there) {
+            away.push(wanted.broker_name.as_str());
+        }
+    }
+    let (reason, text) = if !without_member.is_empty() {
+        let groups = without_member.join(", ");
+        (R::NoMemberInZone, format!("no member of {groups} that can be master is known to run in {zone}"))
+    } else if !away.is_empty() {
+        let groups = away.join(", ");
+        (R::ReturnPending, format!("the master of {groups} returns to {zone} once the group is stable"))
+    } else {
+        (R::AllInZone, format!("every master is in {zone}"))
+    };
+    all.set(T::MastersInZone, Truth::of(reason == R::AllInZone), reason, &text);
 }

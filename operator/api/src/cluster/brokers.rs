@@ -310,6 +310,10 @@ pub struct PlacementSpec {
     pub topology_key: String,
     /// Whether the members of a group are spread over the available zones.
     pub spread_zones: bool,
+    /// Zone that masters return to after a failover or a rollout, if their group has a member there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub master_zone: Option<String>,
 }
 
 impl Default for PlacementSpec {
@@ -318,6 +322,7 @@ impl Default for PlacementSpec {
             anti_affinity: AntiAffinity::Required,
             topology_key: defaults::TOPOLOGY_KEY.to_owned(),
             spread_zones: true,
+master_zone: None,
         }
     }
 }

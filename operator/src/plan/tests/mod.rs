@@ -7,6 +7,7 @@ mod fence;
 mod held;
 mod learners;
 mod lives;
+mod master_zone;
 pub(crate) mod migrations;
 mod repairs;
 mod replicas;

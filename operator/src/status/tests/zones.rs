@@ -64,3 +64,22 @@ fn a_zone_that_holds_too_many_members_or_controllers_is_named_with_one_warning()
         assert_eq!(after.phase, Some(Phase::Ready));
     }
 }
+
+#[test]
+fn a_master_outside_its_preferred_zone_is_reported_and_leaves_the_cluster_ready() {
+    let desired = desired("brokers: {groups: 1, replicasPerGroup: 1, placement: {masterZone: a}}");
+    let mut world = World::new();
+    let before = run(&mut world, &desired, None, 40);
+    for (zones, truth, reason) in [
+        ("ab", "True", R::AllInZone),
+        ("bc", "False", R::NoMemberInZone),
+        ("ba", "False", R::ReturnPending),
+    ] {
+        let pods = &mut world.observed.groups.get_mut(&0).unwrap().pods;
+        place(pods, zones);
+        pods[1].ready_since = Some(world.now);
+        let after = pass(&mut world, &desired, Some(&before));
+        assert!(says(&after, T::MastersInZone, truth, reason), "{zones}");
+        assert_eq!(after.phase, Some(Phase::Ready));
+    }
+}

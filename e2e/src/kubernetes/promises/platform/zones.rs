@@ -1,6 +1,6 @@
 //! Zones, from the labels of the nodes to the broker that a consumer is sent to.
 
-use super::super::replicas::Group;
+use super::super::replicas::{Group, kill};
 use super::{call_broker, items, text};
 use crate::kubernetes::Found;
 use crate::kubernetes::rocketmq::{CHANGE, RocketMq, SPREAD, condition, message};
@@ -10,16 +10,43 @@ use serde_json::{Value, json};
 
 const LABEL: &str = "topology.kubernetes.io/zone";
 
+pub(in super::super) fn check(group: &Group<'_>) -> Found { with_zones(group, in_zones) }
+
+pub(in super::super) fn masters(group: &Group<'_>) -> Found { with_zones(group, master_returns) }
+
 /// Every node is a zone with the node's name.
-pub(in super::super) fn check(group: &Group<'_>) -> Found {
+fn with_zones(group: &Group<'_>, test: fn(&Group<'_>) -> Found) -> Found {
     let kube = group.cluster.kube;
     kube.own()?;
     for node in kube.nodes() {
         kube.kubectl(&["label", "node", node, &format!("{LABEL}={node}")])?;
     }
-    let found = in_zones(group);
+    let found = test(group);
     kube.kubectl(&["label", "nodes", "--all", &format!("{LABEL}-")])?;
     found
+}
+
+fn master_returns(group: &Group<'_>) -> Found {
+    let cluster = &group.cluster;
+    let (pods, topic) = (cluster.pods()?, &cluster.new_topic()?);
+    let (first, status) = (group.master()?, group.until_in_sync("2/2")?);
+    let replica = items(&status["members"]).find(|it| it["pod"] != first.as_str());
+    let replica = replica.context("no replica")?;
+    let prefer = |zone: &Value, reason: &str| {
+        cluster.patch(&json!({"spec": {"brokers": {"placement": {"masterZone": zone}}}}).to_string())?;
+        cluster.until(2 * CHANGE, reason, |it| condition(it, "MastersInZone").1 == reason)
+    };
+    prefer(&json!("nowhere"), "NoMemberInZone")?;
+    prefer(&replica["node"], "AllInZone")?;
+    ensure!(pods == cluster.pods()?, "a pod was restarted");
+    cluster.send_and_count(topic, 5, 5)?;
+    kill(cluster.kube, cluster.namespace(), text(&replica["pod"]))?;
+    let away = group.until_moved(CHANGE, text(&replica["pod"]))?;
+    let back = group.until_moved(2 * CHANGE, &first)?;
+    ensure!(back["epoch"].as_i64() == away["epoch"].as_i64().map(|it| it + 1), "{back}");
+    cluster.send_and_count(topic, 5, 10)?;
+    prefer(&Value::Null, "")?;
+    Ok(format!("(away from {} to {})", away["currentMaster"]["since"], back["currentMaster"]["since"]))
 }
 
 fn in_zones(group: &Group<'_>) -> Found {

@@ -42,6 +42,14 @@ pub(crate) fn npm(package: &str, version: &str, script: &str) -> anyhow::Result<
     })
 }
 
+/// The folder of a Go module, given as `PATH@VERSION`, in Go's own cache.
+pub(crate) fn go_module(module: &str) -> anyhow::Result<PathBuf> {
+    let mut download = Command::new(on_path("go").ok_or(NotHere("install Go"))?);
+    let said = output(download.args(["mod", "download", "-json", module]))?;
+    let said: serde_json::Value = serde_json::from_str(&said)?;
+    Ok(serde_json::from_value(said["Dir"].clone())?)
+}
+
 fn provide(
     folder: &str,
     file: &str,

@@ -547,7 +547,7 @@ impl ConditionType {
             Self::ReplicationHealthy => REPLICATION_HEALTHY,
             Self::ReadReplicasServing => READ_REPLICAS_SERVING,
             Self::ZoneRedundant => ZONE_REDUNDANT,
-Self::MastersInZone => &[R::AllInZone, R::ReturnPending, R::NoMemberInZone],
+            Self::MastersInZone => &[R::AllInZone, R::ReturnPending, R::NoMemberInZone],
             Self::RoutesConsistent => ROUTES_CONSISTENT,
             Self::Progressing => PROGRESSING,
             Self::Degraded => DEGRADED,

@@ -63,8 +63,8 @@ pub struct Desired {
     pub delete_volumes_with_cluster: bool,
     /// Whether and from which replicas consumers read.
     pub reads: ReadsWanted,
-/// The zone that masters return to.
-pub master_zone: Option<String>,
+    /// The zone that masters return to.
+    pub master_zone: Option<String>,
     /// The id under which the cluster archives; none without an archive.
     pub incarnation: Option<String>,
     /// `status.restore`: which groups are or were restored.
@@ -297,7 +297,7 @@ impl Desired {
                 lag_bytes_max: spec.brokers.read_from_replica.max_lag.bytes(),
                 same_zone: spec.brokers.read_from_replica.prefer_same_zone == Some(true),
             },
-master_zone: spec.brokers.placement.master_zone.clone(),
+            master_zone: spec.brokers.placement.master_zone.clone(),
             incarnation: spec.archive.as_ref().map(|_| incarnation(cluster)),
             restore: cluster.status.as_ref().and_then(|it| it.restore.clone()),
             migration_secret: migrate::secret(cluster).map(str::to_owned),

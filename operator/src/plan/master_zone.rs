@@ -50,7 +50,12 @@ fn way_back(draft: &Draft<'_>, index: i32, wanted: &GroupWanted) -> Option<Step>
             && would_stay(seen, pod, master)
             && calm_since.is_some_and(|at| draft.now.since(at) >= calm_millis)
     })?;
-    Some(members::switch_over(index, pod, sync.epoch, SwitchReason::Zone))
+    Some(members::switch_over(
+        index,
+        pod,
+        sync.epoch,
+        SwitchReason::Zone,
+    ))
 }
 
 /// Whether `pod` would accept sends as master, and have no reason to hand over again.

@@ -127,7 +127,7 @@ pub fn plan(observed: &Observed, desired: &Desired, now: Timestamp) -> Plan {
     if let Some(reason) = observed.security.pending() {
         draft.wait(Component::Shared, None, WaitKind::Security, &reason);
     }
-master_zone::plan(&mut draft);
+    master_zone::plan(&mut draft);
     draft.plan
 }
 

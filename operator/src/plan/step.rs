@@ -88,8 +88,8 @@ pub enum SwitchReason {
     DiskGoes,
     /// The master's disk is full, and another member's has room.
     DiskFull,
-/// The master is outside the preferred zone.
-Zone,
+    /// The master is outside the preferred zone.
+    Zone,
     /// The master is to be restarted.
     Update,
 }
@@ -105,7 +105,7 @@ impl SwitchReason {
             Self::Shrinks => "the master is about to be removed from the group",
             Self::Fenced => "the master is being fenced",
             Self::DiskGoes => "the master's volume is lost or about to be replaced",
-Self::Zone => "this member is in the preferred zone",
+            Self::Zone => "this member is in the preferred zone",
             Self::DiskFull => "the master's volume is full, and this member has free space",
             Self::Update => "the master is about to be restarted",
         }

@@ -86,7 +86,7 @@ fn conditions<'a>(
     health::available(facts, &mut all);
     replication::conditions(facts, &mut all);
     super::zones::condition(facts, &mut all);
-super::zones::masters(facts, &mut all);
+    super::zones::masters(facts, &mut all);
     health::routes(facts, &mut all);
     health::progressing(facts, &mut all);
     health::degraded(facts, &mut all);

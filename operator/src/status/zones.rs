@@ -162,12 +162,23 @@ pub(super) fn masters(facts: &Facts<'_>, all: &mut Conditions<'_>) {
     }
     let (reason, text) = if !without_member.is_empty() {
         let groups = without_member.join(", ");
-        (R::NoMemberInZone, format!("no member of {groups} that can be master is known to run in {zone}"))
+        (
+            R::NoMemberInZone,
+            format!("no member of {groups} that can be master is known to run in {zone}"),
+        )
     } else if !away.is_empty() {
         let groups = away.join(", ");
-        (R::ReturnPending, format!("the master of {groups} returns to {zone} once the group is stable"))
+        (
+            R::ReturnPending,
+            format!("the master of {groups} returns to {zone} once the group is stable"),
+        )
     } else {
         (R::AllInZone, format!("every master is in {zone}"))
     };
-    all.set(T::MastersInZone, Truth::of(reason == R::AllInZone), reason, &text);
+    all.set(
+        T::MastersInZone,
+        Truth::of(reason == R::AllInZone),
+        reason,
+        &text,
+    );
 }

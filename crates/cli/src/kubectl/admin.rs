@@ -46,6 +46,7 @@ pub(super) async fn output(
         tokio::process::Command::from(command(server, context, cluster, false).await?);
     let output = command
         .args(arguments)
+        .kill_on_drop(true)
         .output()
         .await
         .context("cannot run kubectl")?;

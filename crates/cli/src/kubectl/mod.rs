@@ -15,6 +15,7 @@ mod migration;
 mod plan;
 #[cfg(test)]
 mod reference;
+mod report;
 mod status;
 
 use crate::say::{self, say};
@@ -98,6 +99,8 @@ enum Command {
     },
     /// Print the most recent log lines of a cluster's pods
     Logs(logs::LogsArgs),
+    /// Write an archive for a bug report, without secrets or message bodies
+    Report(report::ReportArgs),
     /// Run `rocketmq admin` in one of the cluster's pods, with the servers' certificate
     Admin(admin::AdminArgs),
     /// Open a cluster's web console through a forwarded port
@@ -165,6 +168,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Command::Pause { cluster } => act::pause(&server, &cluster, true).await?,
             Command::Resume { cluster } => act::pause(&server, &cluster, false).await?,
             Command::Admin(args) => admin::exec(&server, context.as_deref(), &args).await?,
+            Command::Report(args) => report::write(&server, context.as_deref(), &args).await?,
             Command::Logs(args) => logs::show(&server, &args).await?,
             Command::Console(args) => {
                 return Box::pin(console::open(&server, context.as_deref(), &args)).await;

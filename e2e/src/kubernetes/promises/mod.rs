@@ -43,6 +43,7 @@ mod reads;
 mod refusals;
 mod refused_version;
 mod replicas;
+mod report;
 mod rest;
 mod routes;
 mod scale;
@@ -288,6 +289,19 @@ pub(super) const LATE: &[Promise] = &[
         "platform-monitoring",
         "dashboards, alerts and the KEDA example work with a real Prometheus",
         platform::monitoring::check,
+    ),
+    on(
+        &stage::PLATFORM,
+        "traefik",
+        "an official gRPC client sends and receives through the GRPCRoute and a real Gateway",
+        platform::traefik::check,
+    ),
+    // On a new cluster, because earlier switchovers would lengthen its waits.
+    on(
+        &stage::LIGHT,
+        "master-zone",
+        "the master moves to the preferred zone, and returns there after a failover",
+        platform::zones::masters,
     ),
     promise(
         "platform-port-forward",

@@ -4,7 +4,7 @@ use super::{
     Promise, attach, console, deletion, disks, drift, edits, emptied, faults, fence, first_cluster,
     full_disk, gateway, image, install, labels, lifecycle, loss, many_edits, masters, moves,
     objects, on, operations, outside, overlap, promise, quorum, reads, refusals, refused_version,
-    replicas, routes, scale, security, stage, two, undelivered, under_load,
+    replicas, report, routes, scale, security, stage, two, undelivered, under_load,
 };
 
 /// Side by side; the short ones last, so that all lanes end together.
@@ -381,5 +381,10 @@ pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
         "image-unprivileged",
         "the image runs as a NameServer without any right, and a client finds it by its name",
         image::check,
+    ),
+    promise(
+        "report",
+        "a report of a broken cluster has no secret, and lists what it lacks",
+        report::check,
     ),
 ];

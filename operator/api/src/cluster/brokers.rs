@@ -322,7 +322,7 @@ impl Default for PlacementSpec {
             anti_affinity: AntiAffinity::Required,
             topology_key: defaults::TOPOLOGY_KEY.to_owned(),
             spread_zones: true,
-master_zone: None,
+            master_zone: None,
         }
     }
 }

@@ -9,13 +9,24 @@ const SPEC: &str = "nameServer: {replicas: 1}, updateStrategy: {canary: {soak: 1
 /// Each pod is in the zone of its ordinal, so the first masters are in the wrong one.
 fn settle(world: &mut World, desired: &Desired, millis: i64) {
     world.settle(desired, millis);
-    for pod in world.observed.groups.values_mut().flat_map(|it| &mut it.pods) {
+    for pod in world
+        .observed
+        .groups
+        .values_mut()
+        .flat_map(|it| &mut it.pods)
+    {
         pod.zone = Some(format!("z{}", pod.ordinal));
     }
 }
 
 fn is_return(step: &Step) -> bool {
-    matches!(step, Step::SwitchOver { why: SwitchReason::Zone, .. })
+    matches!(
+        step,
+        Step::SwitchOver {
+            why: SwitchReason::Zone,
+            ..
+        }
+    )
 }
 
 fn after(world: &mut World, desired: &Desired, millis: i64) -> Plan {
@@ -42,7 +53,13 @@ fn masters_move_to_the_zone_one_at_a_time_and_nothing_waits_for_them() {
     }
     returns.retain(|count| *count > 0);
     assert_eq!(returns, [1, 1]);
-    assert!(world.observed.groups.values().all(|it| it.master() == Some(1)));
+    assert!(
+        world
+            .observed
+            .groups
+            .values()
+            .all(|it| it.master() == Some(1))
+    );
 }
 
 #[test]
@@ -65,7 +82,14 @@ fn a_zone_that_keeps_losing_the_master_waits_twice_as_long_each_time() {
 #[test]
 fn no_master_returns_to_a_member_that_could_not_keep_it() {
     fn broker(world: &mut World) -> &mut BrokerSeen {
-        match world.observed.groups.get_mut(&0).unwrap().brokers.get_mut(&1) {
+        match world
+            .observed
+            .groups
+            .get_mut(&0)
+            .unwrap()
+            .brokers
+            .get_mut(&1)
+        {
             Some(Answer::Known(broker)) => broker,
             _ => unreachable!("it runs"),
         }
@@ -75,7 +99,10 @@ fn no_master_returns_to_a_member_that_could_not_keep_it() {
     let returns = |change: fn(&mut World)| {
         let mut world = world.clone();
         change(&mut world);
-        plan(&world.observed, &desired, world.now).steps.iter().any(is_return)
+        plan(&world.observed, &desired, world.now)
+            .steps
+            .iter()
+            .any(is_return)
     };
     assert!(returns(|_| ()));
     assert!(!returns(|it| member(it, 1).ready_since = Some(it.now)));
@@ -91,12 +118,16 @@ fn no_master_returns_to_a_member_that_could_not_keep_it() {
 fn masters_return_once_after_a_rollout_and_not_during_it() {
     let (mut world, desired) = running(SPEC);
     let hours = |world: &mut World| -> Vec<Step> {
-        (0..120).flat_map(|_| after(world, &desired, 120_000).steps).collect()
+        (0..120)
+            .flat_map(|_| after(world, &desired, 120_000).steps)
+            .collect()
     };
     hours(&mut world);
     world.template = "t2".to_owned();
     let steps = hours(&mut world);
-    let last_restart = steps.iter().rposition(|it| matches!(it, Step::RestartPod { .. }));
+    let last_restart = steps
+        .iter()
+        .rposition(|it| matches!(it, Step::RestartPod { .. }));
     assert!(last_restart < steps.iter().position(is_return));
     assert_eq!(steps.into_iter().filter(is_return).count(), 2);
 }

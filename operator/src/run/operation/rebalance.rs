@@ -41,7 +41,9 @@ pub(super) async fn work(
             "a group does not accept sends: {why}"
         )));
     }
-if let Some(zone) = &cluster.spec.brokers.placement.master_zone { keep_in_zone(&mut statuses, zone); }
+    if let Some(zone) = &cluster.spec.brokers.placement.master_zone {
+        keep_in_zone(&mut statuses, zone);
+    }
     let Some((pod, epoch)) = next(&statuses, is_fit) else {
         let learners = cluster.spec.brokers.learners_per_group.max(0);
         let candidates = ha_keys::members(&cluster.spec) - learners;
@@ -68,7 +70,10 @@ if let Some(zone) = &cluster.spec.brokers.placement.master_zone { keep_in_zone(&
 fn keep_in_zone(groups: &mut [BrokerGroupStatus], zone: &str) {
     let is_there = |it: &MemberStatus| it.zone.as_deref() == Some(zone);
     for members in groups.iter_mut().map(|group| &mut group.members) {
-        if members.iter().any(|it| it.role == MemberRole::Master && is_there(it)) {
+        if members
+            .iter()
+            .any(|it| it.role == MemberRole::Master && is_there(it))
+        {
             let others = members.iter_mut().filter(|it| !is_there(it));
             others.for_each(|it| it.role = MemberRole::Fenced);
         }
@@ -207,13 +212,15 @@ mod tests {
         assert!(awaited(&even, 3).unwrap().contains("2 of 3"));
     }
 
-#[test]
-fn no_master_is_moved_out_of_the_preferred_zone() {
-let mut groups = [group(0, &[0, 1, 2], 0, true), group(1, &[0, 1], 0, true)];
-for (group, ordinal) in [(0, 0), (0, 2), (1, 0)] { groups[group].members[ordinal].zone = Some("a".to_owned()); }
-keep_in_zone(&mut groups, "a");
-assert_eq!(next(&groups, is_fit), Some(("c-broker-0-2".to_owned(), 1)));
-}
+    #[test]
+    fn no_master_is_moved_out_of_the_preferred_zone() {
+        let mut groups = [group(0, &[0, 1, 2], 0, true), group(1, &[0, 1], 0, true)];
+        for (group, ordinal) in [(0, 0), (0, 2), (1, 0)] {
+            groups[group].members[ordinal].zone = Some("a".to_owned());
+        }
+        keep_in_zone(&mut groups, "a");
+        assert_eq!(next(&groups, is_fit), Some(("c-broker-0-2".to_owned(), 1)));
+    }
 
     proptest! {
         #[test]

@@ -6,6 +6,7 @@ pub(super) mod gitops;
 pub(super) mod monitoring;
 pub(super) mod network;
 mod prometheus;
+pub(super) mod traefik;
 pub(super) mod user_ids;
 pub(super) mod zones;
 

@@ -189,7 +189,7 @@ fn rocketmq(words: &[&str]) -> anyhow::Result<Command> {
 }
 
 /// Runs a command of the host in the network namespace of a node.
-fn on_node(kube: &KubeCluster, command: &Command) -> anyhow::Result<Command> {
+pub(super) fn on_node(kube: &KubeCluster, command: &Command) -> anyhow::Result<Command> {
     let node = kube.nodes().last().context("the cluster has no node")?;
     let pid = docker(&["inspect", "-f", "{{.State.Pid}}", node])?;
     let mut entered = Command::new("nsenter");

@@ -10,9 +10,13 @@ use serde_json::{Value, json};
 
 const LABEL: &str = "topology.kubernetes.io/zone";
 
-pub(in super::super) fn check(group: &Group<'_>) -> Found { with_zones(group, in_zones) }
+pub(in super::super) fn check(group: &Group<'_>) -> Found {
+    with_zones(group, in_zones)
+}
 
-pub(in super::super) fn masters(group: &Group<'_>) -> Found { with_zones(group, master_returns) }
+pub(in super::super) fn masters(group: &Group<'_>) -> Found {
+    with_zones(group, master_returns)
+}
 
 /// Every node is a zone with the node's name.
 fn with_zones(group: &Group<'_>, test: fn(&Group<'_>) -> Found) -> Found {
@@ -33,8 +37,12 @@ fn master_returns(group: &Group<'_>) -> Found {
     let replica = items(&status["members"]).find(|it| it["pod"] != first.as_str());
     let replica = replica.context("no replica")?;
     let prefer = |zone: &Value, reason: &str| {
-        cluster.patch(&json!({"spec": {"brokers": {"placement": {"masterZone": zone}}}}).to_string())?;
-        cluster.until(2 * CHANGE, reason, |it| condition(it, "MastersInZone").1 == reason)
+        cluster.patch(
+            &json!({"spec": {"brokers": {"placement": {"masterZone": zone}}}}).to_string(),
+        )?;
+        cluster.until(2 * CHANGE, reason, |it| {
+            condition(it, "MastersInZone").1 == reason
+        })
     };
     prefer(&json!("nowhere"), "NoMemberInZone")?;
     prefer(&replica["node"], "AllInZone")?;
@@ -43,10 +51,16 @@ fn master_returns(group: &Group<'_>) -> Found {
     kill(cluster.kube, cluster.namespace(), text(&replica["pod"]))?;
     let away = group.until_moved(CHANGE, text(&replica["pod"]))?;
     let back = group.until_moved(2 * CHANGE, &first)?;
-    ensure!(back["epoch"].as_i64() == away["epoch"].as_i64().map(|it| it + 1), "{back}");
+    ensure!(
+        back["epoch"].as_i64() == away["epoch"].as_i64().map(|it| it + 1),
+        "{back}"
+    );
     cluster.send_and_count(topic, 5, 10)?;
     prefer(&Value::Null, "")?;
-    Ok(format!("(away from {} to {})", away["currentMaster"]["since"], back["currentMaster"]["since"]))
+    Ok(format!(
+        "(away from {} to {})",
+        away["currentMaster"]["since"], back["currentMaster"]["since"]
+    ))
 }
 
 fn in_zones(group: &Group<'_>) -> Found {

@@ -87,7 +87,7 @@ public record Job(String kind, String name, String address, String topic, String
             write("declined", label);
             return false;
         }
-        if (Long.parseLong(label.split("/")[1]) >= gate) {
+        if (gate != Long.MAX_VALUE && Long.parseLong(label.split("/")[1]) >= gate) {
             LockSupport.parkNanos(CRAWL.toNanos());
         }
         write("done", label);

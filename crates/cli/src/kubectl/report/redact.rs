@@ -1,0 +1,84 @@
+//! What a report must not contain.
+//!
+//! **Invariant:** a field that holds free text of the user's is hidden whatever its name, because a secret can have
+//! any name.
+
+use serde_json::Value;
+
+const HIDDEN: &str = "<hidden>";
+/// Fields of any kind of object that hold free text.
+const FREE_TEXT: &str = "annotations args command config configFiles options parameters value";
+const SECRET_WORDS: [&str; 5] = ["password", "secret", "secretkey", "token", "authorization"];
+/// Shorter values, such as `info`, also occur in logs by chance.
+const QUOTED_BYTES_MIN: usize = 8;
+
+/// Hides the free text in an object, and adds what it hid to `hidden`.
+pub(super) fn object(value: &mut Value, is_free: bool, hidden: &mut Vec<String>) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|key, _| key != "managedFields" && key != "images");
+            // The last words of a container, which may be anybody's.
+            if fields.contains_key("exitCode") {
+                fields.remove("message");
+            }
+            for (key, value) in fields {
+                let is_inherited = is_free && !is_harmless(key, value);
+                object(
+                    value,
+                    is_inherited || FREE_TEXT.split(' ').any(|it| it == key),
+                    hidden,
+                );
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(|it| object(it, is_free, hidden)),
+        _ if is_free => {
+            let long = value.as_str().filter(|it| it.len() >= QUOTED_BYTES_MIN);
+            hidden.extend(long.map(str::to_owned));
+            *value = HIDDEN.into();
+        }
+        Value::String(it) => *it = text(it, &[]),
+        _ => {}
+    }
+}
+
+/// Switches, numeric settings and our own annotations. A hash would let a reader test guesses of what it covers.
+fn is_harmless(key: &str, value: &Value) -> bool {
+    let text = value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned);
+    let key = key.to_ascii_lowercase();
+    let is_ours = key.starts_with("rocketmq.rs/") && !key.ends_with("hash") && text.len() < 64;
+    let is_number = !key.contains(['/', '-']) && text.parse::<f64>().is_ok();
+    (is_ours || is_number || text.parse::<bool>().is_ok())
+        && !SECRET_WORDS.iter().any(|word| key.contains(word))
+}
+
+/// Hides quotations of `hidden`, URLs with a login or a query, and the rest of a line that assigns a secret.
+pub(super) fn text(text: &str, hidden: &[String]) -> String {
+    let mut clean = String::new();
+    for line in without(text, hidden).split_inclusive('\n') {
+        let lower = line.to_ascii_lowercase();
+        let ends = |word: &'static str| lower.match_indices(word).map(|(at, it)| at + it.len());
+        let assignments = (SECRET_WORDS.into_iter().flat_map(ends)).filter(|at| {
+            line[*at..]
+                .trim_start_matches(['"', '\\', ' '])
+                .starts_with(['=', ':'])
+        });
+        let is_signed = |url: &str| url.contains(['@', '?']);
+        let urls = ends("://").filter(|at| line[*at..].split(' ').next().is_some_and(is_signed));
+        match assignments.chain(urls).min() {
+            Some(at) => clean.extend([&line[..at], HIDDEN, &line[line.trim_end().len()..]]),
+            None => clean.push_str(line),
+        }
+    }
+    clean
+}
+
+/// Hides quotations of `hidden`, as they are and as JSON escapes them.
+pub(super) fn without(text: &str, hidden: &[String]) -> String {
+    hidden.iter().fold(text.to_owned(), |text, value| {
+        let escaped = Value::from(value.as_str()).to_string();
+        text.replace(&escaped[1..escaped.len() - 1], HIDDEN)
+            .replace(value, HIDDEN)
+    })
+}

@@ -1,0 +1,143 @@
+//! Reports from an API server in memory.
+
+use super::*;
+use axum::http::{StatusCode, Uri};
+use proptest::prelude::*;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::io::read_to_string;
+
+/// The files of a report. The API server never responds where `answer` has nothing.
+async fn report(answer: fn(&str) -> Option<(StatusCode, String)>) -> BTreeMap<String, String> {
+    let api: axum::Router = axum::Router::new().fallback(move |uri: Uri| async move {
+        match answer(&uri.to_string()) {
+            Some(response) => response,
+            None => std::future::pending().await,
+        }
+    });
+    let server = Server {
+        client: kube::Client::new(api, "mq"),
+        namespace: "mq".to_owned(),
+        is_named: true,
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("report.tar.gz");
+    let args = ReportArgs {
+        cluster: "shop".to_owned(),
+        output: Some(path.clone()),
+    };
+    write(&server, None, &args).await.unwrap();
+    assert!(write(&server, None, &args).await.is_err(), "overwritten");
+    let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(File::open(path).unwrap()));
+    let files = archive.entries().unwrap().map(|file| {
+        let file = file.unwrap();
+        let name = file.path().unwrap().display().to_string();
+        (name.replace("report/", ""), read_to_string(file).unwrap())
+    });
+    files.collect()
+}
+
+/// Everything that must stay out contains 4711.
+fn broken_cluster(uri: &str) -> Option<(StatusCode, String)> {
+    assert!(!uri.contains("secrets") && !uri.contains("configmaps") && !uri.contains("sidecar"));
+    let items = match uri.split('?').next()?.rsplit('/').next()? {
+        "rocketmqclusters" => json!([{"metadata": {"name": "other-4711"}}, {
+            "metadata": {"name": "shop", "annotations": {
+                "kubectl.kubernetes.io/last-applied-configuration": "{4711}", "a.example/pin": "4711",
+                "rocketmq.rs/config-hash": "a4711", "rocketmq.rs/restart": "monday",
+            }},
+            "spec": {
+                "archive": {"endpoint": "https://me:4711@store.invalid", "url": "az://a?sig=4711"},
+                "configFiles": {"broker": "a=4711"},
+                "brokers": {
+                    "config": {"tls.server.keyPassword": 4711, "misspelt": "a\"b-c-d-4711", "fileReservedTime": 96},
+                    "podTemplate": {"env": [{"name": "PLAIN", "value": "quoted-4711"}]},
+                },
+            },
+            "status": {"message": "invalid: a\"b-c-d-4711"},
+        }]),
+        "topics" => json!([{"spec": {"cluster": "other-4711"}}]),
+        "pods" if uri.contains("/mq/") => json!([{
+            "metadata": {"name": "shop-0", "namespace": "mq", "labels": {LABEL_COMPONENT: "broker"}},
+            "spec": {"containers": [
+                {"name": "sidecar", "args": ["4711"], "command": ["4711"], "env": [{"value": "4711"}]},
+                {"name": "broker", "ports": [{"name": "http", "containerPort": 5557}]},
+            ]},
+            "status": {"containerStatuses": [
+                {"name": "broker", "restartCount": 1},
+                {"name": "sidecar", "state": {"terminated": {"exitCode": 1, "message": "4711"}}},
+            ]},
+        }]),
+        "events" => json!([
+            {"involvedObject": {"name": "shop-0"}, "message": "BackOff quoted-4711"},
+            {"involvedObject": {"name": "shop-web"}, "message": "4711"},
+        ]),
+        "log" => {
+            return Some((
+                StatusCode::OK,
+                "quoted-4711\n{\"secretKey\": 4711}\nend\n".to_owned(),
+            ));
+        }
+        "metrics" => return None,
+        _ => return Some((StatusCode::FORBIDDEN, "forbidden".to_owned())),
+    };
+    let more = if uri.contains("events") { "next" } else { "" };
+    Some((
+        StatusCode::OK,
+        json!({"metadata": {"continue": more}, "items": items}).to_string(),
+    ))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_report_has_no_secret_and_lists_what_it_could_not_get() {
+    let files = report(broken_cluster).await;
+    for (name, text) in files.iter().filter(|(name, _)| *name != "plugin.txt") {
+        assert!(!text.contains("4711"), "{name}: {text}");
+    }
+    for (name, kept) in [
+        ("objects/rocketmqclusters.json", "\"fileReservedTime\": 96"),
+        ("objects/rocketmqclusters.json", "monday"),
+        ("objects/events.json", "BackOff"),
+        ("logs/shop-0.previous.log", "\nend\n"),
+        ("missing.txt", "metrics/shop-0.txt: no response"),
+        ("missing.txt", "objects/nodes.json: "),
+        ("missing.txt", "objects/events.json: only 2000"),
+        ("missing.txt", "admin/status.txt: "),
+    ] {
+        assert!(files[name].contains(kept), "{kept}: {}", files[name]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_report_ends_although_the_api_server_never_responds() {
+    let files = report(|_| None).await;
+    assert!(files["missing.txt"].contains("objects/pods.json: no response"));
+    assert_eq!(files.len(), 2);
+}
+
+#[test]
+fn files_beyond_the_size_limit_are_cut_off_and_listed() {
+    let file = GzEncoder::new(tempfile::tempfile().unwrap(), Compression::none());
+    let mut report = Report {
+        archive: tar::Builder::new(file),
+        bytes_left: 7,
+        missing: Vec::new(),
+        hidden: Vec::new(),
+        names: Vec::new(),
+    };
+    for name in ["a", "b", "c"] {
+        report.add(name, Ok("éé".to_owned())).unwrap();
+    }
+    assert_eq!(
+        report.missing,
+        ["b: cut off at 2 bytes\n", "c: cut off at 0 bytes\n"]
+    );
+}
+
+proptest! {
+    #[test]
+    fn an_assigned_password_is_hidden_in_any_text(before in "[^4]{0,20}", after in "[^4]{0,20}") {
+        let clean = redact::text(&format!("{before}Password=4711{after}"), &[]);
+        prop_assert!(!clean.contains('4'));
+    }
+}

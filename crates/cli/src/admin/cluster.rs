@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::{
     advice::advise,
     outcome::{ChangeView, Row},
-    output::{Output, cell, table},
+    output::{Output, Table, cell},
 };
 
 #[derive(Debug, clap::Args)]
@@ -121,31 +121,20 @@ fn broker(answer: &Answer<BrokerRuntime>) -> BrokerView {
 }
 
 fn text(view: &ClusterView) -> String {
-    let head = [
-        "CLUSTER", "BROKER", "ROUTE-ID", "ROLE", "ADDRESS", "VERSION", "IN/S", "OUT/S", "DISK",
-        "STATE",
-    ];
-    table(
-        head,
-        view.brokers.iter().map(|broker| {
-            [
-                cell(broker.cluster.clone()),
-                broker.broker.clone(),
-                broker.id.to_string(),
-                broker.role.to_owned(),
-                cell(broker.address.clone()),
-                cell(broker.version.clone()),
-                cell(broker.in_tps.map(|tps| format!("{tps:.2}"))),
-                cell(broker.out_tps.map(|tps| format!("{tps:.2}"))),
-                cell(
-                    broker
-                        .disk_ratio
-                        .map(|ratio| format!("{:.1}%", ratio * 100.0)),
-                ),
-                broker.error.clone().unwrap_or_else(|| "ok".to_owned()),
-            ]
-        }),
-    )
+    let rate = |tps: Option<f64>| cell(tps.map(|tps| format!("{tps:.2}")));
+    let percent = |ratio: f64| format!("{:.1}%", ratio * 100.0);
+    Table::of(&view.brokers)
+        .column("CLUSTER", |it| cell(it.cluster.as_ref()))
+        .column("BROKER", |it| &it.broker)
+        .column("ROUTE-ID", |it| it.id)
+        .column("ROLE", |it| it.role)
+        .column("ADDRESS", |it| cell(it.address.as_ref()))
+        .column("VERSION", |it| cell(it.version.as_ref()))
+        .column("IN/S", |it| rate(it.in_tps))
+        .column("OUT/S", |it| rate(it.out_tps))
+        .column("DISK", |it| cell(it.disk_ratio.map(percent)))
+        .column("STATE", |it| it.error.as_deref().unwrap_or("ok"))
+        .render()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::{
     advice::advise,
-    output::{Output, table},
+    output::{Output, Table, cell, table},
 };
 
 /// How long a new controller may take to copy what the others have.
@@ -199,15 +199,11 @@ fn view(sights: &[ControllerSight]) -> ControllersView {
 }
 
 fn text(view: &ControllersView) -> String {
-    let rows = view.controllers.iter().map(|controller| {
-        let state = controller.role.map(str::to_owned);
-        [
-            controller.id.clone().unwrap_or_default(),
-            controller.address.clone(),
-            state.or(controller.error.clone()).unwrap_or_default(),
-        ]
-    });
-    table(["ID", "ADDRESS", "ROLE"], rows)
+    Table::of(&view.controllers)
+        .column("ID", |it| cell(it.id.as_ref()))
+        .column("ADDRESS", |it| &it.address)
+        .column("ROLE", |it| cell(it.role.or(it.error.as_deref())))
+        .render()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::{
     advice::advise,
-    output::{Output, cell, json_line, table, visible, write_line},
+    output::{Output, Table, cell, json_line, table, visible, write_line},
     progress::is_known,
     search::{self, PRINTED_BY_DEFAULT, SearchArgs},
     time,
@@ -142,14 +142,11 @@ async fn list_groups(admin: &AdminClient, out: Output) -> anyhow::Result<()> {
     let mut gaps = admin.unlisted_groups(None).await.map_err(advise)?;
     gaps.extend(queues.iter().flat_map(|queue| queue.gaps.clone()));
     out.answer_with_gaps(&view, &gaps, |view| {
-        let row = |one: &GroupView<'_>| {
-            [
-                one.group.to_owned(),
-                one.messages.to_string(),
-                cell(one.newest.as_ref()),
-            ]
-        };
-        table(["GROUP", "MESSAGES", "NEWEST"], view.groups.iter().map(row))
+        Table::of(&view.groups)
+            .column("GROUP", |it| it.group)
+            .column("MESSAGES", |it| it.messages)
+            .column("NEWEST", |it| cell(it.newest.as_ref()))
+            .render()
     })?;
     search::require_no_gaps(&gaps)
 }

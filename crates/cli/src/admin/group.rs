@@ -14,7 +14,7 @@ use super::{
     holdings::DeletionArgs,
     lite::BindingArgs,
     outcome::{ChangeView, require_all},
-    output::{Output, table},
+    output::{Output, Table},
     progress::{self, ProgressArgs, is_known},
     scope::ScopeArgs,
     topic::report_deletion,
@@ -188,54 +188,35 @@ fn list_view(answers: &Answers<Groups>, all: bool) -> ListView {
 }
 
 fn list_text(view: &ListView) -> String {
-    let yes = |flag: bool| if flag { "yes" } else { "no" }.to_owned();
-    let rows = view.groups.iter().map(|group| {
-        let differs = if group.differs { " (differ)" } else { "" };
-        [
-            group.group.clone(),
-            format!("{}{differs}", group.brokers.join(",")),
-            yes(group.enabled),
-            yes(group.broadcast),
-            yes(group.ordered),
-            group.retries.to_string(),
-            group.retry_queues.to_string(),
-        ]
-    });
-    let head = [
-        "GROUP",
-        "BROKERS",
-        "ENABLED",
-        "BROADCAST",
-        "ORDERED",
-        "RETRIES",
-        "RETRY QUEUES",
-    ];
-    let groups = table(head, rows);
+    let yes = |flag: bool| if flag { "yes" } else { "no" };
+    let groups = Table::of(&view.groups)
+        .column("GROUP", |it| &it.group)
+        .column("BROKERS", |it| {
+            let differs = if it.differs { " (differ)" } else { "" };
+            format!("{}{differs}", it.brokers.join(","))
+        })
+        .column("ENABLED", |it| yes(it.enabled))
+        .column("BROADCAST", |it| yes(it.broadcast))
+        .column("ORDERED", |it| yes(it.ordered))
+        .column("RETRIES", |it| it.retries)
+        .column("RETRY QUEUES", |it| it.retry_queues)
+        .render();
     if view.groups.iter().all(|group| group.lite.is_none()) {
         return groups;
     }
-    let rows = view.groups.iter().filter_map(|group| {
-        let lite = group.lite.as_ref()?;
-        Some([
-            group.group.clone(),
-            lite.parent.clone(),
-            yes(lite.exclusive),
-            yes(lite.reset_on_takeover),
-            yes(lite.reset_on_unsubscribe),
-            lite.max_subscriptions.to_string(),
-            yes(lite.wildcard),
-        ])
-    });
-    let head = [
-        "LITE GROUP",
-        "PARENT",
-        "EXCLUSIVE",
-        "RESET ON TAKEOVER",
-        "RESET ON UNSUBSCRIBE",
-        "MAX SUBSCRIPTIONS",
-        "WILDCARD",
-    ];
-    format!("{groups}\n\n{}", table(head, rows))
+    let rows = view.groups.iter();
+    let lite = Table::of(rows.filter_map(|it| Some((&it.group, it.lite.as_ref()?))))
+        .column("LITE GROUP", |(group, _)| group)
+        .column("PARENT", |(_, it)| &it.parent)
+        .column("EXCLUSIVE", |(_, it)| yes(it.exclusive))
+        .column("RESET ON TAKEOVER", |(_, it)| yes(it.reset_on_takeover))
+        .column("RESET ON UNSUBSCRIBE", |(_, it)| {
+            yes(it.reset_on_unsubscribe)
+        })
+        .column("MAX SUBSCRIPTIONS", |(_, it)| it.max_subscriptions)
+        .column("WILDCARD", |(_, it)| yes(it.wildcard))
+        .render();
+    format!("{groups}\n\n{lite}")
 }
 
 async fn create(admin: &AdminClient, args: &CreateArgs, out: Output) -> anyhow::Result<()> {

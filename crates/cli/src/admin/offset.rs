@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::{
     advice::advise,
     outcome::{ChangeView, Row, require_all},
-    output::{Output, cell, table},
+    output::{Output, Table, cell},
     progress::is_among,
     time,
     view::{self, MessageView},
@@ -135,20 +135,13 @@ struct DryRunView<'a> {
 
 impl ResetView<'_> {
     fn text(&self) -> String {
-        let row = |one: &MoveView<'_>| {
-            [
-                one.broker.to_owned(),
-                one.queue.to_string(),
-                cell(one.from),
-                one.to.to_string(),
-            ]
-        };
-        let head = ["BROKER", "QUEUE", "OLD OFFSET", "NEW OFFSET"];
-        format!(
-            "{}\n\n{}",
-            self.change.text(),
-            table(head, self.queues.iter().map(row))
-        )
+        let queues = Table::of(&self.queues)
+            .column("BROKER", |it| it.broker)
+            .column("QUEUE", |it| it.queue)
+            .column("OLD OFFSET", |it| cell(it.from))
+            .column("NEW OFFSET", |it| it.to)
+            .render();
+        format!("{}\n\n{queues}", self.change.text())
     }
 }
 

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{
     advice::Advice as _,
-    output::{Output, table},
+    output::{Output, Table},
     partial::Incomplete,
 };
 
@@ -76,21 +76,14 @@ impl ChangeView {
     }
 
     pub(super) fn text(&self) -> String {
-        let row = |row: &Row| {
-            let result = match &row.detail {
+        let rows = Table::of(&self.servers)
+            .column("SERVER", |row| &row.server)
+            .column("ADDRESS", |row| row.address.as_deref().unwrap_or_default())
+            .column("RESULT", |row| match &row.detail {
                 Some(detail) => format!("{}: {detail}", row.outcome),
                 None => row.outcome.clone(),
-            };
-            [
-                row.server.clone(),
-                row.address.clone().unwrap_or_default(),
-                result,
-            ]
-        };
-        let rows = table(
-            ["SERVER", "ADDRESS", "RESULT"],
-            self.servers.iter().map(row),
-        );
+            })
+            .render();
         format!("{}\n{rows}", self.subject)
     }
 }

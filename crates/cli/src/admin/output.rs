@@ -63,6 +63,33 @@ pub(crate) fn table<const N: usize>(
     text_table::render(&head, rows)
 }
 
+/// A [`table`] with one row for each item, written so that each heading stands beside its value.
+pub(crate) struct Table<T> {
+    head: Vec<&'static str>,
+    rows: Vec<(T, Vec<String>)>,
+}
+
+impl<T: Copy> Table<T> {
+    pub(crate) fn of(items: impl IntoIterator<Item = T>) -> Self {
+        Self {
+            head: Vec::new(),
+            rows: items.into_iter().map(|item| (item, Vec::new())).collect(),
+        }
+    }
+
+    pub(crate) fn column<V: ToString>(mut self, name: &'static str, of: impl Fn(T) -> V) -> Self {
+        self.head.push(name);
+        for (item, cells) in &mut self.rows {
+            cells.push(of(*item).to_string());
+        }
+        self
+    }
+
+    pub(crate) fn render(self) -> String {
+        text_table::render(&self.head, self.rows.into_iter().map(|(_, cells)| cells))
+    }
+}
+
 /// Bytes as text for a terminal: bytes that are no UTF-8 are written as `\xNN`.
 pub(super) fn visible_bytes(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len());

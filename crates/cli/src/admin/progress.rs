@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::{
     advice::advise,
     outcome::require_all,
-    output::{Output, cell, table},
+    output::{Output, Table, cell, table},
     scope::ScopeArgs,
     time,
 };
@@ -169,51 +169,34 @@ fn view(group: &GroupName, progress: &GroupProgress, history: GroupHistory) -> P
 }
 
 fn queues_text(view: &ProgressView) -> String {
-    let rows = view.queues.iter().map(|queue| {
-        let is_queue = view.lite_parent.as_ref() != Some(&queue.topic) && queue.topic != LMQ_PREFIX;
-        [
-            queue.topic.clone(),
-            queue.broker.clone(),
-            if is_queue {
-                queue.queue.to_string()
-            } else if queue.topic == LMQ_PREFIX {
-                "light".to_owned()
-            } else {
-                "lite".to_owned()
-            },
-            cell(is_queue.then_some(queue.committed)),
-            cell(is_queue.then_some(queue.end)),
-            cell(queue.lag),
-            cell(queue.in_flight),
-            cell(queue.consumed_at.clone()),
-        ]
-    });
-    let head = [
-        "TOPIC",
-        "BROKER",
-        "QUEUE",
-        "COMMITTED",
-        "END",
-        "LAG",
-        "IN FLIGHT",
-        "LAST CONSUMED",
-    ];
-    table(head, rows)
+    let is_queue =
+        |it: &QueueView| view.lite_parent.as_ref() != Some(&it.topic) && it.topic != LMQ_PREFIX;
+    Table::of(&view.queues)
+        .column("TOPIC", |it| &it.topic)
+        .column("BROKER", |it| &it.broker)
+        .column("QUEUE", |it| match it.topic.as_str() {
+            LMQ_PREFIX => "light".to_owned(),
+            _ if is_queue(it) => it.queue.to_string(),
+            _ => "lite".to_owned(),
+        })
+        .column("COMMITTED", |it| cell(is_queue(it).then_some(it.committed)))
+        .column("END", |it| cell(is_queue(it).then_some(it.end)))
+        .column("LAG", |it| cell(it.lag))
+        .column("IN FLIGHT", |it| cell(it.in_flight))
+        .column("LAST CONSUMED", |it| cell(it.consumed_at.as_ref()))
+        .render()
 }
 
 fn text(view: &ProgressView) -> String {
     let mut text = queues_text(view);
     if !view.members.is_empty() {
-        let rows = view.members.iter().map(|member| {
-            [
-                member.client_id.clone(),
-                member.address.clone(),
-                member.language.clone(),
-                member.version_name.clone(),
-            ]
-        });
-        text.push_str("\n\n");
-        text.push_str(&table(["MEMBER", "ADDRESS", "LANGUAGE", "VERSION"], rows));
+        let members = Table::of(&view.members)
+            .column("MEMBER", |it| &it.client_id)
+            .column("ADDRESS", |it| &it.address)
+            .column("LANGUAGE", |it| &it.language)
+            .column("VERSION", |it| &it.version_name)
+            .render();
+        text = format!("{text}\n\n{members}");
     }
     if !view.conflicts.is_empty() {
         let row = |one: &ConflictView| [one.clients.join(", "), one.subscriptions.clone()];

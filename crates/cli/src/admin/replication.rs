@@ -9,7 +9,7 @@ use rmq_protocol::body::{LogTrust, ReplicaIdentity};
 use serde::Serialize;
 
 use super::{
-    output::{cell, table, visible},
+    output::{Table, cell, table, visible},
     status::BrokerGroupView,
 };
 
@@ -207,26 +207,22 @@ pub(super) fn text(controllers: &[ControllerView], groups: &[BrokerGroupView]) -
     if ruled.is_empty() {
         return parts;
     }
-    let rows = ruled.iter().flat_map(|(broker, replication)| {
-        replication.replicas.iter().map(|replica| {
-            [
-                (*broker).to_owned(),
-                replica.id.to_string(),
-                replica.address.clone(),
-                replica.role.to_owned(),
-                replica.state.to_owned(),
-                cell(replica.lag_bytes),
-                cell(replica.log_end),
-                cell(replica.trust.map(|trust| format!("{trust:?}"))),
-            ]
+    let rows = ruled
+        .iter()
+        .flat_map(|(broker, all)| all.replicas.iter().map(move |it| (broker, it)));
+    let replicas = Table::of(rows)
+        .column("BROKER", |(broker, _)| broker)
+        .column("ID", |(_, it)| it.id)
+        .column("ADDRESS", |(_, it)| &it.address)
+        .column("ROLE", |(_, it)| it.role)
+        .column("STATE", |(_, it)| it.state)
+        .column("LAG", |(_, it)| cell(it.lag_bytes))
+        .column("LOG END", |(_, it)| cell(it.log_end))
+        .column("TRUST", |(_, it)| {
+            cell(it.trust.map(|it| format!("{it:?}")))
         })
-    });
-    parts.push(table(
-        [
-            "BROKER", "ID", "ADDRESS", "ROLE", "STATE", "LAG", "LOG END", "TRUST",
-        ],
-        rows,
-    ));
+        .render();
+    parts.push(replicas);
     let lines: Vec<String> = ruled
         .iter()
         .flat_map(|(broker, replication)| remarks(broker, replication))

@@ -18,7 +18,7 @@ use super::{
     advice::advise,
     archive::text::moment,
     outcome::require_all,
-    output::{Output, cell, table},
+    output::{Output, Table, cell},
     scope::ScopeArgs,
 };
 
@@ -84,32 +84,21 @@ impl ListView {
     }
 
     fn text(&self) -> String {
-        let rows = self.topics.iter().map(|OnBroker { broker, report }| {
-            let source = match report.source {
+        let rows = Table::of(&self.topics)
+            .column("TOPIC", |it| &it.report.topic)
+            .column("BROKER", |it| &it.broker)
+            .column("RETENTION", |it| show(it.report.retention_millis))
+            .column("SET BY", |it| match it.report.source {
                 RetentionSource::Topic => "topic",
                 RetentionSource::Archive => "archive",
                 RetentionSource::Log => "log",
-            };
-            [
-                report.topic.clone(),
-                broker.clone(),
-                show(report.retention_millis),
-                source.to_owned(),
-                cell(report.archived_bytes.map(size)),
-                cell(report.oldest_message_at.map(moment)),
-            ]
-        });
-        let head = [
-            "TOPIC",
-            "BROKER",
-            "RETENTION",
-            "SET BY",
-            "ARCHIVED",
-            "OLDEST MESSAGE",
-        ];
-        [&[table(head, rows)], &self.warnings[..]]
-            .concat()
-            .join("\n")
+            })
+            .column("ARCHIVED", |it| cell(it.report.archived_bytes.map(size)))
+            .column("OLDEST MESSAGE", |it| {
+                cell(it.report.oldest_message_at.map(moment))
+            })
+            .render();
+        [&[rows], &self.warnings[..]].concat().join("\n")
     }
 }
 
@@ -159,19 +148,13 @@ impl PreviewView {
     }
 
     fn text(&self) -> String {
-        let rows = self.brokers.iter().map(|OnBroker { broker, report }| {
-            [
-                broker.clone(),
-                show(report.current_millis),
-                show(report.next_millis),
-                report.removed_messages.to_string(),
-                report.kept_messages.to_string(),
-            ]
-        });
-        let rows = table(
-            ["BROKER", "RETENTION", "NEW RETENTION", "REMOVED", "KEPT"],
-            rows,
-        );
+        let rows = Table::of(&self.brokers)
+            .column("BROKER", |it| &it.broker)
+            .column("RETENTION", |it| show(it.report.current_millis))
+            .column("NEW RETENTION", |it| show(it.report.next_millis))
+            .column("REMOVED", |it| it.report.removed_messages)
+            .column("KEPT", |it| it.report.kept_messages)
+            .render();
         let only_hides = |it: RetentionPreview| it.shortens() && !it.frees_space;
         let space = if self.brokers.iter().any(|it| only_hides(it.report)) {
             "; it only hides messages, and frees no space"

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::{
     advice::advise,
-    output::{Output, cell, table},
+    output::{Output, Table, cell},
     time,
     topic::show_perm,
 };
@@ -88,29 +88,24 @@ fn route_view(route: &TopicRoute) -> RouteView {
 }
 
 fn route_text(view: &RouteView) -> String {
-    let rows = view.brokers.iter().map(|broker| {
-        let address = |(id, addr): (&i64, &String)| match id {
-            0 => addr.clone(),
-            id => format!("{addr} (replica {id})"),
-        };
-        [
-            broker.broker.clone(),
-            broker.cluster.clone(),
-            broker
-                .addresses
+    let address = |(id, addr): (&i64, &String)| match id {
+        0 => addr.clone(),
+        id => format!("{addr} (replica {id})"),
+    };
+    let mut text = Table::of(&view.brokers)
+        .column("BROKER", |it| &it.broker)
+        .column("CLUSTER", |it| &it.cluster)
+        .column("ADDRESS", |it| {
+            it.addresses
                 .iter()
                 .map(address)
                 .collect::<Vec<_>>()
-                .join(", "),
-            broker.read_queues.to_string(),
-            broker.write_queues.to_string(),
-            broker.perm.clone(),
-        ]
-    });
-    let mut text = table(
-        ["BROKER", "CLUSTER", "ADDRESS", "READ", "WRITE", "PERM"],
-        rows,
-    );
+                .join(", ")
+        })
+        .column("READ", |it| it.read_queues)
+        .column("WRITE", |it| it.write_queues)
+        .column("PERM", |it| &it.perm)
+        .render();
     if let Some(order) = &view.order {
         text = format!("{text}\nordered: {}", super::output::visible(order));
     }
@@ -171,20 +166,14 @@ fn held(queue: &QueueView) -> i64 {
 }
 
 fn status_text(view: &StatusView) -> String {
-    let rows = view.queues.iter().map(|queue| {
-        [
-            queue.broker.clone(),
-            queue.queue.to_string(),
-            queue.min_offset.to_string(),
-            queue.max_offset.to_string(),
-            held(queue).to_string(),
-            cell(queue.last_stored_at.clone()),
-        ]
-    });
-    table(
-        ["BROKER", "QUEUE", "MIN", "MAX", "MESSAGES", "LAST STORED"],
-        rows,
-    )
+    Table::of(&view.queues)
+        .column("BROKER", |it| &it.broker)
+        .column("QUEUE", |it| it.queue)
+        .column("MIN", |it| it.min_offset)
+        .column("MAX", |it| it.max_offset)
+        .column("MESSAGES", held)
+        .column("LAST STORED", |it| cell(it.last_stored_at.as_ref()))
+        .render()
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use serde::Serialize;
 use super::{
     advice::{Advice, advise},
     archive,
-    output::{Output, cell, table, visible},
+    output::{Output, Table, cell, table, visible},
     replication::{self, ControllerView, ReplicationView},
 };
 use crate::{kubectl::members, text_table};
@@ -416,37 +416,26 @@ fn consumers(lags: Option<&Answers<GroupLags>>) -> Vec<ConsumerGroupView> {
 }
 
 fn text(view: &StatusView) -> String {
-    let servers = view.name_servers.iter().map(|server| {
-        let state = if server.brokers.is_some() {
-            "ok"
-        } else {
-            "unreachable"
-        };
-        [
-            server.address.clone(),
-            cell(server.brokers),
-            state.to_owned(),
-        ]
-    });
-    let mut parts = vec![table(["NAMESERVER", "BROKERS", "STATE"], servers)];
+    let servers = Table::of(&view.name_servers)
+        .column("NAMESERVER", |it| &it.address)
+        .column("BROKERS", |it| cell(it.brokers))
+        .column("STATE", |it| it.brokers.map_or("unreachable", |_| "ok"))
+        .render();
+    let mut parts = vec![servers];
     if !view.broker_groups.is_empty() {
         parts.push(text_table::of_columns(&view.columns));
     }
     parts.extend(replication::text(&view.controllers, &view.broker_groups));
     parts.extend(versions(&view.broker_groups));
     if !view.consumer_groups.is_empty() {
-        let shown = view.consumer_groups.iter().take(GROUPS_SHOWN_MAX);
-        let rows = shown.map(|group| {
-            [
-                group.group.clone(),
-                group.topics.to_string(),
-                group.lag.to_string(),
-                group.in_flight.to_string(),
-                format!("{:.2}", group.tps),
-            ]
-        });
-        let head = ["GROUP", "TOPICS", "LAG", "IN FLIGHT", "MESSAGES/S"];
-        parts.push(table(head, rows));
+        let groups = Table::of(view.consumer_groups.iter().take(GROUPS_SHOWN_MAX))
+            .column("GROUP", |it| &it.group)
+            .column("TOPICS", |it| it.topics)
+            .column("LAG", |it| it.lag)
+            .column("IN FLIGHT", |it| it.in_flight)
+            .column("MESSAGES/S", |it| format!("{:.2}", it.tps))
+            .render();
+        parts.push(groups);
         let more = view.consumer_groups.len().saturating_sub(GROUPS_SHOWN_MAX);
         if more > 0 {
             parts.push(format!(

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::{
     advice::advise,
     outcome::require_all,
-    output::{Output, cell, table},
+    output::{Output, Table, cell, table},
     scope::ScopeArgs,
     time,
 };
@@ -205,18 +205,15 @@ impl<'a> ListView<'a> {
         if self.messages.is_empty() {
             return summary;
         }
-        let rows = self.messages.iter().map(|MessageView { broker, message }| {
-            [
-                time::show(Timestamp::from_millis(message.due_at)),
-                message.topic.clone(),
-                format!("{broker}/{}", message.queue_id),
-                cell(message.keys.as_ref()),
-                message.recall_handle.clone(),
-            ]
-        });
-        format!(
-            "{}\n{summary}",
-            table(["DUE", "TOPIC", "QUEUE", "KEYS", "RECALL HANDLE"], rows)
-        )
+        let rows = Table::of(self.messages.iter().map(|it| (it.broker, it.message)))
+            .column("DUE", |(_, it)| {
+                time::show(Timestamp::from_millis(it.due_at))
+            })
+            .column("TOPIC", |(_, it)| &it.topic)
+            .column("QUEUE", |(broker, it)| format!("{broker}/{}", it.queue_id))
+            .column("KEYS", |(_, it)| cell(it.keys.as_ref()))
+            .column("RECALL HANDLE", |(_, it)| &it.recall_handle)
+            .render();
+        format!("{rows}\n{summary}")
     }
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::{
     advice::advise,
     outcome::require_all,
-    output::{Output, cell, table},
+    output::{Output, Table, cell, table},
     scope::ScopeArgs,
     time,
 };
@@ -116,33 +116,24 @@ impl ListView<'_> {
                 open.to_string(),
                 list.abandoned.to_string(),
             ]);
-            rows.extend(list.transactions.iter().map(|one| {
-                [
-                    broker.to_owned(),
-                    time::show(Timestamp::from_millis(one.stored_at)),
-                    one.topic.clone(),
-                    one.producer_group.clone(),
-                    one.producers.to_string(),
-                    one.checks.to_string(),
-                    cell(one.keys.as_ref()),
-                    one.offset_id.clone(),
-                ]
-            }));
+            rows.extend(list.transactions.iter().map(|one| (broker, one)));
         }
         let counts = table(["BROKER", "OPEN", "ABANDONED (ALL TOPICS)"], counts);
         if rows.is_empty() {
             return counts;
         }
-        let head = [
-            "BROKER",
-            "SINCE",
-            "TOPIC",
-            "PRODUCER GROUP",
-            "ONLINE",
-            "CHECKS",
-            "KEYS",
-            "OFFSET ID",
-        ];
-        format!("{counts}\n\n{}", table(head, rows))
+        let rows = Table::of(rows)
+            .column("BROKER", |(broker, _)| broker)
+            .column("SINCE", |(_, it)| {
+                time::show(Timestamp::from_millis(it.stored_at))
+            })
+            .column("TOPIC", |(_, it)| &it.topic)
+            .column("PRODUCER GROUP", |(_, it)| &it.producer_group)
+            .column("ONLINE", |(_, it)| it.producers)
+            .column("CHECKS", |(_, it)| it.checks)
+            .column("KEYS", |(_, it)| cell(it.keys.as_ref()))
+            .column("OFFSET ID", |(_, it)| &it.offset_id)
+            .render();
+        format!("{counts}\n\n{rows}")
     }
 }

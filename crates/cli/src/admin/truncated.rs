@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::{
     advice::advise,
     outcome::{ChangeView, Row, require_all},
-    output::{Output, json_line, table, visible, write_line},
+    output::{Output, Table, json_line, visible, write_line},
     time,
     verify::MemberArgs,
 };
@@ -82,33 +82,20 @@ impl ListView {
     }
 
     fn text(&self) -> String {
-        let head = [
-            "GROUP",
-            "ADDRESS",
-            "ID",
-            "SAVED",
-            "START",
-            "END",
-            "RECORDS",
-            "CONFIRMED-BYTES",
-        ];
-        let row = |view: &TailView| {
-            let tail = &view.tail;
-            [
-                view.group.clone(),
-                view.address.clone(),
-                tail.id.to_string(),
-                time::show(Timestamp::from_millis(tail.saved_at)),
-                tail.start.to_string(),
-                tail.end.to_string(),
-                tail.records.to_string(),
-                tail.confirmed
-                    .min(tail.end)
-                    .saturating_sub(tail.start)
-                    .to_string(),
-            ]
-        };
-        table(head, self.tails.iter().map(row))
+        Table::of(&self.tails)
+            .column("GROUP", |it| &it.group)
+            .column("ADDRESS", |it| &it.address)
+            .column("ID", |it| it.tail.id)
+            .column("SAVED", |it| {
+                time::show(Timestamp::from_millis(it.tail.saved_at))
+            })
+            .column("START", |it| it.tail.start)
+            .column("END", |it| it.tail.end)
+            .column("RECORDS", |it| it.tail.records)
+            .column("CONFIRMED-BYTES", |TailView { tail, .. }| {
+                tail.confirmed.min(tail.end).saturating_sub(tail.start)
+            })
+            .render()
     }
 }
 

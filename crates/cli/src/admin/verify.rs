@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use super::{
     advice::advise,
-    output::{Output, table, visible},
+    output::{Output, Table, visible},
 };
 use crate::say::say;
 
@@ -188,21 +188,15 @@ fn explain(error: &VerifyError) -> String {
 
 impl View {
     fn text(&self) -> String {
-        let head = [
-            "GROUP", "LOCATION", "BYTES", "RECORDS", "REPAIRED", "DAMAGED", "RESULT",
-        ];
-        let row = |log: &LogView| {
-            [
-                log.group.clone().unwrap_or_default(),
-                log.location.clone(),
-                log.checked_bytes.to_string(),
-                log.records.to_string(),
-                log.repaired_ranges.to_string(),
-                log.damaged_ranges.to_string(),
-                log.result.to_owned(),
-            ]
-        };
-        let mut text = table(head, self.logs.iter().map(row));
+        let mut text = Table::of(&self.logs)
+            .column("GROUP", |it| it.group.as_deref().unwrap_or_default())
+            .column("LOCATION", |it| &it.location)
+            .column("BYTES", |it| it.checked_bytes)
+            .column("RECORDS", |it| it.records)
+            .column("REPAIRED", |it| it.repaired_ranges)
+            .column("DAMAGED", |it| it.damaged_ranges)
+            .column("RESULT", |it| it.result)
+            .render();
         for log in &self.logs {
             // A missing group has no location.
             let group = log.group.as_ref().filter(|_| log.location.is_empty());

@@ -20,7 +20,7 @@ use super::{
     words::{self, Meter},
 };
 use crate::{
-    admin::output::{Output, table, write_line},
+    admin::output::{Output, Table, write_line},
     say::visible,
 };
 
@@ -307,31 +307,19 @@ fn absent(incarnation: &Incarnation) -> Vec<(String, Damaged)> {
 }
 
 fn text(views: &[View]) -> String {
-    let head = [
-        "CLUSTER",
-        "INCARNATION",
-        "GROUP",
-        "OBJECTS",
-        "SIZE",
-        "RESULT",
-    ];
-    let row = |view: &View| {
-        let result = match (view.damaged.len(), view.gaps.len()) {
-            (0, 0) if view.depends_on.is_some() => "needs its source",
+    let mut text = Table::of(views)
+        .column("CLUSTER", |it| &it.cluster)
+        .column("INCARNATION", |it| &it.incarnation)
+        .column("GROUP", |it| &it.group)
+        .column("OBJECTS", |it| it.objects)
+        .column("SIZE", |it| words::size(it.bytes))
+        .column("RESULT", |it| match (it.damaged.len(), it.gaps.len()) {
+            (0, 0) if it.depends_on.is_some() => "needs its source",
             (0, 0) => "intact",
             (0, _) => "gaps",
             _ => "damaged",
-        };
-        [
-            view.cluster.clone(),
-            view.incarnation.clone(),
-            view.group.clone(),
-            view.objects.to_string(),
-            words::size(view.bytes),
-            result.to_owned(),
-        ]
-    };
-    let mut text = table(head, views.iter().map(row));
+        })
+        .render();
     for view in views {
         let group = format!("{}/{}", view.incarnation, view.group);
         let damaged = view.damaged.iter().map(|it| match it.stored {

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::admin::{
     advice::advise,
-    output::{Output, table},
+    output::{Output, Table},
     scope::ScopeArgs,
 };
 
@@ -235,22 +235,14 @@ async fn list(admin: &AdminClient, args: &ListArgs, out: Output) -> anyhow::Resu
         .map_err(advise)?;
     let entries = merged(&answers, |acls| entries_of(acls, args.user.as_deref()));
     out.report(&ListView { entries }, &answers, |view| {
-        let rows = view.entries.iter().map(|OnBrokers { item, brokers }| {
-            [
-                item.user.clone(),
-                item.policy.clone(),
-                item.resource.clone(),
-                item.decision.clone(),
-                item.actions.join(","),
-                item.source_ips.join(","),
-                brokers.join(","),
-            ]
-        });
-        table(
-            [
-                "USER", "POLICY", "RESOURCE", "DECISION", "ACTIONS", "SOURCES", "BROKERS",
-            ],
-            rows,
-        )
+        Table::of(&view.entries)
+            .column("USER", |it| &it.item.user)
+            .column("POLICY", |it| &it.item.policy)
+            .column("RESOURCE", |it| &it.item.resource)
+            .column("DECISION", |it| &it.item.decision)
+            .column("ACTIONS", |it| it.item.actions.join(","))
+            .column("SOURCES", |it| it.item.source_ips.join(","))
+            .column("BROKERS", |it| it.brokers.join(","))
+            .render()
     })
 }

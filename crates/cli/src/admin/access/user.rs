@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::{OnBrokers, apply, check_password, merged, read_text};
 use crate::admin::{
     advice::advise,
-    output::{Output, cell, table},
+    output::{Output, Table, cell},
     scope::ScopeArgs,
     time,
 };
@@ -203,19 +203,15 @@ async fn list(admin: &AdminClient, scope: &ScopeArgs, out: Output) -> anyhow::Re
         .map_err(advise)?;
     let users = merged(&answers, |users| users.iter().map(UserView::of).collect());
     out.report(&ListView { users }, &answers, |view| {
-        let rows = view.users.iter().map(|OnBrokers { item, brokers }| {
-            [
-                item.user.clone(),
-                item.kind.clone(),
-                if item.enabled { "yes" } else { "no" }.to_owned(),
-                cell(item.old_password_until.as_ref()),
-                brokers.join(","),
-            ]
-        });
-        table(
-            ["USER", "TYPE", "ENABLED", "OLD PASSWORD UNTIL", "BROKERS"],
-            rows,
-        )
+        Table::of(&view.users)
+            .column("USER", |it| &it.item.user)
+            .column("TYPE", |it| &it.item.kind)
+            .column("ENABLED", |it| if it.item.enabled { "yes" } else { "no" })
+            .column("OLD PASSWORD UNTIL", |it| {
+                cell(it.item.old_password_until.as_ref())
+            })
+            .column("BROKERS", |it| it.brokers.join(","))
+            .render()
     })
 }
 

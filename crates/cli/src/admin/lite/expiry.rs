@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::admin::{
     outcome::require_all,
-    output::{Output, table},
+    output::{Output, Table},
 };
 
 type Previews = Answers<Option<ExpiryPreview>>;
@@ -35,15 +35,12 @@ impl<'a> PreviewView<'a> {
     }
 
     fn text(&self) -> String {
-        let rows = self.brokers.iter().map(|OnBroker { broker, report }| {
-            [
-                broker.clone(),
-                report.current.to_string(),
-                report.next.to_string(),
-                report.lite_topics.to_string(),
-            ]
-        });
-        table(["BROKER", "EXPIRY", "NEW EXPIRY", "LITE TOPICS"], rows)
+        Table::of(&self.brokers)
+            .column("BROKER", |it| &it.broker)
+            .column("EXPIRY", |it| &it.report.current)
+            .column("NEW EXPIRY", |it| &it.report.next)
+            .column("LITE TOPICS", |it| it.report.lite_topics)
+            .render()
     }
 }
 

@@ -14,7 +14,7 @@ use crate::admin::{
     archive::text::moment,
     offset::Destination,
     outcome::require_all,
-    output::{Output, cell, table},
+    output::{Output, Table, cell},
     scope::ScopeArgs,
 };
 
@@ -143,15 +143,14 @@ pub(super) async fn lag(admin: &AdminClient, args: &LagArgs, out: Output) -> any
 }
 
 fn lag_text(view: &LiteLags) -> String {
-    let rows = view.lite_topics.iter().map(|it| {
-        [
-            it.lite_topic.clone(),
-            it.broker.clone(),
-            it.lag.to_string(),
-            cell(it.oldest_unconsumed_at.map(moment)),
-        ]
-    });
-    let rows = table(["LITE TOPIC", "BROKER", "LAG", "OLDEST UNCONSUMED"], rows);
+    let rows = Table::of(&view.lite_topics)
+        .column("LITE TOPIC", |it| &it.lite_topic)
+        .column("BROKER", |it| &it.broker)
+        .column("LAG", |it| it.lag)
+        .column("OLDEST UNCONSUMED", |it| {
+            cell(it.oldest_unconsumed_at.map(moment))
+        })
+        .render();
     format!(
         "{rows}\n\nlag {} in all lite topics of {}",
         view.lag, view.parent
@@ -180,20 +179,17 @@ pub(super) async fn client(
 }
 
 fn client_text(view: &ByBroker<LiteClient>) -> String {
-    let rows = view.brokers.iter().map(|OnBroker { broker, report }| {
-        let is_cut =
-            usize::try_from(report.subscriptions).is_ok_and(|all| all > report.lite_topics.len());
-        [
-            broker.clone(),
-            cell(report.last_poll_at.map(moment)),
-            report.subscriptions.to_string(),
-            report.lite_topics.join(",") + if is_cut { ",..." } else { "" },
-        ]
-    });
-    table(
-        ["BROKER", "LAST POLL", "SUBSCRIPTIONS", "LITE TOPICS"],
-        rows,
-    )
+    Table::of(&view.brokers)
+        .column("BROKER", |it| &it.broker)
+        .column("LAST POLL", |it| cell(it.report.last_poll_at.map(moment)))
+        .column("SUBSCRIPTIONS", |it| it.report.subscriptions)
+        .column("LITE TOPICS", |it| {
+            let shown = &it.report.lite_topics;
+            let is_cut =
+                usize::try_from(it.report.subscriptions).is_ok_and(|all| all > shown.len());
+            shown.join(",") + if is_cut { ",..." } else { "" }
+        })
+        .render()
 }
 
 pub(super) async fn reset(
@@ -232,12 +228,9 @@ pub(super) async fn reset(
 }
 
 fn reset_text(view: &ByBroker<LiteMove>) -> String {
-    let rows = view.brokers.iter().map(|OnBroker { broker, report }| {
-        [
-            broker.clone(),
-            report.from.to_string(),
-            report.to.to_string(),
-        ]
-    });
-    table(["BROKER", "OLD OFFSET", "NEW OFFSET"], rows)
+    Table::of(&view.brokers)
+        .column("BROKER", |it| &it.broker)
+        .column("OLD OFFSET", |it| it.report.from)
+        .column("NEW OFFSET", |it| it.report.to)
+        .render()
 }

@@ -10,7 +10,7 @@ use crate::admin::{
     advice::advise,
     archive::text::moment,
     outcome::require_all,
-    output::{Output, cell, json_line, table, write_line},
+    output::{Output, Table, cell, json_line, write_line},
     view::{self, MessageView},
 };
 
@@ -63,16 +63,19 @@ pub(super) async fn summary(
 }
 
 fn summary_text(view: &ByBroker<LiteParent>) -> String {
-    let rows = view.brokers.iter().map(|OnBroker { broker, report }| {
-        let groups: Vec<_> = report.groups.iter().map(String::as_str).collect();
-        [
-            broker.clone(),
-            report.lite_topics.to_string(),
-            report.expiry.to_string(),
-            groups.join(","),
-        ]
-    });
-    table(["BROKER", "LITE TOPICS", "EXPIRY", "GROUPS"], rows)
+    Table::of(&view.brokers)
+        .column("BROKER", |it| &it.broker)
+        .column("LITE TOPICS", |it| it.report.lite_topics)
+        .column("EXPIRY", |it| &it.report.expiry)
+        .column("GROUPS", |it| {
+            it.report
+                .groups
+                .iter()
+                .map(String::as_str)
+                .collect::<Vec<_>>()
+                .join(",")
+        })
+        .render()
 }
 
 pub(super) async fn show(admin: &AdminClient, args: &ShowArgs, out: Output) -> anyhow::Result<()> {
@@ -87,46 +90,34 @@ pub(super) async fn show(admin: &AdminClient, args: &ShowArgs, out: Output) -> a
 }
 
 fn show_text(view: &ByBroker<LiteTopic>) -> String {
-    let places = view.brokers.iter().map(|OnBroker { broker, report }| {
-        [
-            broker.clone(),
-            report.min_offset.to_string(),
-            report.max_offset.to_string(),
-            cell(report.last_stored_at.map(moment)),
-            if report.is_home { "yes" } else { "no" }.to_owned(),
-        ]
-    });
-    let groups = view.brokers.iter().flat_map(|OnBroker { broker, report }| {
-        report.groups.iter().map(move |it| {
-            [
-                it.group.clone(),
-                broker.clone(),
-                cell(it.committed),
-                it.lag
-                    .map_or_else(|| "unknown".to_owned(), |lag| lag.to_string()),
-                cell(it.oldest_unconsumed_at.map(moment)),
-                it.subscribers.join(","),
-            ]
+    let places = Table::of(&view.brokers)
+        .column("BROKER", |it| &it.broker)
+        .column("MIN", |it| it.report.min_offset)
+        .column("MAX", |it| it.report.max_offset)
+        .column("LAST STORED", |it| {
+            cell(it.report.last_stored_at.map(moment))
         })
-    });
-    format!(
-        "{}\n\n{}",
-        table(
-            ["BROKER", "MIN", "MAX", "LAST STORED", "TAKES SENDS"],
-            places
-        ),
-        table(
-            [
-                "GROUP",
-                "BROKER",
-                "COMMITTED",
-                "LAG",
-                "OLDEST UNCONSUMED",
-                "SUBSCRIBERS"
-            ],
-            groups
+        .column(
+            "TAKES SENDS",
+            |it| if it.report.is_home { "yes" } else { "no" },
         )
-    )
+        .render();
+    let brokers = view.brokers.iter();
+    let groups = brokers.flat_map(|on| on.report.groups.iter().map(move |it| (on, it)));
+    let groups = Table::of(groups)
+        .column("GROUP", |(_, it)| &it.group)
+        .column("BROKER", |(on, _)| &on.broker)
+        .column("COMMITTED", |(_, it)| cell(it.committed))
+        .column("LAG", |(_, it)| {
+            it.lag
+                .map_or_else(|| "unknown".to_owned(), |lag| lag.to_string())
+        })
+        .column("OLDEST UNCONSUMED", |(_, it)| {
+            cell(it.oldest_unconsumed_at.map(moment))
+        })
+        .column("SUBSCRIBERS", |(_, it)| it.subscribers.join(","))
+        .render();
+    format!("{places}\n\n{groups}")
 }
 
 #[derive(Debug, Serialize)]

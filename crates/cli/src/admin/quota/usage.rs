@@ -10,7 +10,7 @@ use super::{SelectArgs, amount, subject};
 use crate::admin::{
     advice::advise,
     outcome::require_all,
-    output::{Output, cell, table},
+    output::{Output, Table, cell},
     search::require_no_gaps,
 };
 
@@ -55,33 +55,23 @@ impl UsageView {
     }
 
     fn text(&self) -> String {
-        let rows = self.usage.iter().flat_map(|row| {
-            row.usage.limits.iter().map(move |it| {
-                let default = if it.is_default { " (default)" } else { "" };
-                [
-                    subject(row.usage.kind, &row.usage.name),
-                    row.broker.clone(),
-                    it.limit.to_string(),
-                    amount(it.limit, it.used.round() as u64),
-                    cell(
-                        it.allowed
-                            .map(|max| format!("{}{default}", amount(it.limit, max))),
-                    ),
-                    cell((it.throttled_millis > 0).then(|| duration(it.throttled_millis))),
-                    it.refused.to_string(),
-                ]
-            })
-        });
-        let head = [
-            "WHO",
-            "BROKER",
-            "LIMIT",
-            "USED",
-            "ALLOWED",
-            "THROTTLED",
-            "REFUSED",
-        ];
-        let mut lines = vec![table(head, rows)];
+        let rows = self.usage.iter();
+        let limits =
+            Table::of(rows.flat_map(|row| row.usage.limits.iter().map(move |it| (row, it))))
+                .column("WHO", |(row, _)| subject(row.usage.kind, &row.usage.name))
+                .column("BROKER", |(row, _)| &row.broker)
+                .column("LIMIT", |(_, it)| it.limit)
+                .column("USED", |(_, it)| amount(it.limit, it.used.round() as u64))
+                .column("ALLOWED", |(_, it)| {
+                    let default = if it.is_default { " (default)" } else { "" };
+                    cell(it.allowed.map(|max| amount(it.limit, max) + default))
+                })
+                .column("THROTTLED", |(_, it)| {
+                    cell((it.throttled_millis > 0).then(|| duration(it.throttled_millis)))
+                })
+                .column("REFUSED", |(_, it)| it.refused)
+                .render();
+        let mut lines = vec![limits];
         lines.extend(self.usage.iter().filter_map(|row| row.reason.clone()));
         if self.omitted > 0 {
             let omitted = self.omitted;

@@ -35,7 +35,7 @@ use crate::{
     admin::{
         advice::advise,
         connect::ConnectArgs,
-        output::{Output, table},
+        output::{Output, Table},
     },
     role::StopSignal,
     say::{say, visible},
@@ -123,17 +123,14 @@ impl<'a> View<'a> {
     }
 
     fn text(&self) -> String {
-        let rows = self.groups.iter().map(|it| {
-            [
-                it.group.clone(),
-                it.messages.to_string(),
-                words::size(it.bytes),
-                it.gaps.len().to_string(),
-            ]
-        });
+        let rows = Table::of(&self.groups)
+            .column("GROUP", |it| &it.group)
+            .column("MESSAGES", |it| it.messages)
+            .column("SIZE", |it| words::size(it.bytes))
+            .column("GAPS", |it| it.gaps.len())
+            .render();
         let mut text = format!(
-            "{}\n{} {} messages of topic {} to topic {}",
-            table(["GROUP", "MESSAGES", "SIZE", "GAPS"], rows),
+            "{rows}\n{} {} messages of topic {} to topic {}",
             if self.dry_run { "would send" } else { "sent" },
             self.messages,
             self.topic,

@@ -7,29 +7,27 @@ use super::{
     groups::{DRAIN, GroupView},
     names_of,
 };
-use crate::{admin::output::table, say::visible};
+use crate::{
+    admin::output::{Table, table},
+    say::visible,
+};
 
 pub(super) fn of(report: &Report) -> String {
-    let groups = report.groups.iter().map(|group| {
-        [
-            group.name.clone(),
-            group.version.clone().unwrap_or_default(),
-            format!("{:?}", group.topology),
-            group.members.len().to_string(),
-            group.master.clone().unwrap_or_default(),
-            group.log_bytes.map(size).unwrap_or_default(),
-        ]
-    });
+    let groups = Table::of(&report.groups)
+        .column("GROUP", |it| &it.name)
+        .column("VERSION", |it| it.version.as_deref().unwrap_or_default())
+        .column("TOPOLOGY", |it| format!("{:?}", it.topology))
+        .column("MEMBERS", |it| it.members.len())
+        .column("MASTER", |it| it.master.as_deref().unwrap_or_default())
+        .column("LOG", |it| it.log_bytes.map(size).unwrap_or_default())
+        .render();
     let clients = report.clients.iter().map(|it| {
         let count = it.count.to_string();
         [it.role, &it.group, &it.language, &it.version, &count].map(str::to_owned)
     });
     let mut parts = vec![
         format!("Cluster {}", visible(&report.cluster)),
-        table(
-            ["GROUP", "VERSION", "TOPOLOGY", "MEMBERS", "MASTER", "LOG"],
-            groups,
-        ),
+        groups,
         if report.clients.is_empty() {
             "No clients were seen.".to_owned()
         } else {

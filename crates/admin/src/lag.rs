@@ -89,30 +89,19 @@ impl AdminClient {
 }
 
 fn sum(topics: &[ConsumeStats]) -> GroupLag {
-    let mut sum = GroupLag::default();
-    for stats in topics {
-        let one = GroupLag {
-            tps: stats.consume_tps,
-            ..GroupLag::default()
-        };
-        let topic = stats.offset_table.values().fold(one, |topic, queue| {
-            let committed = queue.consumer_offset.max(0);
-            GroupLag {
-                lag: topic
-                    .lag
-                    .saturating_add(queue.broker_offset.saturating_sub(committed).max(0)),
-                in_flight: topic
-                    .in_flight
-                    .saturating_add(queue.pull_offset.saturating_sub(committed).max(0)),
-                ..topic
-            }
-        });
-        sum = sum.plus(topic);
-    }
-    GroupLag {
+    let mut sum = GroupLag {
         topics: topics.len(),
-        ..sum
+        ..GroupLag::default()
+    };
+    for stats in topics {
+        sum.tps += stats.consume_tps;
+        for queue in stats.offset_table.values() {
+            let beyond = |end: i64| end.saturating_sub(queue.consumer_offset.max(0)).max(0);
+            sum.lag = sum.lag.saturating_add(beyond(queue.broker_offset));
+            sum.in_flight = sum.in_flight.saturating_add(beyond(queue.pull_offset));
+        }
     }
+    sum
 }
 
 #[cfg(test)]

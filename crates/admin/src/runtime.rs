@@ -6,10 +6,7 @@
 use std::{collections::BTreeMap, str::FromStr};
 
 use rmq_auth::{USERS_COPIED_TO, USERS_COPY_PROBLEM};
-use rmq_protocol::{
-    body::{HIDDEN_MESSAGES_PREFIX, KvTable, OPEN_TRANSACTIONS_PREFIX},
-    timer::PENDING_TIMERS_PREFIX,
-};
+use rmq_protocol::body::{HIDDEN_MESSAGES_PREFIX, KvTable};
 
 /// A broker's report. The default is that of a working broker that reports nothing.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -79,10 +76,6 @@ pub struct BrokerRuntime {
     pub user_copy_problems: BTreeMap<String, String>,
     /// Messages that wait for their delay, by level; `None` where the count is malformed.
     pub delayed: BTreeMap<usize, Option<i64>>,
-    /// Pending timer messages by topic. The empty name stands for topics that are not known yet.
-    pub pending_timers: BTreeMap<String, i64>,
-    /// Open transactions by topic, likewise.
-    pub open_transactions: BTreeMap<String, i64>,
 }
 
 /// What a master reports about a replica.
@@ -146,8 +139,6 @@ impl From<&KvTable> for BrokerRuntime {
             delayed: family(keys, "scheduleMessageOffset_", |text| {
                 Some(still_to_come(text))
             }),
-            pending_timers: family(keys, PENDING_TIMERS_PREFIX, |text| text.parse().ok()),
-            open_transactions: family(keys, OPEN_TRANSACTIONS_PREFIX, |text| text.parse().ok()),
         }
     }
 }

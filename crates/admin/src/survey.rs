@@ -46,7 +46,7 @@ pub struct NameServerSight {
 }
 
 /// A broker group.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct GroupSight {
     /// Its cluster.
     pub cluster: String,
@@ -87,13 +87,7 @@ impl Survey {
             self.groups.push(GroupSight {
                 cluster: cluster.to_owned(),
                 broker: broker.to_owned(),
-                members: Vec::new(),
-                absent: Vec::new(),
-                perm: None,
-                replication: None,
-                epoch: None,
-                decided: None,
-                missing_on: Vec::new(),
+                ..GroupSight::default()
             });
         }
     }
@@ -274,10 +268,8 @@ impl AdminClient {
             members,
             absent: found.absent,
             perm: found.perm,
-            replication: None,
-            epoch: None,
-            decided: None,
             missing_on: found.missing_on,
+            ..GroupSight::default()
         };
         let master = group.master().filter(|master| master.runtime.is_ok());
         if let Some(addr) = master.map(|master| master.addr.clone()) {

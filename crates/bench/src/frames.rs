@@ -142,11 +142,7 @@ impl Signer {
 
 /// Position of the digits of `UNIQ_KEY` that count up.
 fn find_unique(bytes: &[u8]) -> Option<usize> {
-    let key = b"UNIQ_KEY\\u0001";
-    bytes
-        .windows(key.len())
-        .position(|window| window == key)
-        .map(|at| at + key.len() + (32 - UNIQUE_DIGITS))
+    crate::reply::find(bytes, b"UNIQ_KEY\\u0001").map(|at| at + (32 - UNIQUE_DIGITS))
 }
 
 /// Text of a client message id: address, process, and `run` to tell one run from another.

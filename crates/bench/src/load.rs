@@ -17,7 +17,7 @@ pub(crate) mod topics;
 mod transaction;
 
 use std::net::SocketAddr;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
@@ -28,10 +28,7 @@ use crate::report::Report;
 
 /// Milliseconds since the epoch.
 fn now_millis() -> i64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_millis() as i64
+    jiff::Timestamp::now().as_millisecond()
 }
 
 /// The plan of a load.
@@ -70,8 +67,13 @@ fn reading(plan: Plan, measured: &Measured) -> Result<Report> {
         measured.messages > 0 || !measured.errors.is_empty(),
         "no messages were received during the measurement: use --fill, or a longer --duration"
     );
-    let address = plan.addr.to_string();
-    Ok(Report::of(plan.title, address, plan.pid, measured))
+    Ok(plan.report(measured))
+}
+
+impl Plan {
+    fn report(self, measured: &Measured) -> Report {
+        Report::of(self.title, self.addr.to_string(), self.pid, measured)
+    }
 }
 
 /// `64 × 1 in flight` or with the rate.

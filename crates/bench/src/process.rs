@@ -69,12 +69,10 @@ pub(crate) fn listener_of(addr: SocketAddr) -> Option<u32> {
         return None;
     }
     let processes = fs::read_dir("/proc").ok()?;
-    let mut pids: Vec<u32> = processes
+    processes
         .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
         .filter(|pid| holds_socket(*pid, &inodes))
-        .collect();
-    pids.sort_unstable();
-    pids.first().copied()
+        .min()
 }
 
 /// Inode of a line of `/proc/net/tcp` in state LISTEN (0A) on `port`.

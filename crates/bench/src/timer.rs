@@ -30,16 +30,12 @@ mod precise {
         /// Wakes the loop in `nanos` from now. Arming makes it ready again: no read is needed.
         pub(crate) fn arm(&self, nanos: u64) -> io::Result<()> {
             let nanos = nanos.max(1);
-            let zero = Timespec {
-                tv_sec: 0,
-                tv_nsec: 0,
-            };
             let value = Timespec {
                 tv_sec: (nanos / 1_000_000_000) as i64,
                 tv_nsec: (nanos % 1_000_000_000) as i64,
             };
             let spec = Itimerspec {
-                it_interval: zero,
+                it_interval: Timespec::default(),
                 it_value: value,
             };
             timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &spec)?;

@@ -39,8 +39,6 @@ pub enum Field {
     ReplicasPerGroup,
     /// `spec.brokers.storage.size`
     StorageSize,
-    /// `spec.brokers.flush`
-    Flush,
     /// `spec.brokers.config`
     BrokerConfig,
     /// A key in `spec.brokers.config`
@@ -68,7 +66,6 @@ impl fmt::Display for Field {
             Self::BrokerNamePrefix => f.write_str("spec.brokers.namePrefix"),
             Self::ReplicasPerGroup => f.write_str("spec.brokers.replicasPerGroup"),
             Self::StorageSize => f.write_str("spec.brokers.storage.size"),
-            Self::Flush => f.write_str("spec.brokers.flush"),
             Self::BrokerConfig => f.write_str("spec.brokers.config"),
             Self::BrokerConfigKey(key) => {
                 write!(f, "spec.brokers.config.{}", key.escape_debug())

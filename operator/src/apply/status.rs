@@ -79,8 +79,8 @@ impl StatusWriter {
 /// With the UID, so that a status is never written onto an object that took the place of another.
 fn body<K: Resource<DynamicType = ()>>(object: &K, name: &str, status: &Value) -> Value {
     let mut metadata = json!({"name": name});
-    if let (Some(uid), Some(map)) = (object.meta().uid.as_ref(), metadata.as_object_mut()) {
-        map.insert("uid".to_owned(), Value::String(uid.clone()));
+    if let Some(uid) = &object.meta().uid {
+        metadata["uid"] = json!(uid);
     }
     json!({
         "apiVersion": K::api_version(&()),

@@ -46,19 +46,17 @@ pub(super) fn apply(overlay: &PodTemplate, template: &mut PodTemplateSpec) {
     if !overlay.topology_spread_constraints.is_empty() {
         spec.topology_spread_constraints = Some(overlay.topology_spread_constraints.clone());
     }
-    replace(
-        &mut spec.priority_class_name,
-        overlay.priority_class_name.as_ref(),
-    );
-    replace(
-        &mut spec.runtime_class_name,
-        overlay.runtime_class_name.as_ref(),
-    );
-    replace(&mut spec.scheduler_name, overlay.scheduler_name.as_ref());
-    replace(
-        &mut spec.service_account_name,
-        overlay.service_account_name.as_ref(),
-    );
+    for (own, said) in [
+        (&mut spec.priority_class_name, &overlay.priority_class_name),
+        (&mut spec.runtime_class_name, &overlay.runtime_class_name),
+        (&mut spec.scheduler_name, &overlay.scheduler_name),
+        (
+            &mut spec.service_account_name,
+            &overlay.service_account_name,
+        ),
+    ] {
+        *own = said.clone().or(own.take());
+    }
     if overlay.host_network {
         spec.host_network = Some(true);
         spec.dns_policy = Some("ClusterFirstWithHostNet".to_owned());
@@ -144,12 +142,6 @@ fn add_affinity(own: &mut Affinity, said: Affinity) {
 fn append<T>(own: &mut Option<Vec<T>>, more: Option<Vec<T>>) {
     if let Some(more) = more {
         own.get_or_insert_default().extend(more);
-    }
-}
-
-fn replace(own: &mut Option<String>, said: Option<&String>) {
-    if let Some(said) = said {
-        *own = Some(said.clone());
     }
 }
 

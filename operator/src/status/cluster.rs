@@ -98,33 +98,23 @@ fn conditions<'a>(
         let message = "the manifest cannot be applied; see the Ready condition";
         all.set(T::ConfigApplied, Truth::False, R::InvalidSpec, message);
     }
+    let mut set = |truth, reason, text: &str| all.set(T::VersionSupported, truth, reason, text);
     match (&version.current, &version.target) {
         (Some(current), Some(target)) if is_downgrade(current, target) => {
             let message = format!(
                 "{target} is older than the running version {current} and may be unable to \
                      read its files"
             );
-            all.set(
-                T::VersionSupported,
-                Truth::False,
-                R::DowngradeForbidden,
-                &message,
-            );
+            set(Truth::False, R::DowngradeForbidden, &message);
         }
         (_, Some(target)) if is_downgrade(target, facts.operator_version) => {
             let message = format!(
                 "{target} is newer than this operator, {}: upgrade the operator first",
                 facts.operator_version
             );
-            all.set(
-                T::VersionSupported,
-                Truth::Unknown,
-                R::UnknownVersion,
-                &message,
-            );
+            set(Truth::Unknown, R::UnknownVersion, &message);
         }
-        _ => all.set(
-            T::VersionSupported,
+        _ => set(
             Truth::True,
             R::Supported,
             "the operator supports this version",
@@ -393,7 +383,7 @@ fn rollout(facts: &Facts<'_>, previous: &RocketMQClusterStatus) -> Option<Rollou
         .as_ref()
         .and_then(|r| r.waiting_on.as_ref());
     let updated = total - outdated;
-    let component = first_outdated(facts);
+    let (component, id) = first_outdated(facts).unzip();
     let halted = facts
         .plan
         .waits
@@ -406,11 +396,8 @@ fn rollout(facts: &Facts<'_>, previous: &RocketMQClusterStatus) -> Option<Rollou
         summary = format!("{summary} waiting on {pod}");
     }
     Some(RolloutStatus {
-        id: component
-            .as_ref()
-            .map(|(_, id)| id.clone())
-            .unwrap_or_default(),
-        component: component.map(|(name, _)| name),
+        id: id.unwrap_or_default(),
+        component,
         updated: count(updated),
         total: count(total),
         summary,
@@ -422,26 +409,16 @@ fn rollout(facts: &Facts<'_>, previous: &RocketMQClusterStatus) -> Option<Rollou
 /// The part that is rolled now, with the revision it gets.
 fn first_outdated(facts: &Facts<'_>) -> Option<(String, String)> {
     let servers = &facts.observed.name_servers;
-    let revision = |set: Option<&crate::observe::SetSeen>| set?.update_revision.clone();
-    if let Some(id) = revision(servers.set.as_ref())
-        && servers.pods.iter().any(|pod| pod.is_outdated(Some(&id)))
-    {
-        return Some(("namesrv".to_owned(), id));
-    }
     let controllers = &facts.observed.controllers;
-    if let Some(id) = revision(controllers.set.as_ref())
-        && controllers
-            .pods
-            .iter()
-            .any(|pod| pod.is_outdated(Some(&id)))
-    {
-        return Some(("controller".to_owned(), id));
-    }
-    facts.observed.groups.values().find_map(|group| {
-        let id = revision(group.set.as_ref())?;
-        let outdated = group.pods.iter().any(|pod| pod.is_outdated(Some(&id)));
-        outdated.then(|| (group.broker_name.clone(), id))
-    })
+    let outdated = |name: &str, set: Option<&crate::observe::SetSeen>, pods: &[PodSeen]| {
+        let id = set?.update_revision.clone()?;
+        let is_outdated = pods.iter().any(|pod| pod.is_outdated(Some(&id)));
+        is_outdated.then(|| (name.to_owned(), id))
+    };
+    let mut groups = facts.observed.groups.values();
+    outdated("namesrv", servers.set.as_ref(), &servers.pods)
+        .or_else(|| outdated("controller", controllers.set.as_ref(), &controllers.pods))
+        .or_else(|| groups.find_map(|it| outdated(&it.broker_name, it.set.as_ref(), &it.pods)))
 }
 
 /// The wait with the time since when it is the same one.

@@ -205,38 +205,27 @@ pub(super) fn routes(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         })
         .collect();
     let gaps = route_gaps(facts);
-    let (truth, reason, message) = if facts.desired.hibernated {
-        (
-            Truth::Unknown,
-            R::Stopped,
-            "operation.hibernated is true".to_owned(),
-        )
+    let mut set =
+        |truth, reason, message: &str| conditions.set(T::RoutesConsistent, truth, reason, message);
+    if facts.desired.hibernated {
+        set(Truth::Unknown, R::Stopped, "operation.hibernated is true");
     } else if let Some((name, missing)) = gaps.iter().next() {
-        let message = format!(
-            "a broker of {name} is not registered with {}",
-            missing.join(", ")
-        );
-        (Truth::False, R::BrokerMissingOnNameServer, message)
+        let missing = missing.join(", ");
+        let message = format!("a broker of {name} is not registered with {missing}");
+        set(Truth::False, R::BrokerMissingOnNameServer, &message);
     } else if let Some(message) = wrong_address(facts) {
-        (Truth::False, R::WrongAddressRegistered, message)
+        set(Truth::False, R::WrongAddressRegistered, &message);
     } else if let Some(message) = older_master(facts) {
-        (Truth::False, R::StaleEpochRegistered, message)
+        set(Truth::False, R::StaleEpochRegistered, &message);
     } else if !silent.is_empty() {
-        (Truth::Unknown, R::Unreachable, silent.join("; "))
+        set(Truth::Unknown, R::Unreachable, &silent.join("; "));
     } else if views.is_empty() {
-        (
-            Truth::Unknown,
-            R::Unreachable,
-            "no NameServer has been queried yet".to_owned(),
-        )
+        let message = "no NameServer has been queried yet";
+        set(Truth::Unknown, R::Unreachable, message);
     } else {
-        (
-            Truth::True,
-            R::Agreed,
-            "every broker is registered with every NameServer".to_owned(),
-        )
-    };
-    conditions.set(T::RoutesConsistent, truth, reason, &message);
+        let message = "every broker is registered with every NameServer";
+        set(Truth::True, R::Agreed, message);
+    }
 }
 
 pub(super) fn progressing(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {

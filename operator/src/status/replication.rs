@@ -59,6 +59,10 @@ pub(super) fn conditions(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     reads(facts, conditions);
 }
 
+fn wants_replicas(facts: &Facts<'_>) -> bool {
+    facts.desired.groups.values().any(|group| group.members > 1)
+}
+
 fn quorum(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let seen = &facts.observed.controllers;
     let asked = facts.desired.controllers.replicas;
@@ -93,12 +97,7 @@ fn members(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let mut set = |truth, reason, message: &str| {
         conditions.set(T::ReplicationHealthy, truth, reason, message);
     };
-    if facts
-        .desired
-        .groups
-        .values()
-        .all(|group| group.members <= 1)
-    {
+    if !wants_replicas(facts) {
         let message = "each group has only a master, as configured";
         return set(Truth::True, R::SingleMember, message);
     }
@@ -164,12 +163,7 @@ fn reads(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
             "brokers.readFromReplica.mode turns off reading from replicas",
         );
     }
-    if facts
-        .desired
-        .groups
-        .values()
-        .all(|group| group.members <= 1)
-    {
+    if !wants_replicas(facts) {
         let message = "there are no replicas to read from";
         return set(Truth::False, R::Disabled, message);
     }

@@ -37,12 +37,7 @@ pub struct Comparison {
 pub(super) fn drift(workload: Workload, before: &Report, after: &Report) -> f64 {
     let of = |report: &Report| match workload {
         Workload::Latency => report.latency_micros.p50,
-        Workload::Send
-        | Workload::Pull
-        | Workload::Pop
-        | Workload::Route
-        | Workload::GrpcSend
-        | Workload::GrpcReceive => report.rate,
+        _ => report.rate,
     };
     let (low, high) = (of(before).min(of(after)), of(before).max(of(after)));
     if high > 0.0 { (high - low) / high } else { 1.0 }
@@ -53,12 +48,7 @@ pub(super) fn figures(workload: Workload, pairs: &[Pair]) -> Vec<Comparison> {
     type Figure = (&'static str, fn(&Report) -> Option<f64>);
     let each = match workload {
         Workload::Route => "queries/s",
-        Workload::Send
-        | Workload::Pull
-        | Workload::Pop
-        | Workload::Latency
-        | Workload::GrpcSend
-        | Workload::GrpcReceive => "messages/s",
+        _ => "messages/s",
     };
     let rows: [Figure; 8] = [
         (each, |report| Some(report.rate)),

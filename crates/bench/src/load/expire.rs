@@ -137,14 +137,11 @@ pub(crate) fn run(args: &ExpireArgs) -> Result<Expiry> {
     let before = memory();
     let round = |title: &str, requests_max, duration| Plan {
         title: title.to_owned(),
-        addr,
         connections: load.connections,
         inflight: load.inflight,
-        rate: None,
-        warmup: Duration::ZERO,
         duration,
         requests_max,
-        pid: None,
+        ..super::fill_plan(addr, wanted)
     };
     let mut out = Taken::new(args, &message.topic, args.invisible, "0");
     let began = now_millis();

@@ -101,12 +101,7 @@ pub(crate) fn run(args: &LiteArgs) -> Result<Report> {
     };
     let measured = engine::run(&plan, &mut Sends::new(&args.topic, &shape, count));
     let measured = measured.context("sending")?;
-    Ok(Report::of(
-        plan.title,
-        addr.to_string(),
-        plan.pid,
-        &measured,
-    ))
+    Ok(plan.report(&measured))
 }
 
 #[cfg(test)]

@@ -94,10 +94,5 @@ pub(crate) fn run(args: &RouteArgs) -> Result<Report> {
         measured.requests > 0 || !unknown,
         "the NameServer has no route for the topic: use --register"
     );
-    Ok(Report::of(
-        plan.title,
-        addr.to_string(),
-        plan.pid,
-        &measured,
-    ))
+    Ok(plan.report(&measured))
 }

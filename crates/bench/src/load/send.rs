@@ -148,7 +148,7 @@ pub(crate) fn measure(
     let measured = measured.context("sending")?;
     let lag = lag.and_then(LagWatch::finish);
     let ends = begun.zip(LogEnd::ask(addr));
-    let mut report = Report::of(plan.title, addr.to_string(), plan.pid, &measured);
+    let mut report = plan.report(&measured);
     report.commit_log = ends.map(|(begun, end)| roll::span(begun, end, &measured));
     report.replica_lag = lag;
     Ok(report)

@@ -34,19 +34,12 @@ impl<'a, V> Partial<'a, V> {
 }
 
 /// The error of a command that could not reach every broker group.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
 pub(super) struct Incomplete {
     pub(super) message: String,
     pub(super) gaps: Vec<Gap>,
 }
-
-impl std::fmt::Display for Incomplete {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for Incomplete {}
 
 impl Output {
     /// As [`Self::answer`], for a view that lacks the data of the groups in `gaps`.

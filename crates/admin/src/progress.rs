@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use itertools::Itertools as _;
 use rmq_protocol::{
     body::{Connection, ConsumeStats, ConsumerConnection, GroupList, OffsetWrapper},
     header::{ConsumerGroupHeader, GetConsumeStats, TopicHeader},
@@ -79,13 +80,11 @@ impl GroupProgress {
     /// Every queue, by topic, broker and number.
     #[must_use]
     pub fn queues(&self) -> Vec<&QueueProgress> {
-        let mut queues: Vec<_> = self
-            .brokers
+        self.brokers
             .successes()
             .flat_map(|(_, progress)| &progress.queues)
-            .collect();
-        queues.sort_by(|a, b| (&a.topic, &a.queue).cmp(&(&b.topic, &b.queue)));
-        queues
+            .sorted_by(|a, b| (&a.topic, &a.queue).cmp(&(&b.topic, &b.queue)))
+            .collect()
     }
 
     /// Messages not yet consumed, all queues.

@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use itertools::Itertools as _;
 use rmq_protocol::{
     body::{BrokerData, MessageQueue, PERM_READ, PERM_WRITE, QueueData, TopicRouteData},
     header::GetRoute,
@@ -84,15 +85,13 @@ impl TopicRoute {
                 .iter()
                 .any(|queues| queues.broker_name == data.broker_name)
         };
-        let mut masters: Vec<_> = self
-            .data
+        self.data
             .broker_datas
             .iter()
             .filter(has)
             .map(Target::master)
-            .collect();
-        masters.sort_by(|a, b| a.broker.cmp(&b.broker));
-        masters
+            .sorted_by(|a, b| a.broker.cmp(&b.broker))
+            .collect()
     }
 
     /// The queues that take messages and whose group has a master, by broker and number.

@@ -9,6 +9,7 @@ use crate::observe::{
     Answer, DISK_FULL_PERMILLE, GroupSeen, ObjectsState, PodSeen, SetSeen, StuckReason, VolumePhase,
 };
 use crate::plan::{WaitKind, held, roll};
+use itertools::Itertools as _;
 use rmq_admin::Problem;
 use rmq_operator_api::keys::ANNOTATION_DRAINED;
 use rmq_operator_api::{ConditionReason as R, ConditionType as T};
@@ -52,8 +53,7 @@ pub(super) fn ready(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
 /// The first problem of the cluster's view, with what only the manifest and Kubernetes know about it.
 fn not_ready(facts: &Facts<'_>) -> Option<(R, String)> {
     if !facts.problems.is_empty() {
-        let all: Vec<String> = facts.problems.iter().map(ToString::to_string).collect();
-        return Some((R::InvalidSpec, all.join("; ")));
+        return Some((R::InvalidSpec, facts.problems.iter().join("; ")));
     }
     if facts.desired.hibernated {
         return Some((R::Stopped, "operation.hibernated is true".to_owned()));
@@ -426,12 +426,11 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
 fn undrained_volumes(facts: &Facts<'_>) -> Option<String> {
     let volumes = &facts.observed.cluster.undrained_volumes;
     let groups = volumes.last()?.0.saturating_add(1);
-    let names: Vec<&str> = volumes.iter().map(|(_, name)| name.as_str()).collect();
+    let names = volumes.iter().map(|(_, name)| name.as_str()).join(", ");
     Some(format!(
         "no broker serves the messages on volumes that were never drained; set brokers.groups to \
          {groups} to serve them, and lower it afterwards to drain them; to give them up, delete these \
-         PVCs or annotate them with {ANNOTATION_DRAINED}=true: {}",
-        names.join(", ")
+         PVCs or annotate them with {ANNOTATION_DRAINED}=true: {names}"
     ))
 }
 

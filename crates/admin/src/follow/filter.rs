@@ -3,6 +3,7 @@
 //! **Invariant:** brokers select by the hash of a tag; the text is compared here once more, so a tag
 //! with the same hash never comes through.
 
+use itertools::Itertools as _;
 use std::collections::BTreeSet;
 
 /// A filter as subscriptions have it.
@@ -38,11 +39,7 @@ impl TagFilter {
     pub(crate) fn expression(&self) -> String {
         match self {
             Self::All => "*".to_owned(),
-            Self::Tags(tags) => tags
-                .iter()
-                .map(String::as_str)
-                .collect::<Vec<_>>()
-                .join(" || "),
+            Self::Tags(tags) => tags.iter().join(" || "),
             Self::Sql(expression) => expression.clone(),
         }
     }

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use itertools::Itertools as _;
 use rmq_protocol::{
     body::ReplicasInfo,
     header::SendMessageV2,
@@ -167,9 +168,7 @@ fn members(info: &ReplicasInfo) -> Vec<Member> {
     };
     let in_sync = info.in_sync_replicas.iter().map(of(true));
     let all = in_sync.chain(info.not_in_sync_replicas.iter().map(of(false)));
-    let mut members: Vec<Member> = all.collect();
-    members.sort_by_key(|member| member.id);
-    members
+    all.sorted_by_key(|member| member.id).collect()
 }
 
 struct Driver<'a> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools as _;
 use rmq_admin::{AdminClient, Answers, QueueStatus, TopicRoute};
 use rmq_types::TopicName;
 use serde::Serialize;
@@ -95,13 +96,7 @@ fn route_text(view: &RouteView) -> String {
     let mut text = Table::of(&view.brokers)
         .column("BROKER", |it| &it.broker)
         .column("CLUSTER", |it| &it.cluster)
-        .column("ADDRESS", |it| {
-            it.addresses
-                .iter()
-                .map(address)
-                .collect::<Vec<_>>()
-                .join(", ")
-        })
+        .column("ADDRESS", |it| it.addresses.iter().map(address).join(", "))
         .column("READ", |it| it.read_queues)
         .column("WRITE", |it| it.write_queues)
         .column("PERM", |it| &it.perm)

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use anyhow::bail;
 use futures::future::join_all;
+use itertools::Itertools as _;
 use jiff::Timestamp;
 use rmq_admin::{
     AdminClient, Answers, ArchiveView, Availability, ClusterView, ControllerOutage, Fault,
@@ -398,8 +399,7 @@ fn consumers(lags: Option<&Answers<GroupLags>>) -> Vec<ConsumerGroupView> {
             *sum = sum.plus(*lag);
         }
     }
-    let mut groups: Vec<_> = sums
-        .into_iter()
+    sums.into_iter()
         // Reads of `admin consume` and of Java's tools keep no progress: they lag for ever.
         .filter(|(group, _)| *group != TOOLS_GROUP)
         .filter(|(group, lag)| lag.lag > 0 || !system::is_system_group(group))
@@ -410,9 +410,8 @@ fn consumers(lags: Option<&Answers<GroupLags>>) -> Vec<ConsumerGroupView> {
             in_flight: lag.in_flight,
             tps: lag.tps,
         })
-        .collect();
-    groups.sort_by(|a, b| b.lag.cmp(&a.lag).then_with(|| a.group.cmp(&b.group)));
-    groups
+        .sorted_by(|a, b| b.lag.cmp(&a.lag).then_with(|| a.group.cmp(&b.group)))
+        .collect()
 }
 
 fn text(view: &StatusView) -> String {
@@ -458,8 +457,7 @@ fn text(view: &StatusView) -> String {
     let archives = view.archives.iter();
     let archives =
         archives.map(|(name, it)| format!("archive of {name}: {}", archive::text::summary(it)));
-    let last: Vec<String> = archives.chain([summary(view)]).collect();
-    parts.push(last.join("\n"));
+    parts.push(archives.chain([summary(view)]).join("\n"));
     parts.join("\n\n")
 }
 

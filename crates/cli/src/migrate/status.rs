@@ -3,6 +3,7 @@
 //! **Invariant:** a group that does not respond is listed, and makes the exit code non-zero.
 
 use anyhow::bail;
+use itertools::Itertools as _;
 use rmq_admin::{
     AdminClient, GroupMigration, MigrationRoute, OldConsumers, Report, Scope, parse_addresses,
     text::size,
@@ -175,10 +176,8 @@ impl GroupView {
 pub(super) fn groups_text(groups: &[GroupView]) -> String {
     let head = ["GROUP", "PHASE", "ROUTE", "OLD MASTER", "BEHIND", "DETAIL"];
     let rows = table(head, groups.iter().map(GroupView::row));
-    let remarks: Vec<_> = groups.iter().flat_map(GroupView::remarks).collect();
-    format!("{rows}\n\n{}", remarks.join("\n"))
-        .trim_end()
-        .to_owned()
+    let remarks = groups.iter().flat_map(GroupView::remarks).join("\n");
+    format!("{rows}\n\n{remarks}").trim_end().to_owned()
 }
 
 fn text(view: &StatusView) -> String {

@@ -4,6 +4,7 @@
 
 use crate::build::{Names, migrate};
 use crate::ha_keys;
+use itertools::Itertools as _;
 use rmq_operator_api::{GroupMigrationStatus, OperationSpec, OperationType, RocketMQCluster};
 use std::collections::BTreeSet;
 
@@ -54,13 +55,9 @@ pub(super) fn impossible(
         return (alone && spec.kind == OperationType::Switchover)
             .then(|| "the group has no replica that could become master".to_owned());
     };
-    let offered: Vec<&str> = pods.iter().map(String::as_str).take(OFFERED_MAX).collect();
-    (!pods.contains(pod)).then(|| {
-        format!(
-            "pod {pod} cannot be the target: choose a pod such as {}",
-            offered.join(", ")
-        )
-    })
+    let offered = pods.iter().map(String::as_str).take(OFFERED_MAX).join(", ");
+    (!pods.contains(pod))
+        .then(|| format!("pod {pod} cannot be the target: choose a pod such as {offered}"))
 }
 
 #[cfg(test)]

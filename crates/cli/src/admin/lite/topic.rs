@@ -1,6 +1,7 @@
 //! `admin lite summary`, `show` and `messages`.
 
 use anyhow::bail;
+use itertools::Itertools as _;
 use rmq_admin::{AdminClient, LiteMessage, LiteName, LiteParent, LiteTopic, OnBroker, Queue};
 use rmq_types::{NameError, TopicName, light::lite_queue};
 use serde::Serialize;
@@ -67,14 +68,7 @@ fn summary_text(view: &ByBroker<LiteParent>) -> String {
         .column("BROKER", |it| &it.broker)
         .column("LITE TOPICS", |it| it.report.lite_topics)
         .column("EXPIRY", |it| &it.report.expiry)
-        .column("GROUPS", |it| {
-            it.report
-                .groups
-                .iter()
-                .map(String::as_str)
-                .collect::<Vec<_>>()
-                .join(",")
-        })
+        .column("GROUPS", |it| it.report.groups.iter().join(","))
         .render()
 }
 

@@ -11,6 +11,7 @@ mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools as _;
 use rmq_admin::{Inventory, split_addresses};
 use rmq_protocol::remoting::version_name;
 use serde::Serialize;
@@ -255,10 +256,7 @@ fn unseen(inventory: &Inventory, groups: &[GroupView]) -> Vec<String> {
 pub(super) fn names_of<T: AsRef<str>>(names: impl IntoIterator<Item = T>) -> String {
     let mut names = names.into_iter();
     let first = names.by_ref().take(NAMES_MAX);
-    let text = first
-        .map(|name| name.as_ref().to_owned())
-        .collect::<Vec<_>>()
-        .join(", ");
+    let text = first.map(|name| name.as_ref().to_owned()).join(", ");
     match names.count() {
         0 => text,
         more => format!("{text} and {more} more"),

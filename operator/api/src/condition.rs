@@ -114,10 +114,8 @@ words! {
         ZonesUnknown,
         /// MastersInZone: all of them are.
         AllInZone,
-        /// MastersInZone: a master has yet to return.
-        ReturnPending,
-        /// MastersInZone: a group has no member there that can be master.
-        NoMemberInZone,
+        /// MastersInZone: some group has no master there.
+        MasterElsewhere,
         /// RoutesConsistent: all the same.
         Agreed,
         /// RoutesConsistent: a NameServer lacks a broker.
@@ -547,7 +545,7 @@ impl ConditionType {
             Self::ReplicationHealthy => REPLICATION_HEALTHY,
             Self::ReadReplicasServing => READ_REPLICAS_SERVING,
             Self::ZoneRedundant => ZONE_REDUNDANT,
-            Self::MastersInZone => &[R::AllInZone, R::ReturnPending, R::NoMemberInZone],
+            Self::MastersInZone => &[R::AllInZone, R::MasterElsewhere],
             Self::RoutesConsistent => ROUTES_CONSISTENT,
             Self::Progressing => PROGRESSING,
             Self::Degraded => DEGRADED,

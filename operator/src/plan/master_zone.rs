@@ -50,12 +50,8 @@ fn way_back(draft: &Draft<'_>, index: i32, wanted: &GroupWanted) -> Option<Step>
             && would_stay(seen, pod, master)
             && calm_since.is_some_and(|at| draft.now.since(at) >= calm_millis)
     })?;
-    Some(members::switch_over(
-        index,
-        pod,
-        sync.epoch,
-        SwitchReason::Zone,
-    ))
+    let why = SwitchReason::Zone;
+    Some(members::switch_over(index, pod, sync.epoch, why))
 }
 
 /// Whether `pod` would accept sends as master, and have no reason to hand over again.

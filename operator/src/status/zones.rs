@@ -150,35 +150,14 @@ pub(super) fn masters(facts: &Facts<'_>, all: &mut Conditions<'_>) {
     let Some(zone) = &facts.desired.master_zone else {
         return;
     };
-    let (mut away, mut without_member) = (Vec::new(), Vec::new());
-    for (index, wanted) in &facts.desired.groups {
-        let seen = facts.observed.groups.get(index);
-        let is_there = |ordinal| seen.and_then(|it| it.pod(ordinal)?.zone.as_ref()) == Some(zone);
-        if !(0..wanted.candidates()).any(is_there) {
-            without_member.push(wanted.broker_name.as_str());
-        } else if !seen.and_then(GroupSeen::master).is_some_and(is_there) {
-            away.push(wanted.broker_name.as_str());
-        }
+    let is_away =
+        |it: &&GroupSeen| it.master().and_then(|at| it.pod(at)?.zone.as_ref()) != Some(zone);
+    let groups = facts.observed.groups.values().filter(is_away);
+    let away: Vec<_> = groups.map(|it| it.broker_name.as_str()).collect();
+    if away.is_empty() {
+        let text = format!("every master is in {zone}");
+        return all.set(T::MastersInZone, Truth::True, R::AllInZone, &text);
     }
-    let (reason, text) = if !without_member.is_empty() {
-        let groups = without_member.join(", ");
-        (
-            R::NoMemberInZone,
-            format!("no member of {groups} that can be master is known to run in {zone}"),
-        )
-    } else if !away.is_empty() {
-        let groups = away.join(", ");
-        (
-            R::ReturnPending,
-            format!("the master of {groups} returns to {zone} once the group is stable"),
-        )
-    } else {
-        (R::AllInZone, format!("every master is in {zone}"))
-    };
-    all.set(
-        T::MastersInZone,
-        Truth::of(reason == R::AllInZone),
-        reason,
-        &text,
-    );
+    let text = format!("no master in {zone}: {}", away.join(", "));
+    all.set(T::MastersInZone, Truth::False, R::MasterElsewhere, &text);
 }

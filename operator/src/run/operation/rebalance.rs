@@ -41,10 +41,8 @@ pub(super) async fn work(
             "a group does not accept sends: {why}"
         )));
     }
-    if let Some(zone) = &cluster.spec.brokers.placement.master_zone {
-        keep_in_zone(&mut statuses, zone);
-    }
-    let Some((pod, epoch)) = next(&statuses, is_fit) else {
+    let zone = cluster.spec.brokers.placement.master_zone.as_ref();
+    let Some((pod, epoch)) = next(&statuses, |it| is_fit(it, zone)) else {
         let learners = cluster.spec.brokers.learners_per_group.max(0);
         let candidates = ha_keys::members(&cluster.spec) - learners;
         return Ok(match awaited(&statuses, candidates) {
@@ -66,20 +64,6 @@ pub(super) async fn work(
     Ok(Standing::Running(format!("making pod {pod} master")))
 }
 
-/// A master that left its preferred zone would return, so its replicas elsewhere count as out of service.
-fn keep_in_zone(groups: &mut [BrokerGroupStatus], zone: &str) {
-    let is_there = |it: &MemberStatus| it.zone.as_deref() == Some(zone);
-    for members in groups.iter_mut().map(|group| &mut group.members) {
-        if members
-            .iter()
-            .any(|it| it.role == MemberRole::Master && is_there(it))
-        {
-            let others = members.iter_mut().filter(|it| !is_there(it));
-            others.for_each(|it| it.role = MemberRole::Fenced);
-        }
-    }
-}
-
 /// Masters by node; nodes with members and without a master too.
 fn masters(groups: &[BrokerGroupStatus]) -> BTreeMap<&str, usize> {
     let mut count = BTreeMap::new();
@@ -92,9 +76,10 @@ fn masters(groups: &[BrokerGroupStatus]) -> BTreeMap<&str, usize> {
     count
 }
 
-/// Whether a member can take its master's place now.
-fn is_fit(member: &MemberStatus) -> bool {
-    member.role == MemberRole::Replica && member.in_sync
+/// Whether a member can take its master's place now, and keep it where masters prefer a zone.
+fn is_fit(member: &MemberStatus, zone: Option<&String>) -> bool {
+    let stays = zone.is_none() || member.zone.as_ref() == zone;
+    stays && member.role == MemberRole::Replica && member.in_sync
 }
 
 /// Who has to come before anybody can say that masters are even; `candidates` members of a group may be its
@@ -190,11 +175,11 @@ mod tests {
     fn a_master_goes_from_the_fullest_node_to_a_member_in_sync_on_the_emptiest() {
         let groups = [group(0, &[0, 1], 0, true), group(1, &[0, 2], 0, true)];
         let moved = Some(("c-broker-0-1".to_owned(), 1));
-        assert_eq!(next(&groups, is_fit), moved);
+        assert_eq!(next(&groups, |it| is_fit(it, None)), moved);
         let behind = [group(0, &[0, 1], 0, false), group(1, &[0, 2], 0, false)];
-        assert_eq!(next(&behind, is_fit), None);
+        assert_eq!(next(&behind, |it| is_fit(it, None)), None);
         let even = [group(0, &[0, 1], 1, true), group(1, &[0, 2], 0, true)];
-        assert_eq!(next(&even, is_fit), None);
+        assert_eq!(next(&even, |it| is_fit(it, None)), None);
         assert_eq!(
             told(&masters(&even)),
             "masters by node: node-0 1, node-1 1, node-2 0"
@@ -218,8 +203,10 @@ mod tests {
         for (group, ordinal) in [(0, 0), (0, 2), (1, 0)] {
             groups[group].members[ordinal].zone = Some("a".to_owned());
         }
-        keep_in_zone(&mut groups, "a");
-        assert_eq!(next(&groups, is_fit), Some(("c-broker-0-2".to_owned(), 1)));
+        assert_eq!(
+            next(&groups, |it| is_fit(it, Some(&"a".to_owned()))),
+            Some(("c-broker-0-2".to_owned(), 1))
+        );
     }
 
     proptest! {
@@ -235,7 +222,7 @@ mod tests {
                 })
                 .collect();
             for _ in 0..groups.len() * 6 {
-                let Some((pod, _)) = next(&groups, is_fit) else {
+                let Some((pod, _)) = next(&groups, |it| is_fit(it, None)) else {
                     return Ok(());
                 };
                 for group in &mut groups {

@@ -72,8 +72,8 @@ fn a_master_outside_its_preferred_zone_is_reported_and_leaves_the_cluster_ready(
     let before = run(&mut world, &desired, None, 40);
     for (zones, truth, reason) in [
         ("ab", "True", R::AllInZone),
-        ("bc", "False", R::NoMemberInZone),
-        ("ba", "False", R::ReturnPending),
+        ("bc", "False", R::MasterElsewhere),
+        ("ba", "False", R::MasterElsewhere),
     ] {
         let pods = &mut world.observed.groups.get_mut(&0).unwrap().pods;
         place(pods, zones);

@@ -1,13 +1,12 @@
 //! What a report must not contain.
 //!
-//! **Invariant:** a field that holds free text of the user's is hidden whatever its name, because a secret can have
-//! any name.
+//! **Invariant:** a field that holds free text of the user's is hidden, because a secret can have any name.
 
 use serde_json::Value;
 
 const HIDDEN: &str = "<hidden>";
 /// Fields of any kind of object that hold free text.
-const FREE_TEXT: &str = "annotations args command config configFiles options parameters value";
+const FREE_TEXT: &str = "annotations args command config configFiles value";
 const SECRET_WORDS: [&str; 5] = ["password", "secret", "secretkey", "token", "authorization"];
 /// Shorter values, such as `info`, also occur in logs by chance.
 const QUOTED_BYTES_MIN: usize = 8;
@@ -16,18 +15,14 @@ const QUOTED_BYTES_MIN: usize = 8;
 pub(super) fn object(value: &mut Value, is_free: bool, hidden: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
+            // The last words of a container may be anybody's.
+            let is_exit = fields.contains_key("exitCode");
             fields.retain(|key, _| key != "managedFields" && key != "images");
-            // The last words of a container, which may be anybody's.
-            if fields.contains_key("exitCode") {
-                fields.remove("message");
-            }
             for (key, value) in fields {
-                let is_inherited = is_free && !is_harmless(key, value);
-                object(
-                    value,
-                    is_inherited || FREE_TEXT.split(' ').any(|it| it == key),
-                    hidden,
-                );
+                let is_text =
+                    FREE_TEXT.split(' ').any(|it| it == key) || (is_exit && key == "message");
+                let is_free = is_text || (is_free && !is_harmless(key, value));
+                object(value, is_free, hidden);
             }
         }
         Value::Array(items) => items.iter_mut().for_each(|it| object(it, is_free, hidden)),
@@ -43,10 +38,8 @@ pub(super) fn object(value: &mut Value, is_free: bool, hidden: &mut Vec<String>)
 
 /// Switches, numeric settings and our own annotations. A hash would let a reader test guesses of what it covers.
 fn is_harmless(key: &str, value: &Value) -> bool {
-    let text = value
-        .as_str()
-        .map_or_else(|| value.to_string(), str::to_owned);
-    let key = key.to_ascii_lowercase();
+    let json = value.to_string();
+    let (key, text) = (key.to_ascii_lowercase(), json.trim_matches('"'));
     let is_ours = key.starts_with("rocketmq.rs/") && !key.ends_with("hash") && text.len() < 64;
     let is_number = !key.contains(['/', '-']) && text.parse::<f64>().is_ok();
     (is_ours || is_number || text.parse::<bool>().is_ok())
@@ -59,11 +52,9 @@ pub(super) fn text(text: &str, hidden: &[String]) -> String {
     for line in without(text, hidden).split_inclusive('\n') {
         let lower = line.to_ascii_lowercase();
         let ends = |word: &'static str| lower.match_indices(word).map(|(at, it)| at + it.len());
-        let assignments = (SECRET_WORDS.into_iter().flat_map(ends)).filter(|at| {
-            line[*at..]
-                .trim_start_matches(['"', '\\', ' '])
-                .starts_with(['=', ':'])
-        });
+        let rest = |at: usize| line[at..].trim_start_matches(['"', '\\', ' ']);
+        let words = SECRET_WORDS.into_iter().flat_map(ends);
+        let assignments = words.filter(|at| rest(*at).starts_with(['=', ':']));
         let is_signed = |url: &str| url.contains(['@', '?']);
         let urls = ends("://").filter(|at| line[*at..].split(' ').next().is_some_and(is_signed));
         match assignments.chain(urls).min() {

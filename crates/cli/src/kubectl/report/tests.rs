@@ -4,7 +4,6 @@ use super::*;
 use axum::http::{StatusCode, Uri};
 use proptest::prelude::*;
 use serde_json::json;
-use std::collections::BTreeMap;
 use std::io::read_to_string;
 
 /// The files of a report. The API server never responds where `answer` has nothing.
@@ -24,7 +23,7 @@ async fn report(answer: fn(&str) -> Option<(StatusCode, String)>) -> BTreeMap<St
     let path = folder.path().join("report.tar.gz");
     let args = ReportArgs {
         cluster: "shop".to_owned(),
-        output: Some(path.clone()),
+        output: path.clone(),
     };
     write(&server, None, &args).await.unwrap();
     assert!(write(&server, None, &args).await.is_err(), "overwritten");
@@ -91,17 +90,17 @@ fn broken_cluster(uri: &str) -> Option<(StatusCode, String)> {
 #[tokio::test(start_paused = true)]
 async fn a_report_has_no_secret_and_lists_what_it_could_not_get() {
     let files = report(broken_cluster).await;
-    for (name, text) in files.iter().filter(|(name, _)| *name != "plugin.txt") {
+    for (name, text) in &files {
         assert!(!text.contains("4711"), "{name}: {text}");
     }
     for (name, kept) in [
         ("objects/rocketmqclusters.json", "\"fileReservedTime\": 96"),
         ("objects/rocketmqclusters.json", "monday"),
         ("objects/events.json", "BackOff"),
-        ("logs/shop-0.previous.log", "\nend\n"),
+        ("logs/shop-0.old.log", "\nend\n"),
         ("missing.txt", "metrics/shop-0.txt: no response"),
         ("missing.txt", "objects/nodes.json: "),
-        ("missing.txt", "objects/events.json: only 2000"),
+        ("missing.txt", "objects/events.json: cut off"),
         ("missing.txt", "admin/status.txt: "),
     ] {
         assert!(files[name].contains(kept), "{kept}: {}", files[name]);
@@ -112,26 +111,23 @@ async fn a_report_has_no_secret_and_lists_what_it_could_not_get() {
 async fn a_report_ends_although_the_api_server_never_responds() {
     let files = report(|_| None).await;
     assert!(files["missing.txt"].contains("objects/pods.json: no response"));
-    assert_eq!(files.len(), 2);
+    assert!(files["missing.txt"].contains("ran out of time"));
+    assert_eq!(files.len(), 1);
 }
 
-#[test]
-fn files_beyond_the_size_limit_are_cut_off_and_listed() {
-    let file = GzEncoder::new(tempfile::tempfile().unwrap(), Compression::none());
+#[tokio::test]
+async fn a_file_beyond_the_size_limit_is_left_out_and_listed() {
     let mut report = Report {
-        archive: tar::Builder::new(file),
-        bytes_left: 7,
-        missing: Vec::new(),
-        hidden: Vec::new(),
-        names: Vec::new(),
+        bytes: BYTES_MAX - 5,
+        ..Report::default()
     };
-    for name in ["a", "b", "c"] {
-        report.add(name, Ok("éé".to_owned())).unwrap();
+    for text in ["one", "two", "3"] {
+        report
+            .fetch(text.to_owned(), async { Ok(text.to_owned()) })
+            .await;
     }
-    assert_eq!(
-        report.missing,
-        ["b: cut off at 2 bytes\n", "c: cut off at 0 bytes\n"]
-    );
+    assert_eq!(report.missing, ["two: the report is full\n"]);
+    assert_eq!(report.files.len(), 2);
 }
 
 proptest! {

@@ -44,7 +44,7 @@ fn master_returns(group: &Group<'_>) -> Found {
             condition(it, "MastersInZone").1 == reason
         })
     };
-    prefer(&json!("nowhere"), "NoMemberInZone")?;
+    prefer(&json!("nowhere"), "MasterElsewhere")?;
     prefer(&replica["node"], "AllInZone")?;
     ensure!(pods == cluster.pods()?, "a pod was restarted");
     cluster.send_and_count(topic, 5, 5)?;

@@ -32,31 +32,21 @@ pub fn columns<K: CustomResourceExt>(objects: &[(Extra, Value)]) -> Columns {
     let definition = K::crd();
     let version = definition.spec.versions.into_iter().next();
     let all = version.and_then(|version| version.additional_printer_columns);
-    let mut shown: Vec<(String, String, bool)> = all
-        .unwrap_or_default()
-        .into_iter()
-        // Those with a priority are for `-o wide`.
-        .filter(|column| column.priority.unwrap_or(0) == 0)
-        .map(|column| {
-            (
-                column.name.to_uppercase(),
-                column.json_path,
-                column.type_ == "date",
-            )
-        })
-        .collect();
+    let mut shown = all.unwrap_or_default();
+    // Those with a priority are for `-o wide`.
+    shown.retain(|column| column.priority.unwrap_or(0) == 0);
     let has_age = objects.iter().any(|(extra, _)| extra.age.is_some());
-    shown.retain(|(_, _, is_date)| has_age || !is_date);
+    shown.retain(|column| has_age || column.type_ != "date");
     let has_name = objects.iter().any(|(extra, _)| extra.name.is_some());
     let name_head = has_name.then(|| "NAME".to_owned());
-    let heads = shown.iter().map(|(head, _, _)| head.clone());
+    let heads = shown.iter().map(|column| column.name.to_uppercase());
     let row = |(extra, object): &(Extra, Value)| {
         let name = has_name.then(|| extra.name.clone().unwrap_or_else(dash));
-        let cells = shown.iter().map(|(_, path, is_date)| {
-            if *is_date {
+        let cells = shown.iter().map(|column| {
+            if column.type_ == "date" {
                 extra.age.map_or_else(dash, age)
             } else {
-                cell(find(object, path))
+                cell(find(object, &column.json_path))
             }
         });
         name.into_iter().chain(cells).collect()

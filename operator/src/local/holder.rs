@@ -107,11 +107,7 @@ fn words(pid: u32) -> Option<Vec<String>> {
 fn command(pid: u32) -> Option<String> {
     let mut words = words(pid)?.into_iter();
     let program = words.next()?;
-    let program = Path::new(&program)
-        .file_name()?
-        .to_string_lossy()
-        .into_owned();
-    let mut text = program;
+    let mut text = Path::new(&program).file_name()?.display().to_string();
     for word in words {
         if text.chars().count() + word.chars().count() >= COMMAND_CHARS_MAX {
             text.push_str(" …");

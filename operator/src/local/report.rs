@@ -15,19 +15,8 @@ pub struct Row(pub [String; 8]);
 impl Row {
     /// A NameServer that somebody else runs.
     pub(crate) fn of_external(addr: &str) -> Self {
-        let dash = || "-".to_owned();
-        let role = Role::NameServer.as_str().to_owned();
-        let status = "External".to_owned();
-        Self([
-            role,
-            dash(),
-            dash(),
-            dash(),
-            addr.to_owned(),
-            dash(),
-            dash(),
-            status,
-        ])
+        let role = Role::NameServer.as_str();
+        Self([role, "-", "-", "-", addr, "-", "-", "External"].map(str::to_owned))
     }
 
     /// The columns.

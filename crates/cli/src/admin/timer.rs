@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::{
     advice::advise,
+    archive::text::moment,
     outcome::require_all,
     output::{Output, Table, cell, table},
     scope::ScopeArgs,
@@ -206,9 +207,7 @@ impl<'a> ListView<'a> {
             return summary;
         }
         let rows = Table::of(self.messages.iter().map(|it| (it.broker, it.message)))
-            .column("DUE", |(_, it)| {
-                time::show(Timestamp::from_millis(it.due_at))
-            })
+            .column("DUE", |(_, it)| moment(it.due_at))
             .column("TOPIC", |(_, it)| &it.topic)
             .column("QUEUE", |(broker, it)| format!("{broker}/{}", it.queue_id))
             .column("KEYS", |(_, it)| cell(it.keys.as_ref()))

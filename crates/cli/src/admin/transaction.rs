@@ -4,15 +4,15 @@ use anyhow::Context as _;
 use clap::Subcommand;
 use rmq_admin::{AdminClient, BrokerRef, Scope, TransactionQuery};
 use rmq_protocol::body::TransactionList;
-use rmq_types::{Timestamp, TopicName};
+use rmq_types::TopicName;
 use serde::Serialize;
 
 use super::{
     advice::advise,
+    archive::text::moment,
     outcome::require_all,
     output::{Output, Table, cell, table},
     scope::ScopeArgs,
-    time,
 };
 
 #[derive(Debug, Subcommand)]
@@ -124,9 +124,7 @@ impl ListView<'_> {
         }
         let rows = Table::of(rows)
             .column("BROKER", |(broker, _)| broker)
-            .column("SINCE", |(_, it)| {
-                time::show(Timestamp::from_millis(it.stored_at))
-            })
+            .column("SINCE", |(_, it)| moment(it.stored_at))
             .column("TOPIC", |(_, it)| &it.topic)
             .column("PRODUCER GROUP", |(_, it)| &it.producer_group)
             .column("ONLINE", |(_, it)| it.producers)

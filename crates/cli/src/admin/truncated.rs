@@ -8,14 +8,13 @@ use std::ops::ControlFlow;
 use anyhow::{anyhow, bail, ensure};
 use rmq_admin::{AdminClient, ResendOutcome, ResendTail, Resent};
 use rmq_protocol::body::{SavedTailInfo, SavedTails};
-use rmq_types::Timestamp;
 use serde::Serialize;
 
 use super::{
     advice::advise,
+    archive::text::moment,
     outcome::{ChangeView, Row, require_all},
     output::{Output, Table, json_line, visible, write_line},
-    time,
     verify::MemberArgs,
 };
 use crate::say::say;
@@ -86,9 +85,7 @@ impl ListView {
             .column("GROUP", |it| &it.group)
             .column("ADDRESS", |it| &it.address)
             .column("ID", |it| it.tail.id)
-            .column("SAVED", |it| {
-                time::show(Timestamp::from_millis(it.tail.saved_at))
-            })
+            .column("SAVED", |it| moment(it.tail.saved_at))
             .column("START", |it| it.tail.start)
             .column("END", |it| it.tail.end)
             .column("RECORDS", |it| it.tail.records)

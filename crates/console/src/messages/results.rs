@@ -75,16 +75,11 @@ pub(super) struct Results {
 }
 
 impl From<SearchPage> for Results {
-    fn from(
-        SearchPage {
-            found,
-            next,
-            coverage,
-        }: SearchPage,
-    ) -> Self {
+    fn from(page: SearchPage) -> Self {
+        let coverage = page.coverage;
         Self {
-            messages: found.iter().map(MessageRow::from).collect(),
-            next: next.map(|cursor| cursor.to_string()),
+            messages: page.found.iter().map(MessageRow::from).collect(),
+            next: page.next.map(|cursor| cursor.to_string()),
             scanned: coverage.scanned,
             remaining: coverage.remaining,
             reached: coverage.reached.map(Timestamp::millis),

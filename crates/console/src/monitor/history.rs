@@ -59,16 +59,11 @@ impl History {
                 values.iter().rev().any(|value| *value != 0.0)
             });
         }
-        for Sample {
-            metric,
-            name,
-            value,
-        } in samples.into_iter().flatten()
-        {
-            let value = value.map_or(f32::NAN, |value| value as f32);
+        for sample in samples.into_iter().flatten() {
+            let value = sample.value.map_or(f32::NAN, |value| value as f32);
             if value != 0.0 {
-                let values = self.series[metric as usize]
-                    .entry(name.to_owned())
+                let values = self.series[sample.metric as usize]
+                    .entry(sample.name.to_owned())
                     .or_insert_with(|| VecDeque::with_capacity(SAMPLES_MAX));
                 values.resize(self.rounds.len() - 1, 0.0);
                 values.push_back(value);

@@ -61,11 +61,7 @@ fn action(reason: EventReason, note: &str) -> String {
 }
 
 fn cut(note: &str) -> String {
-    let mut end = note.len().min(NOTE_BYTES_MAX);
-    while !note.is_char_boundary(end) {
-        end -= 1;
-    }
-    note.get(..end).unwrap_or_default().to_owned()
+    note[..note.floor_char_boundary(NOTE_BYTES_MAX)].to_owned()
 }
 
 #[cfg(test)]

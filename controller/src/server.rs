@@ -9,8 +9,8 @@ use bytes::Bytes;
 use rmq_controller_fsm::detector::ConnectionId;
 use rmq_net::admission::{Admission, AdmissionError};
 use rmq_net::{
-    BindError, Client, ClientOptions, Connection, IoThreads, ListenOptions, Listener,
-    ListenerStats, Outbox, Request, Service,
+    BindError, Client, ClientOptions, Connection, IoThreads, ListenOptions, Listener, Outbox,
+    Request, Service,
 };
 use rmq_protocol::remoting::{Command, response_code};
 use rmq_raft::{Node, NodeOptions, OpenError};
@@ -167,12 +167,6 @@ impl Controller {
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.listener.local_addr()
-    }
-
-    /// Figures of the port.
-    #[must_use]
-    pub fn listener_stats(&self) -> ListenerStats {
-        self.listener.stats()
     }
 
     /// A handle for health pages.

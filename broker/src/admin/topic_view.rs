@@ -7,10 +7,7 @@ use std::{
 };
 
 use rmq_protocol::{
-    body::{
-        TopicConfig, TopicConfigAndQueueMapping, TopicConfigWrapper, TopicList, TopicOffset,
-        TopicStatsTable,
-    },
+    body::{TopicConfig, TopicConfigWrapper, TopicList, TopicOffset, TopicStatsTable},
     header::{GetAllTopics, TopicHeader},
 };
 use rmq_types::{Timestamp, light};
@@ -30,10 +27,10 @@ pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
     let added = namespace::topic(shared, call, &mut header.topic);
     let topic = shared.tables.topic(&header.topic)?;
-    let body = TopicConfigAndQueueMapping::from(TopicConfig {
+    let body = TopicConfig {
         topic_name: namespace::shown(added, &topic.topic_name),
         ..TopicConfig::clone(&topic)
-    });
+    };
     Ok(success().with_body(body.to_json()))
 }
 

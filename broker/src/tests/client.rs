@@ -8,7 +8,7 @@ use std::{
 
 use rmq_net::{Client, ClientOptions, Connection, Outbox, Request, Service};
 use rmq_protocol::{
-    body::{LockBatchResponse, TopicConfigAndQueueMapping},
+    body::{LockBatchResponse, TopicConfig},
     remoting::{Command, request_code as code},
 };
 use rmq_testing::{eventually, soon};
@@ -88,7 +88,7 @@ async fn a_send_makes_its_topic_after_the_template_only_if_that_is_allowed() {
     let shown = ok(broker
         .ask_with(code::GET_TOPIC_CONFIG, &[("topic", "new")])
         .await);
-    let made = TopicConfigAndQueueMapping::from_json(&shown.body).unwrap();
+    let made = TopicConfig::from_json(&shown.body).unwrap();
     assert_eq!(
         (made.read_queue_nums, made.write_queue_nums, made.perm),
         (4, 4, 6)
@@ -266,7 +266,7 @@ async fn the_template_follows_the_settings_at_a_start_and_while_the_broker_runs(
         let shown = broker
             .ask_with(code::GET_TOPIC_CONFIG, &[("topic", "TBW102")])
             .await;
-        let topic = TopicConfigAndQueueMapping::from_json(&shown.body);
+        let topic = TopicConfig::from_json(&shown.body);
         (shown.code == 0).then(|| topic.unwrap().write_queue_nums)
     }
     let mut broker = TestBroker::start().await;

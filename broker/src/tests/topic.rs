@@ -1,19 +1,17 @@
 //! Topics: 17, 18, 215, 351, 21, 305, 202.
 
 use rmq_protocol::{
-    body::{
-        TopicConfig, TopicConfigAndQueueMapping, TopicConfigWrapper, TopicList, TopicStatsTable,
-    },
+    body::{TopicConfig, TopicConfigWrapper, TopicList, TopicStatsTable},
     remoting::request_code as code,
 };
 
 use super::{TestBroker, ok, refused};
 
-async fn shown(broker: &TestBroker, topic: &str) -> TopicConfigAndQueueMapping {
+async fn shown(broker: &TestBroker, topic: &str) -> TopicConfig {
     let answer = ok(broker
         .ask_with(code::GET_TOPIC_CONFIG, &[("topic", topic)])
         .await);
-    TopicConfigAndQueueMapping::from_json(&answer.body).unwrap()
+    TopicConfig::from_json(&answer.body).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

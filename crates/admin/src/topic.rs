@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_protocol::{
-    body::{TopicConfig, TopicConfigAndQueueMapping, TopicFilterType, TopicList, TopicStatsTable},
+    body::{TopicConfig, TopicFilterType, TopicList, TopicStatsTable},
     header::{CreateTopic, GetTopicsByCluster, TopicHeader},
     remoting::{Command, request_code, response_code},
     retention,
@@ -214,8 +214,8 @@ impl AdminClient {
         let answer = self.exchange(addr, request(code, &header)).await?;
         match answer.code {
             response_code::SUCCESS => {
-                let config = body(addr, code, &answer, TopicConfigAndQueueMapping::from_json)?;
-                Ok(Some(config.into()))
+                let config = body(addr, code, &answer, TopicConfig::from_json)?;
+                Ok(Some(config))
             }
             response_code::TOPIC_NOT_EXIST => Ok(None),
             _ => Err(refused(addr, code, answer)),

@@ -56,12 +56,4 @@ impl Denial {
     pub const fn reason(&self) -> &'static str {
         Self::REASONS[self.index()]
     }
-
-    /// Whether the caller failed to log in, as opposed to lacking a permission.
-    pub const fn is_authentication(&self) -> bool {
-        matches!(
-            self,
-            Self::Unsigned | Self::Malformed | Self::BadCredentials | Self::Disabled
-        )
-    }
 }

@@ -123,12 +123,6 @@ impl Outbox {
         &mut self.bytes
     }
 
-    /// How headers of this side are to be written.
-    #[must_use]
-    pub fn serializer(&self) -> Serializer {
-        self.serializer
-    }
-
     /// The replies, and how many requests of the group were left.
     pub(crate) fn into_parts(self) -> (BytesMut, usize) {
         (self.bytes, self.left)

@@ -6,8 +6,6 @@ pub const FRAME_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub const HEADER_BYTES_MAX: usize = 1024 * 1024;
 /// Default `maxMessageSize`: longest message body.
 pub const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Room a whole record may take beyond its body (`MessageStoreConfig`, record head and properties).
-pub const RECORD_OVERHEAD_MAX: usize = 64 * 1024;
 /// Longest properties text: its length is a signed 16-bit number on disk.
 pub const PROPERTIES_BYTES_MAX: usize = 32_767;
 /// Longest topic name a client may create.

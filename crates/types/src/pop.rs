@@ -131,13 +131,6 @@ pub fn popped_topic<'t>(stored: &'t str, group: &str) -> &'t str {
         .unwrap_or(stored)
 }
 
-/// Group and topic of a retry topic of the second form; the first form cannot be taken apart,
-/// since `_` may stand in both names.
-#[must_use]
-pub fn split_retry_v2(stored: &str) -> Option<(&str, &str)> {
-    stored.strip_prefix(RETRY_PREFIX)?.split_once('+')
-}
-
 /// The revive topic of a cluster.
 #[must_use]
 pub fn revive_topic(cluster: &str) -> String {
@@ -174,13 +167,6 @@ mod tests {
             assert_eq!(unescaped(popped_topic(&stored, "g")), queue);
         }
         assert_eq!(unescaped("a|2b"), "a|2b");
-    }
-
-    #[test]
-    fn only_the_second_form_can_be_taken_apart_without_the_group() {
-        assert_eq!(split_retry_v2("%RETRY%g+t"), Some(("g", "t")));
-        assert_eq!(split_retry_v2("%RETRY%g_t"), None);
-        assert_eq!(split_retry_v2("g+t"), None);
     }
 
     #[test]

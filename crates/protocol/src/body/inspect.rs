@@ -10,26 +10,19 @@ use serde::{Deserialize, Serialize};
 use super::{MessageQueue, SubscriptionData, json_body, object_key};
 use crate::json::{self, JsonError, de::java_enum};
 
-/// `ConsumerRunningInfo`, answer to code 307; read only.
+/// `ConsumerRunningInfo`, answer to code 307; read only, and without the statistics.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ConsumerRunningInfo {
     /// Thread dump, if asked for.
     pub jstack: Option<String>,
-    /// Queues taken by pop.
-    #[serde(deserialize_with = "object_key::read")]
-    pub mq_pop_table: BTreeMap<MessageQueue, PopProcessQueueInfo>,
     /// Queues taken by pull.
     #[serde(deserialize_with = "object_key::read")]
     pub mq_table: BTreeMap<MessageQueue, ProcessQueueInfo>,
     /// Settings of the client.
     pub properties: BTreeMap<String, String>,
-    /// Rates by topic.
-    pub status_table: BTreeMap<String, ConsumeStatus>,
     /// What it subscribes to.
     pub subscription_set: Vec<SubscriptionData>,
-    /// What the application adds.
-    pub user_consumer_info: BTreeMap<String, String>,
 }
 
 impl ConsumerRunningInfo {
@@ -39,67 +32,12 @@ impl ConsumerRunningInfo {
     }
 }
 
-/// `PopProcessQueueInfo`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct PopProcessQueueInfo {
-    /// The client gave the queue up (Java's spelling).
-    pub droped: bool,
-    /// Last pop, in milliseconds.
-    pub last_pop_timestamp: i64,
-    /// Messages popped and not acknowledged.
-    pub wait_ack_count: i32,
-}
-
 /// `ProcessQueueInfo`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ProcessQueueInfo {
-    /// Messages held.
-    pub cached_msg_count: i32,
-    /// Highest offset held.
-    pub cached_msg_max_offset: i64,
-    /// Lowest offset held.
-    pub cached_msg_min_offset: i64,
-    /// Size of the messages held.
-    #[serde(rename = "cachedMsgSizeInMiB")]
-    pub cached_msg_size_in_mib: i32,
-    /// Committed offset.
-    pub commit_offset: i64,
     /// The client gave the queue up (Java's spelling).
     pub droped: bool,
-    /// Last consumption, in milliseconds.
-    pub last_consume_timestamp: i64,
-    /// Last lock, in milliseconds.
-    pub last_lock_timestamp: i64,
-    /// Last pull, in milliseconds.
-    pub last_pull_timestamp: i64,
-    /// Whether the client holds the lock.
-    pub locked: bool,
-}
-
-/// `ConsumeStatus`: rates of one topic.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
-#[serde(default)]
-pub struct ConsumeStatus {
-    /// Failures in the last hour.
-    #[serde(rename = "consumeFailedMsgs")]
-    pub consume_failed_msgs: i64,
-    /// Failures a second.
-    #[serde(rename = "consumeFailedTPS")]
-    pub consume_failed_tps: f64,
-    /// Successes a second.
-    #[serde(rename = "consumeOKTPS")]
-    pub consume_ok_tps: f64,
-    /// Milliseconds a consumption.
-    #[serde(rename = "consumeRT")]
-    pub consume_rt: f64,
-    /// Milliseconds a pull.
-    #[serde(rename = "pullRT")]
-    pub pull_rt: f64,
-    /// Messages pulled a second.
-    #[serde(rename = "pullTPS")]
-    pub pull_tps: f64,
 }
 
 java_enum! {

@@ -96,9 +96,8 @@ pub use heartbeat::{
 };
 pub use holdings::{HIDDEN_MESSAGES_PREFIX, Holding, HoldingKind, Holdings, OtherReaders};
 pub use inspect::{
-    ConsumeMessageDirectlyResult, ConsumeQueueData, ConsumeResult, ConsumeStatus,
-    ConsumerRunningInfo, PopProcessQueueInfo, ProcessQueueInfo, QueryConsumeQueueResponse,
-    QuerySubscriptionResponse,
+    ConsumeMessageDirectlyResult, ConsumeQueueData, ConsumeResult, ConsumerRunningInfo,
+    ProcessQueueInfo, QueryConsumeQueueResponse, QuerySubscriptionResponse,
 };
 pub use integrity::{LogDamage, SavedTailInfo, SavedTails, Verification};
 pub use lists::{
@@ -134,8 +133,7 @@ pub use route::{
     TopicRouteData,
 };
 pub use static_topic::{
-    LogicQueueMappingItem, TopicConfigAndQueueMapping, TopicQueueMappingDetail,
-    TopicQueueMappingFile, TopicQueueMappingInfo,
+    LogicQueueMappingItem, TopicQueueMappingDetail, TopicQueueMappingFile, TopicQueueMappingInfo,
 };
 pub use stats::{
     BrokerStatsData, BrokerStatsItem, ConsumeStats, ConsumeStatsList, ConsumeTimeSpan,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DataVersion, TopicConfig, TopicFilterType, json_body, json_file};
+use super::{DataVersion, json_body, json_file};
 
 /// `TopicQueueMappingInfo`: what routes tell of a static topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,68 +123,6 @@ impl Default for LogicQueueMappingItem {
     }
 }
 
-/// `TopicConfigAndQueueMapping`, answer to code 351: a [`TopicConfig`] with one field more.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct TopicConfigAndQueueMapping {
-    /// Attributes such as `message.type`.
-    pub attributes: BTreeMap<String, String>,
-    /// Set for static topics only.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub mapping_detail: Option<TopicQueueMappingDetail>,
-    /// Whether the topic is ordered.
-    pub order: bool,
-    /// 4 read, 2 write, 1 inherit.
-    pub perm: i32,
-    /// Queues consumers see.
-    pub read_queue_nums: i32,
-    /// One tag or several.
-    pub topic_filter_type: TopicFilterType,
-    /// The topic.
-    pub topic_name: String,
-    /// 1 unit, 2 unit subscription.
-    pub topic_sys_flag: i32,
-    /// Queues producers see.
-    pub write_queue_nums: i32,
-}
-
-impl Default for TopicConfigAndQueueMapping {
-    fn default() -> Self {
-        Self::from(TopicConfig::default())
-    }
-}
-
-impl From<TopicConfig> for TopicConfigAndQueueMapping {
-    fn from(config: TopicConfig) -> Self {
-        Self {
-            attributes: config.attributes,
-            mapping_detail: None,
-            order: config.order,
-            perm: config.perm,
-            read_queue_nums: config.read_queue_nums,
-            topic_filter_type: config.topic_filter_type,
-            topic_name: config.topic_name,
-            topic_sys_flag: config.topic_sys_flag,
-            write_queue_nums: config.write_queue_nums,
-        }
-    }
-}
-
-impl From<TopicConfigAndQueueMapping> for TopicConfig {
-    fn from(config: TopicConfigAndQueueMapping) -> Self {
-        Self {
-            attributes: config.attributes,
-            order: config.order,
-            perm: config.perm,
-            read_queue_nums: config.read_queue_nums,
-            topic_filter_type: config.topic_filter_type,
-            topic_name: config.topic_name,
-            topic_sys_flag: config.topic_sys_flag,
-            write_queue_nums: config.write_queue_nums,
-        }
-    }
-}
-
 /// `topicQueueMapping.json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -195,9 +133,5 @@ pub struct TopicQueueMappingFile {
     pub topic_queue_mapping_info_map: BTreeMap<String, TopicQueueMappingDetail>,
 }
 
-json_body!(
-    TopicQueueMappingInfo,
-    TopicQueueMappingDetail,
-    TopicConfigAndQueueMapping
-);
+json_body!(TopicQueueMappingInfo, TopicQueueMappingDetail);
 json_file!(TopicQueueMappingFile);

@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use rmq_types::Timestamp;
 
 use crate::message::{
-    OffsetId, Record, UniqueId, UniqueIds, batch, compression,
+    OffsetId, Record, UniqueIds, batch, compression,
     properties::{self, names},
     record::{self, RECORD_BYTES_MIN},
     sys_flag,
@@ -99,13 +99,6 @@ pub fn fuzz_ids(data: &[u8]) {
     if let Ok(id) = OffsetId::parse(&text) {
         assert_eq!(id.to_string(), upper);
     }
-    if let Ok(id) = UniqueId::parse(&text) {
-        let ids = UniqueIds::new(id.ip, u32::from(id.process), id.maker);
-        let made = ids.make(Timestamp::from_millis(0));
-        let prefix = upper.len() - 12;
-        assert_eq!(made.get(..prefix), upper.get(..prefix));
-        let _ = id.made_at(Timestamp::from_millis(i64::from(id.maker) << 10));
-    }
     if let Ok(retention) = text.parse::<crate::retention::Retention>() {
         assert_eq!(retention.to_string().parse(), Ok(retention));
     }
@@ -160,10 +153,11 @@ fn ids_of(data: &[u8]) {
     let maker = high as u32;
     let ids = UniqueIds::new(ip, u32::from(low), maker);
     let now = Timestamp::from_millis((high >> 20) as i64);
+    let address = &id.to_string()[..if ip.is_ipv4() { 8 } else { 32 }];
     for count in 0..3 {
-        let id = UniqueId::parse(&ids.make(now)).expect("our own id is taken");
-        assert_eq!((id.ip, id.process, id.maker), (ip, low, maker));
-        assert_eq!((id.counter, id.made_at(now)), (count, now));
+        let made = ids.make(now);
+        assert!(made.starts_with(&format!("{address}{low:04X}{maker:08X}")));
+        assert_eq!(made[address.len() + 20..], format!("{count:04X}"));
     }
 }
 

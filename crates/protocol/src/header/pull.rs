@@ -10,10 +10,6 @@ pub const PULL_COMMIT_OFFSET: i32 = 1;
 pub const PULL_SUSPEND: i32 = 2;
 /// Flag of a pull: the filter expression stands in this header.
 pub const PULL_SUBSCRIPTION: i32 = 4;
-/// Flag of a pull: class filter, not supported.
-pub const PULL_CLASS_FILTER: i32 = 8;
-/// Flag of a pull: sent by a lite pull consumer.
-pub const PULL_LITE: i32 = 16;
 
 headers! {
     /// `PULL_MESSAGE` (11) and `LITE_PULL_MESSAGE` (361).

@@ -17,7 +17,7 @@ pub use batch::{BatchError, BatchItem};
 pub use hex::HexError;
 pub use offset_id::OffsetId;
 pub use record::{EncodeError, Record, RecordError};
-pub use unique_id::{UniqueId, UniqueIds};
+pub use unique_id::UniqueIds;
 
 /// The masked CRC-32 of a body, as it stands in records (`UtilAll.crc32`).
 #[must_use]

@@ -108,8 +108,6 @@ pub mod names {
         INNER_MULTI_QUEUE_OFFSET = "INNER_MULTI_QUEUE_OFFSET";
         /// The lite topic within the parent topic.
         LITE_TOPIC = "__LITE_TOPIC";
-        /// The group for which a retry was made.
-        ORIGIN_GROUP = "ORIGIN_GROUP";
         /// Trace context of OpenTelemetry.
         TRACE_CONTEXT = "TRACE_CONTEXT";
         /// Delay in seconds.

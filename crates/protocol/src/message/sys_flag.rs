@@ -19,10 +19,6 @@ pub const TRANSACTION_MASK: i32 = 0xC;
 pub const BORN_HOST_V6: i32 = 0x10;
 /// Store host has 16 address bytes.
 pub const STORE_HOST_V6: i32 = 0x20;
-/// The body is a batch that clients unwrap.
-pub const NEED_UNWRAP: i32 = 0x40;
-/// One record holds a whole batch.
-pub const INNER_BATCH: i32 = 0x80;
 /// Compression LZ4.
 pub const COMPRESSION_LZ4: i32 = 0x100;
 /// Compression zstd.

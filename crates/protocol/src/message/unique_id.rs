@@ -9,7 +9,7 @@
 //! | counter | 2 |
 //!
 //! **Invariant:** two ids of one maker differ while fewer than 65,536 are made in a millisecond.
-//! Month starts are UTC here. Ids of other makers are opaque unless they parse. Reads no clock.
+//! Month starts are UTC here. Ids of other makers are opaque. Reads no clock.
 
 use std::{
     net::IpAddr,
@@ -18,7 +18,7 @@ use std::{
 
 use rmq_types::Timestamp;
 
-use super::hex::{self, HexError};
+use super::hex;
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -64,60 +64,6 @@ impl UniqueIds {
     }
 }
 
-/// The parts of an id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UniqueId {
-    /// Address of the maker.
-    pub ip: IpAddr,
-    /// Low bits of its process id.
-    pub process: u16,
-    /// Which maker in the process.
-    pub maker: u32,
-    /// Ms since the start of the month, unsigned: a month has more than 31 bits of them.
-    pub since_month_start: u32,
-    /// Counter.
-    pub counter: u16,
-}
-
-impl UniqueId {
-    /// Reads 32 or 56 characters of either case.
-    pub fn parse(text: &str) -> Result<Self, HexError> {
-        if text.len() != 32 && text.len() != 56 {
-            return Err(HexError::Length {
-                length: text.len(),
-                expected: "32 or 56",
-            });
-        }
-        let mut buffer = [0u8; 28];
-        let bytes = hex::read(text, &mut buffer)?;
-        let (host, tail) = bytes.split_at(bytes.len() - 12);
-        let ip = match (<[u8; 4]>::try_from(host), <[u8; 16]>::try_from(host)) {
-            (Ok(v4), _) => IpAddr::from(v4),
-            (_, Ok(v6)) => IpAddr::from(v6),
-            _ => return Err(HexError::Range { field: "ip" }),
-        };
-        let word = |at: usize| [tail[at], tail[at + 1], tail[at + 2], tail[at + 3]];
-        Ok(Self {
-            ip,
-            process: u16::from_be_bytes([tail[0], tail[1]]),
-            maker: u32::from_be_bytes(word(2)),
-            since_month_start: u32::from_be_bytes(word(6)),
-            counter: u16::from_be_bytes([tail[10], tail[11]]),
-        })
-    }
-
-    /// When the id was made, seen from `now`: this month, or the one before if that would be ahead.
-    #[must_use]
-    pub fn made_at(&self, now: Timestamp) -> Timestamp {
-        let this = month_start(now);
-        let made = this.plus_millis(i64::from(self.since_month_start));
-        if made <= now {
-            return made;
-        }
-        month_start(this.plus_millis(-1)).plus_millis(i64::from(self.since_month_start))
-    }
-}
-
 /// Midnight UTC of the first day of `now`'s month.
 fn month_start(now: Timestamp) -> Timestamp {
     let days = now.millis().div_euclid(DAY_MS);
@@ -134,8 +80,6 @@ fn month_start(now: Timestamp) -> Timestamp {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
 
     #[test]
@@ -154,29 +98,8 @@ mod tests {
         let made: std::collections::HashSet<_> = (0..1000).map(|_| ids.make(now)).collect();
         assert_eq!(made.len(), 1000);
         for id in made {
-            let parts = UniqueId::parse(&id).unwrap();
-            assert_eq!((parts.process, parts.maker), (4464, 7));
-            assert_eq!(parts.made_at(now), now);
-        }
-    }
-
-    #[test]
-    fn an_id_of_the_last_month_is_dated_there() {
-        let ids = UniqueIds::new("10.1.2.3".parse().unwrap(), 1, 7);
-        let made = Timestamp::from_millis(1_709_251_200_000 - 60_000);
-        let id = UniqueId::parse(&ids.make(made)).unwrap();
-        assert_eq!(
-            id.made_at(Timestamp::from_millis(1_709_251_200_000 + 60_000)),
-            made
-        );
-    }
-
-    proptest! {
-        #[test]
-        fn no_text_panics(text in ".{0,60}", now in any::<i32>()) {
-            if let Ok(id) = UniqueId::parse(&text) {
-                let _ = id.made_at(Timestamp::from_millis(i64::from(now) * 1000));
-            }
+            // The time is the last millisecond of a month of 31 days.
+            assert_eq!((&id[..28], id.len()), ("0A0102031170000000079FA523FF", 32));
         }
     }
 }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::common::{ADMIN_BODIES, BODIES, FRAMES, RECORDS, bodies, fixture, frames, lines};
 use rmq_protocol::{
-    body::{ConsumerRunningInfo, RegisterBodyError, RegisterBrokerBody, TopicRouteData},
+    body::{
+        ConsumerRunningInfo, RegisterBodyError, RegisterBrokerBody, TopicConfig, TopicRouteData,
+    },
     java_properties, json,
     message::{self, OffsetId, Record, batch, properties},
 };
@@ -94,6 +96,17 @@ fn every_java_body_reads_as_the_value_it_was() {
 }
 
 #[test]
+fn a_java_topic_with_a_queue_mapping_reads_as_the_topic() {
+    for suffix in ["", ".fastjson1"] {
+        let bytes = body_fixture(&format!("body.TopicConfigAndQueueMapping{suffix}")).unwrap();
+        assert_eq!(
+            TopicConfig::from_json(&bytes).unwrap(),
+            bodies::topic("TopicTest")
+        );
+    }
+}
+
+#[test]
 fn every_body_of_the_fixtures_has_a_counterpart() {
     let mut known: Vec<String> = bodies::all()
         .iter()
@@ -101,6 +114,7 @@ fn every_body_of_the_fixtures_has_a_counterpart() {
         .collect();
     known.extend([
         "ConsumerRunningInfo".to_owned(),
+        "TopicConfigAndQueueMapping".to_owned(),
         "RegisterBrokerBody.compressed".to_owned(),
     ]);
     for (name, _) in lines(BODIES).into_iter().chain(lines(ADMIN_BODIES)) {

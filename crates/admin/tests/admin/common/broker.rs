@@ -13,7 +13,7 @@ use rmq_protocol::{
     body::{
         Connection, ConsumeStats, ConsumerConnection, KvTable, MessageQueue, OffsetWrapper,
         ResetOffsetBody, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicConfig,
-        TopicConfigAndQueueMapping, TopicOffset, TopicStatsTable,
+        TopicOffset, TopicStatsTable,
     },
     message::{OffsetId, Record, body_crc, properties},
     remoting::{Command, request_code as req, response_code as resp},
@@ -212,9 +212,7 @@ impl Broker {
                 ok()
             }
             (_, None) => error(resp::TOPIC_NOT_EXIST, "no topic"),
-            (req::GET_TOPIC_CONFIG, Some(config)) => {
-                ok().with_body(TopicConfigAndQueueMapping::from(config).to_json())
-            }
+            (req::GET_TOPIC_CONFIG, Some(config)) => ok().with_body(config.to_json()),
             (_, Some(config)) => {
                 let queue = |id| {
                     let (min_offset, max_offset) = self.bounds(&name, id);

@@ -10,20 +10,19 @@ use rmq_protocol::{
         BrokerData, BrokerMemberGroup, BrokerMemberGroupResponse, BrokerReplicasInfo,
         BrokerStatsData, BrokerStatsItem, CheckClientRequest, ClusterInfo, Connection,
         ConsumeFromWhere, ConsumeMessageDirectlyResult, ConsumeQueueData, ConsumeResult,
-        ConsumeStats, ConsumeStatsList, ConsumeStatus, ConsumeTimeSpan, ConsumeType,
-        ConsumerConnection, ConsumerData, ConsumerIdList, ConsumerOffsets, ConsumerRunningInfo,
-        ConsumerStatusBody, CorrectionOffsets, CustomizedRetryPolicy, DataVersion,
-        ElectMasterResponse, EpochEntry, EpochEntryCache, ExponentialRetryPolicy, GroupConfigList,
-        GroupForbidden, GroupList, GroupRetryPolicy, GroupRetryPolicyType, HaClientInfo,
-        HaConnectionInfo, HaRuntimeInfo, HeartbeatData, KvTable, LockBatchRequest,
-        LockBatchResponse, LogicQueueMappingItem, MessageModel, MessageQueue,
-        MessageQueueAssignment, MessageRequestMode, MessageRequestModes, OffsetWrapper,
-        ProcessQueueInfo, ProducerConnection, ProducerData, ProducerInfo, ProducerTable,
-        QueryAssignmentRequest, QueryAssignmentResponse, QueryConsumeQueueResponse,
-        QuerySubscriptionResponse, QueueData, QueueTimeSpan, RegisterBrokerBody, ReplicaIdentity,
-        ReplicasInfo, ResetOffsetBody, ResetOffsetBodyForC, SetMessageRequestMode,
-        SimpleSubscription, SubscriptionData, SubscriptionGroupConfig, SubscriptionGroupWrapper,
-        SyncStateSet, TopicConfig, TopicConfigAndQueueMapping, TopicConfigFile, TopicConfigList,
+        ConsumeStats, ConsumeStatsList, ConsumeTimeSpan, ConsumeType, ConsumerConnection,
+        ConsumerData, ConsumerIdList, ConsumerOffsets, ConsumerRunningInfo, ConsumerStatusBody,
+        CorrectionOffsets, CustomizedRetryPolicy, DataVersion, ElectMasterResponse, EpochEntry,
+        EpochEntryCache, ExponentialRetryPolicy, GroupConfigList, GroupForbidden, GroupList,
+        GroupRetryPolicy, GroupRetryPolicyType, HaClientInfo, HaConnectionInfo, HaRuntimeInfo,
+        HeartbeatData, KvTable, LockBatchRequest, LockBatchResponse, LogicQueueMappingItem,
+        MessageModel, MessageQueue, MessageQueueAssignment, MessageRequestMode,
+        MessageRequestModes, OffsetWrapper, ProcessQueueInfo, ProducerConnection, ProducerData,
+        ProducerInfo, ProducerTable, QueryAssignmentRequest, QueryAssignmentResponse,
+        QueryConsumeQueueResponse, QuerySubscriptionResponse, QueueData, QueueTimeSpan,
+        RegisterBrokerBody, ReplicaIdentity, ReplicasInfo, ResetOffsetBody, ResetOffsetBodyForC,
+        SetMessageRequestMode, SimpleSubscription, SubscriptionData, SubscriptionGroupConfig,
+        SubscriptionGroupWrapper, SyncStateSet, TopicConfig, TopicConfigFile, TopicConfigList,
         TopicConfigWrapper, TopicList, TopicOffset, TopicQueueMappingDetail, TopicQueueMappingInfo,
         TopicRouteData, TopicStatsTable,
     },
@@ -68,7 +67,7 @@ macro_rules! body {
     };
 }
 
-/// Every body of the fixtures but the read-only and the compressed one.
+/// Every body of the fixtures but the read-only ones and the compressed one.
 pub fn all() -> Vec<Body> {
     let mut list = routes();
     list.extend(topics());
@@ -194,7 +193,8 @@ fn version() -> DataVersion {
     }
 }
 
-fn topic(name: &str) -> TopicConfig {
+/// A topic of the fixtures.
+pub fn topic(name: &str) -> TopicConfig {
     TopicConfig {
         attributes: one(text("message.type"), text("NORMAL")),
         order: true,
@@ -239,13 +239,6 @@ fn topics() -> Vec<Body> {
             TopicConfigFile {
                 data_version: version(),
                 topic_config_table: one(text("TopicTest"), topic("TopicTest")),
-            }
-        ),
-        body!(
-            TopicConfigAndQueueMapping,
-            TopicConfigAndQueueMapping {
-                mapping_detail: Some(mapping_detail()),
-                ..TopicConfigAndQueueMapping::from(topic("TopicTest"))
             }
         ),
         body!(TopicConfigWrapper, wrapper()),
@@ -652,27 +645,9 @@ fn inspection() -> Vec<Body> {
 pub fn running_info() -> ConsumerRunningInfo {
     ConsumerRunningInfo {
         jstack: Some(text("at a.b")),
-        mq_table: one(
-            queue(1),
-            ProcessQueueInfo {
-                cached_msg_size_in_mib: 3,
-                commit_offset: 42,
-                locked: true,
-                ..ProcessQueueInfo::default()
-            },
-        ),
+        mq_table: one(queue(1), ProcessQueueInfo { droped: false }),
         properties: one(text("PROP_CLIENT_VERSION"), text("V5_5_0")),
-        status_table: one(
-            text("TopicTest"),
-            ConsumeStatus {
-                consume_failed_msgs: 7,
-                consume_ok_tps: 2.5,
-                pull_rt: 1.5,
-                ..ConsumeStatus::default()
-            },
-        ),
         subscription_set: vec![subscription()],
-        ..ConsumerRunningInfo::default()
     }
 }
 

@@ -10,13 +10,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use rmq_net::tls::Acceptor;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpListener;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::Sleep;
 use tokio_stream::Stream;
-use tonic::transport::server::{Connected, TcpConnectInfo};
 
 use crate::wire::Wire;
 
@@ -52,7 +50,7 @@ pub(crate) struct Incoming {
     tls: Acceptor,
     pause: Option<Pin<Box<Sleep>>>,
     /// New connections whose PROXY header is being read; `None` if such headers are not accepted.
-    unidentified: Option<JoinSet<Option<Seated>>>,
+    unidentified: Option<JoinSet<Option<Wire>>>,
 }
 
 impl Incoming {
@@ -73,7 +71,7 @@ impl Incoming {
 }
 
 impl Stream for Incoming {
-    type Item = io::Result<Seated>;
+    type Item = io::Result<Wire>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
@@ -104,16 +102,8 @@ impl Stream for Incoming {
                 tracing::debug!(%peer, %error, "closed a new connection: cannot set TCP_NODELAY");
                 continue;
             }
-            let info = TcpConnectInfo {
-                local_addr: stream.local_addr().ok().map(rmq_net::canonical),
-                remote_addr: Some(peer),
-            };
             let tls = self.tls.clone();
-            let seated = move |stream| Seated {
-                wire: Wire::new(stream, peer, tls),
-                info,
-                _seat: seat,
-            };
+            let seated = move |stream| Wire::new(stream, peer, tls, seat);
             let Some(unidentified) = &mut self.unidentified else {
                 return Poll::Ready(Some(Ok(seated(stream))));
             };
@@ -124,60 +114,5 @@ impl Stream for Incoming {
                 Some(seated)
             });
         }
-    }
-}
-
-/// A connection with its seat.
-pub(crate) struct Seated {
-    wire: Wire,
-    info: TcpConnectInfo,
-    _seat: OwnedSemaphorePermit,
-}
-
-impl Connected for Seated {
-    type ConnectInfo = TcpConnectInfo;
-
-    fn connect_info(&self) -> TcpConnectInfo {
-        self.info.clone()
-    }
-}
-
-impl AsyncRead for Seated {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.wire).poll_read(cx, buf)
-    }
-}
-
-impl AsyncWrite for Seated {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.wire).poll_write(cx, buf)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.wire).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.wire).poll_shutdown(cx)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.wire).poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.wire.is_write_vectored()
     }
 }

@@ -18,6 +18,8 @@ use bytes::Bytes;
 use rmq_net::tls::{Acceptor, HANDSHAKE_TIMEOUT, Stream, Transport};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::OwnedSemaphorePermit;
+use tonic::transport::server::{Connected, TcpConnectInfo};
 
 use self::turn::Turn;
 
@@ -40,15 +42,29 @@ pub(crate) struct Wire {
     /// Read from the socket, and not asked for yet.
     ahead: Bytes,
     turn: Turn,
+    pub(crate) info: TcpConnectInfo,
+    /// Counts the connection until it is dropped.
+    _seat: OwnedSemaphorePermit,
 }
 
 impl Wire {
-    pub(crate) fn new(stream: TcpStream, client: SocketAddr, tls: Acceptor) -> Self {
+    pub(crate) fn new(
+        stream: TcpStream,
+        client: SocketAddr,
+        tls: Acceptor,
+        seat: OwnedSemaphorePermit,
+    ) -> Self {
+        let info = TcpConnectInfo {
+            local_addr: stream.local_addr().ok().map(rmq_net::canonical),
+            remote_addr: Some(client),
+        };
         let accept = async move { tls.accept(stream, client, HANDSHAKE_TIMEOUT).await };
         Self {
             state: State::Accepting(Box::pin(accept)),
             ahead: Bytes::new(),
             turn: Turn::default(),
+            info,
+            _seat: seat,
         }
     }
 
@@ -72,6 +88,14 @@ impl Wire {
             ready!(ready!(self.open(cx))?.poll_read(cx, &mut read))?;
             Poll::Ready(Ok(Bytes::copy_from_slice(read.filled())))
         })
+    }
+}
+
+impl Connected for Wire {
+    type ConnectInfo = TcpConnectInfo;
+
+    fn connect_info(&self) -> TcpConnectInfo {
+        self.info.clone()
     }
 }
 

@@ -5,8 +5,7 @@
 //! queue; one too many costs a look.
 
 use std::{
-    cmp::{Ordering, Reverse},
-    collections::BinaryHeap,
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -21,33 +20,10 @@ use crate::shared::Scheduler;
 /// How often a sealed broker checks whether its alarms may ring again.
 const SEALED_PAUSE: Duration = Duration::from_secs(1);
 
-#[derive(Debug)]
-struct Alarm {
-    at: u64,
-    number: u64,
-    cell: Arc<Cell>,
-}
-
-impl PartialEq for Alarm {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-impl Eq for Alarm {}
-impl PartialOrd for Alarm {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-impl Ord for Alarm {
-    fn cmp(&self, other: &Self) -> Ordering {
-        (self.at, self.number).cmp(&(other.at, other.number))
-    }
-}
-
 #[derive(Debug, Default)]
 struct State {
-    heap: BinaryHeap<Reverse<Alarm>>,
+    /// By their time, and then in the order in which they were set.
+    alarms: BTreeMap<(u64, u64), Arc<Cell>>,
     last: u64,
 }
 
@@ -73,8 +49,7 @@ impl Alarms {
         let mut state = self.state.lock();
         state.last += 1;
         let number = state.last;
-        let cell = Arc::clone(cell);
-        state.heap.push(Reverse(Alarm { at, number, cell }));
+        state.alarms.insert((at, number), Arc::clone(cell));
         drop(state);
         self.note_deadline(Moment::from_millis(at));
     }
@@ -93,12 +68,13 @@ impl Alarms {
     fn take_due(&self, now: Moment) -> Vec<Arc<Cell>> {
         let mut state = self.state.lock();
         let mut due = Vec::new();
-        while let Some(Reverse(first)) = state.heap.peek() {
-            if first.at > now.millis() {
-                self.note_deadline(Moment::from_millis(first.at));
+        while let Some(first) = state.alarms.first_entry() {
+            let (at, _) = *first.key();
+            if at > now.millis() {
+                self.note_deadline(Moment::from_millis(at));
                 break;
             }
-            due.extend(state.heap.pop().map(|Reverse(one)| one.cell));
+            due.push(first.remove());
         }
         due
     }

@@ -5,25 +5,24 @@
 //! lets go with a record may write others on the same thread. A record counts as written when a
 //! message in its place would be answered: on the disk, or on enough replicas.
 
-use std::{collections::VecDeque, net::SocketAddr, sync::Arc};
+use std::{collections::VecDeque, sync::Arc};
 
 use parking_lot::Mutex;
 use rmq_pop::{AckWrite, CheckpointWrite, RecordKey, ReviveQueue};
 use rmq_protocol::{
     message::properties::{self, names},
     pop::{
-        ACK_TAG, AckRecord, BATCH_ACK_TAG, BatchAckRecord, CHECKPOINT_LEAD_MILLIS, CHECKPOINT_TAG,
-        CheckpointRecord,
+        ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_LEAD_MILLIS, CHECKPOINT_TAG, CheckpointRecord,
     },
 };
-use rmq_store::{Append, AppendError, Appended};
+use rmq_store::{AppendError, Appended};
 use rmq_types::{
     ClusterName, CommitLogOffset, QueueOffset,
     pop::{REVIVE_GROUP, REVIVE_QUEUES, revive_topic},
 };
 
 use super::{Cell, Pops, step};
-use crate::{config::Identity, sync::unless_nested};
+use crate::{config::Identity, shared::copy, sync::unless_nested};
 
 /// How the writing of a checkpoint went.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,36 +143,22 @@ fn checkpoint_record(
 pub(super) fn write_acks(pops: &Pops, cell: &Cell, write: &AckWrite) {
     let place = &cell.place;
     let deliver_at = write.pop_time.plus_millis(write.invisible_millis.into());
-    let broker_name = Some(pops.shared.identity.name.to_string());
-    let group = place.group.to_string();
-    let topic = place.stored.to_string();
-    let (pop_time, queue_id) = (write.pop_time.millis(), place.queue as i32);
-    let start_offset = write.start.get() as i64;
-    let (tag, key, body) = if let [one] = *write.messages.as_slice() {
-        let record = AckRecord {
-            ack_offset: one.get() as i64,
-            broker_name,
-            group,
-            pop_time,
-            queue_id,
-            start_offset,
-            topic,
-        };
-        (ACK_TAG, record.key(), record.to_json())
-    } else {
-        let record = BatchAckRecord {
-            ack_offset: -1,
-            ack_offsets: write.messages.iter().map(|one| one.get() as i64).collect(),
-            broker_name,
-            group,
-            pop_time,
-            queue_id,
-            start_offset,
-            topic,
-        };
-        (BATCH_ACK_TAG, record.key(), record.to_json())
+    let offsets = write.messages.iter().map(|one| one.get() as i64);
+    let (tag, ack_offset, ack_offsets) = match *write.messages.as_slice() {
+        [one] => (ACK_TAG, one.get() as i64, Vec::new()),
+        _ => (BATCH_ACK_TAG, -1, offsets.collect()),
     };
-    let message = (tag, key, deliver_at.millis(), body);
+    let record = AckRecord {
+        ack_offset,
+        ack_offsets,
+        broker_name: Some(pops.shared.identity.name.to_string()),
+        group: place.group.to_string(),
+        pop_time: write.pop_time.millis(),
+        queue_id: place.queue as i32,
+        start_offset: write.start.get() as i64,
+        topic: place.stored.to_string(),
+    };
+    let message = (tag, record.key(), deliver_at.millis(), record.to_json());
     match append(pops, write.revive_queue, &message, 0) {
         Ok(_) => pops.counters.acks_written.add(1),
         Err(error) => {
@@ -196,21 +181,8 @@ fn append(
     properties::push(&mut text, names::WAIT, b"false");
     let deliver_at = deliver_at.to_string();
     properties::push(&mut text, names::TIMER_DELIVER_MS, deliver_at.as_bytes());
-    let host: SocketAddr = pops.shared.identity.address;
     let revive = &pops.revive;
-    let message = Append {
-        topic: revive.topic(),
-        queue_id: queue.into(),
-        tags_code: properties::tags_code(&text),
-        flag: 0,
-        sys_flag: 0,
-        born_at: pops.shared.now().millis(),
-        born_host: host,
-        reconsume_times: 0,
-        prepared_transaction_offset: 0,
-        body,
-        properties: &text,
-    };
+    let message = copy::own(&pops.shared, revive.topic(), queue.into(), body, &text);
     let Some(noted) = revive.queue(queue) else {
         return pops.shared.store.append_one(&message);
     };

@@ -13,7 +13,7 @@ use rmq_protocol::{
         Record,
         properties::{self, names},
     },
-    pop::{AckRecord, BatchAckRecord, CheckpointRecord, ReviveRecord},
+    pop::{AckRecord, CheckpointRecord, ReviveRecord},
 };
 use rmq_types::{QueueOffset, Timestamp, pop::REVIVE_GROUP};
 
@@ -198,16 +198,10 @@ fn recover_record(
     }
 }
 
-fn of_one(ack: AckRecord) -> BatchAckRecord {
-    BatchAckRecord {
-        ack_offset: -1,
+fn of_one(ack: AckRecord) -> AckRecord {
+    AckRecord {
         ack_offsets: vec![ack.ack_offset],
-        broker_name: ack.broker_name,
-        group: ack.group,
-        pop_time: ack.pop_time,
-        queue_id: ack.queue_id,
-        start_offset: ack.start_offset,
-        topic: ack.topic,
+        ..ack
     }
 }
 
@@ -252,7 +246,7 @@ fn recover_checkpoint(
     })
 }
 
-fn recover_acks(pops: &Pops, record: &BatchAckRecord, cells: &mut Recovered) {
+fn recover_acks(pops: &Pops, record: &AckRecord, cells: &mut Recovered) {
     let (Ok(queue), Ok(start)) = (
         u32::try_from(record.queue_id),
         u64::try_from(record.start_offset),

@@ -618,19 +618,11 @@ fn to_held(header: &PullMessage<'_>) -> PullMessage<'static> {
     PullMessage {
         consumer_group: Cow::Owned(header.consumer_group.to_string()),
         topic: Cow::Owned(header.topic.to_string()),
-        queue_id: header.queue_id,
-        queue_offset: header.queue_offset,
-        max_msg_nums: header.max_msg_nums,
-        sys_flag: header.sys_flag,
-        commit_offset: header.commit_offset,
-        suspend_timeout_millis: header.suspend_timeout_millis,
         subscription: None,
-        sub_version: header.sub_version,
         expression_type: None,
-        max_msg_bytes: header.max_msg_bytes,
-        request_source: header.request_source,
         proxy_forward_client_id: None,
         lite_topic: None,
+        ..*header
     }
 }
 

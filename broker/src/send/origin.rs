@@ -39,7 +39,7 @@ fn in_namespace_of(target: &str, claim: &str) -> Option<String> {
     let retried = target.strip_prefix(system::RETRY_PREFIX);
     let group = retried.or_else(|| target.strip_prefix(system::DLQ_PREFIX))?;
     let (namespace, _) = group.split_once('%')?;
-    Some(format!("{namespace}%{claim}"))
+    system::in_namespace(namespace, claim)
 }
 
 fn check(

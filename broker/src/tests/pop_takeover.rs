@@ -97,6 +97,7 @@ async fn folder_of_java() -> TestBroker {
     }
     let ack = AckRecord {
         ack_offset: 1,
+        ack_offsets: Vec::new(),
         broker_name: Some("a".into()),
         group: GROUP.into(),
         pop_time: now,

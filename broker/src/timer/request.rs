@@ -28,7 +28,7 @@ use crate::{
     shared::{
         Call, Failure, Shared,
         commit::{self, Position},
-        namespace, success,
+        copy, namespace, success,
     },
 };
 
@@ -132,17 +132,8 @@ pub(crate) fn recall(timers: &Arc<Timers>, call: &Call<'_>) -> Result<Option<Com
     );
     push_target(&mut text, handle.slot, &handle.topic, 0);
     let marker = Append {
-        topic: TIMER_TOPIC,
-        queue_id: 0,
-        tags_code: properties::tags_code(&text),
-        flag: 0,
-        sys_flag: 0,
-        born_at: shared.now().millis(),
         born_host: call.conn.peer_addr(),
-        reconsume_times: 0,
-        prepared_transaction_offset: 0,
-        body: b"0",
-        properties: &text,
+        ..copy::own(shared, TIMER_TOPIC, 0, b"0", &text)
     };
     let delivery_time = timers
         .delivery_time

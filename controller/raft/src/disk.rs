@@ -9,7 +9,7 @@
 //! cannot be read back is corruption and stops the controller; nothing is skipped.
 
 use std::{
-    ops::{Bound, RangeBounds},
+    ops::RangeBounds,
     path::{Path, PathBuf},
 };
 
@@ -146,7 +146,7 @@ impl Disk {
         let write = self.db.begin_write().map_err(io)?;
         {
             let mut log = write.open_table(LOG).map_err(io)?;
-            let bounds = (cloned(range.start_bound()), cloned(range.end_bound()));
+            let bounds = (range.start_bound().cloned(), range.end_bound().cloned());
             log.retain_in(bounds, |_, _| false).map_err(io)?;
             if let Some((key, value)) = set {
                 let mut meta = write.open_table(META).map_err(io)?;
@@ -165,7 +165,7 @@ impl Disk {
     ) -> Result<Vec<T>, DiskError> {
         let read = self.db.begin_read().map_err(io)?;
         let table = read.open_table(LOG).map_err(io)?;
-        let bounds = (cloned(range.start_bound()), cloned(range.end_bound()));
+        let bounds = (range.start_bound().cloned(), range.end_bound().cloned());
         let mut entries = Vec::new();
         let mut bytes = 0;
         for item in table.range::<u64>(bounds).map_err(io)? {
@@ -188,10 +188,6 @@ impl Disk {
         };
         decode(&format!("entry {}", index.value()), value.value()).map(Some)
     }
-}
-
-fn cloned(bound: Bound<&u64>) -> Bound<u64> {
-    bound.cloned()
 }
 
 /// A value as it is stored.

@@ -68,7 +68,7 @@ impl Endpoint {
             limits,
             serializer,
             service,
-            quiet: QuietLog::new(),
+            quiet: QuietLog::default(),
             counters: Counters::default(),
             unfinished: Unfinished::new(limits.unfinished_bytes_max),
             connections: Mutex::default(),

@@ -17,12 +17,6 @@ use crate::share;
 /// Tasks that run between two looks at the sockets.
 const EVENT_INTERVAL: u32 = 128;
 
-#[derive(Debug)]
-struct Worker {
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
-}
-
 /// Where a connection can live: a thread's runtime, and how to wake it from elsewhere.
 #[derive(Clone, Debug)]
 pub(crate) struct Seat {
@@ -34,7 +28,8 @@ pub(crate) struct Seat {
 #[derive(Debug)]
 pub struct IoThreads {
     seats: Vec<Seat>,
-    workers: Vec<Worker>,
+    stops: Vec<oneshot::Sender<()>>,
+    workers: Vec<JoinHandle<()>>,
     next: AtomicUsize,
 }
 
@@ -50,6 +45,7 @@ impl IoThreads {
         }
         let mut threads = Self {
             seats: Vec::new(),
+            stops: Vec::new(),
             workers: Vec::new(),
             next: AtomicUsize::new(0),
         };
@@ -78,10 +74,8 @@ impl IoThreads {
                         }
                     });
                 })?;
-            threads.workers.push(Worker {
-                stop: Some(stop),
-                thread: Some(thread),
-            });
+            threads.stops.push(stop);
+            threads.workers.push(thread);
         }
         Ok(threads)
     }
@@ -110,14 +104,8 @@ impl IoThreads {
 
 impl Drop for IoThreads {
     fn drop(&mut self) {
-        for worker in &mut self.workers {
-            worker.stop.take();
-        }
-        for thread in self
-            .workers
-            .iter_mut()
-            .filter_map(|worker| worker.thread.take())
-        {
+        self.stops.clear();
+        for thread in self.workers.drain(..) {
             // Dropped by a task of its own: a thread cannot wait for itself.
             if thread.thread().id() != thread::current().id() && thread.join().is_err() {
                 tracing::error!("an I/O thread panicked");

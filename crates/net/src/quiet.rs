@@ -22,19 +22,15 @@ pub struct QuietLog(Mutex<State>);
 
 impl Default for QuietLog {
     fn default() -> Self {
-        Self::new()
-    }
-}
-
-impl QuietLog {
-    pub(crate) fn new() -> Self {
         Self(Mutex::new(State {
             since: Instant::now(),
             lines: 0,
             held_back: 0,
         }))
     }
+}
 
+impl QuietLog {
     /// `Some(n)` if a line may be written now; `n` lines were held back before it.
     pub fn allow(&self) -> Option<u64> {
         self.allow_at(Instant::now())
@@ -61,7 +57,7 @@ mod tests {
 
     #[test]
     fn a_flood_gives_ten_lines_a_window_and_the_count_of_the_rest() {
-        let log = QuietLog::new();
+        let log = QuietLog::default();
         let start = Instant::now();
         let lines = (0..100).filter(|_| log.allow_at(start).is_some()).count();
         assert_eq!(lines, 10);

@@ -24,9 +24,10 @@ async fn pair(mode: TlsMode) -> Pair {
     let client = TcpStream::connect(listener.local_addr().unwrap());
     let (client, accepted) = tokio::join!(client, listener.accept());
     let (stream, addr) = accepted.unwrap();
+    let seats = std::sync::Arc::new(tokio::sync::Semaphore::new(1));
     Pair {
         client: client.unwrap(),
-        wire: Wire::new(stream, addr, acceptor),
+        wire: Wire::new(stream, addr, acceptor, seats.try_acquire_owned().unwrap()),
         tls: cluster.client().tls.unwrap(),
     }
 }

@@ -27,7 +27,6 @@ pub use departed::REMEMBERED_GROUPS_MAX;
 pub use group::Member;
 pub use leave::Unregister;
 pub use listeners::ListenerAddresses;
-pub use query::Members;
 pub use register::{Accepted, RegisterError, Registered, Registration};
 pub use rmq_protocol::body::DataVersion;
 pub use topic::{QueueSettings, RegisterTopicError, TopicSettings, TopicSummary};

@@ -2,14 +2,7 @@
 //!
 //! **Invariant:** a question about one topic looks at that topic and its brokers only.
 
-use super::{RouteTable, TopicSummary, group::Group};
-
-/// The members of a group (request 901).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Members {
-    /// Id and address of each, smallest id first.
-    pub addresses: Vec<(u64, String)>,
-}
+use super::{RouteTable, TopicSummary};
 
 impl RouteTable {
     /// Topics of the table that a list covers, in no particular order.
@@ -57,17 +50,11 @@ impl RouteTable {
 
     /// The members of a group; none when nobody registered under the name.
     #[must_use]
-    pub fn members(&self, broker: &str) -> Members {
+    pub fn members(&self, broker: &str) -> Vec<(u64, String)> {
         let group = self.groups.get(broker);
-        let addresses = |group: &Group| {
-            group
-                .members
-                .iter()
-                .map(|(id, member)| (id.get(), member.addr.clone()))
-                .collect()
-        };
-        Members {
-            addresses: group.map(addresses).unwrap_or_default(),
-        }
+        let members = group.into_iter().flat_map(|group| &group.members);
+        members
+            .map(|(id, it)| (id.get(), it.addr.clone()))
+            .collect()
     }
 }

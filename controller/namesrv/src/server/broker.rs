@@ -138,10 +138,7 @@ pub(super) fn heartbeat(core: &Core, call: &Call<'_>) -> Handled {
 pub(super) fn members(core: &Core, call: &Call<'_>) -> Handled {
     let header: GetBrokerMemberGroup<'_> = call.fields()?;
     let members = core.read().table.members(&header.broker_name);
-    let addresses = members
-        .addresses
-        .into_iter()
-        .map(|(id, addr)| (id as i64, addr));
+    let addresses = members.into_iter().map(|(id, addr)| (id as i64, addr));
     let group = BrokerMemberGroup {
         broker_addrs: addresses.collect::<BTreeMap<_, _>>(),
         broker_name: header.broker_name.into_owned(),

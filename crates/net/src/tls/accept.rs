@@ -84,7 +84,7 @@ impl Acceptor {
             state,
             protocol,
             handshakes: Arc::default(),
-            log: Arc::new(QuietLog::new()),
+            log: Arc::new(QuietLog::default()),
         }
     }
 

@@ -70,7 +70,7 @@ macro_rules! json_file {
         }
     )+};
 }
-use {json_body, json_file};
+pub(crate) use {json_body, json_file};
 
 pub use activity::{Activity, GroupActivity, TopicActivity, TopicBacklog, VisibleNames};
 pub use archive::{

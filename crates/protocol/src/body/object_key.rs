@@ -1,11 +1,8 @@
 //! Maps whose keys are message queues: read from the key's JSON, which the lenient reader quoted.
 
-use std::{collections::BTreeMap, fmt, marker::PhantomData};
+use std::collections::BTreeMap;
 
-use serde::{
-    Deserialize, Deserializer,
-    de::{Error, MapAccess, Visitor},
-};
+use serde::{Deserialize, Deserializer, de::Error};
 
 use super::MessageQueue;
 
@@ -15,7 +12,7 @@ where
     D: Deserializer<'de>,
     V: Deserialize<'de>,
 {
-    deserializer.deserialize_map(QueueMap(PhantomData))
+    with_queues(BTreeMap::deserialize(deserializer)?)
 }
 
 /// As [`read`], one level below text keys.
@@ -26,38 +23,16 @@ where
     D: Deserializer<'de>,
     V: Deserialize<'de>,
 {
-    let outer = BTreeMap::<String, Inner<V>>::deserialize(deserializer)?;
-    Ok(outer
+    BTreeMap::<String, BTreeMap<String, V>>::deserialize(deserializer)?
         .into_iter()
-        .map(|(key, inner)| (key, inner.0))
-        .collect())
+        .map(|(key, table)| with_queues(table).map(|table| (key, table)))
+        .collect()
 }
 
-struct Inner<V>(BTreeMap<MessageQueue, V>);
-
-impl<'de, V: Deserialize<'de>> Deserialize<'de> for Inner<V> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        read(deserializer).map(Self)
-    }
-}
-
-struct QueueMap<V>(PhantomData<V>);
-
-impl<'de, V: Deserialize<'de>> Visitor<'de> for QueueMap<V> {
-    type Value = BTreeMap<MessageQueue, V>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a map with message queues as keys")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        let mut table = BTreeMap::new();
-        while let Some(key) = map.next_key::<String>()? {
-            let queue = serde_json::from_str(&key).map_err(|fault| {
-                A::Error::custom(format_args!("the key is not a message queue: {fault}"))
-            })?;
-            table.insert(queue, map.next_value()?);
-        }
-        Ok(table)
-    }
+fn with_queues<V, E: Error>(table: BTreeMap<String, V>) -> Result<BTreeMap<MessageQueue, V>, E> {
+    let invalid = |fault| E::custom(format!("the key is not a message queue: {fault}"));
+    table
+        .into_iter()
+        .map(|(key, value)| Ok((serde_json::from_str(&key).map_err(invalid)?, value)))
+        .collect()
 }

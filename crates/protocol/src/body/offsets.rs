@@ -57,10 +57,7 @@ impl ResetOffsetBody {
     /// The body's bytes, with object keys.
     #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
-        let mut out = b"{\"offsetTable\":".to_vec();
-        json::object_map(&mut out, &self.offset_table);
-        out.push(b'}');
-        out
+        json::object([("offsetTable", json::object_map(&self.offset_table))])
     }
 
     /// Reads the body from what Java wrote.
@@ -121,19 +118,15 @@ impl ConsumerStatusBody {
     /// The body's bytes, with object keys.
     #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
-        let mut out = b"{\"consumerTable\":{".to_vec();
-        for (index, (client, table)) in self.consumer_table.iter().enumerate() {
-            if index > 0 {
-                out.push(b',');
-            }
-            out.extend(json::to_vec(client));
-            out.push(b':');
-            json::object_map(&mut out, table);
-        }
-        out.extend_from_slice(b"},\"messageQueueTable\":");
-        json::object_map(&mut out, &self.message_queue_table);
-        out.push(b'}');
-        out
+        let clients = self.consumer_table.iter();
+        let clients = clients.map(|(client, table)| (client, json::object_map(table)));
+        json::object([
+            ("consumerTable", json::object(clients)),
+            (
+                "messageQueueTable",
+                json::object_map(&self.message_queue_table),
+            ),
+        ])
     }
 
     /// Reads the body from what Java wrote.

@@ -36,17 +36,10 @@ impl ConsumeStats {
     /// The body's bytes, with object keys.
     #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
-        let mut out = Vec::new();
-        self.write(&mut out);
-        out
-    }
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(b"{\"consumeTps\":");
-        out.extend(json::to_vec(&self.consume_tps));
-        out.extend_from_slice(b",\"offsetTable\":");
-        json::object_map(out, &self.offset_table);
-        out.push(b'}');
+        json::object([
+            ("consumeTps", json::to_vec(&self.consume_tps)),
+            ("offsetTable", json::object_map(&self.offset_table)),
+        ])
     }
 
     /// Reads the body from what Java wrote.
@@ -73,33 +66,15 @@ impl ConsumeStatsList {
     /// The body's bytes, with object keys.
     #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
-        let mut out = b"{\"brokerAddr\":".to_vec();
-        out.extend(json::to_vec(&self.broker_addr));
-        out.extend_from_slice(b",\"consumeStatsList\":[");
-        for (index, groups) in self.consume_stats_list.iter().enumerate() {
-            out.extend_from_slice(if index > 0 { b",{" } else { b"{" });
-            for (index, (group, list)) in groups.iter().enumerate() {
-                if index > 0 {
-                    out.push(b',');
-                }
-                out.extend(json::to_vec(group));
-                out.extend_from_slice(b":[");
-                for (index, stats) in list.iter().enumerate() {
-                    if index > 0 {
-                        out.push(b',');
-                    }
-                    stats.write(&mut out);
-                }
-                out.push(b']');
-            }
-            out.push(b'}');
-        }
-        out.extend_from_slice(b"],\"totalDiff\":");
-        out.extend(json::to_vec(&self.total_diff));
-        out.extend_from_slice(b",\"totalInflightDiff\":");
-        out.extend(json::to_vec(&self.total_inflight_diff));
-        out.push(b'}');
-        out
+        let array = |list: &[ConsumeStats]| json::array(list.iter().map(ConsumeStats::to_json));
+        let groups = self.consume_stats_list.iter();
+        let groups = groups.map(|it| json::object(it.iter().map(|(name, all)| (name, array(all)))));
+        json::object([
+            ("brokerAddr", json::to_vec(&self.broker_addr)),
+            ("consumeStatsList", json::array(groups)),
+            ("totalDiff", json::to_vec(&self.total_diff)),
+            ("totalInflightDiff", json::to_vec(&self.total_inflight_diff)),
+        ])
     }
 
     /// Reads the body from what Java wrote.
@@ -135,12 +110,10 @@ impl TopicStatsTable {
     /// The body's bytes, with object keys.
     #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
-        let mut out = b"{\"offsetTable\":".to_vec();
-        json::object_map(&mut out, &self.offset_table);
-        out.extend_from_slice(b",\"topicPutTps\":");
-        out.extend(json::to_vec(&self.topic_put_tps));
-        out.push(b'}');
-        out
+        json::object([
+            ("offsetTable", json::object_map(&self.offset_table)),
+            ("topicPutTps", json::to_vec(&self.topic_put_tps)),
+        ])
     }
 
     /// Reads the body from what Java wrote.

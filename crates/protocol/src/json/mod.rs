@@ -22,7 +22,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 pub use error::{JsonError, SyntaxFault};
 pub use lenient::lenient;
-pub(crate) use raw::{object_map, without_key_quotes};
+pub(crate) use raw::{array, object, object_map, without_key_quotes};
 
 /// Longest text taken, frames and files alike. Frames are bounded far below by their own limit.
 pub const BYTES_MAX: usize = 512 * 1024 * 1024;

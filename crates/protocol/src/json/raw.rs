@@ -3,29 +3,27 @@
 //! **Invariant:** only keys that are numbers or objects *by type* are written unquoted; text from
 //! a peer always stays inside quotes.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter};
 
-/// Appends `{key:value,…}` where each key is an object: `{{"topic":"T"}:{…}}`.
-pub(crate) fn object_map<'m, K, V>(
-    out: &mut Vec<u8>,
-    entries: impl IntoIterator<Item = (&'m K, &'m V)>,
-) where
-    K: Serialize + 'm,
-    V: Serialize + 'm,
-{
-    out.push(b'{');
-    for (index, (key, value)) in entries.into_iter().enumerate() {
-        if index > 0 {
-            out.push(b',');
-        }
-        out.extend(super::to_vec(key));
-        out.push(b':');
-        out.extend(super::to_vec(value));
-    }
-    out.push(b'}');
+/// Writes `{key:value,…}` where each key is an object: `{{"topic":"T"}:{…}}`.
+pub(crate) fn object_map<K: Serialize, V: Serialize>(map: &BTreeMap<K, V>) -> Vec<u8> {
+    object(map.iter().map(|(key, value)| (key, super::to_vec(value))))
+}
+
+/// An object of values that are written already.
+pub(crate) fn object<K: Serialize>(members: impl IntoIterator<Item = (K, Vec<u8>)>) -> Vec<u8> {
+    let member = |(key, value): (K, Vec<u8>)| [super::to_vec(&key), value].join(&b':');
+    let members: Vec<_> = members.into_iter().map(member).collect();
+    [b"{", members.join(&b',').as_slice(), b"}"].concat()
+}
+
+/// An array of values that are written already.
+pub(crate) fn array(items: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
+    [b"[", items.collect::<Vec<_>>().join(&b',').as_slice(), b"]"].concat()
 }
 
 /// JSON whose integer map keys have no quotes, as Java writes them for clients before 4.9.4.

@@ -32,6 +32,6 @@ pub use offset_info::{
 };
 pub use order_info::{OrderInfo, OrderInfoFile};
 pub use record::{
-    ACK_TAG, AckRecord, BATCH_ACK_TAG, BatchAckRecord, CHECKPOINT_LEAD_MILLIS, CHECKPOINT_TAG,
-    CheckpointRecord, RecordError, ReviveRecord,
+    ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_LEAD_MILLIS, CHECKPOINT_TAG, CheckpointRecord,
+    RecordError, ReviveRecord,
 };

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::json::{self, JsonError};
+use crate::body::json_file;
 
 /// The file: `topic@group`, then queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,15 +66,4 @@ impl OrderInfo {
     }
 }
 
-impl OrderInfoFile {
-    /// The text of the file.
-    #[must_use]
-    pub fn to_json_pretty(&self) -> Vec<u8> {
-        json::to_vec_pretty(self)
-    }
-
-    /// Reads the text of the file.
-    pub fn from_json(text: &[u8]) -> Result<Self, JsonError> {
-        json::object_from_slice(text)
-    }
-}
+json_file!(OrderInfoFile);

@@ -208,42 +208,15 @@ impl CheckpointRecord {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AckRecord {
-    /// The acked offset.
+    /// The acked offset; −1 in a batch.
     #[serde(rename = "ao", alias = "ackOffset")]
     pub ack_offset: i64,
-    /// The broker.
+    /// The acked offsets of a batch (`BatchAckMsg`).
     #[serde(
-        rename = "bn",
-        alias = "brokerName",
-        skip_serializing_if = "Option::is_none"
+        rename = "aol",
+        alias = "ackOffsetList",
+        skip_serializing_if = "Vec::is_empty"
     )]
-    pub broker_name: Option<String>,
-    /// The group.
-    #[serde(rename = "c", alias = "consumerGroup")]
-    pub group: String,
-    /// Popped at: names the checkpoint.
-    #[serde(rename = "pt", alias = "popTime")]
-    pub pop_time: i64,
-    /// The queue.
-    #[serde(rename = "q", alias = "queueId")]
-    pub queue_id: i32,
-    /// First offset of the checkpoint.
-    #[serde(rename = "so", alias = "startOffset")]
-    pub start_offset: i64,
-    /// The stored topic.
-    #[serde(rename = "t", alias = "topic")]
-    pub topic: String,
-}
-
-/// `BatchAckMsg`: the fields of [`AckRecord`] and a list.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct BatchAckRecord {
-    /// −1.
-    #[serde(rename = "ao", alias = "ackOffset")]
-    pub ack_offset: i64,
-    /// The acked offsets.
-    #[serde(rename = "aol", alias = "ackOffsetList")]
     pub ack_offsets: Vec<i64>,
     /// The broker.
     #[serde(
@@ -269,21 +242,6 @@ pub struct BatchAckRecord {
     pub topic: String,
 }
 
-impl Default for BatchAckRecord {
-    fn default() -> Self {
-        Self {
-            ack_offset: -1,
-            ack_offsets: Vec::new(),
-            broker_name: None,
-            group: String::new(),
-            pop_time: 0,
-            queue_id: 0,
-            start_offset: 0,
-            topic: String::new(),
-        }
-    }
-}
-
 impl AckRecord {
     /// The body's bytes.
     #[must_use]
@@ -291,29 +249,7 @@ impl AckRecord {
         json::to_vec(self)
     }
 
-    /// Unique key of the message.
-    #[must_use]
-    pub fn key(&self) -> String {
-        format!(
-            "{}@{}@{}@{}@{}@{}@{ACK_TAG}",
-            self.topic,
-            self.queue_id,
-            self.ack_offset,
-            self.group,
-            self.pop_time,
-            self.broker_name.as_deref().unwrap_or("null")
-        )
-    }
-}
-
-impl BatchAckRecord {
-    /// The body's bytes.
-    #[must_use]
-    pub fn to_json(&self) -> Vec<u8> {
-        json::to_vec(self)
-    }
-
-    /// Unique key of the message: that of a single ack of offset −1, which is what Java stores.
+    /// Unique key of the message. A batch has that of a single ack of offset −1, which is what Java stores.
     #[must_use]
     pub fn key(&self) -> String {
         format!(
@@ -336,7 +272,7 @@ pub enum ReviveRecord {
     /// One of them was acked.
     Ack(AckRecord),
     /// Several of one checkpoint were acked.
-    BatchAck(BatchAckRecord),
+    BatchAck(AckRecord),
 }
 
 impl ReviveRecord {
@@ -374,8 +310,7 @@ impl ReviveRecord {
     pub fn to_json(&self) -> Vec<u8> {
         match self {
             Self::Checkpoint(record) => record.to_json(),
-            Self::Ack(record) => record.to_json(),
-            Self::BatchAck(record) => record.to_json(),
+            Self::Ack(record) | Self::BatchAck(record) => record.to_json(),
         }
     }
 }

@@ -151,8 +151,8 @@ proptest! {
 
     #[test]
     fn acks_read_back(offsets in vec(any::<i64>(), 0..40), pop_time: i64, queue_id: i32) {
-        let batch = BatchAckRecord {
-            ack_offsets: offsets, pop_time, queue_id, ..BatchAckRecord::default()
+        let batch = AckRecord {
+            ack_offsets: offsets, pop_time, queue_id, ..AckRecord::default()
         };
         let read = ReviveRecord::decode(BATCH_ACK_TAG, &batch.to_json()).unwrap();
         prop_assert_eq!(read, ReviveRecord::BatchAck(batch));

@@ -14,7 +14,7 @@ use bytes::{BufMut, BytesMut};
 use super::request_code::{
     BATCH_ACK_MESSAGE, POP_LITE_MESSAGE, POP_MESSAGE, POP_ROLLBACK, TRIGGER_LITE_DISPATCH,
 };
-use super::{ExtFields, Header, HeaderError, Language, Serializer, header::Parts};
+use super::{Command, ExtFields, Header, HeaderError, Language, Serializer};
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Header<'_>, HeaderError> {
     let mut rest = bytes;
@@ -95,31 +95,31 @@ fn take_short<'a>(rest: &mut &'a [u8], part: &'static str) -> Result<&'a [u8], H
 }
 
 /// Whether the parts can be written without cutting a length or the code.
-pub(super) fn fits(parts: &Parts<'_>) -> bool {
-    i16::try_from(parts.code).is_ok()
-        && i16::try_from(parts.version).is_ok()
-        && parts.ext.iter().all(|(key, value)| {
+pub(super) fn fits(command: &Command) -> bool {
+    i16::try_from(command.code).is_ok()
+        && i16::try_from(command.version).is_ok()
+        && command.ext.iter().all(|(key, value)| {
             i16::try_from(key.len()).is_ok() && i32::try_from(value.len()).is_ok()
         })
 }
 
 /// Writes the header; call only where [`fits`] says yes.
-pub(super) fn encode(parts: &Parts<'_>, out: &mut BytesMut) {
-    out.put_i16(parts.code as i16);
-    out.put_u8(parts.language as u8);
-    out.put_i16(parts.version as i16);
-    out.put_i32(parts.opaque);
-    out.put_i32(parts.flag);
-    let remark = parts.remark.unwrap_or_default();
+pub(super) fn encode(command: &Command, out: &mut BytesMut) {
+    out.put_i16(command.code as i16);
+    out.put_u8(command.language as u8);
+    out.put_i16(command.version as i16);
+    out.put_i32(command.opaque);
+    out.put_i32(command.flag);
+    let remark = command.remark.as_deref().unwrap_or_default();
     out.put_i32(remark.len() as i32);
     out.put_slice(remark.as_bytes());
-    let ext_bytes: usize = parts
+    let ext_bytes: usize = command
         .ext
         .iter()
         .map(|(key, value)| 2 + key.len() + 4 + value.len())
         .sum();
     out.put_i32(ext_bytes as i32);
-    for (key, value) in parts.ext.iter() {
+    for (key, value) in command.ext.iter() {
         out.put_i16(key.len() as i16);
         out.put_slice(key.as_bytes());
         out.put_i32(value.len() as i32);

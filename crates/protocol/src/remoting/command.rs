@@ -6,8 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{
     ExtFields, FLAG_ONEWAY, FLAG_RESPONSE, Header, HeaderError, Language, RawFrame, Serializer,
-    VERSION,
-    header::{self, Parts},
+    VERSION, header,
     response::{HEADER_LENGTH_MAX, close_frame, fits, too_long},
     response_code,
 };
@@ -126,16 +125,7 @@ impl Command {
         let start = out.len();
         out.reserve(256 + self.body.len());
         out.put_u64(0);
-        let parts = Parts {
-            code: self.code,
-            flag: self.flag,
-            opaque: self.opaque,
-            language: self.language,
-            version: self.version,
-            remark: self.remark.as_deref(),
-            ext: &self.ext,
-        };
-        let used = header::encode(&parts, serializer, out);
+        let used = header::encode(self, serializer, out);
         let header_bytes = out.len() - start - 8;
         out.put_slice(&self.body);
         if fits(out, start, header_bytes)

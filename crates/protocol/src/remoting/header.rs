@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::BytesMut;
 
-use super::{ExtFields, Language, Serializer, binary, json};
+use super::{Command, ExtFields, Language, Serializer, binary, json};
 
 /// Flag bit 0: the frame answers a request.
 pub const FLAG_RESPONSE: i32 = 1;
@@ -89,34 +89,18 @@ impl<'a> Header<'a> {
         Header {
             remark: self.remark.map(|text| Cow::Owned(text.into_owned())),
             ext: self.ext.into_owned(),
-            code: self.code,
-            flag: self.flag,
-            opaque: self.opaque,
-            language: self.language,
-            version: self.version,
-            serializer: self.serializer,
+            ..self
         }
     }
 }
 
-/// The parts that every encoder needs.
-pub(super) struct Parts<'a> {
-    pub(super) code: i32,
-    pub(super) flag: i32,
-    pub(super) opaque: i32,
-    pub(super) language: Language,
-    pub(super) version: i32,
-    pub(super) remark: Option<&'a str>,
-    pub(super) ext: &'a ExtFields<'a>,
-}
-
 /// Appends the header bytes; says which serializer was really used: a binary header that cannot
 /// hold its parts (code beyond 16 bits, key beyond 32,767 bytes) is written as JSON instead.
-pub(super) fn encode(parts: &Parts<'_>, wanted: Serializer, out: &mut BytesMut) -> Serializer {
-    if wanted == Serializer::Binary && binary::fits(parts) {
-        binary::encode(parts, out);
+pub(super) fn encode(command: &Command, wanted: Serializer, out: &mut BytesMut) -> Serializer {
+    if wanted == Serializer::Binary && binary::fits(command) {
+        binary::encode(command, out);
         return Serializer::Binary;
     }
-    json::encode(parts, out);
+    json::encode(command, out);
     Serializer::Json
 }

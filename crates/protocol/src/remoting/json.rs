@@ -10,8 +10,7 @@ mod scanner;
 use bytes::{BufMut, BytesMut};
 
 use super::{
-    ExtFields, Header, HeaderError, Language, Serializer,
-    header::Parts,
+    Command, ExtFields, Header, HeaderError, Language, Serializer,
     response::{push_escaped, push_number},
 };
 use scanner::Scanner;
@@ -129,12 +128,12 @@ fn ext_fields<'a>(scan: &mut Scanner<'a>) -> Result<ExtFields<'a>, HeaderError> 
 }
 
 /// Writes the header in Java's key order (alphabetical).
-pub(super) fn encode(parts: &Parts<'_>, out: &mut BytesMut) {
+pub(super) fn encode(command: &Command, out: &mut BytesMut) {
     out.put_slice(b"{\"code\":");
-    push_number(out, i64::from(parts.code));
-    if !parts.ext.is_empty() {
+    push_number(out, i64::from(command.code));
+    if !command.ext.is_empty() {
         out.put_slice(b",\"extFields\":{");
-        for (index, (key, value)) in parts.ext.iter().enumerate() {
+        for (index, (key, value)) in command.ext.iter().enumerate() {
             out.put_slice(if index == 0 { b"\"" } else { b",\"" });
             push_escaped(out, key);
             out.put_slice(b"\":\"");
@@ -144,17 +143,17 @@ pub(super) fn encode(parts: &Parts<'_>, out: &mut BytesMut) {
         out.put_u8(b'}');
     }
     out.put_slice(b",\"flag\":");
-    push_number(out, i64::from(parts.flag));
+    push_number(out, i64::from(command.flag));
     out.put_slice(b",\"language\":\"");
-    out.put_slice(parts.language.name().as_bytes());
+    out.put_slice(command.language.name().as_bytes());
     out.put_slice(b"\",\"opaque\":");
-    push_number(out, i64::from(parts.opaque));
-    if let Some(remark) = parts.remark {
+    push_number(out, i64::from(command.opaque));
+    if let Some(remark) = command.remark.as_deref() {
         out.put_slice(b",\"remark\":\"");
         push_escaped(out, remark);
         out.put_u8(b'"');
     }
     out.put_slice(b",\"serializeTypeCurrentRPC\":\"JSON\",\"version\":");
-    push_number(out, i64::from(parts.version));
+    push_number(out, i64::from(command.version));
     out.put_u8(b'}');
 }

@@ -150,7 +150,6 @@ fn check(table: &mut RouteTable, model: &Model) {
             .collect();
         let found: Vec<u64> = table
             .members(&name(group))
-            .addresses
             .iter()
             .map(|(id, _)| *id)
             .collect();

@@ -127,7 +127,7 @@ fn rule_4_a_refusal_leaves_the_broker_under_its_former_id() {
     single.addr = "a-1:10911".into();
     single.topics.truncate(1);
     assert!(table.register(at(0), &single).is_err());
-    assert_eq!(table.members("a").addresses, [(1, "a-1:10911".to_owned())]);
+    assert_eq!(table.members("a"), [(1, "a-1:10911".to_owned())]);
 }
 
 #[test]

@@ -156,6 +156,6 @@ fn members_are_listed_by_broker_name() {
     accepted(&mut table, broker("a", 2));
     accepted(&mut table, broker("a", 0));
     let expected = [(0, "a-0:10911".to_owned()), (2, "a-2:10911".to_owned())];
-    assert_eq!(table.members("a").addresses, expected);
-    assert!(table.members("b").addresses.is_empty());
+    assert_eq!(table.members("a"), expected);
+    assert!(table.members("b").is_empty());
 }

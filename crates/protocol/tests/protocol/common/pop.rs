@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use rmq_protocol::pop::{
-    AckRecord, BatchAck, BatchAckRecord, BatchAckRequest, CheckpointRecord, OrderInfo,
-    OrderInfoFile, ReceiptHandle, push_message_offsets, push_order_count, push_queue_order_count,
+    AckRecord, BatchAck, BatchAckRequest, CheckpointRecord, OrderInfo, OrderInfoFile,
+    ReceiptHandle, push_message_offsets, push_order_count, push_queue_order_count,
     push_start_offset,
 };
 use rmq_types::pop::{PopTopic, revive_topic};
@@ -152,6 +152,7 @@ pub fn checkpoint_again() -> CheckpointRecord {
 pub fn ack() -> AckRecord {
     AckRecord {
         ack_offset: 101,
+        ack_offsets: Vec::new(),
         broker_name: Some("broker-a".into()),
         group: "cg".into(),
         pop_time: POP_TIME,
@@ -162,8 +163,8 @@ pub fn ack() -> AckRecord {
 }
 
 /// Two acks.
-pub fn batch_ack() -> BatchAckRecord {
-    BatchAckRecord {
+pub fn batch_ack() -> AckRecord {
+    AckRecord {
         ack_offset: -1,
         ack_offsets: vec![101, 104],
         broker_name: Some("broker-a".into()),

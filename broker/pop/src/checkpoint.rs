@@ -11,9 +11,10 @@ use crate::action::{AckWrite, CheckpointWrite, RecordKey};
 pub(crate) const MESSAGES_MAX: usize = rmq_types::pop::POP_MESSAGES_MAX;
 
 /// Whether a record in the revive topic holds the checkpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Saved {
     /// Only memory holds it.
+    #[default]
     No,
     /// Its record is being written.
     Writing,
@@ -21,7 +22,7 @@ pub(crate) enum Saved {
     Yes,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Checkpoint {
     pub(crate) start: u64,
     /// Milliseconds since the epoch.
@@ -65,21 +66,9 @@ impl Checkpoint {
         });
         Some(Self {
             start,
-            pop_time: 0,
-            due: 0,
-            revive_offset: 0,
             diffs,
-            invisible: 0,
-            done: 0,
-            recorded: 0,
-            sent: 0,
-            moved: 0,
             count: count as u8,
-            revive_queue: 0,
-            saved: Saved::No,
-            failures: 0,
-            any_handle: false,
-            suspended: false,
+            ..Self::default()
         })
     }
 

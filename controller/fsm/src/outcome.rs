@@ -2,8 +2,6 @@
 //!
 //! **Invariant:** a command that is refused changed nothing.
 
-use std::fmt;
-
 use rmq_types::{BrokerId, MasterEpoch, SyncStateSetEpoch};
 use serde::{Deserialize, Serialize};
 
@@ -79,42 +77,55 @@ impl Outcome {
 }
 
 /// Why a command changed nothing. All of them are the caller's to mend, or to wait for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The group or the broker id is not known: register first.
+    #[error("the broker is not registered with the controllers")]
     NotRegistered,
     /// The id is taken, was another broker's, or is not the first one of a new group.
+    #[error("the broker id is not available; apply for id {next}")]
     BrokerIdInvalid {
         /// The id to apply for instead.
         next: BrokerId,
     },
     /// A bound of the state is reached.
+    #[error("too many {0}")]
     TooMany(&'static str),
     /// The request's epoch is not the master's.
+    #[error("the current master epoch is {current}")]
     FencedMasterEpoch {
         /// The epoch in force.
         current: MasterEpoch,
     },
     /// The request's epoch is not the set's.
+    #[error("the current SyncStateSet epoch is {current}")]
     FencedSetEpoch {
         /// The epoch in force.
         current: SyncStateSetEpoch,
     },
     /// The sender is not the master.
+    #[error("the sender is not the master")]
     InvalidMaster,
     /// The set holds a broker that is not registered.
+    #[error("broker {0} is not registered")]
     InvalidReplica(BrokerId),
     /// The set holds a broker that is not alive.
+    #[error("broker {0} is not alive")]
     NotAlive(BrokerId),
     /// The set cannot be altered so.
+    #[error("{0}")]
     SetUnalterable(&'static str),
     /// Nobody, or not the one who asked, can be elected.
+    #[error("{0}")]
     ElectionFailed(&'static str),
     /// The ids cannot be forgotten.
+    #[error("{0}")]
     CleanInvalid(&'static str),
     /// A configuration key that nobody may set over the network.
+    #[error("{0} cannot be set over the network")]
     KeyForbidden(String),
     /// A configuration key or value that is not known.
+    #[error("{0}")]
     ConfigInvalid(String),
 }
 
@@ -135,32 +146,6 @@ impl Refusal {
             Self::ElectionFailed(_) => 2012,
             Self::CleanInvalid(_) => 2009,
             Self::KeyForbidden(_) => 16,
-        }
-    }
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotRegistered => f.write_str("the broker is not registered with the controllers"),
-            Self::BrokerIdInvalid { next } => {
-                write!(f, "the broker id is not available; apply for id {next}")
-            }
-            Self::TooMany(what) => write!(f, "too many {what}"),
-            Self::FencedMasterEpoch { current } => {
-                write!(f, "the current master epoch is {current}")
-            }
-            Self::FencedSetEpoch { current } => {
-                write!(f, "the current SyncStateSet epoch is {current}")
-            }
-            Self::InvalidMaster => f.write_str("the sender is not the master"),
-            Self::InvalidReplica(id) => write!(f, "broker {id} is not registered"),
-            Self::NotAlive(id) => write!(f, "broker {id} is not alive"),
-            Self::SetUnalterable(why) | Self::ElectionFailed(why) | Self::CleanInvalid(why) => {
-                f.write_str(why)
-            }
-            Self::KeyForbidden(key) => write!(f, "{key} cannot be set over the network"),
-            Self::ConfigInvalid(what) => f.write_str(what),
         }
     }
 }

@@ -3,8 +3,6 @@
 //! **Invariant:** a snapshot of another version, or one whose state breaks a rule, is refused, not
 //! mended.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 use crate::state::State;
@@ -39,28 +37,17 @@ pub struct StoredSnapshot {
 }
 
 /// Why a snapshot is not taken. Both are corruption or a newer program's data: never skipped.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// Written by another version of this program.
+    #[error(
+        "the snapshot has version {0}, but this binary reads only versions 1 to {SNAPSHOT_VERSION}"
+    )]
     Version(u32),
     /// The state breaks a rule.
+    #[error("the state in the snapshot is inconsistent: {0}")]
     Broken(String),
 }
-
-impl fmt::Display for SnapshotError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Version(version) => write!(
-                f,
-                "the snapshot has version {version}, but this binary reads only versions 1 to \
-                 {SNAPSHOT_VERSION}"
-            ),
-            Self::Broken(what) => write!(f, "the state in the snapshot is inconsistent: {what}"),
-        }
-    }
-}
-
-impl std::error::Error for SnapshotError {}
 
 impl StoredSnapshot {
     /// The state, if it may be believed.

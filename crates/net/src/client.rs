@@ -5,7 +5,6 @@
 //! is the caller's to repeat.
 
 use std::collections::HashMap;
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +54,7 @@ impl ClientSecurity {
 }
 
 /// How a client behaves.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct ClientOptions {
     /// Longest wait for a connection.
     pub connect_timeout: Duration,
@@ -97,23 +96,6 @@ impl Default for ClientOptions {
             security: ClientSecurity::default(),
             addresses: AddressMap::default(),
         }
-    }
-}
-
-impl fmt::Debug for ClientOptions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientOptions")
-            .field("connect_timeout", &self.connect_timeout)
-            .field("frame_bytes_max", &self.frame_bytes_max)
-            .field("unacked_max", &self.unacked_max)
-            .field("outbound_bytes_max", &self.outbound_bytes_max)
-            .field("outbound_bytes_kept", &self.outbound_bytes_kept)
-            .field("pending_max", &self.pending_max)
-            .field("serializer", &self.serializer)
-            .field("serves_requests", &self.on_request.is_some())
-            .field("security", &self.security)
-            .field("addresses", &self.addresses)
-            .finish()
     }
 }
 

@@ -19,9 +19,10 @@ pub(crate) const KEPT_BYTES_MAX: usize = 4 * 1024;
 const COPIED_BYTES_MAX: usize = 64 * 1024;
 
 /// How far a connection is on its way to its end; it only moves forward.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
     /// Reads and writes.
+    #[default]
     Open,
     /// Does not read; replies leave.
     Paused,
@@ -31,6 +32,7 @@ pub(crate) enum Phase {
     Closed,
 }
 
+#[derive(Default)]
 struct State {
     bytes: BytesMut,
     taken: usize,
@@ -61,15 +63,8 @@ impl fmt::Debug for Outbound {
 
 impl Outbound {
     pub(crate) fn new(bytes_max: usize, mailbox: Option<Arc<Mailbox>>) -> Self {
-        let state = State {
-            bytes: BytesMut::new(),
-            taken: 0,
-            waker: None,
-            blocked: false,
-            phase: Phase::Open,
-        };
         Self {
-            state: Mutex::new(state),
+            state: Mutex::default(),
             bytes_max,
             kept_max: KEPT_BYTES_MAX,
             mailbox,

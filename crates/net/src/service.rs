@@ -79,6 +79,12 @@ pub trait Service: Send + Sync + 'static {
     fn closed(&self, _conn: &Arc<Connection>) {}
 }
 
+impl std::fmt::Debug for dyn Service {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Service")
+    }
+}
+
 /// Most requests served in one group.
 pub(crate) const GROUP_MAX: usize = 64;
 /// Replies of one group are meant to stay below this.

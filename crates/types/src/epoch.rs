@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-use crate::{BrokerId, BrokerName, ClusterName};
+use crate::{BrokerName, ClusterName};
 
 macro_rules! epoch {
     ($(#[$doc:meta])* $name:ident) => {
@@ -83,18 +83,6 @@ impl Moment {
     #[must_use]
     pub const fn plus_millis(self, millis: u64) -> Self {
         Self(self.0.saturating_add(millis))
-    }
-}
-
-impl Serialize for BrokerId {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_u64(self.get())
-    }
-}
-
-impl<'de> Deserialize<'de> for BrokerId {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        u64::deserialize(deserializer).map(Self::new)
     }
 }
 

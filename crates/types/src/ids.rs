@@ -32,6 +32,8 @@ macro_rules! number {
 
 number!(
     /// Id of a broker in its group; [`MASTER_ID`] is the master in routes.
+    #[derive(serde::Serialize, serde::Deserialize)]
+    #[serde(transparent)]
     BrokerId(u64)
 );
 number!(

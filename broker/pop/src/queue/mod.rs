@@ -39,7 +39,7 @@ use order::OrderBatch;
 const WRITE_AGAIN_MILLIS: u64 = 1000;
 
 /// The state of one (group, stored topic, queue).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Queue {
     options: Options,
     /// The next offset to read; `None` until the first pop.
@@ -89,19 +89,7 @@ impl Queue {
     pub fn new(options: Options) -> Self {
         Self {
             options,
-            position: None,
-            committed: 0,
-            buffer: CheckpointBuffer::default(),
-            ahead: recover::Ahead::default(),
-            again: recover::Ahead::default(),
-            order: None,
-            order_from: Moment::default(),
-            order_wake: None,
-            lock: None,
-            tickets: 0,
-            last_pop_time: 0,
-            pop_time_floor: 0,
-            mark: recover::MarkState::default(),
+            ..Self::default()
         }
     }
 

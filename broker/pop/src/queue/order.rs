@@ -61,7 +61,7 @@ pub struct OrderMessage {
     pub visible_at: Timestamp,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Member {
     offset: u64,
     acked: bool,
@@ -87,7 +87,7 @@ impl Member {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct OrderBatch {
     members: Vec<Member>,
     pop_time: i64,
@@ -326,22 +326,12 @@ impl Queue {
         self.again.drop_before(end);
         let member = |&offset: &u64| Member {
             offset,
-            acked: false,
-            count: 0,
-            due: 0,
-            visible_at: 0,
-            dead_lettering: false,
-            suspended: false,
+            ..Member::default()
         };
         OrderBatch {
             members: offsets.iter().map(member).collect(),
-            pop_time: 0,
-            invisible: 0,
-            attempt: None,
             end,
-            retry_max: None,
-            told: false,
-            failures: 0,
+            ..OrderBatch::default()
         }
     }
 

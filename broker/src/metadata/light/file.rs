@@ -23,7 +23,7 @@ const SPARE_ROWS: usize = 10_000;
 /// Parsed lines that may wait to be inserted.
 const LINES_AHEAD: usize = 2;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct File {
     path: PathBuf,
     /// The number of the last write; 0 without a file.
@@ -39,10 +39,7 @@ impl File {
     pub(super) fn new(folder: &Path) -> Self {
         Self {
             path: folder.join(NAME),
-            writes: 0,
-            rows: 0,
-            is_outdated: false,
-            had_damage: false,
+            ..Self::default()
         }
     }
 

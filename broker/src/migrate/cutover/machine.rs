@@ -133,7 +133,7 @@ struct Progress {
 }
 
 /// One master's work on a cut-over.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Machine {
     record: Record,
     is_unsaved: bool,
@@ -152,12 +152,7 @@ impl Machine {
         Self {
             is_unsaved: record.phase != Phase::None,
             record,
-            is_promoted: false,
-            progress: Progress::default(),
-            renumbered: BTreeSet::new(),
-            not_before: 0,
-            detail: String::new(),
-            problem: None,
+            ..Self::default()
         }
     }
 

@@ -488,7 +488,7 @@ fn watch<'a>(
     state: &State,
     name: &BrokerName,
 ) -> &'a mut Watch {
-    let watch = groups.entry(name.clone()).or_insert_with(Watch::new);
+    let watch = groups.entry(name.clone()).or_default();
     watch.fencing = state.is_fencing();
     watch
 }

@@ -51,8 +51,9 @@ pub(super) struct Member {
     pub(super) connected: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Phase {
+    #[default]
     Holding,
     /// Its connection was closed, and it has not been heard since.
     Closing {
@@ -69,7 +70,7 @@ pub(super) enum Phase {
     },
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Watch {
     /// The state is in format 2.
     pub(super) fencing: bool,
@@ -118,31 +119,6 @@ pub(super) struct Step<'a> {
 }
 
 impl Watch {
-    pub(super) fn new() -> Self {
-        Self {
-            fencing: false,
-            stopped: false,
-            confirmed: LogMark::default(),
-            waiting_since: None,
-            closes_rebuild: false,
-            early: false,
-            members: BTreeMap::new(),
-            epoch: None,
-            phase: Phase::Holding,
-            heard_at: Moment::default(),
-            granted_until: Moment::default(),
-            incarnation: None,
-            proposed: false,
-            settling: false,
-            round: None,
-            asked: false,
-            newly_lost: None,
-            began: Moment::default(),
-            declined_at: None,
-            dropping: false,
-        }
-    }
-
     pub(super) fn master(&self) -> Option<BrokerId> {
         self.epoch.and_then(|(_, master)| master)
     }

@@ -55,6 +55,7 @@ struct Mark {
     from: usize,
 }
 
+#[derive(Default)]
 struct Pass<'a> {
     text: &'a [u8],
     at: usize,
@@ -81,17 +82,8 @@ impl<'a> Pass<'a> {
     fn new(text: &'a [u8]) -> Self {
         Self {
             text,
-            at: 0,
-            from: 0,
-            out: Vec::new(),
-            objects: 0,
-            filled: 0,
-            depth: 0,
             containers_left: containers_max(text.len()),
-            key_at_depth: None,
-            reference: None,
-            mark: Mark::default(),
-            outer_mark: Mark::default(),
+            ..Self::default()
         }
     }
 

@@ -13,24 +13,14 @@ use super::sys_flag;
 const ZSTD_WINDOW_MAX: u64 = 8 * 1024 * 1024;
 
 /// Why a compressed body was left as it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
     /// The compressed bytes are broken.
+    #[error("marked as compressed, but cannot be decompressed")]
     Broken,
     /// It would inflate to more than this many bytes.
+    #[error("compressed, and larger than {0} bytes when decompressed")]
     TooLarge(usize),
-}
-
-impl std::fmt::Display for Unreadable {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Broken => f.write_str("marked as compressed, but cannot be decompressed"),
-            Self::TooLarge(max) => write!(
-                f,
-                "compressed, and larger than {max} bytes when decompressed"
-            ),
-        }
-    }
 }
 
 /// Decompresses a body by the method in its message's system `flag`, to at most `max` bytes.

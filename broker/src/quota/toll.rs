@@ -189,6 +189,9 @@ impl Drop for Toll<'_> {
 /// Gives back what a send has paid, because it was not stored.
 #[cold]
 pub(crate) fn refund(shared: &Shared, call: &Call<'_>) {
+    if !shared.access.limits.has_any() {
+        return;
+    }
     let (topic, amount) = measure(shared, call);
     // A retry may have passed free.
     if !topic.starts_with(system::RETRY_PREFIX) {

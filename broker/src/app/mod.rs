@@ -167,13 +167,11 @@ impl Broker {
     }
 
     /// Where it can be reached.
-    #[must_use]
     pub fn endpoints(&self) -> &Endpoints {
         &self.endpoints
     }
 
     /// Address that is listened on.
-    #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.endpoints.listening
     }
@@ -190,7 +188,6 @@ impl Broker {
     }
 
     /// A handle for health pages that outlives this call.
-    #[must_use]
     pub fn probe(&self) -> Probe {
         Probe {
             features: Arc::clone(&self.features),
@@ -208,7 +205,6 @@ impl Broker {
     }
 
     /// The metrics page.
-    #[must_use]
     pub fn metrics_text(&self) -> String {
         crate::admin::metrics::render(&self.features)
     }

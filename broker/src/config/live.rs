@@ -51,7 +51,6 @@ struct Current {
 
 impl LiveSettings {
     /// Starts with `settings`.
-    #[must_use]
     pub fn new(settings: Settings) -> Self {
         let settings = Arc::new(settings);
         Self {
@@ -63,13 +62,11 @@ impl LiveSettings {
     }
 
     /// A snapshot; do not hold it across waits.
-    #[must_use]
     pub fn get(&self) -> Arc<Settings> {
         Arc::clone(&self.current.read().settings)
     }
 
     /// Which change the settings are of.
-    #[must_use]
     pub fn version(&self) -> DataVersion {
         self.current.read().version
     }

@@ -96,7 +96,6 @@ fn reset_id_of_master(reader: &mut Reader<Settings>) {
 }
 
 /// The Markdown reference of the broker's keys.
-#[must_use]
 pub fn reference() -> String {
     TABLE.reference(&Settings::default())
 }

@@ -50,7 +50,6 @@ impl RequestModes {
     }
 
     /// The mode set for a topic and group.
-    #[must_use]
     pub(crate) fn get(&self, topic: &str, group: &str) -> Option<SetMessageRequestMode> {
         let table = self.table.lock();
         let groups = table.message_request_mode_map.get(topic)?;
@@ -106,7 +105,6 @@ impl RequestModes {
     }
 
     /// How many modes are set.
-    #[must_use]
     pub(crate) fn len(&self) -> usize {
         let table = self.table.lock();
         let topics = table.message_request_mode_map.values();
@@ -114,7 +112,6 @@ impl RequestModes {
     }
 
     /// The whole table.
-    #[must_use]
     pub(crate) fn all(&self) -> MessageRequestModes {
         self.table.lock().clone()
     }

@@ -41,7 +41,6 @@ pub(crate) struct Server {
 
 impl Server {
     /// A service for one port.
-    #[must_use]
     pub(crate) fn new(features: Arc<Features>, fast: bool) -> Self {
         Self {
             features,

@@ -157,7 +157,6 @@ pub enum AppendError {
 
 impl AppendError {
     /// Whose fault it is.
-    #[must_use]
     pub const fn class(&self) -> ErrorClass {
         match self {
             Self::Topic(_)
@@ -179,7 +178,6 @@ impl AppendError {
     }
 
     /// Whether the same message may be taken later.
-    #[must_use]
     pub const fn is_retryable(&self) -> bool {
         matches!(self.class(), ErrorClass::Transient)
     }

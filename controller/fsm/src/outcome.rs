@@ -49,7 +49,6 @@ pub enum Outcome {
 
 impl Outcome {
     /// The response code of the Java protocol.
-    #[must_use]
     pub fn code(&self) -> i32 {
         match self {
             Self::IdApplied { .. }
@@ -67,7 +66,6 @@ impl Outcome {
     }
 
     /// Why nothing was changed.
-    #[must_use]
     pub fn refusal(&self) -> Option<&Refusal> {
         match self {
             Self::Refused(refusal) => Some(refusal),
@@ -131,7 +129,6 @@ pub enum Refusal {
 
 impl Refusal {
     /// The response code of the Java protocol.
-    #[must_use]
     pub fn code(&self) -> i32 {
         match self {
             Self::NotRegistered => 2010,

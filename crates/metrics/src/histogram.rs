@@ -53,7 +53,6 @@ impl<const N: usize> Histogram<N> {
     }
 
     /// What is in it now.
-    #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         let mut count = 0;
         let counts = self.bounds.iter().zip(&self.buckets);

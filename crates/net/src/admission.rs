@@ -136,7 +136,6 @@ impl Admission {
     }
 
     /// The log of denials, for its counters.
-    #[must_use]
     pub fn audit(&self) -> &AuditLog {
         &self.audit
     }

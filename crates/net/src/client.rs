@@ -129,7 +129,6 @@ pub struct Client {
 
 impl Client {
     /// A client without connections.
-    #[must_use]
     pub fn new(options: ClientOptions) -> Self {
         let limits = Limits {
             frame_bytes_max: options.frame_bytes_max,
@@ -157,7 +156,6 @@ impl Client {
     }
 
     /// A client with the default options and this security.
-    #[must_use]
     pub fn secured(security: ClientSecurity) -> Self {
         Self::new(ClientOptions {
             security,
@@ -166,7 +164,6 @@ impl Client {
     }
 
     /// The TLS and credentials that it uses.
-    #[must_use]
     pub fn security(&self) -> &ClientSecurity {
         &self.shared.security
     }

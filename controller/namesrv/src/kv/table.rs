@@ -39,7 +39,6 @@ pub struct KvTable(KvConfigFile);
 
 impl KvTable {
     /// The value of a key.
-    #[must_use]
     pub fn get(&self, namespace: &str, key: &str) -> Option<&str> {
         self.0
             .config_table
@@ -49,7 +48,6 @@ impl KvTable {
     }
 
     /// All keys of a namespace.
-    #[must_use]
     pub fn namespace(&self, namespace: &str) -> Option<&BTreeMap<String, String>> {
         self.0.config_table.get(namespace)
     }

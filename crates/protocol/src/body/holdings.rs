@@ -82,7 +82,6 @@ pub enum HoldingKind {
 
 impl Holding {
     /// A known number of messages.
-    #[must_use]
     pub fn counted(kind: HoldingKind, topic: &str, group: Option<&str>, messages: u64) -> Self {
         Self {
             kind,
@@ -94,7 +93,6 @@ impl Holding {
     }
 
     /// Messages of any topic that cannot be counted.
-    #[must_use]
     pub fn unknown(kind: HoldingKind, problem: impl Into<String>) -> Self {
         Self {
             kind,

@@ -31,7 +31,6 @@ pub struct UniqueIds {
 
 impl UniqueIds {
     /// `maker` tells several makers of one process apart.
-    #[must_use]
     pub fn new(ip: IpAddr, process: u32, maker: u32) -> Self {
         let mut prefix = String::with_capacity(44);
         match ip {
@@ -56,7 +55,6 @@ impl UniqueIds {
     }
 
     /// A new id.
-    #[must_use]
     pub fn make(&self, now: Timestamp) -> String {
         let mut id = String::with_capacity(self.prefix.len() + 12);
         self.write(now, &mut id);

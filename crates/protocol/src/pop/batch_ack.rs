@@ -85,7 +85,6 @@ impl BatchAck {
 
 impl BatchAckRequest {
     /// The body's bytes.
-    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         json::to_vec(self)
     }
@@ -147,7 +146,6 @@ impl BitSet {
     }
 
     /// The Base64 form.
-    #[must_use]
     pub fn to_base64(&self) -> String {
         BASE64.encode(&self.0)
     }

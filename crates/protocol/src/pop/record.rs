@@ -131,7 +131,6 @@ struct Written<'a> {
 
 impl CheckpointRecord {
     /// The body's bytes.
-    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         json::to_vec(&Written {
             bm: self.bit_map,
@@ -152,13 +151,11 @@ impl CheckpointRecord {
     }
 
     /// When its messages become visible again, ms since the epoch.
-    #[must_use]
     pub const fn revive_time(&self) -> i64 {
         self.pop_time.saturating_add(self.invisible_time)
     }
 
     /// Unique key of the message; `broker_name` is the one in the record.
-    #[must_use]
     pub fn key(&self) -> String {
         format!(
             "{}@{}@{}@{}@{}@{}@{CHECKPOINT_TAG}",
@@ -244,13 +241,11 @@ pub struct AckRecord {
 
 impl AckRecord {
     /// The body's bytes.
-    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         json::to_vec(self)
     }
 
     /// Unique key of the message. A batch has that of a single ack of offset −1, which is what Java stores.
-    #[must_use]
     pub fn key(&self) -> String {
         format!(
             "{}@{}@{}@{}@{}@{}@{ACK_TAG}",
@@ -296,7 +291,6 @@ impl ReviveRecord {
     }
 
     /// The message's tag.
-    #[must_use]
     pub const fn tag(&self) -> &'static str {
         match self {
             Self::Checkpoint(_) => CHECKPOINT_TAG,
@@ -306,7 +300,6 @@ impl ReviveRecord {
     }
 
     /// The message's body.
-    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         match self {
             Self::Checkpoint(record) => record.to_json(),

@@ -78,7 +78,6 @@ pub(super) fn store_options(
     options.message_bytes_max = rmq_types::limits::FRAME_BYTES_MAX;
     options.utc_offset = local_time::utc_offset;
     options.check_crc_on_recover = settings.check_crc_on_recover;
-    options.cached_bytes_min = settings.cached_log_bytes_min.get().unsigned_abs();
     options.saved_bytes_max = settings.saved_tails_max_bytes.get().unsigned_abs();
     options.index_enabled = settings.message_index_enable;
     options.index_slots = settings.max_hash_slot_num.get() as u32;

@@ -220,7 +220,7 @@ settings! {
     Live migrate_ordered_pop_wait_millis: Int<0, 86_400_000> = int(60_000), "migrateOrderedPopWaitMillis", "The longest invisible time of ordered and lite pops on the old master. After a cut-over, they wait for one route refresh and this time; 0 means that they do not wait.";
     Live migrate_max_bytes_per_second: Int<0, { 1 << 40 }> = int(0), "migrateMaxBytesPerSecond", "Bytes of the old master's log that are copied per second at most, except for the last ones of a cut-over; 0 means no limit.";
     Restart saved_tails_max_bytes: Int<1_048_576, { i64::MAX }> = int(1 << 30), "savedTailsMaxBytes", "Maximum bytes of truncated log that are kept for resending.";
-    Restart cached_log_bytes_min: Int<67_108_864, { i64::MAX }> = int(268_435_456), "cachedLogBytesMin", "Bytes at the end of the commit log whose page cache is never reused for new messages. Older log is reused only on hosts that are slow to supply fresh memory.";
+    Restart cached_log_bytes_min: Int<67_108_864, { i64::MAX }> = int(268_435_456), "cachedLogBytesMin", "Has no effect: the kernel decides how much of the commit log stays in the page cache.";
     Restart access_message_in_memory_max_ratio: Int<0, 100> = int(40), "accessMessageInMemoryMaxRatio", "Percentage of memory; a consumer further behind the end of the log than this counts as lagging.";
     Live max_transfer_bytes_in_memory: Bytes32 = int(262_144), "maxTransferBytesOnMessageInMemory", "Maximum bytes returned by a pull near the end of the log.";
     Live max_transfer_count_in_memory: Int<1, 4096> = int(32), "maxTransferCountOnMessageInMemory", "Maximum number of messages returned by a pull near the end of the log.";

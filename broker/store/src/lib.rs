@@ -12,8 +12,6 @@
 //! are written and forced to the disk ahead of the records, so that the flush of a group changes no metadata of the
 //! file.
 //!
-//! Where fresh memory is expensive, each step of page preparation first frees the oldest cached log (`reuse.rs`).
-//!
 //! A replica's log takes whole records only: the beginning of one waits in memory for its rest. The truncation offset
 //! is checkpointed before data is deleted, and recovery finishes an interrupted truncation.
 #![warn(missing_docs)]
@@ -50,7 +48,6 @@ mod read;
 mod recover;
 mod refill;
 mod replicated;
-mod reuse;
 mod saved;
 mod storage;
 mod store;

@@ -99,8 +99,6 @@ pub struct StoreOptions {
     pub read_limits: ReadLimits,
     /// Bytes of the log whose pages are made ready ahead of the writer.
     pub prepare_bytes: u64,
-    /// Bytes at the end of the log whose page cache is never reused for new log.
-    pub cached_bytes_min: u64,
     /// What stands in the queue entry of a record in place of its tag's hash, if anything: appends
     /// and recovery ask it for delayed messages, whose entries carry a delivery time.
     pub tags_code_of: Option<TagsCodeOf>,
@@ -146,7 +144,6 @@ impl StoreOptions {
             index_entries: 20_000_000,
             read_limits: ReadLimits::default(),
             prepare_bytes: 8 * 1024 * 1024,
-            cached_bytes_min: 256 * 1024 * 1024,
             tags_code_of: None,
             saved_bytes_max: 1024 * 1024 * 1024,
             faults: None,

@@ -18,7 +18,6 @@ use crate::{
     health::Source,
     log::Segment,
     options::FlushMode,
-    reuse::Reuse,
     storage,
     upkeep::{Stop, check_disk},
 };
@@ -30,7 +29,7 @@ const KEEP_MAPPED: u64 = 32 * 1024 * 1024;
 const RELEASE_ALL: Duration = Duration::from_secs(10);
 /// Log prepared in one step: some tenths of a millisecond, after which whoever waits for the
 /// processor gets it. A longer one holds a thread that serves clients up for its whole time slice.
-pub(crate) const PREPARE_STEP: u64 = 64 * 1024;
+const PREPARE_STEP: u64 = 64 * 1024;
 /// Zeros that are forced to the disk at once: a flush of records waits behind them.
 const SETTLE_STEP: u64 = 1024 * 1024;
 /// Most that is made ahead.
@@ -54,7 +53,6 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
         all_at: Instant::now(),
     };
     let mut pace = Pace::new(core.end(), Instant::now());
-    let mut reuse = Reuse::new(core.end());
     let mut disk_seen = Instant::now();
     while !stop.is_set() {
         if disk_seen.elapsed() >= Duration::from_secs(1) {
@@ -62,8 +60,7 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
             disk_seen = Instant::now();
         }
         let ahead = pace.ahead(core.end(), Instant::now(), core.options.prepare_bytes);
-        reuse.is_busy = ahead > core.options.prepare_bytes;
-        if let Err(error) = prepare(core, &mut reuse, ahead) {
+        if let Err(error) = prepare(core, ahead) {
             if storage::is_full(&error) {
                 core.note_full();
             } else {
@@ -85,7 +82,7 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
 }
 
 /// Makes pages ready ahead of the writer, in this file and the next, and takes disk space further ahead.
-fn prepare(core: &Core, reuse: &mut Reuse, ahead: u64) -> io::Result<()> {
+fn prepare(core: &Core, ahead: u64) -> io::Result<()> {
     let end = core.end();
     let Some(segment) = core.chain.find(end) else {
         return Ok(());
@@ -98,14 +95,14 @@ fn prepare(core: &Core, reuse: &mut Reuse, ahead: u64) -> io::Result<()> {
     // In large pieces, however little is topped up: each is an entry of the file system's journal.
     let space = space - space % core.options.prepare_bytes.max(1);
     segment.allocate(from, space.min(segment.len()), &core.disk)?;
-    step(core, reuse, &segment, from, pages.min(segment.len()))?;
+    step(core, &segment, from, pages.min(segment.len()))?;
     let space = space.saturating_sub(segment.len());
     if space > 0
         && let Some(next) = next_of(core, &segment)?
     {
         next.allocate(0, space.min(next.len()), &core.disk)?;
         let pages = pages.saturating_sub(segment.len());
-        step(core, reuse, &next, 0, pages.min(next.len()))?;
+        step(core, &next, 0, pages.min(next.len()))?;
     }
     let top_up = match core.options.flush {
         FlushMode::Async { .. } => TOP_UP,
@@ -138,14 +135,14 @@ fn next_of(core: &Core, segment: &Segment) -> io::Result<Option<Arc<Segment>>> {
     Ok(Some(made))
 }
 
-fn step(core: &Core, reuse: &mut Reuse, segment: &Segment, from: u64, upto: u64) -> io::Result<()> {
+fn step(core: &Core, segment: &Segment, from: u64, upto: u64) -> io::Result<()> {
     // In steps, so that an append that has caught up waits for no more than one.
     let margin = (upto - from) / 4;
     let mut at = segment.ready().max(from);
     let mut settled = at;
     while at < upto {
         at = (at + 1).next_multiple_of(PREPARE_STEP).min(upto);
-        reuse.around(core, || segment.prepare(from, at, &core.disk))?;
+        segment.prepare(from, at, &core.disk)?;
         if at - settled >= SETTLE_STEP || at == upto {
             // The kernel tells of a failed write once: it may have been one of records.
             segment

@@ -19,9 +19,6 @@ const STRIDE: u64 = 1 << 20;
 /// The kernel would begin to write much more to the disk.
 const MIB_MAX: u64 = 2048;
 
-/// A line of `broker.conf` without which our broker would avoid fresh memory by reusing its own pages.
-pub(super) const NO_PAGE_REUSE: (&str, &str) = ("cachedLogBytesMin", "1099511627776");
-
 /// Backs this much free memory for as long as the returned file is open.
 pub(super) fn memory(mib: u64) -> anyhow::Result<File> {
     let mut file = tempfile::tempfile()?;

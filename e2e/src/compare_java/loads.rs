@@ -3,7 +3,6 @@
 //! **Invariant:** a JVM has run a load before it is measured under it. Our servers are new for each load, which
 //! bounds their log.
 
-use super::backed::NO_PAGE_REUSE;
 use super::row::{Figure, JAVA, OURS, Row};
 use super::turns::{CACHED_MESSAGES, Window, bench, fill, take_turns};
 use super::{Options, jit};
@@ -278,10 +277,7 @@ impl SharedJava {
 fn start_ours(role: Role) -> anyhow::Result<Target> {
     let cluster = match role {
         Role::Quorum => {
-            return Target::master_of(Trio::start(
-                None,
-                &[("inSyncReplicas", "2"), NO_PAGE_REUSE],
-            )?);
+            return Target::master_of(Trio::start(None, &[("inSyncReplicas", "2")])?);
         }
         Role::Broker | Role::FlushingBroker => {
             let manifest = tempfile::NamedTempFile::new().context("no temporary file")?;
@@ -290,11 +286,10 @@ fn start_ours(role: Role) -> anyhow::Result<Target> {
             } else {
                 "Sync"
             };
-            let (key, value) = NO_PAGE_REUSE;
             let text = format!(
                 "{{apiVersion: rocketmq.rs/v1alpha1, kind: RocketMQCluster, metadata: {{name: compared}}, spec: \
                  {{version: 0.1.0, nameServer: {{replicas: 1}}, brokers: {{groups: 1, replicasPerGroup: 0, \
-                 flush: {flush}, config: {{{key}: '{value}'}}}}}}}}"
+                 flush: {flush}}}}}}}"
             );
             std::fs::write(&manifest, text)?;
             Cluster::up_manifest(manifest.path())?

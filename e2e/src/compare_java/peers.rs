@@ -4,7 +4,6 @@
 //! load comes from their official clients, in `e2e/peers/kafka` and `e2e/peers/nats`. Each row has new servers.
 
 use super::alone::{Alone, Side, Usage};
-use super::backed::NO_PAGE_REUSE;
 use super::row::{Figure, OURS, Row};
 use super::turns::{CACHED_MESSAGES, Report, ServerUse, Window, bench, fill, take_turns};
 use super::{Options, jit};
@@ -62,8 +61,7 @@ pub(super) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
         BATCHES => ("send -b16", "batch", Some("bulk-send")),
         _ => ("pull -c8 --fill=0", "read", Some("bulk-read")),
     };
-    let keys = [(NO_PAGE_REUSE.0, NO_PAGE_REUSE.1.to_owned())];
-    let ours = Alone::start_with(Side::Ours, &keys, ClientSecurity::default())?;
+    let ours = Alone::start_with(Side::Ours, &[], ClientSecurity::default())?;
     let folder = ours.folder();
     if name == READS {
         fill(&ours.address, "", CACHED_MESSAGES)?;

@@ -3,7 +3,6 @@
 //! **Invariant:** the load starts only when every member is in sync, and the master has refused a client without TLS
 //! and one with a wrong password.
 
-use super::super::backed::NO_PAGE_REUSE;
 use super::load::java_client;
 use super::servers::{Kind, MEMBERS, Servers, addresses};
 use crate::access::{APPLICATION, Login, ROOT, broker_keys};
@@ -200,7 +199,6 @@ impl Layout {
             keys.extend(java_broker_keys());
         } else {
             keys.extend(our_security(servers));
-            keys.push((NO_PAGE_REUSE.0, NO_PAGE_REUSE.1.to_owned()));
         }
         let conf = broker_conf(port(address)?, &data, &keys);
         self.launch(servers, &name, address, &conf)

@@ -438,19 +438,24 @@ fn forget_log(root: &std::path::Path) {
     }
 }
 
-#[test]
 #[cfg(target_os = "linux")]
-fn a_reader_that_does_not_wait_is_told_that_a_message_is_on_the_disk_only() {
-    // Beside the program: a folder for temporary files may live in memory as a whole.
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let options = || StoreOptions {
+fn open_large(dir: &tempfile::TempDir) -> MessageStore {
+    let options = StoreOptions {
         segment_bytes: 16 * 1024 * 1024,
         prepare_bytes: 1024 * 1024,
         // A key index that catches up after the restart would read the log back into memory.
         index_enabled: false,
         ..options(dir.path())
     };
-    let (store, _) = open_with(options());
+    open_with(options).0
+}
+
+/// A store with 90 messages of 1 MiB, which are on the disk only.
+#[cfg(target_os = "linux")]
+fn cold_folder() -> tempfile::TempDir {
+    // Beside the program: a folder for temporary files may live in memory as a whole.
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let store = open_large(&dir);
     let body = vec![7; 1024 * 1024];
     for _ in 0..90 {
         put(&store, "T", 0, &body);
@@ -458,7 +463,14 @@ fn a_reader_that_does_not_wait_is_told_that_a_message_is_on_the_disk_only() {
     store.shutdown().unwrap();
     drop(store);
     forget_log(dir.path());
-    let (store, _) = open_with(options());
+    dir
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_reader_that_does_not_wait_is_told_that_a_message_is_on_the_disk_only() {
+    let dir = cold_folder();
+    let store = open_large(&dir);
     let old = store.read_in_memory(&request("T", 0, 2));
     assert_eq!((old.status, old.next), (ReadStatus::NotInMemory, 2));
     let newest = store.read_in_memory(&request("T", 0, 89));
@@ -477,10 +489,25 @@ fn a_reader_that_does_not_wait_is_told_that_a_message_is_on_the_disk_only() {
     store.shutdown().unwrap();
     drop(store);
     forget_log(dir.path());
-    let (store, _) = open_with(options());
+    let store = open_large(&dir);
     std::fs::read(dir.path().join("commitlog/00000000000000000000")).unwrap();
     let first = store.read_in_memory(&request("T", 0, 0));
     assert_eq!((first.status, first.next), (ReadStatus::NotInMemory, 0));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_backlog_that_was_read_from_the_disk_counts_as_cached_for_the_next_reader() {
+    let dir = cold_folder();
+    let store = open_large(&dir);
+    let status = |offset| store.read_in_memory(&request("T", 0, offset)).status;
+    assert_eq!(status(20), ReadStatus::NotInMemory);
+    for offset in 0..90 {
+        assert_eq!(store.read(&request("T", 0, offset)).messages.len(), 1);
+    }
+    for offset in 0..90 {
+        assert_eq!(status(offset), ReadStatus::Found, "message {offset}");
+    }
 }
 
 #[test]

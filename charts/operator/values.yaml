@@ -23,6 +23,8 @@ watch:
   mode: own
   # Namespaces to watch when `watch.mode` is `namespaces`.
   namespaces: []
+  # Existing namespaces of teams, whose topics and users may name a watched cluster. Mode `all` needs no list.
+  teams: []
 
 # Number of operator pods. One holds the Lease and reconciles; the others are on standby.
 replicas: 2

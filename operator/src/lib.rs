@@ -23,3 +23,4 @@ pub mod plan;
 pub mod run;
 pub mod security;
 pub mod status;
+pub mod teams;

@@ -18,7 +18,7 @@ pub type ObjectNames = BTreeMap<String, String>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OwnersFile {
-    /// The namespace of all objects.
+    /// The cluster's namespace. An object in another is written as `namespace/name`.
     pub namespace: String,
     /// `Topic` objects.
     pub topics: ObjectNames,

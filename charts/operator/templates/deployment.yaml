@@ -46,6 +46,9 @@ spec:
         {{- with include "operator.namespaces" . | fromJsonArray }}
         - --watch-namespaces={{ join "," . }}
         {{- end }}
+        {{- with .Values.watch.teams }}
+        - --team-namespaces={{ join "," . }}
+        {{- end }}
         - --lease={{ include "operator.name" . }}
         - --image-repository={{ default .Values.image.repository .Values.operandImage.repository }}
         - --http=0.0.0.0:5557

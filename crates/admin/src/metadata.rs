@@ -69,7 +69,7 @@ fn fnv(state: u64, bytes: &[u8]) -> u64 {
 
 impl AdminClient {
     /// Every topic of the broker at `addr`, by name (code 21).
-    pub(crate) async fn topic_configs_at(
+    pub async fn topic_configs_at(
         &self,
         addr: &str,
     ) -> Result<BTreeMap<String, TopicConfig>, AskError> {

@@ -32,6 +32,9 @@ pub(crate) struct OperatorArgs {
         value_delimiter = ','
     )]
     watch_namespaces: Vec<String>,
+    /// Namespaces of teams, whose topics and users may name a cluster in --watch-namespaces
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    team_namespaces: Vec<String>,
     /// Namespace of the operator and its Lease
     #[arg(
         long,
@@ -169,6 +172,7 @@ fn options(args: OperatorArgs) -> anyhow::Result<OperatorOptions> {
             .map(|name| name.trim().to_owned())
             .filter(|name| !name.is_empty())
             .collect(),
+        teams: args.team_namespaces,
         identity,
         lease: (!args.no_lease).then_some(args.lease),
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -187,6 +191,7 @@ pub(crate) fn for_preview(namespace: &str) -> OperatorOptions {
             keys: keys(),
         },
         namespaces: vec![namespace.to_owned()],
+        teams: Vec::new(),
         identity: "plan".to_owned(),
         lease: None,
         version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -39,13 +39,18 @@ use serde::{Deserialize, Serialize};
 )]
 #[x_kube(
     validation = Rule::new("self.cluster == oldSelf.cluster").message("cluster is immutable"),
+    validation = Rule::new(crate::team::SAME_HOME).message("clusterNamespace is immutable"),
     validation = Rule::new("self.user == oldSelf.user").message("user is immutable")
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AclPolicySpec {
-    /// Name of the `RocketMQCluster`, in the same namespace.
+    /// Name of the `RocketMQCluster`.
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
+    /// Namespace of the cluster, whose `spec.teams` must list this object's. Defaults to the object's own. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub cluster_namespace: Option<String>,
     /// The user's name on the brokers. Immutable.
     #[schemars(length(min = 1, max = 128))]
     pub user: String,

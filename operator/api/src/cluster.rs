@@ -206,6 +206,12 @@ pub struct RocketMQClusterSpec {
     /// only with `security.accessControl`. A change restarts no pod.
     pub default_user_quota: Option<Box<UserQuota>>,
 
+    /// Other namespaces that may declare topics, consumer groups, users and policies. Removing a grant
+    /// disables its users and deletes nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 512))]
+    pub teams: Vec<crate::TeamGrant>,
+
     /// Continuous copy of the brokers' logs in object storage, from which the cluster can be
     /// restored. If omitted, nothing is archived.
     pub archive: Option<Box<ArchiveSpec>>,

@@ -312,6 +312,8 @@ words! {
         ClusterPaused,
         /// Two objects mean the same topic or consumer group.
         NameConflict,
+        /// An object of a team lies outside its grant.
+        NotGranted,
         /// An operation needs a controller, and there is none.
         NeedsController,
     }
@@ -370,6 +372,7 @@ const READY: &[R] = &[
     R::ClusterNotFound,
     R::ClusterPaused,
     R::NameConflict,
+    R::NotGranted,
     R::NeedsController,
     R::SecretUnavailable,
     R::AccessControlDisabled,

@@ -41,6 +41,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[x_kube(
     validation = Rule::new("self.cluster == oldSelf.cluster").message("cluster is immutable"),
+    validation = Rule::new(crate::team::SAME_HOME).message("clusterNamespace is immutable"),
     validation = Rule::new(
         "has(self.group) == has(oldSelf.group) && (!has(self.group) || self.group == oldSelf.group)"
     ).message("group is immutable"),
@@ -49,9 +50,12 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ConsumerGroupSpec {
-    /// Name of the `RocketMQCluster`, in the same namespace.
+    /// Name of the `RocketMQCluster`.
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
+    /// Namespace of the cluster, whose `spec.teams` must list this object's. Defaults to the object's own. Immutable.
+    #[schemars(length(min = 1, max = 63))]
+    pub cluster_namespace: Option<String>,
     /// Name of the consumer group. Defaults to `metadata.name`. Immutable.
     #[schemars(length(min = 1, max = 120), regex(pattern = r"^[%|a-zA-Z0-9_-]+$"))]
     pub group: Option<String>,

@@ -51,6 +51,7 @@ pub mod rules;
 )]
 mod status;
 mod suggest;
+mod team;
 #[expect(
     unreachable_pub,
     reason = "the schema derive copies each struct into a private scope"
@@ -131,6 +132,7 @@ pub use status::{
     WaitingOn,
 };
 pub use suggest::nearest;
+pub use team::{TeamGrant, TeamStatus, team_problems};
 pub use topic::{
     LeavingGroup, ManagedMode, ManagedSetting, ObjectDeletionPolicy, StoredStatus, Topic,
     TopicPermission, TopicSpec, TopicStatus, TopicType,

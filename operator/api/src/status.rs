@@ -46,6 +46,9 @@ pub struct RocketMQClusterStatus {
     pub security: Option<SecurityStatus>,
     /// How far `spec.defaultUserQuota`, or its removal, is applied.
     pub default_user_quota: Option<DefaultUserQuotaStatus>,
+    /// The grants in force, and what their teams use.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub teams: Vec<crate::TeamStatus>,
     /// State of the archive. Absent without `spec.archive`.
     pub archive: Option<Box<ClusterArchiveStatus>>,
     /// State of the restore. Absent unless the cluster was created with `spec.restoreFrom`.

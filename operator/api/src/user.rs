@@ -38,6 +38,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[x_kube(
     validation = Rule::new("self.cluster == oldSelf.cluster").message("cluster is immutable"),
+    validation = Rule::new(crate::team::SAME_HOME).message("clusterNamespace is immutable"),
     validation = Rule::new(
         "has(self.username) == has(oldSelf.username) && \
          (!has(self.username) || self.username == oldSelf.username)"
@@ -45,9 +46,12 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct UserSpec {
-    /// Name of the `RocketMQCluster`, in the same namespace.
+    /// Name of the `RocketMQCluster`.
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
+    /// Namespace of the cluster, whose `spec.teams` must list this object's. Defaults to the object's own. Immutable.
+    #[schemars(length(min = 1, max = 63))]
+    pub cluster_namespace: Option<String>,
     /// The access key that clients sign with. Defaults to `metadata.name`. Immutable.
     #[schemars(length(min = 1, max = 128))]
     pub username: Option<String>,

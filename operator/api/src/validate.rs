@@ -71,6 +71,7 @@ pub fn validate(cluster: &RocketMQCluster) -> Vec<Problem> {
     parts::listeners(&spec.listeners, &mut found);
     listeners::check(spec, &mut found);
     security::check(spec, &mut found);
+    found.0.extend(crate::team_problems(cluster));
     archive::check(cluster, &mut found);
     migrate::check(spec, &mut found);
     unique::check(spec, &mut found);

@@ -136,6 +136,11 @@ impl Build<'_> {
         }
         let mut peers = self.family();
         peers.extend(allowed.iter().map(peer));
+        let teams = self.cluster.spec.teams.iter().flat_map(|it| &it.namespaces);
+        peers.extend(teams.map(|name| NetworkPolicyPeer {
+            namespace_selector: Some(matching([(NAMESPACE_NAME.to_owned(), name.clone())].into())),
+            ..NetworkPolicyPeer::default()
+        }));
         peers
     }
 

@@ -29,7 +29,7 @@ pub(crate) use resources::consumer_group::{dead_letters, wanted as wanted_group}
 pub(crate) use resources::copied;
 pub(crate) use resources::lite::ExpiryWish;
 pub use resources::lite::{check_binding, lite_topic_expiry};
-pub(crate) use resources::quota::{QuotaTables, QuotaWish};
+pub(crate) use resources::quota::{QuotaTables, QuotaWish, user_quota};
 pub(crate) use resources::retention::{Applied, RetentionWish};
 pub(crate) use resources::topic::wanted as wanted_topic;
 pub use runtime::guarded::Guarded;
@@ -170,18 +170,21 @@ impl Operator {
     ) -> Arc<Context> {
         let (stores, queues) = Watches {
             client: self.client.clone(),
-            namespace,
+            namespace: namespace.clone(),
+            teams: &self.options.teams,
             tasks: watches,
             metrics: self.metrics.clone(),
             nodes: self.options.nodes,
         }
         .begin();
-        let context = Arc::new(Context::new(
+        let mut context = Context::new(
             self.client.clone(),
             stores.clone(),
             self.metrics.clone(),
             Arc::clone(&self.options),
-        ));
+        );
+        context.namespace = namespace;
+        let context = Arc::new(context);
         // One waits and tells all: of several who wait for a store itself only the last is woken.
         let (known, ready) = watch::channel(false);
         let (all, state) = (stores.clone(), Arc::clone(&self.state));

@@ -277,6 +277,7 @@ fn options() -> OperatorOptions {
             keys: KeyTable::new(BTreeMap::new(), BTreeMap::new(), BTreeMap::new()),
         },
         namespaces: Vec::new(),
+        teams: Vec::new(),
         identity: "test".to_owned(),
         lease: None,
         version: "0.1.0".to_owned(),

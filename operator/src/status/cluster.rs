@@ -55,6 +55,7 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
         }),
         archive,
         default_user_quota: previous.default_user_quota.clone(),
+        teams: previous.teams.clone(),
         restore,
         migration,
         rollout: rollout(facts, previous),

@@ -98,10 +98,13 @@ fn parse_owners(text: &str) -> anyhow::Result<Owners> {
             "some objects do not fit in the owners file, so the console shows them as unmanaged"
         );
     }
-    let owner = |name| Owner {
-        namespace: file.namespace.clone(),
-        name,
-        api_version: API_VERSION.to_owned(),
+    let owner = |title: String| {
+        let (namespace, name) = title.split_once('/').unwrap_or((&file.namespace, &title));
+        Owner {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            api_version: API_VERSION.to_owned(),
+        }
     };
     let owners = |names: ObjectNames| {
         let entries = names.into_iter();

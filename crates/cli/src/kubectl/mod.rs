@@ -17,6 +17,7 @@ mod plan;
 mod reference;
 mod report;
 mod status;
+mod teams;
 
 use crate::say::{self, say};
 use anyhow::Context as _;
@@ -58,6 +59,11 @@ enum Command {
     Status {
         /// Name of the RocketMQCluster [default: all clusters in the namespace]
         cluster: Option<String>,
+    },
+    /// Show what each team uses of its grant
+    Teams {
+        /// Name of the RocketMQCluster
+        cluster: String,
     },
     /// Preview what the operator would change for a manifest or an existing cluster
     Plan(plan::PlanArgs),
@@ -145,6 +151,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         let server = Server::find(cli.place).await?;
         let text = match cli.command {
             Command::Status { cluster } => status::show(&server, cluster.as_deref()).await?,
+            Command::Teams { cluster } => teams::show(&server.cluster(&cluster).await?),
             Command::Plan(args) => Box::pin(plan::show(&server, context.as_deref(), &args)).await?,
             Command::Restart(args) => act::restart(&server, &args).await?,
             Command::Switchover(args) => act::switchover(&server, &args).await?,

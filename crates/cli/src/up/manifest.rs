@@ -5,9 +5,11 @@
 use super::keys;
 use crate::say::say;
 use anyhow::Context as _;
+use kube::ResourceExt as _;
 use rmq_operator::config_files;
 use rmq_operator::local::{Contents, check_user};
 use rmq_operator::run::{check_binding, lite_topic_expiry};
+use rmq_operator::teams::{Declared, Ledger, grant_of};
 use rmq_operator_api::{
     AccessControl, AclPolicy, ArchiveSpec, ConsumerGroup, MANIFEST_BYTES_MAX, Manifest,
     RestoreFromSpec, RocketMQCluster, RocketMQClusterSpec, Topic, User, UserQuota, UserType,
@@ -58,7 +60,7 @@ pub(super) fn check(manifest: Manifest, shown: &str) -> anyhow::Result<(RocketMQ
     let keys = keys::check(&cluster, &found);
     let mut problems: Vec<_> = found.iter().map(ToString::to_string).collect();
     problems.extend(keys.problems);
-    let (objects, left_out) = objects(manifest, &mut problems);
+    let (objects, left_out) = objects(admitted(manifest, &mut problems), &mut problems);
     if let [problem] = problems.as_slice() {
         anyhow::bail!("{shown}: {problem}");
     }
@@ -88,6 +90,53 @@ pub(super) fn check(manifest: Manifest, shown: &str) -> anyhow::Result<(RocketMQ
         );
     }
     Ok((cluster, objects))
+}
+
+/// The manifest with the teams' objects as the operator would admit them.
+fn admitted(mut it: Manifest, problems: &mut Vec<String>) -> Manifest {
+    let (cluster, ledger, others) = (&it.cluster, &mut Ledger::default(), &mut it.others);
+    admit(&mut it.topics, cluster, ledger, others, problems);
+    admit(&mut it.consumer_groups, cluster, ledger, others, problems);
+    admit(&mut it.users, cluster, ledger, others, problems);
+    admit(&mut it.acl_policies, cluster, ledger, others, problems);
+    for user in it.users.iter().filter(|user| user.is_guest()) {
+        if let Some(source) = &user.spec.password_secret_ref
+            && let Some(secret) = it.contents.get(&format!("Secret {}", source.name))
+            && secret["metadata"]["namespace"] != user.origin()
+        {
+            let (user, name) = (user.username(), &source.name);
+            problems.push(format!("User {user}: Secret {name} must be in the user's namespace, and the only one of that name"));
+        }
+    }
+    it
+}
+
+fn admit<K: Declared>(
+    all: &mut Vec<K>,
+    cluster: &RocketMQCluster,
+    ledger: &mut Ledger,
+    others: &mut Vec<String>,
+    problems: &mut Vec<String>,
+) {
+    for object in std::mem::take(all) {
+        let title = format!("{} {}", K::kind(&()), object.name_any().escape_debug());
+        let (name, home) = object.cluster_ref();
+        let grant = grant_of(&cluster.spec.teams, object.origin());
+        // In a team's namespace, an object without `clusterNamespace` means another cluster.
+        let is_astray = home.map_or(grant.is_ok(), |home| {
+            cluster.namespace().is_some_and(|it| it != home)
+        });
+        if is_astray {
+            others.push(title);
+        } else if !object.is_guest() || name != cluster.name_any() {
+            all.push(object);
+        } else {
+            match grant.and_then(|grant| ledger.admit(grant, &object)) {
+                Ok(object) => all.push(object),
+                Err(why) => problems.push(format!("{title}: {why}")),
+            }
+        }
+    }
 }
 
 /// The objects of the manifest's cluster, and the titles of all others.

@@ -142,9 +142,9 @@ fn values_schema(kinds: &BTreeMap<String, String>) -> anyhow::Result<Value> {
             "labels": words,
             "annotations": words,
             "spec": spec_schema(cluster)?,
-            "topics": named("topics.yaml", &["cluster", "topic"])?,
-            "consumerGroups": named("consumergroups.yaml", &["cluster", "group"])?,
-            "users": named("users.yaml", &["cluster", "username"])?,
+            "topics": named("topics.yaml", &["cluster", "clusterNamespace", "topic"])?,
+            "consumerGroups": named("consumergroups.yaml", &["cluster", "clusterNamespace", "group"])?,
+            "users": named("users.yaml", &["cluster", "clusterNamespace", "username"])?,
             "test": {
                 "type": "object",
                 "additionalProperties": false,

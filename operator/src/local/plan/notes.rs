@@ -37,6 +37,7 @@ const HONOURED: &[&str] = &[
     "console.oidc",
     "security",
     "defaultUserQuota",
+    "teams",
     "archive",
     "restoreFrom",
     "migrateFrom",

@@ -223,13 +223,6 @@ impl Outcome {
     }
 }
 
-/// An older one among the objects that mean the same as `object`.
-pub(crate) fn rival<K: Resource>(object: &K, namesakes: &[K]) -> Option<String> {
-    let age = |object: &K| (object.creation_timestamp(), object.uid());
-    let older = namesakes.iter().find(|other| age(other) < age(object));
-    older.map(ResourceExt::name_any)
-}
-
 /// Whether what an object with these conditions means is its own to delete: it was not turned down for
 /// another, which may have gone a moment ago, and none that stays means the same.
 pub(crate) fn is_sole_owner<'a, K: Resource>(

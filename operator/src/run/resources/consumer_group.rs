@@ -84,7 +84,6 @@ impl BrokerResource for ConsumerGroup {
 
     fn common(&self) -> Common<'_> {
         Common {
-            cluster: &self.spec.cluster,
             name: self.group_name(),
             deletion_policy: self.spec.deletion_policy,
             conditions: self

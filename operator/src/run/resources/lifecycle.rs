@@ -4,18 +4,20 @@
 //! one name. Deleting an object deletes on brokers only with `deletionPolicy: Delete` and no other owner.
 
 use super::broker_object::{self, AT_REST, BUSY, Outcome};
+use super::teams;
 use crate::build::Kind;
 use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::{Context, ReconcileError};
 use crate::run::runtime::control::Reconcile;
 use crate::run::runtime::scope::{Guarded, Stores, Watched};
 use crate::run::runtime::store::Store;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use crate::teams::Declared;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
 use rmq_admin::AdminClient;
 use rmq_operator_api::keys::FINALIZER_BROKER_OBJECT;
-use rmq_operator_api::{ConditionReason, ObjectDeletionPolicy, RocketMQCluster};
+use rmq_operator_api::{ConditionReason, ObjectDeletionPolicy, RocketMQCluster, TeamGrant};
 use rmq_types::ClusterName;
 use std::collections::HashSet;
 
@@ -29,8 +31,6 @@ pub(crate) fn invalid(why: String) -> NotApplied {
 
 /// The fields that all of these kinds have.
 pub(crate) struct Common<'a> {
-    /// The `RocketMQCluster`, in the object's namespace.
-    pub(crate) cluster: &'a str,
     /// The name on the brokers. Of several objects with one name, the oldest manages it.
     pub(crate) name: &'a str,
     pub(crate) deletion_policy: ObjectDeletionPolicy,
@@ -74,7 +74,7 @@ pub(crate) struct Report<D> {
 }
 
 /// A kind whose objects are kept on the brokers of one cluster. Implementing it provides [`Reconcile`].
-pub(crate) trait BrokerResource: Watched {
+pub(crate) trait BrokerResource: Watched + Declared {
     const KIND: Kind;
     /// What messages call the thing on the brokers.
     const NOUN: &'static str;
@@ -113,19 +113,55 @@ pub(crate) trait BrokerResource: Watched {
 
 /// What the store of such a kind must be indexed by: users put no cluster label on their objects.
 pub(crate) fn by_spec<K: BrokerResource>(object: &Guarded<K>) -> Option<&str> {
-    Some(object.0.as_ref().ok()?.common().cluster)
+    Some(object.0.as_ref().ok()?.cluster_ref().0)
 }
 
 impl<K: BrokerResource> Reconcile for K {
     async fn reconcile(&self, context: &Context) -> Result<Action, ReconcileError> {
-        let deletes = self.common().deletion_policy == ObjectDeletionPolicy::Delete;
+        if context
+            .namespace
+            .as_ref()
+            .is_some_and(|it| it != self.home())
+        {
+            return elsewhere(self, context).await;
+        }
+        let cluster = context
+            .stores
+            .clusters
+            .named(self.home(), self.cluster_ref().0);
+        let cluster = cluster.as_ref().and_then(|it| it.0.as_ref().ok());
+        let parts = cluster.map(|cluster| Parts { context, cluster });
+        let may_delete = !self.is_guest()
+            || cluster.is_some_and(|it| {
+                let covers = |it: &TeamGrant| {
+                    K::KIND == Kind::AclPolicy || self.common().name.starts_with(&it.prefix)
+                };
+                it.metadata.deletion_timestamp.is_none()
+                    && teams::grant(it, self.origin()).is_ok_and(covers)
+            });
+        // A team's user is refused with `Retain`, so that edit must not take effect here either.
+        let is_bound = self.is_guest() && K::KIND == Kind::User;
+        let deletes = may_delete
+            && (is_bound || self.common().deletion_policy == ObjectDeletionPolicy::Delete);
+        // An object that was never admitted has nothing to delete.
+        let was_admitted = !self.is_guest()
+            || self
+                .finalizers()
+                .iter()
+                .any(|it| it == FINALIZER_BROKER_OBJECT);
         let hold = |held| context.set_finalizer(K::KIND, self, (FINALIZER_BROKER_OBJECT, held));
         if self.meta().deletion_timestamp.is_none() {
-            hold(deletes).await?;
-            let applied = Box::pin(apply(self, context)).await;
+            let admitted = Box::pin(admit(self, parts)).await;
+            hold(deletes && (was_admitted || admitted.is_ok())).await?;
+            let applied = match admitted {
+                Ok((object, name, target)) => Box::pin(object.apply(&name, &target)).await,
+                Err(why) => Err(why),
+            };
             return report(self, context, applied).await;
         }
-        if deletes && let Err(why) = Box::pin(delete(self, context)).await {
+        if let Some(parts) = parts.filter(|_| deletes && was_admitted)
+            && let Err(why) = Box::pin(delete(self, parts)).await
+        {
             return report(self, context, Err(why)).await;
         }
         hold(false).await?;
@@ -133,44 +169,88 @@ impl<K: BrokerResource> Reconcile for K {
     }
 }
 
-async fn apply<K: BrokerResource>(
+/// An object of a cluster outside this scope. Another operator may serve it, so no status is overwritten.
+async fn elsewhere<K: BrokerResource>(
     object: &K,
     context: &Context,
-) -> Result<(Outcome, K::Details), NotApplied> {
-    let common = object.common();
-    let Some(cluster) = broker_object::cluster_of(context, object, common.cluster) else {
-        let text = format!("RocketMQCluster {} does not exist", common.cluster);
+) -> Result<Action, ReconcileError> {
+    let (home, origin) = (object.home(), object.origin());
+    if context.options.serves(home, origin) || !object.common().conditions.is_empty() {
+        return Ok(context.succeeded(object, None));
+    }
+    let text = format!(
+        "the operator serves no cluster in {home} for {origin}: check spec.clusterNamespace, or ask the cluster's \
+         owner to add {origin} to watch.teams"
+    );
+    report(
+        object,
+        context,
+        Err((ConditionReason::ClusterNotFound, text)),
+    )
+    .await
+}
+
+/// The object as it may be applied, and where.
+async fn admit<'a, K: BrokerResource>(
+    object: &K,
+    parts: Option<Parts<'a>>,
+) -> Result<(Box<K>, K::Name, Target<'a>), NotApplied> {
+    let Some(parts) = parts else {
+        let text = format!("RocketMQCluster {} does not exist", object.cluster_ref().0);
         return Err((ConditionReason::ClusterNotFound, text));
     };
-    if let Some(other) = broker_object::rival(object, &namesakes(object, context)) {
+    if object.is_guest() {
+        let grant = teams::grant(parts.cluster, object.origin())?;
+        object.confined(grant).map_err(teams::not_granted)?;
+    }
+    if let Some(other) = namesakes(object, parts)
+        .iter()
+        .find(|it| rank(*it) < rank(object))
+    {
         let (kind, noun) = (K::KIND, K::NOUN);
-        let text = format!("the older {kind} {other} already manages the same {noun}");
+        let whose = if other.is_guest() == object.is_guest() {
+            "older"
+        } else {
+            "cluster owner's"
+        };
+        let text = format!(
+            "the {whose} {kind} {} already manages the same {noun}",
+            other.name_any()
+        );
         return Err((ConditionReason::NameConflict, text));
     }
-    let name = K::parse_name(common.name).map_err(invalid)?;
-    object
-        .apply(&name, &Target::new(context, &cluster).await?)
-        .await
+    let name = K::parse_name(object.common().name).map_err(invalid)?;
+    let target = Target::new(parts.context, parts.cluster).await?;
+    let object = if object.is_guest() {
+        teams::admit(object, parts).await?
+    } else {
+        object.clone()
+    };
+    Ok((Box::new(object), name, target))
+}
+
+/// Of the objects with one name, the lowest manages it.
+pub(super) fn rank<K: Declared>(object: &K) -> (bool, Option<Time>, Option<String>) {
+    (object.is_guest(), object.creation_timestamp(), object.uid())
 }
 
 /// Succeeds once the brokers hold nothing that this object should delete.
-async fn delete<K: BrokerResource>(object: &K, context: &Context) -> Result<(), NotApplied> {
-    let common = object.common();
-    let owns = broker_object::is_sole_owner(common.conditions.iter(), &namesakes(object, context));
+async fn delete<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Result<(), NotApplied> {
+    let (common, Parts { context, cluster }) = (object.common(), parts);
+    let owns = broker_object::is_sole_owner(common.conditions.iter(), &namesakes(object, parts));
     if owns
         && !broker_object::skips_cleanup(object)
-        && let Some(cluster) = broker_object::cluster_of(context, object, common.cluster)
         && cluster.metadata.deletion_timestamp.is_none()
         && let Ok(name) = K::parse_name(common.name)
         && let Ok(cluster_name) = ClusterName::parse(cluster.cluster_name())
     {
         let deleted = object
-            .delete(&name, cluster_name, &Target::new(context, &cluster).await?)
+            .delete(&name, cluster_name, &Target::new(context, cluster).await?)
             .await;
         // Its quota went with it, and another object may ask for the same a moment later.
         context.quota_tables.forget();
         let brokers = deleted.map_err(|why| broker_object::not_deleted(&why))?;
-        if let Some(why) = broker_object::passed_over(context, &cluster, &brokers) {
+        if let Some(why) = broker_object::passed_over(context, cluster, &brokers) {
             return Err(broker_object::not_deleted(&why));
         }
         tracing::info!(kind = %K::KIND, name = common.name, "deleted");
@@ -206,7 +286,7 @@ async fn report<K: BrokerResource>(
     Ok(context.succeeded(object, Some(again)))
 }
 
-/// A cluster's `selected` objects, without those that are being deleted or have lost a name conflict.
+/// The cluster owner's `selected` objects, without those that are being deleted or have lost a name conflict.
 pub(crate) fn in_force<K: BrokerResource>(
     parts: Parts<'_>,
     selected: impl Fn(&K) -> bool,
@@ -216,6 +296,7 @@ pub(crate) fn in_force<K: BrokerResource>(
     let mut oldest_first: Vec<&K> = all
         .iter()
         .filter_map(|object| object.0.as_ref().ok())
+        .filter(|object| !object.is_guest())
         .collect();
     oldest_first.sort_by_key(|object| (&object.meta().creation_timestamp, &object.meta().uid));
     let mut names = HashSet::new();
@@ -228,14 +309,24 @@ pub(crate) fn in_force<K: BrokerResource>(
         .collect()
 }
 
-/// The other objects that have the same name on the same cluster.
-fn namesakes<K: BrokerResource>(object: &K, context: &Context) -> Vec<K> {
-    let common = object.common();
-    let namespace = object.namespace().unwrap_or_default();
-    let all = K::store(&context.stores).of_cluster(&namespace, common.cluster);
-    all.iter()
-        .filter_map(|other| other.0.as_ref().ok())
-        .filter(|other| other.common().name == common.name && other.uid() != object.uid())
+/// The `selected` objects in one namespace that name the cluster.
+pub(super) fn objects_in<K: BrokerResource>(
+    parts: Parts<'_>,
+    namespace: &str,
+    selected: impl Fn(&K) -> bool,
+) -> Vec<K> {
+    let all = K::store(&parts.context.stores).of_cluster(namespace, &parts.cluster.name_any());
+    let all = all.iter().filter_map(|it| it.0.as_ref().ok());
+    all.filter(|it| it.home() == parts.namespace() && selected(it))
         .cloned()
         .collect()
+}
+
+/// The other objects that have the same name on the same cluster. Policies add up, so they have none.
+fn namesakes<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Vec<K> {
+    let name = object.common().name;
+    let mut all = objects_in(parts, parts.namespace(), |it: &K| it.common().name == name);
+    all.extend(teams::named::<K>(parts, name));
+    all.retain(|other| K::KIND != Kind::AclPolicy && other.uid() != object.uid());
+    all
 }

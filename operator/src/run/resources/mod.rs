@@ -13,5 +13,6 @@ pub(super) mod lite;
 pub(super) mod owners;
 pub(super) mod quota;
 pub(super) mod retention;
+pub(super) mod teams;
 pub(super) mod topic;
 pub(super) mod user;

@@ -2,9 +2,11 @@
 //!
 //! **Invariant:** an object that has lost a name conflict, or is being deleted, is no owner.
 
-use super::lifecycle::{BrokerResource, in_force};
+use super::lifecycle::{BrokerResource, in_force, rank};
+use super::teams::guests;
 use crate::owners::{ObjectNames, OwnersFile};
 use crate::run::cluster::objects::Parts;
+use crate::run::runtime::context::key;
 use kube::ResourceExt as _;
 use rmq_operator_api::{ConsumerGroup, Topic, User};
 
@@ -19,8 +21,19 @@ pub(crate) fn collect(parts: Parts<'_>) -> OwnersFile {
 }
 
 fn of_kind<K: BrokerResource>(parts: Parts<'_>) -> ObjectNames {
-    in_force::<K>(parts, |_| true)
+    let (mut of_teams, own) = (guests::<K>(parts, |_| true), in_force::<K>(parts, |_| true));
+    // The last entry for a name stays.
+    of_teams.sort_by_cached_key(|it| std::cmp::Reverse(rank(it)));
+    let title = |it: &K| {
+        if it.is_guest() {
+            key(it)
+        } else {
+            it.name_any()
+        }
+    };
+    of_teams
         .iter()
-        .map(|object| (object.common().name.to_owned(), object.name_any()))
+        .chain(&own)
+        .map(|it| (it.common().name.to_owned(), title(it)))
         .collect()
 }

@@ -121,7 +121,7 @@ fn count(value: Option<i32>) -> Option<u64> {
     value.map(|it| u64::try_from(it).unwrap_or(u64::MAX))
 }
 
-fn user_quota(it: &UserQuota) -> Quota {
+pub(crate) fn user_quota(it: &UserQuota) -> Quota {
     Quota {
         send_messages_per_second: count(it.send_messages_per_second),
         send_bytes_per_second: it.send_bytes_per_second.as_ref().map(ByteRate::bytes),

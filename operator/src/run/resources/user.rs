@@ -7,6 +7,7 @@ use super::acl_policy::{acl_of, ensure_access_control};
 use super::broker_object::{Outcome, on_every_master};
 use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, in_force, invalid};
 use super::quota::QuotaWish;
+use super::teams;
 use crate::build::Kind;
 use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::{Context, ReconcileError};
@@ -17,6 +18,8 @@ use crate::run::security::secret::{SecretError, StoredSecret};
 use crate::run::security::{now, time};
 use crate::security::accounts::user_info;
 use crate::security::passwords::{Passwords, is_admin};
+use crate::security::{certificates::Files, keys::CA_CERT};
+use crate::teams::Declared as _;
 use kube::{Resource as _, ResourceExt as _};
 use rmq_admin::AskError;
 use rmq_operator_api::keys::ANNOTATION_ROTATE_PASSWORD;
@@ -39,7 +42,6 @@ impl BrokerResource for User {
 
     fn common(&self) -> Common<'_> {
         Common {
-            cluster: &self.spec.cluster,
             name: self.username(),
             deletion_policy: self.spec.deletion_policy,
             conditions: self
@@ -72,6 +74,9 @@ impl BrokerResource for User {
         let valid_quota = quota.as_ref().ok().and_then(Option::as_ref);
         let outcome = on_every_master(parts, |master| async move {
             admin.put_user_at(&master, info).await?;
+            if self.is_guest() && !is_still_granted(self, parts.context) {
+                return teams::disable(admin, &master, name).await;
+            }
             if let Some(acl) = valid_acl {
                 admin.replace_acl_at(&master, name, acl).await?;
             }
@@ -188,13 +193,14 @@ pub(crate) async fn seed(parts: Parts<'_>, master: &str) -> Result<(), String> {
 struct Credentials<'a> {
     secret: StoredSecret<'a>,
     passwords: Passwords,
+    connection: Files,
     /// Why `passwordSecretRef` could not be followed. The stored password stays in force.
     unreadable: Option<SecretError>,
 }
 
 impl<'a> Credentials<'a> {
     async fn provide(user: &User, parts: Parts<'a>) -> Result<Self, SecretError> {
-        let secret = StoredSecret::read(parts, user.secret_name()).await?;
+        let secret = StoredSecret::read_in(parts, user.origin(), user.secret_name()).await?;
         let rotation = user.annotations().get(ANNOTATION_ROTATE_PASSWORD);
         let (passwords, unreadable) = match (
             given_password(user, parts).await,
@@ -207,6 +213,7 @@ impl<'a> Credentials<'a> {
         let mut credentials = Self {
             secret,
             passwords,
+            connection: Box::pin(connection(user, parts)).await?,
             unreadable,
         };
         credentials.store(user).await?;
@@ -216,11 +223,62 @@ impl<'a> Credentials<'a> {
     async fn store(&mut self, user: &User) -> Result<(), SecretError> {
         let deletes = user.spec.deletion_policy == ObjectDeletionPolicy::Delete;
         let owner = user.controller_owner_ref(&()).filter(|_| deletes);
-        self.secret
-            .write(self.passwords.files(user), owner)
-            .await
-            .map(drop)
+        let mut files = self.passwords.files(user);
+        files.extend(self.connection.clone());
+        self.secret.write(files, owner).await.map(drop)
     }
+}
+
+/// A withdrawal may have overtaken this reconcile.
+fn is_still_granted(user: &User, context: &Context) -> bool {
+    let cluster = context
+        .stores
+        .clusters
+        .named(user.home(), &user.spec.cluster);
+    let grant = cluster
+        .as_ref()
+        .and_then(|it| teams::grant(it.0.as_ref().ok()?, user.origin()).ok());
+    grant.is_some_and(|it| user.confined(it).is_ok())
+}
+
+/// The endpoints and the CA, which pods in another namespace cannot read where the cluster keeps them.
+async fn connection(user: &User, parts: Parts<'_>) -> Result<Files, SecretError> {
+    if user.spec.cluster_namespace.is_none() {
+        return Ok(Files::new());
+    }
+    let (build, cluster) = (parts.build(), parts.cluster);
+    let of_proxy = cluster
+        .spec
+        .proxy
+        .as_ref()
+        .and_then(|it| it.tls.as_ref()?.secret_ref.clone());
+    let custom = build.security().tls.secret_ref.into_iter().chain(of_proxy);
+    let mut secrets = vec![build.names().ca_cert_secret()];
+    secrets.extend(custom.map(|it| it.name));
+    let mut cas = Vec::new();
+    for name in secrets {
+        cas.extend(
+            StoredSecret::read(parts, name)
+                .await?
+                .files()
+                .remove(CA_CERT),
+        );
+    }
+    let endpoints = cluster
+        .status
+        .as_ref()
+        .and_then(|it| it.endpoints.clone())
+        .unwrap_or_default();
+    let values = [
+        ("nameServer", Some(build.names().name_server_list())),
+        ("proxyGrpc", endpoints.proxy_grpc),
+        ("proxyRemoting", endpoints.proxy_remoting),
+        (CA_CERT, (!cas.is_empty()).then(|| cas.join("\n"))),
+    ];
+    Ok(values
+        .into_iter()
+        .filter_map(|(key, value)| Some((key.to_owned(), value?)))
+        .collect())
 }
 
 async fn given_password(user: &User, parts: Parts<'_>) -> Result<Option<String>, SecretError> {
@@ -228,7 +286,7 @@ async fn given_password(user: &User, parts: Parts<'_>) -> Result<Option<String>,
         return Ok(None);
     };
     let (secret, key) = (
-        StoredSecret::read(parts, reference.name.clone()).await?,
+        StoredSecret::read_in(parts, user.origin(), reference.name.clone()).await?,
         &reference.key,
     );
     let text = secret.files().remove(key);

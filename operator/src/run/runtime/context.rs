@@ -16,6 +16,7 @@ use crate::run::cluster::addresses::Refusals;
 use crate::run::observe::readers;
 use crate::run::resources::group_tables::GroupTables;
 use crate::run::resources::quota::QuotaTables;
+use crate::run::resources::teams::Books;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Client;
 use kube::runtime::controller::Action;
@@ -51,6 +52,9 @@ pub(crate) struct Context {
     pub(crate) group_tables: GroupTables,
     pub(crate) quota_tables: QuotaTables,
     pub(crate) figures: Figures,
+    /// The namespace of this scope's clusters; none for all.
+    pub(crate) namespace: Option<String>,
+    pub(crate) teams: Mutex<HashMap<String, Arc<Books>>>,
     pub(crate) readers: readers::Memory,
     pub(crate) refused_addresses: Refusals,
     failures: Mutex<HashMap<String, u32>>,
@@ -74,6 +78,8 @@ impl Context {
             group_tables: GroupTables::default(),
             quota_tables: QuotaTables::default(),
             figures: Figures::default(),
+            namespace: None,
+            teams: Mutex::default(),
             readers: readers::Memory::default(),
             refused_addresses: Refusals::default(),
             client,
@@ -238,6 +244,7 @@ impl Context {
         let name = key(object);
         self.failures.lock().remove(&name);
         self.admin.forget(&name);
+        self.teams.lock().remove(&name);
         self.readers.forget(&name);
         self.writer
             .forget_cluster(&object.namespace().unwrap_or_default(), &object.name_any());

@@ -12,6 +12,8 @@ pub struct OperatorOptions {
     pub site: Site,
     /// Namespaces that are watched; all of them when empty.
     pub namespaces: Vec<String>,
+    /// Namespaces whose objects may name a cluster in one of `namespaces`.
+    pub teams: Vec<String>,
     /// Who this one is: the name of its pod.
     pub identity: String,
     /// Name of the Lease in the operator's own namespace; `None` leads without one.
@@ -22,4 +24,13 @@ pub struct OperatorOptions {
     pub nodes: bool,
     /// Objects of one kind that are looked at at the same time.
     pub concurrency: u16,
+}
+
+impl OperatorOptions {
+    /// Whether objects in `origin` are applied to clusters in `home`.
+    pub(crate) fn serves(&self, home: &str, origin: &str) -> bool {
+        let has = |all: &[String], name: &str| all.iter().any(|it| it == name);
+        self.namespaces.is_empty()
+            || (has(&self.namespaces, home) && (home == origin || has(&self.teams, origin)))
+    }
 }

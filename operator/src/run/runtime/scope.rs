@@ -33,6 +33,7 @@ use rmq_operator_api::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -87,6 +88,8 @@ pub(crate) struct Watches<'a> {
     pub(crate) client: Client,
     /// One namespace, or all.
     pub(crate) namespace: Option<String>,
+    /// Further namespaces, in which only the kinds of teams are watched.
+    pub(crate) teams: &'a [String],
     pub(crate) tasks: &'a mut JoinSet<()>,
     pub(crate) metrics: Metrics,
     /// Whether nodes may be read.
@@ -156,6 +159,36 @@ impl Watches<'_> {
         }
     }
 
+    /// One watch serves all teams, however many there are.
+    fn events<K: Watched>(
+        &self,
+    ) -> impl Stream<Item = Result<watcher::Event<K>, watcher::Error>> + Send + use<K> {
+        use watcher::Event::{Apply, Delete, InitApply};
+        let is_wide = self.namespace.is_some()
+            && !self.teams.is_empty()
+            && matches!(
+                &*K::kind(&()),
+                "Topic" | "ConsumerGroup" | "User" | "AclPolicy"
+            );
+        let api: Api<K> = if is_wide {
+            Api::all(self.client.clone())
+        } else {
+            self.api()
+        };
+        let ours: BTreeSet<_> = self.teams.iter().chain(&self.namespace).cloned().collect();
+        let is_ours = move |event: &watcher::Event<K>| {
+            std::future::ready(match event {
+                Apply(it) | Delete(it) | InitApply(it) if is_wide => {
+                    ours.contains(&it.namespace().unwrap_or_default())
+                }
+                _ => true,
+            })
+        };
+        watcher(api, watcher::Config::default())
+            .backoff(WatchWaits::new(&K::plural(&())))
+            .try_filter(is_ours)
+    }
+
     /// A kind of our own group; a change of an object brings a look at itself.
     fn own<K: Watched + CustomResourceExt>(
         &mut self,
@@ -198,8 +231,8 @@ impl Watches<'_> {
             }
             std::future::ready(true)
         };
-        let stream = watcher(self.api::<Guarded<K>>(), watcher::Config::default())
-            .backoff(WatchWaits::new(&K::plural(&())))
+        let stream = self
+            .events::<Guarded<K>>()
             .filter(is_passed_on)
             .touched_objects();
         let itself = |object: &Guarded<K>| Some(ObjectRef::from_obj(object));
@@ -222,8 +255,8 @@ impl Watches<'_> {
         concerns: impl Fn(&Guarded<K>) -> Option<ObjectRef<Guarded<T>>> + Send + 'static,
     ) -> Store<Guarded<K>> {
         let (store, apply) = Store::watched(cluster_of);
-        let stream = watcher(self.api::<Guarded<K>>(), watcher::Config::default())
-            .backoff(WatchWaits::new(&K::plural(&())))
+        let stream = self
+            .events::<Guarded<K>>()
             .inspect_ok(apply)
             .touched_objects();
         self.follow(stream, concerns, queue.clone());
@@ -562,6 +595,7 @@ mod tests {
         let store: Store<ConfigMap> = Watches {
             client,
             namespace: Some("mq".to_owned()),
+            teams: &[],
             tasks: &mut tasks,
             metrics,
             nodes: false,
@@ -599,6 +633,7 @@ mod tests {
         let store: Store<Guarded<Topic>> = Watches {
             client,
             namespace: None,
+            teams: &[],
             tasks: &mut tasks,
             metrics,
             nodes: false,

@@ -27,14 +27,28 @@ pub(crate) enum SecretError {
 /// A Secret as it was last read or written. It need not exist.
 pub(crate) struct StoredSecret<'a> {
     parts: Parts<'a>,
+    namespace: String,
     name: String,
     live: Option<Secret>,
 }
 
 impl<'a> StoredSecret<'a> {
     pub(crate) async fn read(parts: Parts<'a>, name: String) -> Result<Self, SecretError> {
-        let live = Box::pin(parts.context.read(Kind::Secret, parts.namespace(), &name)).await?;
-        Ok(Self { parts, name, live })
+        Self::read_in(parts, parts.namespace(), name).await
+    }
+
+    pub(crate) async fn read_in(
+        parts: Parts<'a>,
+        namespace: &str,
+        name: String,
+    ) -> Result<Self, SecretError> {
+        let live = Box::pin(parts.context.read(Kind::Secret, namespace, &name)).await?;
+        Ok(Self {
+            parts,
+            namespace: namespace.to_owned(),
+            name,
+            live,
+        })
     }
 
     pub(crate) fn exists(&self) -> bool {
@@ -96,7 +110,7 @@ impl<'a> StoredSecret<'a> {
             return Ok(false);
         }
         let context = self.parts.context;
-        let written = Box::pin(context.writer.put_secret(self.parts.namespace(), &secret)).await?;
+        let written = Box::pin(context.writer.put_secret(&self.namespace, &secret)).await?;
         context.metrics.wrote("Secret");
         Ok(self.live.replace(written).is_some())
     }

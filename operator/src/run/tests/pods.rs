@@ -41,6 +41,7 @@ async fn a_pod_is_seen_while_its_set_selects_it_and_a_client_with_the_label_of_t
     let (watched, _queues) = Watches {
         client: outages::client(&server),
         namespace: Some("mq".to_owned()),
+        teams: &[],
         tasks: &mut tasks,
         metrics: Metrics::new().unwrap(),
         nodes: false,

@@ -7,11 +7,13 @@ mod departure;
 mod placement;
 
 use super::broker_object::{self, Outcome};
-use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, invalid};
+use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, invalid, objects_in};
 use super::lite::{self, ExpiryWish};
 use super::quota::QuotaWish;
 use super::retention::{self, RetentionWish};
+use super::teams::guests;
 use crate::build::Kind;
+use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::{Context, ReconcileError};
 use crate::run::runtime::scope::{Guarded, Stores};
 use crate::run::runtime::store::Store;
@@ -40,7 +42,6 @@ impl BrokerResource for Topic {
 
     fn common(&self) -> Common<'_> {
         Common {
-            cluster: &self.spec.cluster,
             name: self.topic_name(),
             deletion_policy: self.spec.deletion_policy,
             conditions: self
@@ -159,13 +160,12 @@ fn of_placed(
     cluster: &RocketMQCluster,
     name: impl Fn(&Topic) -> Option<String>,
 ) -> BTreeSet<String> {
-    let namespace = cluster.namespace().unwrap_or_default();
-    let all = context
-        .stores
-        .topics
-        .of_cluster(&namespace, &cluster.name_any());
-    let all = all.iter().filter_map(|topic| topic.0.as_ref().ok());
-    all.filter(|topic| !topic.spec.groups.is_empty())
+    let (parts, is_placed) = (Parts { context, cluster }, |it: &Topic| {
+        !it.spec.groups.is_empty()
+    });
+    let own = objects_in(parts, parts.namespace(), is_placed);
+    own.iter()
+        .chain(&guests(parts, is_placed))
         .filter_map(name)
         .collect()
 }

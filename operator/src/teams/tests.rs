@@ -1,0 +1,1 @@
+//! Admission, by example and by property.

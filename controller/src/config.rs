@@ -197,6 +197,7 @@ pub struct ControllerOptions {
 
 impl ControllerOptions {
     /// One controller alone on this computer.
+    #[must_use]
     pub fn new(store_path: &Path) -> Self {
         let alone = Peer {
             name: "n0".to_owned(),
@@ -241,6 +242,7 @@ impl ControllerOptions {
     }
 
     /// The Markdown reference of the controller's keys.
+    #[must_use]
     pub fn reference() -> String {
         let mut defaults = Self::new(Path::new(""));
         defaults.seeds = config_in_force(&State::default());
@@ -262,6 +264,7 @@ impl ControllerOptions {
     }
 
     /// What is in force, as properties text: a file that would start the same controller.
+    #[must_use]
     pub fn to_properties(&self) -> String {
         java_properties::write(TABLE.entries(&Draft {
             options: self.clone(),

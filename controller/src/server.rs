@@ -164,11 +164,13 @@ impl Controller {
     }
 
     /// The address it listens on.
+    #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.listener.local_addr()
     }
 
     /// A handle for health pages.
+    #[must_use]
     pub fn probe(&self) -> Probe {
         Probe {
             core: Arc::clone(&self.core),
@@ -211,6 +213,7 @@ impl Probe {
     }
 
     /// Its admission point, which counts denials.
+    #[must_use]
     pub fn admission(&self) -> &Admission {
         &self.core.admission
     }
@@ -238,6 +241,7 @@ impl Probe {
     }
 
     /// Figures of this moment.
+    #[must_use]
     pub fn figures(&self) -> Figures {
         let node = &self.core.node;
         Figures {

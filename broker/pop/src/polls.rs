@@ -97,6 +97,7 @@ pub enum Patience {
 
 /// Until when a pop waits that was born at `born` (client's clock, 0 or less: now) and waits
 /// `poll_millis`. A client's clock that is ahead does not make it wait longer than asked.
+#[must_use]
 pub fn patience(now: Now, born: i64, poll_millis: i64) -> Patience {
     if poll_millis <= 0 {
         return Patience::None;
@@ -111,6 +112,7 @@ pub fn patience(now: Now, born: i64, poll_millis: i64) -> Patience {
 }
 
 /// Whether a pop spent so long on its way that it is answered before anything is looked at.
+#[must_use]
 pub fn is_late(now: Now, born: i64, poll_millis: i64) -> bool {
     let end = Timestamp::from_millis(born).plus_millis(poll_millis.max(0));
     born > 0 && now.wall.since(end) > LATE_MILLIS
@@ -138,6 +140,7 @@ pub struct Polls {
 
 impl Polls {
     /// Nobody waits.
+    #[must_use]
     pub fn new(limits: PollLimits) -> Self {
         Self {
             limits,
@@ -182,6 +185,7 @@ impl Polls {
     }
 
     /// How many pops wait for this key (`POLLING_INFO`).
+    #[must_use]
     pub fn held(&self, key: PollKey<'_>) -> usize {
         let groups = self.topics.get(key.topic);
         let keys = groups.and_then(|groups| groups.get(key.group));
@@ -190,11 +194,13 @@ impl Polls {
     }
 
     /// How many pops wait.
+    #[must_use]
     pub fn len(&self) -> usize {
         self.waiting.len()
     }
 
     /// Whether no pop waits.
+    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
@@ -234,11 +240,13 @@ impl Polls {
     }
 
     /// The number of groups that wait for a topic.
+    #[must_use]
     pub fn groups(&self, topic: &str) -> usize {
         self.topics.get(topic).map_or(0, BTreeMap::len)
     }
 
     /// The next group in the order of names that waits for a topic; after `None`, the first.
+    #[must_use]
     pub fn group_after(&self, topic: &str, last: Option<&GroupName>) -> Option<&GroupName> {
         let start = last.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = self
@@ -281,6 +289,7 @@ impl Polls {
     }
 
     /// When the next pop's time is over.
+    #[must_use]
     pub fn next_deadline(&self) -> Option<Moment> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }

@@ -38,11 +38,13 @@ pub enum Destination {
 }
 
 /// `retryMaxTimes` of a group as a limit: below zero there is none.
+#[must_use]
 pub fn retry_max(retry_max_times: i32) -> Option<u32> {
     u32::try_from(retry_max_times).ok()
 }
 
 /// Where a message goes that lies in `stored_topic` and was redelivered `reconsume_times` before.
+#[must_use]
 pub fn destination(
     group: &str,
     stored_topic: &str,

@@ -24,6 +24,7 @@ pub struct ReviveQueue {
 
 impl ReviveQueue {
     /// A revive queue whose records before `next` are done with.
+    #[must_use]
     pub fn new(next: QueueOffset) -> Self {
         Self {
             open: BTreeMap::new(),
@@ -84,16 +85,19 @@ impl ReviveQueue {
 
     /// As Java's revive group has it in the offset table: the last record that is done with;
     /// `None` before the first one is.
+    #[must_use]
     pub fn java_offset(&self) -> Option<QueueOffset> {
         self.committed.checked_sub(1).map(QueueOffset::new)
     }
 
     /// The offset from which to read, given what Java's revive group has in the offset table.
+    #[must_use]
     pub fn from_java_offset(stored: Option<QueueOffset>) -> QueueOffset {
         stored.map_or(QueueOffset::new(0), |last| last.advance(1))
     }
 
     /// Records not done with: the lag of the revive queue.
+    #[must_use]
     pub fn lag(&self) -> usize {
         self.open.len()
     }

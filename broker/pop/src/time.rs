@@ -24,6 +24,7 @@ pub struct Now {
 impl Now {
     /// When a wait of `span` millis that began at `began` on some wall clock is over: between now
     /// and `span` from now, whatever the clocks did in between.
+    #[must_use]
     pub fn remaining(self, began: Timestamp, span: u32) -> Moment {
         let left = began.plus_millis(span.into()).since(self.wall);
         self.steady
@@ -62,6 +63,7 @@ impl Invisible {
     }
 
     /// Milliseconds.
+    #[must_use]
     pub const fn millis(self) -> u32 {
         self.0
     }

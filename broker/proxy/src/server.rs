@@ -166,16 +166,19 @@ impl Proxy {
     }
 
     /// Where clients connect.
+    #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.addr
     }
 
     /// Where clients of the 4.x protocol connect, if they can.
+    #[must_use]
     pub fn remoting_addr(&self) -> Option<SocketAddr> {
         self.remoting.as_ref().map(Port::addr)
     }
 
     /// Looks at the gateway while it runs.
+    #[must_use]
     pub fn probe(&self) -> Probe {
         Probe(Arc::clone(&self.gateway), Arc::clone(&self.tls))
     }

@@ -22,6 +22,7 @@ pub enum AckRule {
 impl AckRule {
     /// What Java's settings mean: `allAckInSyncStateSet`, and `inSyncReplicas` with the master
     /// counted (1 waits for nobody).
+    #[must_use]
     pub fn from_java(in_sync_replicas: u32, all_ack_in_sync_state_set: bool) -> Self {
         if all_ack_in_sync_state_set {
             Self::AllInSync
@@ -46,6 +47,7 @@ impl AckRule {
     }
 
     /// Members of a set of `members` that must hold a message.
+    #[must_use]
     pub fn holders(self, members: usize) -> usize {
         match self {
             Self::Async => 1,
@@ -58,6 +60,7 @@ impl AckRule {
 
     /// Up to where enough members of `set` hold the log, the master among them. `position` says how
     /// far a member's log reaches in this epoch.
+    #[must_use]
     pub fn held(
         self,
         set: &BTreeSet<BrokerId>,

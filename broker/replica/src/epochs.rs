@@ -45,11 +45,13 @@ impl Epochs {
     }
 
     /// The entries.
+    #[must_use]
     pub fn entries(&self) -> &[EpochStart] {
         &self.0
     }
 
     /// The newest epoch.
+    #[must_use]
     pub fn last(&self) -> Option<EpochStart> {
         self.0.last().copied()
     }
@@ -88,6 +90,7 @@ impl Epochs {
     }
 
     /// The epoch of the byte at `offset`, and where the part of the log that is of one epoch ends.
+    #[must_use]
     pub fn at(
         &self,
         offset: CommitLogOffset,
@@ -106,6 +109,7 @@ impl Epochs {
 
     /// Up to where this log, which ends at `end`, holds the same bytes as another with its epochs
     /// and end: the lesser end of the newest epoch that both began at the same place.
+    #[must_use]
     pub fn common_end(
         &self,
         end: CommitLogOffset,

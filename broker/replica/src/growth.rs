@@ -32,6 +32,7 @@ impl Growth {
 
     /// Milliseconds since the byte at `offset` came; 0 if it has not. Nothing if it may be older than
     /// what is remembered.
+    #[must_use]
     pub fn age(&self, now: Moment, offset: CommitLogOffset) -> Option<u64> {
         let step = self.steps.partition_point(|(end, _)| *end <= offset);
         (step > 0).then(|| self.steps.get(step).map_or(0, |(_, at)| now.since(*at)))

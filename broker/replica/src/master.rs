@@ -217,6 +217,7 @@ pub struct Master {
 impl Master {
     /// The master that an election made. `epochs` ends with the entry of the new epoch, stored.
     /// `confirmed` is what this broker knew to be acknowledged while it was a replica.
+    #[must_use]
     pub fn promote(
         options: MasterOptions,
         promotion: Promotion,
@@ -248,6 +249,7 @@ impl Master {
     }
 
     /// The epoch.
+    #[must_use]
     pub fn epoch(&self) -> MasterEpoch {
         self.epoch.epoch
     }
@@ -301,6 +303,7 @@ impl Master {
     }
 
     /// Whether it gave up or was replaced.
+    #[must_use]
     pub fn is_deposed(&self) -> bool {
         self.deposed
     }
@@ -322,6 +325,7 @@ impl Master {
     }
 
     /// When the lease ends, whether a controller or the replicas gave it.
+    #[must_use]
     pub fn lease_until(&self) -> Option<Moment> {
         self.lease.until().max(self.vouched_until())
     }
@@ -380,6 +384,7 @@ impl Master {
     }
 
     /// What [`Master::acknowledge`] last gave: the ConfirmOffset.
+    #[must_use]
     pub fn acknowledged(&self) -> CommitLogOffset {
         self.acknowledged
     }
@@ -447,11 +452,13 @@ impl Master {
     }
 
     /// The epochs that a handshake is answered with.
+    #[must_use]
     pub fn epochs(&self) -> &Epochs {
         &self.epochs
     }
 
     /// The end of the log.
+    #[must_use]
     pub fn log_end(&self) -> CommitLogOffset {
         self.log_end
     }
@@ -485,6 +492,7 @@ impl Master {
     }
 
     /// Whether a replica is to hear soon what is acknowledged, though the log may not grow.
+    #[must_use]
     pub fn owes_news(&self, link: LinkId) -> bool {
         let mut followers = self.followers.values();
         let follower = followers.find(|follower| follower.link == Some(link));

@@ -80,6 +80,7 @@ pub struct Membership {
 
 impl Membership {
     /// With what the volume holds. `volume` is a random id, used if it holds nothing.
+    #[must_use]
     pub fn new(stored: Option<Record>, volume: VolumeId, address: &str) -> Self {
         let record = stored.clone().unwrap_or_else(|| Record {
             volume,
@@ -113,11 +114,13 @@ impl Membership {
     }
 
     /// What must be written to the volume, if anything has changed.
+    #[must_use]
     pub fn unsaved(&self) -> Option<Record> {
         (self.stored.as_ref() != Some(&self.record)).then(|| self.record.clone())
     }
 
     /// Whether the volume holds its id, so that a crash cannot replace it with another.
+    #[must_use]
     pub fn is_volume_stored(&self) -> bool {
         self.stored.as_ref().map(|stored| stored.volume) == Some(self.record.volume)
     }
@@ -172,6 +175,7 @@ impl Membership {
     }
 
     /// The newest directive.
+    #[must_use]
     pub fn directive(&self) -> Option<Directive> {
         self.directive
     }
@@ -183,11 +187,13 @@ impl Membership {
     }
 
     /// The history of the log.
+    #[must_use]
     pub fn history(&self) -> Option<HistoryId> {
         self.record.history
     }
 
     /// Whether the log belongs to another history than the group's. Such a member takes no role.
+    #[must_use]
     pub fn is_foreign(&self) -> bool {
         histories_differ(
             self.record.history,
@@ -196,6 +202,7 @@ impl Membership {
     }
 
     /// Whether this member must stay away from the master of `epoch` and from readers.
+    #[must_use]
     pub fn is_excluded(&self, epoch: MasterEpoch) -> bool {
         self.is_foreign() || self.refused.is_some_and(|(refused, _)| refused == epoch)
     }
@@ -208,6 +215,7 @@ impl Membership {
 
     /// The epoch that the shell must fence: end any role in it or an earlier one, then call
     /// [`Membership::fenced`] and write [`Membership::unsaved`].
+    #[must_use]
     pub fn fence_due(&self) -> Option<MasterEpoch> {
         (self.fence_wanted > self.record.fenced).then_some(self.fence_wanted)
     }
@@ -218,6 +226,7 @@ impl Membership {
     }
 
     /// Whether `epoch` is known to be ending.
+    #[must_use]
     pub fn has_fenced(&self, epoch: MasterEpoch) -> bool {
         epoch <= self.fence_wanted
     }
@@ -238,6 +247,7 @@ impl Membership {
     }
 
     /// On which terms a log whose newest epoch is `last` is compared with the master's.
+    #[must_use]
     pub fn terms(&self, last: MasterEpoch) -> Terms {
         let Some(directive) = self.directive else {
             return Terms::default();
@@ -293,6 +303,7 @@ impl Membership {
     }
 
     /// Whether this process has been master or has caught up with one.
+    #[must_use]
     pub fn is_unbroken(&self) -> bool {
         self.continuity == Continuity::Unbroken
     }
@@ -320,11 +331,13 @@ impl Membership {
 
     /// The end that elections may weigh. Records that were taken outside the group say nothing about the
     /// messages that the group acknowledged at their offsets.
+    #[must_use]
     pub fn end_in_group(&self, end: CommitLogOffset) -> CommitLogOffset {
         end.min(self.record.left_at.map_or(end, CommitLogOffset::new))
     }
 
     /// What a heartbeat says while the log ends at `end`; the shell adds the state of its storage.
+    #[must_use]
     pub fn report(&self, now: Moment, end: CommitLogOffset) -> MemberReport {
         let bound = self.vouched_until.is_some_and(|until| now <= until);
         let led = self.led.map(|(led, idle_end)| Led {
@@ -356,6 +369,7 @@ impl Membership {
 
     /// What a registration presents. `known` is the highest epoch of the log and of the last view; a master
     /// that holds a lease adds [`crate::Master::serving`].
+    #[must_use]
     pub fn claim(&self, incarnation: u64, known: MasterEpoch) -> Claim {
         Claim {
             volume: self.record.volume,

@@ -163,6 +163,7 @@ pub struct Replica {
 impl Replica {
     /// With the log and the epochs that were found on the disk. `confirmed` is what was stored as
     /// acknowledged, for reads only.
+    #[must_use]
     pub fn new(
         options: ReplicaOptions,
         mut epochs: Epochs,
@@ -228,21 +229,25 @@ impl Replica {
     }
 
     /// Whom and which epoch it follows.
+    #[must_use]
     pub fn following(&self) -> Option<(BrokerId, MasterEpoch)> {
         self.following
     }
 
     /// Epoch and end of the log, for heartbeats and elections.
+    #[must_use]
     pub fn position(&self) -> (Option<EpochStart>, CommitLogOffset) {
         (self.epochs.last(), self.end)
     }
 
     /// The epochs of its log.
+    #[must_use]
     pub fn epochs(&self) -> &Epochs {
         &self.epochs
     }
 
     /// Up to where clients may read.
+    #[must_use]
     pub fn confirmed(&self) -> CommitLogOffset {
         self.confirmed
     }
@@ -251,6 +256,7 @@ impl Replica {
     /// linked. From then on its log contains all that any process ever acknowledged under its id, and a
     /// replica that lost bytes may be elected again. A Java master's confirm offset may be nothing at first,
     /// or fall when this replica returns with less: there, all counts that the master had.
+    #[must_use]
     pub fn holds_everything(&self) -> bool {
         self.caught_up
     }
@@ -271,12 +277,14 @@ impl Replica {
     }
 
     /// Bytes of the master's log that are acknowledged and not here yet, as far as it said.
+    #[must_use]
     pub fn behind(&self) -> u64 {
         let told = Some(self.told).filter(|told| told.get() != u64::MAX);
         told.map_or(0, |told| told.get().saturating_sub(self.end.get()))
     }
 
     /// Whether an action is under way that must be reported before the machine may be dropped.
+    #[must_use]
     pub fn is_busy(&self) -> bool {
         matches!(
             self.phase,
@@ -285,11 +293,13 @@ impl Replica {
     }
 
     /// Whether a master may read on from it: no action is under way.
+    #[must_use]
     pub fn is_streaming(&self) -> bool {
         matches!(self.phase, Phase::Streaming)
     }
 
     /// Whether its master answered over the present link, whatever action is under way.
+    #[must_use]
     pub fn hears_master(&self) -> bool {
         self.link.is_some() && self.phase != Phase::AwaitHandshake
     }
@@ -338,6 +348,7 @@ impl Replica {
     }
 
     /// Whether a new link may be made: none is there and nothing is under way.
+    #[must_use]
     pub fn wants_link(&self) -> bool {
         self.link.is_none() && self.phase == Phase::Unlinked && self.following.is_some()
     }
@@ -348,6 +359,7 @@ impl Replica {
     }
 
     /// Up to where this log is the master's, as far as their epochs can tell.
+    #[must_use]
     pub fn common_end(
         &self,
         master_epochs: &Epochs,

@@ -93,6 +93,7 @@ pub struct Candidate {
 
 impl Master {
     /// Every replica with its lag.
+    #[must_use]
     pub fn read_candidates(&self, now: Moment, options: &RoutingOptions) -> Vec<Candidate> {
         let candidates = self.followers.iter().map(|(id, follower)| {
             let acked = follower.acked.unwrap_or_default();
@@ -113,6 +114,7 @@ impl Master {
     }
 
     /// Whom a reader should ask next.
+    #[must_use]
     pub fn suggest(&self, now: Moment, options: &RoutingOptions, reader: Reader<'_>) -> Choice {
         let master = |reason| Choice {
             broker: MASTER_ID,
@@ -145,6 +147,7 @@ impl Master {
 
     /// As [`Self::suggest`], but a reader stays in its zone if a member there can serve it. The consumer
     /// group's own choice of a broker takes precedence.
+    #[must_use]
     pub fn suggest_nearby(
         &self,
         now: Moment,
@@ -190,6 +193,7 @@ impl Master {
 impl Replica {
     /// Whether this replica keeps a reader whose next message is at `next` (`None`), or names the master.
     /// `end` is the end of what it shows; `counts`: it is in the set, or a learner.
+    #[must_use]
     pub fn suggest(
         &self,
         options: &RoutingOptions,
@@ -210,6 +214,7 @@ impl Replica {
 }
 
 /// Whether a replica that answers a reader suggests itself again (`None`), or the master.
+#[must_use]
 pub fn suggest_at_replica(
     slow_bytes: u64,
     end: CommitLogOffset,

@@ -89,11 +89,13 @@ impl SetChange {
 
 impl Master {
     /// The present set.
+    #[must_use]
     pub fn set(&self) -> &BTreeSet<BrokerId> {
         &self.change.current
     }
 
     /// Its epoch.
+    #[must_use]
     pub fn set_epoch(&self) -> SyncStateSetEpoch {
         self.change.epoch
     }

@@ -33,6 +33,7 @@ pub enum Shortage {
 impl Shortage {
     /// What a master does whose successor must hold the log at `needed`. `replicas` are those in sync, with
     /// `None` for one that does not answer.
+    #[must_use]
     pub fn of_master(needed: CommitLogOffset, replicas: &[Option<PeerLog>]) -> Self {
         let fits = |peer: &PeerLog| peer.log.contains(&needed) && peer.room >= MARGIN;
         if replicas.iter().flatten().any(fits) {
@@ -46,6 +47,7 @@ impl Shortage {
 
     /// What any other member does. One that is handing over keeps its fault until the election is over, or it
     /// could win.
+    #[must_use]
     pub fn of_replica(has_master: bool, hands_over: bool) -> Self {
         match (has_master, hands_over) {
             (true, _) => Self::Delete,

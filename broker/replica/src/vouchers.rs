@@ -17,6 +17,7 @@ impl Master {
     /// Whether to ask the replicas for a lease: less than half of a controller's lease of `lease_millis`
     /// is left. A master that gave way for a switchover waits for the controllers, which may have elected
     /// another on its word.
+    #[must_use]
     pub fn needs_vouchers(&self, now: Moment, lease_millis: u64) -> bool {
         let first = self.change.began.plus_millis(lease_millis);
         let until = self.lease.until().unwrap_or(first);
@@ -59,6 +60,7 @@ impl Master {
     }
 
     /// What controllers without state need to adopt this master; nothing unless its replicas vouch for it.
+    #[must_use]
     pub fn serving(&self, now: Moment) -> Option<Serving> {
         let vouched = self.vouched_until().is_some_and(|until| now < until);
         (vouched && !self.is_deposed() && self.lease.is_armed(now)).then(|| Serving {
@@ -76,6 +78,7 @@ impl Master {
 
     /// Up to where every later master must hold the log. Where messages are acknowledged without replicas,
     /// that is only what the whole set holds.
+    #[must_use]
     pub fn confirmed_mark(&self) -> LogMark {
         let mut offset = self.acknowledged();
         if self.elected_rule == AckRule::Async {

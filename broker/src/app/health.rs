@@ -30,6 +30,7 @@ impl Probe {
     }
 
     /// Why the store takes no more writes until the process is restarted, if it does not.
+    #[must_use]
     pub fn store_failure(&self) -> Option<String> {
         self.features.shared.store.poison()
     }
@@ -45,6 +46,7 @@ impl Probe {
     }
 
     /// The metrics page.
+    #[must_use]
     pub fn metrics_text(&self) -> String {
         crate::admin::metrics::render(&self.features)
     }

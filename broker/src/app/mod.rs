@@ -167,11 +167,13 @@ impl Broker {
     }
 
     /// Where it can be reached.
+    #[must_use]
     pub fn endpoints(&self) -> &Endpoints {
         &self.endpoints
     }
 
     /// Address that is listened on.
+    #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.endpoints.listening
     }
@@ -188,6 +190,7 @@ impl Broker {
     }
 
     /// A handle for health pages that outlives this call.
+    #[must_use]
     pub fn probe(&self) -> Probe {
         Probe {
             features: Arc::clone(&self.features),
@@ -205,6 +208,7 @@ impl Broker {
     }
 
     /// The metrics page.
+    #[must_use]
     pub fn metrics_text(&self) -> String {
         crate::admin::metrics::render(&self.features)
     }

@@ -11,11 +11,13 @@ use super::{RestoreMode, Settings};
 
 impl Settings {
     /// Whether the log is archived.
+    #[must_use]
     pub fn has_archive(&self) -> bool {
         !self.archive_url.trim().is_empty()
     }
 
     /// How to reach the archive, if there is one.
+    #[must_use]
     pub fn archive_bucket(&self) -> Option<BucketSettings> {
         self.has_archive().then(|| BucketSettings {
             url: self.archive_url.clone(),
@@ -37,6 +39,7 @@ impl Settings {
     }
 
     /// The folder of this broker's group in the archive.
+    #[must_use]
     pub fn archive_place(&self) -> Place {
         Place {
             cluster: self.broker_cluster_name.clone(),
@@ -46,6 +49,7 @@ impl Settings {
     }
 
     /// How often the log is uploaded, and how long it stays.
+    #[must_use]
     pub fn archive_policy(&self) -> Policy {
         Policy {
             interval_millis: self.archive_interval_millis.get(),
@@ -55,6 +59,7 @@ impl Settings {
     }
 
     /// How to reach the archive to restore from, if there is one.
+    #[must_use]
     pub fn restore_bucket(&self) -> Option<BucketSettings> {
         (!self.restore_url.trim().is_empty()).then(|| BucketSettings {
             url: self.restore_url.clone(),

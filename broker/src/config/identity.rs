@@ -52,6 +52,7 @@ impl Identity {
     }
 
     /// `host:port` as in routes.
+    #[must_use]
     pub(crate) fn advertised(&self) -> String {
         match &self.host {
             Some(host) => format!("{host}:{}", self.address.port()),
@@ -73,6 +74,7 @@ pub(crate) fn is_host_name(text: &str) -> bool {
 
 /// The address of the interface that leads out of this computer, else loopback. Nothing is sent: a
 /// UDP socket that is "connected" only looks up the route.
+#[must_use]
 pub(crate) fn local_ip() -> IpAddr {
     let towards = |any: IpAddr, remote: IpAddr| {
         let socket = UdpSocket::bind((any, 0)).ok()?;

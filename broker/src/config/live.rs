@@ -51,6 +51,7 @@ struct Current {
 
 impl LiveSettings {
     /// Starts with `settings`.
+    #[must_use]
     pub fn new(settings: Settings) -> Self {
         let settings = Arc::new(settings);
         Self {
@@ -62,11 +63,13 @@ impl LiveSettings {
     }
 
     /// A snapshot; do not hold it across waits.
+    #[must_use]
     pub fn get(&self) -> Arc<Settings> {
         Arc::clone(&self.current.read().settings)
     }
 
     /// Which change the settings are of.
+    #[must_use]
     pub fn version(&self) -> DataVersion {
         self.current.read().version
     }

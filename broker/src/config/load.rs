@@ -96,6 +96,7 @@ fn reset_id_of_master(reader: &mut Reader<Settings>) {
 }
 
 /// The Markdown reference of the broker's keys.
+#[must_use]
 pub fn reference() -> String {
     TABLE.reference(&Settings::default())
 }

@@ -4,6 +4,7 @@ use super::{Settings, parse_addresses};
 
 impl Settings {
     /// Whether `migrateNamesrvAddr` names NameServers.
+    #[must_use]
     pub fn has_old_cluster(&self) -> bool {
         !self.old_name_servers().is_empty()
     }

@@ -96,6 +96,7 @@ macro_rules! settings {
             ];
 
             /// All keys with their values as text.
+            #[must_use]
             pub fn entries(&self) -> Vec<(&'static str, String)> {
                 TABLE.entries(self)
             }

@@ -60,17 +60,20 @@ impl DelayTable {
     }
 
     /// Level 18 at most, and never beyond the last one configured.
+    #[must_use]
     pub(crate) fn clamp(&self, level: i32) -> i32 {
         level.min(self.levels.len() as i32)
     }
 
     /// Delay of a level, in milliseconds.
+    #[must_use]
     pub(crate) fn delay(&self, level: i32) -> i64 {
         let index = usize::try_from(self.clamp(level) - 1).unwrap_or(0);
         self.levels.get(index).copied().unwrap_or(1000)
     }
 
     /// The table as code 45 and the file have it.
+    #[must_use]
     pub(crate) fn snapshot(&self) -> DelayOffsets {
         let offsets = self.offsets.lock();
         DelayOffsets {
@@ -80,6 +83,7 @@ impl DelayTable {
     }
 
     /// The table, if it moved since the last time that replicas were told.
+    #[must_use]
     pub(crate) fn take_news(&self) -> Option<DelayOffsets> {
         let moved = std::mem::take(&mut self.offsets.lock().news);
         moved.then(|| self.snapshot())

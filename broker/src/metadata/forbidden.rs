@@ -19,11 +19,13 @@ pub(crate) type Bits = BTreeMap<String, BTreeMap<String, i32>>;
 
 impl ConfigTable<SubscriptionGroupConfig> {
     /// The whole table.
+    #[must_use]
     pub(crate) fn forbidden(&self) -> Bits {
         self.with_extra(Bits::clone)
     }
 
     /// Whether a group may not read a topic.
+    #[must_use]
     pub(crate) fn is_unreadable(&self, group: &str, topic: &str) -> bool {
         self.with_extra(|bits| {
             let found = bits.get(group).and_then(|topics| topics.get(topic));

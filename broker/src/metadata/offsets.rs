@@ -142,6 +142,7 @@ impl OffsetTable {
     }
 
     /// What a group committed; a pending reset counts as its place.
+    #[must_use]
     pub(crate) fn committed(&self, topic: &str, group: &str, queue: i32) -> Option<i64> {
         self.reset_pending(topic, group, queue).1
     }
@@ -169,6 +170,7 @@ impl OffsetTable {
     }
 
     /// Where a group last pulled.
+    #[must_use]
     pub(crate) fn pulled(&self, topic: &str, group: &str, queue: i32) -> Option<i64> {
         self.lock().find(topic, group, queue)?.pulled
     }
@@ -224,11 +226,13 @@ impl OffsetTable {
     }
 
     /// Takes the pending reset of a queue; from then on it is the committed offset.
+    #[must_use]
     pub(crate) fn take_reset(&self, topic: &str, group: &str, queue: i32) -> Option<i64> {
         self.place_for_pop(topic, group, queue).0
     }
 
     /// For a pop: the pending reset, which is taken, and what is committed now.
+    #[must_use]
     pub(crate) fn place_for_pop(
         &self,
         topic: &str,
@@ -261,6 +265,7 @@ impl OffsetTable {
     }
 
     /// Whether a reset is pending, and the group's place.
+    #[must_use]
     pub(crate) fn reset_pending(
         &self,
         topic: &str,
@@ -276,6 +281,7 @@ impl OffsetTable {
     }
 
     /// All committed offsets of a group in a topic.
+    #[must_use]
     pub(crate) fn of_group(&self, topic: &str, group: &str) -> BTreeMap<i32, i64> {
         let light = self.light.get(topic, group).map(|it| (0, it.offset));
         let state = self.lock();
@@ -289,6 +295,7 @@ impl OffsetTable {
     }
 
     /// Topics in which a group has progress.
+    #[must_use]
     pub(crate) fn topics_of(&self, group: &str) -> Vec<String> {
         let state = self.lock();
         let mut topics: Vec<String> = state
@@ -302,6 +309,7 @@ impl OffsetTable {
     }
 
     /// Topics in which any group has progress, sorted.
+    #[must_use]
     pub(crate) fn topics(&self) -> Vec<Box<str>> {
         let mut topics: Vec<_> = self.lock().topics.keys().cloned().collect();
         topics.sort();
@@ -309,6 +317,7 @@ impl OffsetTable {
     }
 
     /// How far each group has come in a topic, by queue, sorted by group.
+    #[must_use]
     pub(crate) fn progress_in(&self, topic: &str) -> Vec<(Box<str>, QueuesProgress)> {
         let state = self.lock();
         let groups = state.topics.get(topic).into_iter().flatten();
@@ -328,6 +337,7 @@ impl OffsetTable {
     }
 
     /// Groups with progress in a topic.
+    #[must_use]
     pub(crate) fn groups_of(&self, topic: &str) -> Vec<String> {
         let light: Vec<_> = self.light.groups_in(topic).map(String::from).collect();
         let state = self.lock();
@@ -437,6 +447,7 @@ impl OffsetTable {
     }
 
     /// The time in the file on the disk; 0 without a file.
+    #[must_use]
     pub(crate) fn written_at(&self) -> i64 {
         self.lock().written_at
     }
@@ -509,6 +520,7 @@ impl OffsetTable {
     }
 
     /// The furthest offset of any group in each queue that is `wanted`.
+    #[must_use]
     pub(crate) fn furthest(&self, wanted: impl Fn(&str, u32) -> bool) -> Vec<(Box<str>, u32, i64)> {
         let state = self.lock();
         let mut found = Vec::new();

@@ -50,6 +50,7 @@ impl RequestModes {
     }
 
     /// The mode set for a topic and group.
+    #[must_use]
     pub(crate) fn get(&self, topic: &str, group: &str) -> Option<SetMessageRequestMode> {
         let table = self.table.lock();
         let groups = table.message_request_mode_map.get(topic)?;
@@ -105,6 +106,7 @@ impl RequestModes {
     }
 
     /// How many modes are set.
+    #[must_use]
     pub(crate) fn len(&self) -> usize {
         let table = self.table.lock();
         let topics = table.message_request_mode_map.values();
@@ -112,6 +114,7 @@ impl RequestModes {
     }
 
     /// The whole table.
+    #[must_use]
     pub(crate) fn all(&self) -> MessageRequestModes {
         self.table.lock().clone()
     }

@@ -15,6 +15,7 @@ const SCHEDULE_QUEUES: i32 = 18;
 const REVIVE_QUEUES: i32 = 8;
 
 /// All system topics of a broker with these settings.
+#[must_use]
 pub(crate) fn system_topics(settings: &Settings) -> Vec<TopicConfig> {
     let cluster = &settings.broker_cluster_name;
     let broker = &settings.broker_name;

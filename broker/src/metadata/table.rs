@@ -391,11 +391,13 @@ impl<K: Kind> ConfigTable<K> {
     }
 
     /// The settings of `name`.
+    #[must_use]
     pub(crate) fn get(&self, name: &str) -> Option<Arc<K::Value>> {
         self.state.read().map.get(name).cloned()
     }
 
     /// Whether `name` is known.
+    #[must_use]
     pub(crate) fn contains(&self, name: &str) -> bool {
         self.state.read().map.contains_key(name)
     }
@@ -406,16 +408,19 @@ impl<K: Kind> ConfigTable<K> {
     }
 
     /// Number of names.
+    #[must_use]
     pub(crate) fn len(&self) -> usize {
         self.state.read().map.len()
     }
 
     /// The version in force.
+    #[must_use]
     pub(crate) fn version(&self) -> DataVersion {
         self.state.read().version
     }
 
     /// All settings sorted by name, with the version they belong to.
+    #[must_use]
     pub(crate) fn snapshot(&self) -> (DataVersion, Vec<Arc<K::Value>>) {
         let state = self.state.read();
         let mut values: Vec<_> = state.map.values().cloned().collect();

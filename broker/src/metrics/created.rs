@@ -18,6 +18,7 @@ pub(crate) struct CreateTimes {
 
 impl CreateTimes {
     /// Nothing yet.
+    #[must_use]
     pub(crate) fn new() -> Self {
         let pair = || [Histogram::new(&BOUNDS), Histogram::new(&BOUNDS)];
         Self {

@@ -103,6 +103,7 @@ pub(crate) struct RpcLatency {
 
 impl RpcLatency {
     /// Nothing yet.
+    #[must_use]
     pub(crate) fn new() -> Self {
         let row = || std::array::from_fn(|_| OnceLock::new());
         Self {

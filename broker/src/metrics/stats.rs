@@ -96,6 +96,7 @@ impl Counter {
     }
 
     /// All since the start.
+    #[must_use]
     pub(crate) fn total(&self) -> u64 {
         self.value.load(Ordering::Relaxed)
     }
@@ -132,6 +133,7 @@ impl Counter {
     }
 
     /// The rate over the last `samples` whole intervals and the current one, which may have just begun.
+    #[must_use]
     pub(crate) fn per_second(&self, now: Timestamp, samples: usize) -> f64 {
         let windows = self.windows.lock();
         let from = windows.short.iter().rev().nth(samples);
@@ -234,6 +236,7 @@ pub(crate) struct Stats {
 
 impl Stats {
     /// Counters of a broker; those of the whole broker have its cluster's name for a key, as in Java.
+    #[must_use]
     pub(crate) fn new(cluster: &str) -> Self {
         let families: Vec<Family> = NAMES.iter().map(|_| Family::default()).collect();
         let whole = |stat: Stat| find_or_make(&families[stat as usize], cluster);
@@ -283,6 +286,7 @@ impl Stats {
     }
 
     /// The counter of a key, made when needed.
+    #[must_use]
     pub(crate) fn counter(&self, stat: Stat, key: &str) -> Arc<Counter> {
         find_or_make(self.family(stat), key)
     }
@@ -292,6 +296,7 @@ impl Stats {
     }
 
     /// What a topic takes in. Who stores many messages keeps it for them all.
+    #[must_use]
     pub(crate) fn topic(&self, topic: &str) -> Arc<TopicTraffic> {
         let found = self.topics.read().get(topic).map(Arc::clone);
         found.unwrap_or_else(|| {
@@ -345,6 +350,7 @@ impl Stats {
     }
 
     /// Every topic that took something in, sorted, for the metrics page.
+    #[must_use]
     pub(crate) fn traffic(&self) -> Vec<Arc<TopicTraffic>> {
         let mut list: Vec<_> = self.topics.read().values().map(Arc::clone).collect();
         list.sort_by(|one, other| one.topic().cmp(other.topic()));
@@ -361,6 +367,7 @@ impl Stats {
     }
 
     /// The windows of one counter by Java's name; `None`: nothing of that name and key.
+    #[must_use]
     pub(crate) fn view(&self, now: Timestamp, name: &str, key: &str) -> Option<BrokerStatsData> {
         let index = NAMES.iter().position(|known| *known == name)?;
         let map = self.families.get(index)?.read();
@@ -375,6 +382,7 @@ impl Stats {
     }
 
     /// Every counter of a family, for the metrics page.
+    #[must_use]
     pub(crate) fn list(&self, stat: Stat) -> Vec<(Box<str>, u64)> {
         let map = self.family(stat).read();
         map.iter()

@@ -42,6 +42,7 @@ pub(crate) struct Holds<W> {
 
 impl<W> Holds<W> {
     /// Takes at most `max` waiters.
+    #[must_use]
     pub(crate) fn new(max: usize) -> Self {
         Self {
             next_id: 0,
@@ -166,6 +167,7 @@ impl<W> Holds<W> {
     }
 
     /// Number of waiters.
+    #[must_use]
     pub(crate) fn len(&self) -> usize {
         self.waiters.len()
     }

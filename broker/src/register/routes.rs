@@ -45,6 +45,7 @@ pub(crate) struct Routes {
 
 impl Routes {
     /// Nothing known yet; `client` reaches the NameServers.
+    #[must_use]
     pub(crate) fn new(client: Client) -> Self {
         Self {
             client,

@@ -41,6 +41,7 @@ pub(crate) struct Server {
 
 impl Server {
     /// A service for one port.
+    #[must_use]
     pub(crate) fn new(features: Arc<Features>, fast: bool) -> Self {
         Self {
             features,

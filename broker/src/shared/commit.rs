@@ -104,11 +104,13 @@ impl Parked {
 
     /// Takes the groups that are durable. One that stands behind a later offset waits for the next
     /// flush, which that offset brings.
+    #[must_use]
     pub(crate) fn take_durable(&self, upto: CommitLogOffset) -> Vec<ParkedGroup> {
         self.take_while(|group| group.end <= upto)
     }
 
     /// Takes the groups whose time is up.
+    #[must_use]
     pub(crate) fn take_expired(&self, now: Timestamp) -> Vec<ParkedGroup> {
         self.take_while(|group| group.deadline <= now)
     }
@@ -122,11 +124,13 @@ impl Parked {
     }
 
     /// Takes everything.
+    #[must_use]
     pub(crate) fn drain(&self) -> Vec<ParkedGroup> {
         self.take_while(|_| true)
     }
 
     /// Number of replies that wait.
+    #[must_use]
     pub(crate) fn len(&self) -> usize {
         self.waiting.lock().replies
     }

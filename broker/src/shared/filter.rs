@@ -108,6 +108,7 @@ impl Filter {
     }
 
     /// Second check, by the text: two tags may have one hash.
+    #[must_use]
     fn admits_tag(&self, tag: Option<&str>) -> bool {
         match self {
             Self::All | Self::Sql(_) => true,

@@ -34,6 +34,7 @@ impl Pulse {
     }
 
     /// How long it is silent, if that is too long.
+    #[must_use]
     pub(crate) fn silence(&self, now: Instant) -> Option<Duration> {
         let last = Duration::from_millis(self.last_millis.load(Ordering::Relaxed));
         let silent = now

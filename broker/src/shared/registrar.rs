@@ -76,6 +76,7 @@ pub(crate) struct Registrar {
 impl Registrar {
     /// The handle, and what the loop reads. `known` is the number of NameServers configured: until
     /// a majority of them has been reached, the broker is not registered.
+    #[must_use]
     pub(crate) fn new(known: usize) -> (Self, mpsc::Receiver<Ask>) {
         let (asks, receiver) = mpsc::channel(ASKS_MAX);
         let handle = Self {
@@ -91,6 +92,7 @@ impl Registrar {
     }
 
     /// A client whose connections tell the loop when they end.
+    #[must_use]
     pub(crate) fn client(&self, security: rmq_net::ClientSecurity) -> Client {
         watched_client(self.asks.clone(), security)
     }
@@ -129,12 +131,14 @@ impl Registrar {
 
     /// Whether a majority of the NameServers has this broker; with none configured there is none
     /// to ask.
+    #[must_use]
     pub(crate) fn is_registered(&self) -> bool {
         let known = self.known.load(Ordering::Acquire);
         known == 0 || self.reached.load(Ordering::Acquire) * 2 > known
     }
 
     /// NameServers that have this broker, and how many there are.
+    #[must_use]
     pub(crate) fn reach(&self) -> (usize, usize) {
         (
             self.reached.load(Ordering::Acquire),

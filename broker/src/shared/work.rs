@@ -75,6 +75,7 @@ impl Budget {
 
 impl Workers {
     /// Uses the blocking threads of `handle`, in a process that may use `memory_bytes`.
+    #[must_use]
     pub(crate) fn new(handle: Handle, memory_bytes: u64) -> Self {
         let budget = || Budget {
             bytes_max: (memory_bytes / 4).min(HELD_BYTES_MAX as u64) as usize,
@@ -126,11 +127,13 @@ impl Workers {
     }
 
     /// The runtime, for handlers that wait for a peer.
+    #[must_use]
     pub(crate) fn handle(&self) -> &Handle {
         &self.handle
     }
 
     /// Jobs that wait or run.
+    #[must_use]
     pub(crate) fn queued(&self) -> usize {
         self.jobs.queued.load(Ordering::Acquire)
     }

@@ -157,6 +157,7 @@ pub enum AppendError {
 
 impl AppendError {
     /// Whose fault it is.
+    #[must_use]
     pub const fn class(&self) -> ErrorClass {
         match self {
             Self::Topic(_)
@@ -178,6 +179,7 @@ impl AppendError {
     }
 
     /// Whether the same message may be taken later.
+    #[must_use]
     pub const fn is_retryable(&self) -> bool {
         matches!(self.class(), ErrorClass::Transient)
     }

@@ -119,6 +119,7 @@ impl StoreOptions {
     }
 
     /// Java's defaults for a folder and address.
+    #[must_use]
     pub fn new(root: impl Into<PathBuf>, store_host: SocketAddr) -> Self {
         Self {
             root: root.into(),

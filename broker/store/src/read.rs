@@ -93,6 +93,7 @@ pub enum ReadStatus {
 
 impl ReadStatus {
     /// Java's name, which stands in remarks.
+    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Found => "FOUND",
@@ -134,6 +135,7 @@ pub struct ReadOutcome {
 
 impl ReadOutcome {
     /// One without messages.
+    #[must_use]
     pub fn empty(status: ReadStatus, next: i64, min: i64, max: i64) -> Self {
         Self {
             status,

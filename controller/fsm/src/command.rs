@@ -242,6 +242,7 @@ pub enum AckPolicy {
 
 impl AckPolicy {
     /// From the number of members that acknowledge, as the wire has it: −1 is the whole set.
+    #[must_use]
     pub fn from_acks(acks: i32) -> Self {
         match acks {
             ..=-1 => Self::AllInSync,
@@ -252,6 +253,7 @@ impl AckPolicy {
 
     /// How many members of a set of `members` must be heard so that one of them holds every
     /// acknowledged message.
+    #[must_use]
     pub fn electors_needed(self, members: usize) -> usize {
         match self {
             Self::Async | Self::AllInSync => 1,

@@ -101,11 +101,13 @@ impl Settings {
 }
 
 /// The settings in force in `state`.
+#[must_use]
 pub fn settings_of(state: &State) -> Settings {
     settings(&state.config)
 }
 
 /// Every key with the value in force, for the answer to 1010.
+#[must_use]
 pub fn config_in_force(state: &State) -> BTreeMap<String, String> {
     let keys = KEYS.iter().map(|(key, _, default)| {
         let stored = state.config.get(*key).cloned();

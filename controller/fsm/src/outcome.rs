@@ -49,6 +49,7 @@ pub enum Outcome {
 
 impl Outcome {
     /// The response code of the Java protocol.
+    #[must_use]
     pub fn code(&self) -> i32 {
         match self {
             Self::IdApplied { .. }
@@ -66,6 +67,7 @@ impl Outcome {
     }
 
     /// Why nothing was changed.
+    #[must_use]
     pub fn refusal(&self) -> Option<&Refusal> {
         match self {
             Self::Refused(refusal) => Some(refusal),
@@ -129,6 +131,7 @@ pub enum Refusal {
 
 impl Refusal {
     /// The response code of the Java protocol.
+    #[must_use]
     pub fn code(&self) -> i32 {
         match self {
             Self::NotRegistered => 2010,

@@ -20,6 +20,7 @@ pub struct Snapshot<'a> {
 
 impl<'a> Snapshot<'a> {
     /// Of `state`.
+    #[must_use]
     pub fn of(state: &'a State) -> Self {
         Self {
             version: if state.fencing { SNAPSHOT_VERSION } else { 1 },

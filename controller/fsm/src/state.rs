@@ -168,11 +168,13 @@ pub struct GroupView {
 
 impl State {
     /// Whether the state is in format 2, in which members fence an epoch before its successor is elected.
+    #[must_use]
     pub fn is_fencing(&self) -> bool {
         self.fencing
     }
 
     /// A group by name.
+    #[must_use]
     pub fn group(&self, name: &BrokerName) -> Option<&BrokerGroup> {
         self.groups.get(name)
     }
@@ -183,6 +185,7 @@ impl State {
     }
 
     /// The id that a new broker of the group should apply for (request 1012).
+    #[must_use]
     pub fn next_broker_id(&self, name: &BrokerName) -> BrokerId {
         let group = self.groups.get(name).map(|group| group.next_id);
         group
@@ -191,12 +194,14 @@ impl State {
     }
 
     /// Master and set of a group (request 1004); none for a group that is not known (code 2008).
+    #[must_use]
     pub fn view(&self, name: &BrokerName) -> Option<GroupView> {
         let group = self.groups.get(name)?;
         Some(group.view(name))
     }
 
     /// The stored configuration (request 1010).
+    #[must_use]
     pub fn config(&self) -> &BTreeMap<String, String> {
         &self.config
     }
@@ -231,46 +236,55 @@ impl BrokerGroup {
     }
 
     /// Its cluster.
+    #[must_use]
     pub fn cluster(&self) -> &ClusterName {
         &self.cluster
     }
 
     /// Every registered broker.
+    #[must_use]
     pub fn replicas(&self) -> &BTreeMap<BrokerId, Replica> {
         &self.replicas
     }
 
     /// The master's id.
+    #[must_use]
     pub fn master(&self) -> Option<BrokerId> {
         self.master
     }
 
     /// The epoch of the master.
+    #[must_use]
     pub fn epoch(&self) -> MasterEpoch {
         self.epoch
     }
 
     /// The SyncStateSet.
+    #[must_use]
     pub fn set(&self) -> &BTreeSet<BrokerId> {
         &self.set
     }
 
     /// The epoch of the SyncStateSet.
+    #[must_use]
     pub fn set_epoch(&self) -> SyncStateSetEpoch {
         self.set_epoch
     }
 
     /// How the present epoch acknowledges.
+    #[must_use]
     pub fn ack(&self) -> AckPolicy {
         self.ack
     }
 
     /// Among whom earlier epochs' messages are, while the present master still brings its set up.
+    #[must_use]
     pub fn unsettled(&self) -> Option<&Electorate> {
         self.unsettled.as_ref()
     }
 
     /// What is known of its log.
+    #[must_use]
     pub fn log(&self) -> &GroupLog {
         &self.log
     }

@@ -89,6 +89,7 @@ impl From<Refused> for MemberError {
 
 impl Node {
     /// Every controller as this one knows them; those of the configuration before there is a group.
+    #[must_use]
     pub fn members(&self) -> BTreeMap<NodeId, Member> {
         let configured = &self.options().peers;
         let known = self.known();

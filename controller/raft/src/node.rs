@@ -72,6 +72,7 @@ pub struct NodeOptions {
 impl NodeOptions {
     /// With times for one network: a leader that dies is replaced within 1.5 s, before the lease of
     /// a master (3 s) is over.
+    #[must_use]
     pub fn new(group: String, id: NodeId, peers: BTreeMap<NodeId, String>, dir: PathBuf) -> Self {
         Self {
             group,
@@ -162,6 +163,7 @@ pub struct Leadership {
 
 impl Leadership {
     /// The number of its election, for people.
+    #[must_use]
     pub const fn election(self) -> u64 {
         self.term >> 8
     }
@@ -513,26 +515,31 @@ impl Node {
     }
 
     /// Whether this controller leads, as it believes.
+    #[must_use]
     pub fn leadership(&self) -> Option<Leadership> {
         *self.leadership.borrow()
     }
 
     /// Tells of every change of [`Node::leadership`].
+    #[must_use]
     pub fn leaderships(&self) -> watch::Receiver<Option<Leadership>> {
         self.leadership.subscribe()
     }
 
     /// Who leads, as far as this controller knows.
+    #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         *self.leader.borrow()
     }
 
     /// Whether it votes: false after the loss of its disk, until it has caught up.
+    #[must_use]
     pub fn votes(&self) -> bool {
         self.votes.load(Ordering::Acquire)
     }
 
     /// How it runs.
+    #[must_use]
     pub fn options(&self) -> &NodeOptions {
         &self.options
     }
@@ -558,6 +565,7 @@ impl Node {
     }
 
     /// Index of the last applied entry, and of the first one that is still in the log.
+    #[must_use]
     pub fn log_range(&self) -> (u64, u64) {
         let Some(raft) = self.raft.get() else {
             return (0, 0);

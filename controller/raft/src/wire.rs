@@ -37,6 +37,7 @@ pub const RAFT_STANDING: i32 = 10_914;
 pub(crate) const SNAPSHOT_PART_BYTES: u64 = 512 * 1024;
 
 /// Whether a request is one of ours.
+#[must_use]
 pub const fn is_raft_code(code: i32) -> bool {
     matches!(code, RAFT_CAMPAIGN..=RAFT_STANDING)
 }

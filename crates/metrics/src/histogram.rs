@@ -53,6 +53,7 @@ impl<const N: usize> Histogram<N> {
     }
 
     /// What is in it now.
+    #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         let mut count = 0;
         let counts = self.bounds.iter().zip(&self.buckets);

@@ -136,6 +136,7 @@ impl Admission {
     }
 
     /// The log of denials, for its counters.
+    #[must_use]
     pub fn audit(&self) -> &AuditLog {
         &self.audit
     }

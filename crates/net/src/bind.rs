@@ -20,6 +20,7 @@ pub fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
 
 /// Undoes the spelling of a dual-stack socket: `::ffff:10.0.0.7` becomes `10.0.0.7`, and the wildcard
 /// `0.0.0.0`. Stored messages and address checks need an IPv4 peer as IPv4.
+#[must_use]
 pub fn canonical(mut addr: SocketAddr) -> SocketAddr {
     if addr.ip().is_unspecified() {
         addr.set_ip(Ipv4Addr::UNSPECIFIED.into());

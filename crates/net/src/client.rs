@@ -129,6 +129,7 @@ pub struct Client {
 
 impl Client {
     /// A client without connections.
+    #[must_use]
     pub fn new(options: ClientOptions) -> Self {
         let limits = Limits {
             frame_bytes_max: options.frame_bytes_max,
@@ -156,6 +157,7 @@ impl Client {
     }
 
     /// A client with the default options and this security.
+    #[must_use]
     pub fn secured(security: ClientSecurity) -> Self {
         Self::new(ClientOptions {
             security,
@@ -164,6 +166,7 @@ impl Client {
     }
 
     /// The TLS and credentials that it uses.
+    #[must_use]
     pub fn security(&self) -> &ClientSecurity {
         &self.shared.security
     }

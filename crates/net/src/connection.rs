@@ -104,21 +104,25 @@ impl Connection {
     }
 
     /// Whether it uses TLS.
+    #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.protection.is_encrypted
     }
 
     /// Whether a server of this cluster opened it, and proved that with its certificate.
+    #[must_use]
     pub fn is_peer(&self) -> bool {
         self.protection.is_peer
     }
 
     /// Its number.
+    #[must_use]
     pub fn id(&self) -> ConnectionId {
         self.id
     }
 
     /// The other end, or the client for which it speaks.
+    #[must_use]
     pub fn peer_addr(&self) -> SocketAddr {
         self.client.get().copied().unwrap_or(self.peer)
     }
@@ -129,16 +133,19 @@ impl Connection {
     }
 
     /// Whether the peer forwards a client's requests.
+    #[must_use]
     pub fn stands_for_client(&self) -> bool {
         self.client.get().is_some()
     }
 
     /// This end.
+    #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.local
     }
 
     /// How headers of this side are written.
+    #[must_use]
     pub fn serializer(&self) -> Serializer {
         self.serializer
     }
@@ -170,6 +177,7 @@ impl Connection {
     }
 
     /// Whether a large frame may be sent now: asked before making one that cannot be taken back.
+    #[must_use]
     pub fn has_room(&self) -> bool {
         self.outbound.has_room()
     }
@@ -284,12 +292,14 @@ impl Connection {
     }
 
     /// True while commands can be sent.
+    #[must_use]
     pub fn is_open(&self) -> bool {
         self.outbound.phase() < Phase::Draining
     }
 
     /// True once the peer's end of the stream came: its process closed the connection or ended. What
     /// this side closed, what timed out and what was reset on the way says nothing of the peer.
+    #[must_use]
     pub fn ended_by_peer(&self) -> bool {
         self.ended_by_peer.load(Ordering::Acquire)
     }

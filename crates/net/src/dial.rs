@@ -31,6 +31,7 @@ pub struct AddressMap(BTreeMap<String, SocketAddr>);
 
 impl AddressMap {
     /// Reads lines of the form `HOST:PORT IP:PORT`. As in a hosts file, other lines map nothing.
+    #[must_use]
     pub fn parse(text: &str) -> Self {
         let entries = text.lines().filter_map(|line| {
             let (advertised, direct) = line.split_once(' ')?;
@@ -40,6 +41,7 @@ impl AddressMap {
     }
 
     /// The address to use for `advertised`, if it is mapped.
+    #[must_use]
     pub fn get(&self, advertised: &str) -> Option<SocketAddr> {
         self.0.get(advertised).copied()
     }

@@ -109,6 +109,7 @@ pub enum CallError {
 impl CallError {
     /// True when the request certainly never reached the peer, so that it may be sent elsewhere
     /// without doing its work twice.
+    #[must_use]
     pub fn is_unsent(&self) -> bool {
         match self {
             Self::Connect { .. }

@@ -81,11 +81,13 @@ impl IoThreads {
     }
 
     /// Number of threads.
+    #[must_use]
     pub fn count(&self) -> usize {
         self.seats.len()
     }
 
     /// The runtime of each thread, for work that must take turns with its connections.
+    #[must_use]
     pub fn handles(&self) -> Vec<Handle> {
         self.seats.iter().map(|seat| seat.handle.clone()).collect()
     }

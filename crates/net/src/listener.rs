@@ -66,6 +66,7 @@ pub struct ListenOptions {
 
 impl ListenOptions {
     /// Java's defaults for `addr`.
+    #[must_use]
     pub fn new(addr: SocketAddr) -> Self {
         Self {
             addr,
@@ -160,11 +161,13 @@ impl Listener {
     }
 
     /// The address taken.
+    #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.addr
     }
 
     /// Counts.
+    #[must_use]
     pub fn stats(&self) -> ListenerStats {
         let counters = &self.endpoint.counters;
         ListenerStats {
@@ -221,6 +224,7 @@ impl ReservedPort {
     }
 
     /// The address taken.
+    #[must_use]
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }

@@ -21,6 +21,7 @@ pub struct Request<'a> {
 
 impl Request<'_> {
     /// False for a one-way request: nothing may be sent for it, not even an error.
+    #[must_use]
     pub fn wants_reply(&self) -> bool {
         !self.header.is_oneway()
     }
@@ -107,6 +108,7 @@ impl Outbox {
     }
 
     /// True once the replies of this group are so large that they should leave first.
+    #[must_use]
     pub fn is_full(&self) -> bool {
         self.bytes.len() >= GROUP_REPLY_BYTES
     }

@@ -34,11 +34,13 @@ pub const CLIENT_MAX_EVENTS: &str = "lite.sub.client.max.event.cnt";
 pub const WILDCARD: &str = "lite.sub.wildcard";
 
 /// Whether a topic with these attributes is a parent of lite topics.
+#[must_use]
 pub fn is_parent(attributes: &BTreeMap<String, String>) -> bool {
     (attributes.get("message.type")).is_some_and(|kind| kind == MESSAGE_TYPE)
 }
 
 /// The [`EXPIRATION`] among a topic's attributes; `None` if its lite topics never expire.
+#[must_use]
 pub fn expiration_minutes(attributes: &BTreeMap<String, String>) -> Option<u32> {
     let minutes = attributes.get(EXPIRATION)?.parse().ok();
     minutes.filter(|minutes| *minutes > 0)
@@ -64,6 +66,7 @@ pub struct Binding<'a> {
 
 impl<'a> Binding<'a> {
     /// Reads a group's attributes; `None` if it is no lite group.
+    #[must_use]
     pub fn of(attributes: &'a BTreeMap<String, String>) -> Option<Self> {
         let get = |key: &str| attributes.get(key).map(String::as_str);
         let is_on = |key| get(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));

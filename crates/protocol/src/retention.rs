@@ -37,16 +37,19 @@ impl Retention {
     const MILLIS_MAX: i64 = 36_500 * 24 * HOUR_MILLIS;
 
     /// The nearest valid value; `None` unless `millis` is positive.
+    #[must_use]
     pub fn from_millis(millis: i64) -> Option<Self> {
         (millis > 0).then(|| Self(millis.clamp(Self::MILLIS_MIN, Self::MILLIS_MAX)))
     }
 
     /// A topic's own, from its attributes.
+    #[must_use]
     pub fn of(attributes: &BTreeMap<String, String>) -> Option<Self> {
         attributes.get(ATTRIBUTE)?.parse().ok()
     }
 
     /// Whether a text may be stored in [`ATTRIBUTE`], where members of earlier releases have to read it too.
+    #[must_use]
     pub fn is_attribute(text: &str) -> bool {
         text.len() <= TEXT_BYTES_MAX
             && units::compact(text, &UNITS.map(|(name, _)| name)).is_some()
@@ -54,18 +57,21 @@ impl Retention {
     }
 
     /// What [`JAVA_ATTRIBUTE`] says, if that is positive.
+    #[must_use]
     pub fn reserved(attributes: &BTreeMap<String, String>) -> Option<Self> {
         let hours: i64 = attributes.get(JAVA_ATTRIBUTE)?.parse().ok()?;
         Self::from_millis(hours.saturating_mul(HOUR_MILLIS))
     }
 
     /// Its length.
+    #[must_use]
     pub const fn millis(self) -> i64 {
         self.0
     }
 
     /// Messages that were stored before this time have expired at `now`. It moves in steps of a hundredth of the
     /// retention, between a second and a minute, so that the members of a group arrive at the same start offsets.
+    #[must_use]
     pub fn cutoff(self, now: i64) -> i64 {
         let exact = now.saturating_sub(self.0);
         exact.saturating_sub(exact.rem_euclid((self.0 / 100).clamp(1000, 60_000)))

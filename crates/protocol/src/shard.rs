@@ -9,12 +9,14 @@ use rmq_types::{java_hash, limits::QUEUES_MAX};
 use crate::body::{PERM_WRITE, TopicRouteData};
 
 /// The position of the key's queue among `queues` writable ones; `None` if there are none.
+#[must_use]
 pub fn index(key: &str, queues: u32) -> Option<u32> {
     let queues = i32::try_from(queues).ok().filter(|count| *count > 0)?;
     Some(consistent_hash(i64::from(java_hash(key)), queues).unsigned_abs())
 }
 
 /// The broker group and queue id that take the key's messages; `None` if the topic has no writable queue.
+#[must_use]
 pub fn home<'a>(route: &'a TopicRouteData, key: &str) -> Option<(&'a str, i32)> {
     let exists = |name: &str| route.broker_datas.iter().any(|it| it.broker_name == name);
     let mut writable: Vec<_> = (route.queue_datas.iter())

@@ -31,22 +31,26 @@ pub struct Slot(pub i64);
 
 impl Slot {
     /// The slot of a message that must not be delivered before `time`.
+    #[must_use]
     pub const fn ending_at(time: i64) -> Self {
         let slot = Self(time.saturating_sub(1));
         if slot.is_javas() { Self(time) } else { slot }
     }
 
     /// The slot that a recall handle names.
+    #[must_use]
     pub const fn of_handle_time(time: i64) -> Self {
         Self(time.saturating_sub(1))
     }
 
     /// How a recall handle names this slot.
+    #[must_use]
     pub const fn handle_time(self) -> i64 {
         self.0.saturating_add(1)
     }
 
     /// When its messages are delivered.
+    #[must_use]
     pub const fn due(self) -> i64 {
         self.0
             .saturating_add(if self.is_javas() { JAVA_SLOT_MILLIS } else { 1 })
@@ -77,6 +81,7 @@ pub struct InvalidRecallHandle;
 
 impl<S: fmt::Display> RecallHandle<S> {
     /// The text that producers get.
+    #[must_use]
     pub fn encode(&self) -> String {
         let Self {
             topic,
@@ -129,6 +134,7 @@ pub struct TimerCheckpoint {
 
 impl TimerCheckpoint {
     /// The 56 bytes. The position in Java's timer log is 0, so that Java checks all of that log.
+    #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let DataVersion {
             counter,
@@ -149,6 +155,7 @@ impl TimerCheckpoint {
     }
 
     /// `None` if the bytes end before the master's queue offset.
+    #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let word = |index: usize| Some(i64::from_be_bytes(*bytes.get(index * 8..)?.first_chunk()?));
         Some(Self {

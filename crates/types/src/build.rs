@@ -16,11 +16,13 @@ pub fn set_commit(commit: &'static str) {
 }
 
 /// The hash of the commit, if the build named it. `-dirty` follows if the sources had uncommitted changes.
+#[must_use]
 pub fn commit() -> Option<&'static str> {
     COMMIT.get().copied()
 }
 
 /// A version for people to read: `1.2.3`, or `1.2.3 (0123abcd)` with the beginning of the commit's hash.
+#[must_use]
 pub fn describe(version: &str, commit: Option<&str>) -> String {
     let Some(commit) = commit else {
         return version.to_owned();

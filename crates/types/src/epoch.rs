@@ -18,11 +18,13 @@ macro_rules! epoch {
 
         impl $name {
             /// Wraps a raw number, as it stands on the wire.
+            #[must_use]
             pub const fn new(raw: i32) -> Self {
                 Self(raw)
             }
 
             /// The raw number.
+            #[must_use]
             pub const fn get(self) -> i32 {
                 self.0
             }
@@ -60,16 +62,19 @@ pub struct Moment(u64);
 
 impl Moment {
     /// From milliseconds since the start of the clock.
+    #[must_use]
     pub const fn from_millis(millis: u64) -> Self {
         Self(millis)
     }
 
     /// Milliseconds since the start of the clock.
+    #[must_use]
     pub const fn millis(self) -> u64 {
         self.0
     }
 
     /// Milliseconds from `earlier` to `self`; 0 when `earlier` is later.
+    #[must_use]
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }

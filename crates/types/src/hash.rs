@@ -3,12 +3,14 @@
 /// `String.hashCode()` of Java: `h = 31·h + unit` over the UTF-16 units, wrapping in 32 bits.
 ///
 /// Used for the tags code of a consume queue entry and for the key index.
+#[must_use]
 pub fn java_hash(text: &str) -> i32 {
     java_hash_behind(0, text.as_bytes())
 }
 
 /// [`java_hash`] of a text that ends with `text` and whose beginning has the hash `before`. What is no UTF-8
 /// counts as replacement characters.
+#[must_use]
 pub fn java_hash_behind(before: i32, text: &[u8]) -> i32 {
     let step = |hash: i32, unit: i32| hash.wrapping_mul(31).wrapping_add(unit);
     if !text.is_ascii() {
@@ -35,6 +37,7 @@ fn hash_of_eight(bytes: [u8; 8]) -> i32 {
 }
 
 /// Clears the sign bit, as `UtilAll.crc32` does with the CRC-32 of a message body.
+#[must_use]
 pub fn crc32_masked(crc: u32) -> i32 {
     (crc & 0x7FFF_FFFF) as i32
 }

@@ -10,11 +10,13 @@ macro_rules! number {
 
         impl $name {
             /// Wraps a raw number.
+            #[must_use]
             pub const fn new(raw: $raw) -> Self {
                 Self(raw)
             }
 
             /// The raw number.
+            #[must_use]
             pub const fn get(self) -> $raw {
                 self.0
             }

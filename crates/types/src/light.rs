@@ -38,6 +38,7 @@ pub enum LightNameError {
 }
 
 /// Whether a topic or group carries the prefix of light queues.
+#[must_use]
 #[inline]
 pub fn is_light(name: &str) -> bool {
     name.starts_with(LMQ_PREFIX)
@@ -77,16 +78,19 @@ fn check_length(name: &str, max: usize) -> Result<(), LightNameError> {
 }
 
 /// The light queue of a lite topic.
+#[must_use]
 pub fn lite_queue(parent: &str, lite: &str) -> String {
     [LMQ_PREFIX, "$", parent, "$", lite].concat()
 }
 
 /// What the light queues of all lite topics of `parent` begin with.
+#[must_use]
 pub fn lite_prefix(parent: &str) -> String {
     lite_queue(parent, "")
 }
 
 /// The parent and the lite topic that a light queue stands for; `None` for any other name.
+#[must_use]
 pub fn split(name: &str) -> Option<(&str, &str)> {
     let rest = name.strip_prefix(LMQ_PREFIX)?.strip_prefix('$')?;
     let (parent, lite) = rest.split_once('$')?;
@@ -95,6 +99,7 @@ pub fn split(name: &str) -> Option<(&str, &str)> {
 
 /// Whether a record of `topic` enters the light queues that it names. Retries, dead letters and messages that
 /// wait for a time or a commit carry the names along and do not.
+#[must_use]
 pub fn dispatches(topic: &str) -> bool {
     let prefixes = [
         system::RETRY_PREFIX,

@@ -39,6 +39,7 @@ impl fmt::Display for HistoryId {
 
 /// Whether two logs are known to be of different histories. A log without a history id is compared by
 /// its epochs alone.
+#[must_use]
 pub fn histories_differ(a: Option<HistoryId>, b: Option<HistoryId>) -> bool {
     a.zip(b).is_some_and(|(a, b)| a != b)
 }
@@ -78,6 +79,7 @@ pub struct Discard {
 
 impl Discard {
     /// Whether a log whose newest epoch is `last` may lose confirmed bytes.
+    #[must_use]
     pub fn covers(self, last: MasterEpoch) -> bool {
         last < self.before || self.void == Some(last)
     }

@@ -34,6 +34,7 @@ pub enum NameError {
 }
 
 /// Whether a byte may stand in a topic or group name (`TopicValidator`): letters, digits, `%|_-`.
+#[must_use]
 pub const fn is_name_byte(byte: u8) -> bool {
     matches!(byte, b'%' | b'|' | b'_' | b'-' | b'0'..=b'9' | b'A'..=b'Z' | b'a'..=b'z')
 }
@@ -75,6 +76,7 @@ macro_rules! name {
             }
 
             /// The text.
+            #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
             }

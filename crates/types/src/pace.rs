@@ -14,6 +14,7 @@ pub struct Backoff {
 
 impl Backoff {
     /// Nothing has failed yet. Pauses are whole milliseconds.
+    #[must_use]
     pub const fn new(first: Duration, longest: Duration) -> Self {
         Self {
             first,
@@ -23,6 +24,7 @@ impl Backoff {
     }
 
     /// The pause for a failure that follows so many `earlier` ones.
+    #[must_use]
     pub fn after(&self, earlier: u32) -> Duration {
         let pauses = ExponentialBuilder::new().with_min_delay(self.first);
         let pauses = pauses.with_max_delay(self.longest).with_max_times(32);
@@ -33,6 +35,7 @@ impl Backoff {
     }
 
     /// The pause that the next failure will bring.
+    #[must_use]
     pub fn pause(&self) -> Duration {
         self.after(self.failures)
     }
@@ -51,17 +54,20 @@ pub struct Pacer(Option<(Instant, u64)>);
 
 impl Pacer {
     /// The last step `began` then, and handled `amount` bytes or messages.
+    #[must_use]
     pub const fn after(began: Instant, amount: u64) -> Self {
         Self(Some((began, amount)))
     }
 
     /// The time that `amount` takes at a rate.
+    #[must_use]
     pub fn time_for(amount: u64, per_second: u64) -> Duration {
         let nanos = (u128::from(amount) * 1_000_000_000).checked_div(per_second.into());
         Duration::from_nanos(u64::try_from(nanos.unwrap_or(0)).unwrap_or(u64::MAX))
     }
 
     /// How long the next step must wait. The rate is an argument so that a new setting applies at once.
+    #[must_use]
     pub fn wait(&self, per_second: u64, now: Instant) -> Duration {
         self.0.map_or(Duration::ZERO, |(began, amount)| {
             (began + Self::time_for(amount, per_second)).saturating_duration_since(now)

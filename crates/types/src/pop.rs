@@ -38,6 +38,7 @@ pub enum PopTopic {
 
 impl PopTopic {
     /// The sign in handles and offset texts.
+    #[must_use]
     pub const fn sign(self) -> &'static str {
         match self {
             Self::Normal => "0",
@@ -47,6 +48,7 @@ impl PopTopic {
     }
 
     /// The kind that a sign stands for.
+    #[must_use]
     pub fn from_sign(sign: &str) -> Option<Self> {
         match sign {
             "0" => Some(Self::Normal),
@@ -57,6 +59,7 @@ impl PopTopic {
     }
 
     /// The kind of a stored topic.
+    #[must_use]
     pub fn of(topic: &str) -> Self {
         match topic.strip_prefix(RETRY_PREFIX) {
             None => Self::Normal,
@@ -66,6 +69,7 @@ impl PopTopic {
     }
 
     /// The stored topic of this kind for a group's pop of `topic`.
+    #[must_use]
     pub fn stored_topic(self, topic: &str, group: &str) -> String {
         match self {
             Self::Normal => topic.to_owned(),
@@ -75,6 +79,7 @@ impl PopTopic {
     }
 
     /// Whether it is a retry topic.
+    #[must_use]
     pub const fn is_retry(self) -> bool {
         !matches!(self, Self::Normal)
     }
@@ -98,6 +103,7 @@ fn escaped(topic: &str) -> Cow<'_, str> {
 }
 
 /// The light queue that is spelled so in the name of its retry topic. Any other name is returned as it is.
+#[must_use]
 pub fn unescaped(topic: &str) -> Cow<'_, str> {
     let decode = || {
         let mut parts = topic.split(ESCAPE);
@@ -115,6 +121,7 @@ pub fn unescaped(topic: &str) -> Cow<'_, str> {
 
 /// The topic that a group popped, given the stored topic; a topic that is no retry topic of the
 /// group is returned as it is.
+#[must_use]
 pub fn popped_topic<'t>(stored: &'t str, group: &str) -> &'t str {
     stored
         .strip_prefix(RETRY_PREFIX)
@@ -125,6 +132,7 @@ pub fn popped_topic<'t>(stored: &'t str, group: &str) -> &'t str {
 }
 
 /// The revive topic of a cluster.
+#[must_use]
 pub fn revive_topic(cluster: &str) -> String {
     format!("{REVIVE_TOPIC_PREFIX}{cluster}")
 }

@@ -82,32 +82,38 @@ const FIXED_GROUPS: [&str; 14] = [
 ];
 
 /// Whether a topic is one of the fixed system topics or carries the system prefix.
+#[must_use]
 pub fn is_system_topic(topic: &str) -> bool {
     topic.starts_with(SYSTEM_TOPIC_PREFIX) || FIXED_TOPICS.contains(&topic)
 }
 
 /// Whether clients may never send to a topic, whatever its permission.
+#[must_use]
 pub fn is_send_denied(topic: &str) -> bool {
     NO_SEND_TOPICS.contains(&topic)
 }
 
 /// Whether a group is reserved.
+#[must_use]
 pub fn is_system_group(group: &str) -> bool {
     group.starts_with(SYSTEM_GROUP_PREFIX) || FIXED_GROUPS.contains(&group)
 }
 
 /// The retry topic of a group.
+#[must_use]
 pub fn retry_topic(group: &str) -> String {
     format!("{RETRY_PREFIX}{group}")
 }
 
 /// The dead-letter topic of a group.
+#[must_use]
 pub fn dlq_topic(group: &str) -> String {
     format!("{DLQ_PREFIX}{group}")
 }
 
 /// A topic or group as it is named in a namespace: `namespace%name`, behind `%RETRY%` or `%DLQ%`.
 /// `None`: system names and names that already carry the namespace stay.
+#[must_use]
 pub fn in_namespace(namespace: &str, name: &str) -> Option<String> {
     let (prefix, rest) = [RETRY_PREFIX, DLQ_PREFIX]
         .into_iter()

@@ -8,16 +8,19 @@ pub struct Timestamp(i64);
 
 impl Timestamp {
     /// From milliseconds since the epoch.
+    #[must_use]
     pub const fn from_millis(millis: i64) -> Self {
         Self(millis)
     }
 
     /// Milliseconds since the epoch.
+    #[must_use]
     pub const fn millis(self) -> i64 {
         self.0
     }
 
     /// Milliseconds from `earlier` to `self`; negative when the clock stepped back.
+    #[must_use]
     pub const fn since(self, earlier: Self) -> i64 {
         self.0.saturating_sub(earlier.0)
     }

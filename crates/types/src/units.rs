@@ -72,6 +72,7 @@ fn terms(text: &str) -> Option<Vec<Term<'_>>> {
 
 /// The terms of a text in the narrow spelling of manifests and attributes, which Kubernetes and earlier releases
 /// read too: no blanks, up to three decimals, and only these units.
+#[must_use]
 pub fn compact<'a>(text: &'a str, units: &[&str]) -> Option<Vec<Term<'a>>> {
     let is_plain = text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'.');
     let fits =
@@ -85,6 +86,7 @@ fn unsigned(text: &str) -> &str {
 }
 
 /// Reads `90s`, `1h30m`, `1.5d`, `1 h 2 min`, `PT1H30M` or `01:30:00`.
+#[must_use]
 pub fn duration(text: &str) -> Option<Duration> {
     let text = unsigned(text);
     let text = if let Some(iso) = text.to_ascii_lowercase().strip_prefix("pt") {
@@ -106,11 +108,13 @@ pub fn duration(text: &str) -> Option<Duration> {
 }
 
 /// A [`duration`] in whole milliseconds.
+#[must_use]
 pub fn millis(text: &str) -> Option<i64> {
     duration(text)?.as_millis().try_into().ok()
 }
 
 /// Reads a size or a count: `500`, `1,000`, `10k`, `10MB`, `10Mi` or `1.5 GiB`. Only units with an `i` are binary.
+#[must_use]
 pub fn size(text: &str) -> Option<u64> {
     let text = unsigned(text);
     let is_grouped =
@@ -138,6 +142,7 @@ pub fn size(text: &str) -> Option<u64> {
 }
 
 /// A [`size`] that may end in `/s`.
+#[must_use]
 pub fn rate(text: &str) -> Option<u64> {
     size(text.trim_end().strip_suffix("/s").unwrap_or(text))
 }

@@ -147,16 +147,19 @@ pub type InFlightMessage = (u32, bool);
 
 impl<W: Waiters> Group<W> {
     /// The number of batches in flight.
+    #[must_use]
     pub fn batch_count(&self) -> usize {
         self.holds.by_time.len()
     }
 
     /// Whether a batch of this lite topic is in flight.
+    #[must_use]
     pub fn is_in_flight(&self, topic: &str) -> bool {
         self.topics.get(topic).is_some_and(super::Topic::is_held)
     }
 
     /// The state of a message in a batch in flight. The group's offset decides that of any other.
+    #[must_use]
     pub fn state_of(&self, now: Now, topic: &str, offset: u64) -> Option<MessageState> {
         let batch = self.topics.get(topic)?.batch.as_deref()?;
         let index = usize::try_from(offset.checked_sub(batch.start)?).ok()?;
@@ -169,6 +172,7 @@ impl<W: Waiters> Group<W> {
     }
 
     /// The number of messages in flight.
+    #[must_use]
     pub fn messages_in_flight(&self) -> usize {
         self.held().map(|(_, batch, _)| batch.given).sum()
     }

@@ -255,6 +255,7 @@ impl<W: Waiters> Group<W> {
     }
 
     /// When [`Self::tick`] has something to do.
+    #[must_use]
     pub fn next_due(&self) -> Option<Moment> {
         self.holds.first().map(|(until, _)| until)
     }

@@ -127,6 +127,7 @@ pub struct Group<W> {
 
 impl<W: Waiters> Group<W> {
     /// A group without clients.
+    #[must_use]
     pub fn new(is_wildcard: bool) -> Self {
         Self {
             topics: FxHashMap::default(),
@@ -139,21 +140,25 @@ impl<W: Waiters> Group<W> {
     }
 
     /// Whether its clients share all lite topics of the parent.
+    #[must_use]
     pub fn is_wildcard(&self) -> bool {
         self.common.is_some()
     }
 
     /// The number of pairs of a client and a lite topic.
+    #[must_use]
     pub fn subscriptions(&self) -> usize {
         self.subscriptions
     }
 
     /// The number of clients.
+    #[must_use]
     pub fn client_count(&self) -> usize {
         self.clients.len()
     }
 
     /// The number of lite topics that take memory.
+    #[must_use]
     pub fn topic_count(&self) -> usize {
         self.topics.len()
     }

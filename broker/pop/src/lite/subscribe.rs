@@ -214,6 +214,7 @@ impl<W: Waiters> Group<W> {
     }
 
     /// A client, with at most `max` of its lite topics.
+    #[must_use]
     pub fn client(&self, id: &str, max: usize) -> Option<ClientView> {
         let client = self.clients.get(id)?;
         Some(ClientView {

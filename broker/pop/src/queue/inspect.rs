@@ -20,6 +20,7 @@ pub enum MessageState {
 
 impl Queue {
     /// The state of the message at an offset.
+    #[must_use]
     pub fn state_of(&self, offset: QueueOffset) -> MessageState {
         if let Some(message) = self.unacked_in_order().find(|one| one.offset == offset) {
             return MessageState::InFlight {
@@ -44,6 +45,7 @@ impl Queue {
     }
 
     /// The first offset that is not finished. The committed offset may be past it.
+    #[must_use]
     pub fn oldest_unfinished(&self) -> QueueOffset {
         let candidates = [
             self.buffer.first_claimed(),

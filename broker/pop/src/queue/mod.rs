@@ -85,6 +85,7 @@ pub struct QueueFigures {
 impl Queue {
     /// A queue that nothing is known of; [`Queue::recovered`] gives it its offset, or the first
     /// pop takes it from its bounds.
+    #[must_use]
     pub fn new(options: Options) -> Self {
         Self {
             options,
@@ -93,6 +94,7 @@ impl Queue {
     }
 
     /// When [`Queue::tick`] has something to do next, as far as is known now.
+    #[must_use]
     pub fn wake_at(&self) -> Option<Moment> {
         let timer = self.buffer.next_timer().map(Moment::from_millis);
         let order = self.order.as_ref().and_then(OrderBatch::wake_at);
@@ -100,6 +102,7 @@ impl Queue {
     }
 
     /// The figures.
+    #[must_use]
     pub fn figures(&self) -> QueueFigures {
         let order = self.order.as_ref().map_or(0, OrderBatch::open_count);
         QueueFigures {
@@ -117,27 +120,32 @@ impl Queue {
     }
 
     /// The group's offset; `None` before the first pop of a queue that nothing is known of.
+    #[must_use]
     pub fn committed(&self) -> Option<QueueOffset> {
         self.position.map(|_| QueueOffset::new(self.committed))
     }
 
     /// The next offset to give out.
+    #[must_use]
     pub fn next(&self) -> QueueOffset {
         QueueOffset::new(self.position())
     }
 
     /// Whether the mark is of an ordered pop: of its batch, or of one that a crash left unknown.
+    #[must_use]
     pub fn is_ordered(&self) -> bool {
         self.order.is_some() || self.has_former_mark()
     }
 
     /// Whether forgetting this state loses nothing but the position: nothing is in flight.
+    #[must_use]
     pub fn is_idle(&self) -> bool {
         let figures = self.figures();
         figures.in_flight == 0 && figures.buffered == 0 && figures.again == 0 && self.lock.is_none()
     }
 
     /// Where a peek reads: the next offset to give out, without any change of state.
+    #[must_use]
     pub fn peek_from(&self, bounds: &Bounds) -> QueueOffset {
         let open = self.order.as_ref().and_then(OrderBatch::first_open);
         let known = open

@@ -475,11 +475,13 @@ impl Queue {
     }
 
     /// Whether the batch in flight was popped under this attempt id.
+    #[must_use]
     pub fn has_attempt(&self, attempt: &str) -> bool {
         (self.order.as_ref()).is_some_and(|batch| batch.attempt.as_deref() == Some(attempt))
     }
 
     /// The batch in flight, to be kept in the group's file.
+    #[must_use]
     pub fn order_state(&self) -> Option<OrderState> {
         let batch = self.order.as_ref()?;
         let message = |one: &Member| OrderMessage {

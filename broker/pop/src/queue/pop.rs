@@ -293,6 +293,7 @@ impl Queue {
     }
 
     /// Whether another pop is reading it.
+    #[must_use]
     pub fn is_locked(&self, now: Now) -> bool {
         self.lock
             .as_ref()
@@ -301,6 +302,7 @@ impl Queue {
 
     /// Whether a pop that begins now would read something; nothing changes. A filter may leave out
     /// what it reads.
+    #[must_use]
     pub fn is_ready(&self, now: Now, bounds: &Bounds, order: Option<OrderAsk<'_>>) -> bool {
         let known = self.position.or(bounds.stored.map(QueueOffset::get));
         let from = known.unwrap_or(0).max(bounds.min.get());

@@ -417,6 +417,7 @@ impl Queue {
     }
 
     /// What only memory holds now, in at most `most` blocks; see [`Unfinished`].
+    #[must_use]
     pub fn unfinished(&self, most: usize) -> Unfinished {
         let open = self.order.as_ref().and_then(super::OrderBatch::first_open);
         let until = self.position().min(open.unwrap_or(u64::MAX));
@@ -437,6 +438,7 @@ impl Queue {
     }
 
     /// The mark to keep now; `None` when every message in flight has its record.
+    #[must_use]
     pub fn mark(&self) -> Option<InFlightMark> {
         if self.buffer.unsaved() == 0 && self.order.is_none() {
             return self.mark.former;

@@ -253,6 +253,7 @@ impl Options {
     }
 
     /// The configuration in force, as YAML that [`Options::read`] accepts.
+    #[must_use]
     pub fn show(&self) -> String {
         let mut text = String::new();
         for (key, value) in Draft::entries(self) {
@@ -269,6 +270,7 @@ impl Options {
     }
 
     /// The Markdown reference of the proxy's keys.
+    #[must_use]
     pub fn reference() -> String {
         TABLE.reference(&Draft::new(Self::default()))
     }

@@ -37,6 +37,7 @@ const PROCESSORS: [&str; 10] = [
 ];
 
 /// Renders all metrics in Prometheus' text form.
+#[must_use]
 pub(crate) fn render(features: &Features) -> String {
     let identity = &features.shared.identity;
     let settings = features.shared.settings.get();

@@ -80,6 +80,7 @@ pub(crate) enum Found {
 
 impl Found {
     /// The subscription, whatever the reason why there is none.
+    #[must_use]
     pub(crate) fn into_option(self) -> Option<SubscriptionData> {
         match self {
             Self::Yes(subscription) => Some(subscription),
@@ -99,6 +100,7 @@ pub(crate) struct GroupChange {
 
 impl GroupChange {
     /// Whether members must hear of it.
+    #[must_use]
     pub(crate) fn any(self) -> bool {
         self.members || self.subscriptions
     }
@@ -287,6 +289,7 @@ impl<C: Clone> Consumers<C> {
     }
 
     /// The subscription of a group to a topic.
+    #[must_use]
     pub(crate) fn subscription(&self, group: &str, topic: &str) -> Found {
         let Some(group) = self.groups.get(group) else {
             return Found::NoGroup;
@@ -298,6 +301,7 @@ impl<C: Clone> Consumers<C> {
     }
 
     /// Whether the group's subscriptions are those of a client with this fingerprint.
+    #[must_use]
     pub(crate) fn has_subscriptions(&self, group: &str, fingerprint: i32) -> bool {
         self.groups.get(group).is_some_and(|group| {
             !group.subscriptions.is_empty() && group.fingerprint == fingerprint
@@ -305,11 +309,13 @@ impl<C: Clone> Consumers<C> {
     }
 
     /// How the members of a group share.
+    #[must_use]
     pub(crate) fn model(&self, group: &str) -> Option<MessageModel> {
         self.groups.get(group).map(|group| group.model)
     }
 
     /// Client ids of a group's members, each once, sorted.
+    #[must_use]
     pub(crate) fn client_ids(&self, group: &str) -> Vec<String> {
         let mut ids: Vec<String> = self
             .groups
@@ -357,6 +363,7 @@ impl<C: Clone> Consumers<C> {
     }
 
     /// The member with a client id.
+    #[must_use]
     pub(crate) fn member(&self, group: &str, client_id: &str) -> Option<Member<C>> {
         self.groups
             .get(group)?
@@ -367,6 +374,7 @@ impl<C: Clone> Consumers<C> {
     }
 
     /// A snapshot of one group.
+    #[must_use]
     pub(crate) fn view(&self, group: &str) -> Option<GroupView<C>> {
         let group = self.groups.get(group)?;
         Some(GroupView {
@@ -383,6 +391,7 @@ impl<C: Clone> Consumers<C> {
     }
 
     /// Groups that subscribe to a topic.
+    #[must_use]
     pub(crate) fn groups_of(&self, topic: &str) -> Vec<String> {
         self.groups
             .iter()
@@ -401,6 +410,7 @@ impl<C: Clone> Consumers<C> {
     }
 
     /// How many members of each kind there are.
+    #[must_use]
     pub(crate) fn kinds(&self) -> BTreeMap<MemberKind, usize> {
         let mut kinds = BTreeMap::new();
         for (name, group) in &self.groups {

@@ -140,6 +140,7 @@ impl QueueLocks {
     }
 
     /// Whether a group holds any live lock: then it consumes in order.
+    #[must_use]
     pub(crate) fn is_held(&self, now: Timestamp, group: &str) -> bool {
         let held = self.groups.get(group).into_iter().flat_map(HashMap::values);
         held.into_iter()

@@ -125,6 +125,7 @@ impl<C: Clone> Producers<C> {
     }
 
     /// The members of a group; `None`: nobody is online.
+    #[must_use]
     pub(crate) fn members(&self, group: &str) -> Option<Vec<Member<C>>> {
         self.groups
             .get(group)
@@ -132,6 +133,7 @@ impl<C: Clone> Producers<C> {
     }
 
     /// The producer with a client id, in whatever group, on its newest allowed connection: an older one may be dead.
+    #[must_use]
     pub(crate) fn by_client_id(
         &self,
         client_id: &str,
@@ -151,6 +153,7 @@ impl<C: Clone> Producers<C> {
     }
 
     /// How many producers of each language and version there are.
+    #[must_use]
     pub(crate) fn kinds(&self) -> BTreeMap<(&'static str, i32), usize> {
         let mut kinds = BTreeMap::new();
         for producer in self.groups.values().flat_map(BTreeMap::values) {

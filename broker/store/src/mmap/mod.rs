@@ -407,6 +407,7 @@ enum Source {
 
 impl RecordSlice {
     /// A record that the caller has read from elsewhere, and verified.
+    #[must_use]
     pub fn copied(bytes: bytes::Bytes) -> Self {
         Self {
             start: 0,
@@ -416,6 +417,7 @@ impl RecordSlice {
     }
 
     /// Whether it was made by [`Self::copied`].
+    #[must_use]
     pub fn is_copied(&self) -> bool {
         matches!(self.source, Source::Copied(_))
     }

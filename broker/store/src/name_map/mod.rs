@@ -59,6 +59,7 @@ fn hash_of(keys: &RandomState, name: &str) -> u64 {
 
 impl<V: Copy> NameMap<V> {
     /// An empty map. About a thousand names for each shard keep every pause short.
+    #[must_use]
     pub fn new(shards: usize) -> Self {
         let shard = |_| Mutex::new(Shard::with_capacity(0, 0));
         Self {

@@ -8,6 +8,7 @@ use std::{fs, path::Path};
 const HIERARCHIES: [(&str, &str); 2] = [("", "memory.max"), ("memory", "memory.limit_in_bytes")];
 
 /// Bytes of memory that this process's container or service may use; `u64::MAX` without a limit.
+#[must_use]
 pub fn container_memory() -> u64 {
     let memberships = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     least_limit(Path::new("/sys/fs/cgroup"), &memberships)

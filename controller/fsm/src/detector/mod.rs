@@ -237,6 +237,7 @@ impl Detector {
     /// A new leader's detector: every timer begins at `now`, or at most so much earlier, as far as the
     /// master was silent already, that an earlier leader's lease is over in time. `term` is the leader's;
     /// rounds of reports are numbered above those of earlier terms.
+    #[must_use]
     pub fn lead(
         settings: Settings,
         now: Moment,
@@ -307,6 +308,7 @@ impl Detector {
     /// Whether the sender of a heartbeat must register again: it is not the holder of its id, or it repeats a
     /// round that this leader has not reached. Such a round is from before the controllers went back in time
     /// and would make old reports look new; a registration resets it.
+    #[must_use]
     pub fn must_register(&self, state: &State, heartbeat: &Heartbeat) -> bool {
         let Some(ours) = heartbeat.ours.filter(|ours| ours.member.is_some()) else {
             return false;
@@ -415,6 +417,7 @@ impl Detector {
     /// For how many milliseconds another process that holds the registrant's id has been silent, if that
     /// process may be alive: the registration must then be refused. A registrant that learns that the holder
     /// spoke after its own first attempt runs on a copy of the holder's volume, and takes a new id.
+    #[must_use]
     pub fn holder_silence(
         &self,
         now: Moment,
@@ -436,6 +439,7 @@ impl Detector {
     }
 
     /// What each running member last reported, and whether an election may rely on it.
+    #[must_use]
     pub fn logs(
         &self,
         now: Moment,
@@ -447,6 +451,7 @@ impl Detector {
     }
 
     /// The running members whose logs begin later than another's, each with the number of bytes it lacks.
+    #[must_use]
     pub fn short_logs(
         &self,
         now: Moment,
@@ -460,6 +465,7 @@ impl Detector {
     }
 
     /// Why the group has no master; nothing if it has one.
+    #[must_use]
     pub fn waiting(&self, now: Moment, state: &State, name: &BrokerName) -> Option<Waiting> {
         let group = state.group(name).filter(|group| group.master().is_none())?;
         Some(

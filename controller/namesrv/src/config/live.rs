@@ -56,6 +56,7 @@ pub enum UpdateError {
 
 impl UpdateError {
     /// Whether asking at all was the fault, so that the answer is "no permission".
+    #[must_use]
     pub fn is_forbidden(&self) -> bool {
         matches!(self, Self::BlackListed { .. })
     }

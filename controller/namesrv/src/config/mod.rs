@@ -71,6 +71,7 @@ impl Default for LiveOptions {
 
 impl LiveOptions {
     /// The part of the settings that the route table follows.
+    #[must_use]
     pub fn policy(&self) -> Policy {
         Policy {
             support_acting_master: self.support_acting_master,
@@ -120,6 +121,7 @@ pub struct Parsed {
 
 impl NamesrvOptions {
     /// Java's defaults, with the KV file in `data_dir`.
+    #[must_use]
     pub fn new(data_dir: &Path) -> Self {
         Self {
             bind_address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
@@ -138,6 +140,7 @@ impl NamesrvOptions {
     }
 
     /// Where to listen.
+    #[must_use]
     pub fn listen_addr(&self) -> SocketAddr {
         SocketAddr::new(self.bind_address, self.listen_port)
     }
@@ -173,6 +176,7 @@ impl NamesrvOptions {
     }
 
     /// The Markdown reference of the NameServer's keys.
+    #[must_use]
     pub fn reference() -> String {
         TABLE.reference(&Self::new(Path::new("~/namesrv")))
     }
@@ -183,6 +187,7 @@ impl NamesrvOptions {
     }
 
     /// What is in force, as properties text with Java's keys. Holds no secret: there is none.
+    #[must_use]
     pub fn to_properties(&self) -> String {
         java_properties::write(TABLE.entries(self))
     }

@@ -54,6 +54,7 @@ impl KvConfig {
     }
 
     /// The table as it is now.
+    #[must_use]
     pub fn table(&self) -> Arc<KvTable> {
         Arc::clone(&self.table.read())
     }

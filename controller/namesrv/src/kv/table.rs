@@ -39,6 +39,7 @@ pub struct KvTable(KvConfigFile);
 
 impl KvTable {
     /// The value of a key.
+    #[must_use]
     pub fn get(&self, namespace: &str, key: &str) -> Option<&str> {
         self.0
             .config_table
@@ -48,6 +49,7 @@ impl KvTable {
     }
 
     /// All keys of a namespace.
+    #[must_use]
     pub fn namespace(&self, namespace: &str) -> Option<&BTreeMap<String, String>> {
         self.0.config_table.get(namespace)
     }

@@ -55,6 +55,7 @@ impl Answers {
 
 impl RouteTable {
     /// The kept answer for a topic, if there is one that holds.
+    #[must_use]
     pub fn prepared(&self, topic: &str, flavour: Flavour) -> Option<&[u8]> {
         let cached = self.topics.get(topic)?.answers.as_ref()?.of(flavour)?;
         (cached.epoch == self.epoch).then_some(&cached.body[..])
@@ -157,6 +158,7 @@ impl RouteTable {
     }
 
     /// All clusters and groups.
+    #[must_use]
     pub fn cluster_info(&self) -> ClusterInfo {
         let broker_addr_table = self
             .groups
@@ -178,6 +180,7 @@ impl RouteTable {
     }
 
     /// The kept answer about clusters, if there is one that holds.
+    #[must_use]
     pub fn prepared_clusters(&self) -> Option<Bytes> {
         let cached = self.cluster_answer.as_ref()?;
         (cached.epoch == self.epoch).then(|| cached.body.clone())

@@ -39,6 +39,7 @@ impl RouteTable {
     }
 
     /// The cluster and the members of a registered group.
+    #[must_use]
     pub fn roster_entry(&self, broker: &str) -> Option<RosterEntry> {
         let group = self.groups.get(broker)?;
         let members = group.members.iter();
@@ -51,6 +52,7 @@ impl RouteTable {
     }
 
     /// The `stored` groups, and those that are or were registered but could not be stored.
+    #[must_use]
     pub fn roster(
         &self,
         mut stored: BTreeMap<String, RosterEntry>,

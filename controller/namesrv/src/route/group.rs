@@ -32,6 +32,7 @@ pub struct Member {
 
 impl Member {
     /// Whether it has been silent for too long.
+    #[must_use]
     pub fn is_silent(&self, now: Timestamp) -> bool {
         now.since(self.heard_at) > self.silence_millis_max
     }

@@ -118,6 +118,7 @@ impl RouteTable {
     }
 
     /// The topic-table version a broker registered last (request 322).
+    #[must_use]
     pub fn data_version(&self, cluster: &str, broker: &str, addr: &str) -> Option<DataVersion> {
         self.groups
             .get(broker)

@@ -19,6 +19,7 @@ pub type ListenerAddresses = BTreeMap<String, HostPort>;
 
 impl RouteTable {
     /// Translates a route; `None` if no broker of it has an address for the listener.
+    #[must_use]
     pub fn route_for(&self, listener: &str, mut route: TopicRouteData) -> Option<TopicRouteData> {
         let groups = &mut route.broker_datas;
         groups.retain_mut(|group| self.translate(listener, group));
@@ -31,6 +32,7 @@ impl RouteTable {
     }
 
     /// All clusters and groups, with the addresses of a listener.
+    #[must_use]
     pub fn cluster_info_for(&self, listener: &str) -> ClusterInfo {
         let mut info = self.cluster_info();
         let groups = &mut info.broker_addr_table;
@@ -42,6 +44,7 @@ impl RouteTable {
     }
 
     /// The address that some broker has for a listener.
+    #[must_use]
     pub fn any_address_for(&self, listener: &str) -> Option<&str> {
         let mut members = self
             .groups

@@ -105,6 +105,7 @@ pub struct RouteTable {
 
 impl RouteTable {
     /// An empty table.
+    #[must_use]
     pub fn new(policy: Policy) -> Self {
         Self {
             policy,
@@ -124,26 +125,31 @@ impl RouteTable {
     }
 
     /// Brokers in the table, members of groups counted one by one.
+    #[must_use]
     pub fn broker_count(&self) -> usize {
         self.groups.values().map(|group| group.members.len()).sum()
     }
 
     /// Broker groups in the table.
+    #[must_use]
     pub fn group_count(&self) -> usize {
         self.groups.len()
     }
 
     /// Clusters in the table.
+    #[must_use]
     pub fn cluster_count(&self) -> usize {
         self.clusters.len()
     }
 
     /// Topics in the table.
+    #[must_use]
     pub fn topic_count(&self) -> usize {
         self.topics.len()
     }
 
     /// Whether any broker has the topic.
+    #[must_use]
     pub fn has_topic(&self, topic: &str) -> bool {
         self.topics.contains_key(topic)
     }

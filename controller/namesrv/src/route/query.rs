@@ -42,12 +42,14 @@ impl RouteTable {
     }
 
     /// The address of some broker.
+    #[must_use]
     pub fn any_address(&self) -> Option<&str> {
         let first = self.clusters.values().find_map(|brokers| brokers.first())?;
         self.groups.get(first)?.addresses().next()
     }
 
     /// The members of a group; none when nobody registered under the name.
+    #[must_use]
     pub fn members(&self, broker: &str) -> Vec<(u64, String)> {
         let group = self.groups.get(broker);
         let members = group.into_iter().flat_map(|group| &group.members);

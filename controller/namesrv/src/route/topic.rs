@@ -30,6 +30,7 @@ pub struct QueueSettings {
 
 impl QueueSettings {
     /// Whether the queue counts are ones a client can work with.
+    #[must_use]
     pub fn is_sane(&self) -> bool {
         let sane = |queues: i32| (0..=limits::QUEUES_MAX as i32).contains(&queues);
         sane(self.read_queues) && sane(self.write_queues)

@@ -100,37 +100,44 @@ impl NameServer {
     }
 
     /// The address it listens on.
+    #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.listener.local_addr()
     }
 
     /// Whether route queries are answered: the housekeeper is alive and a wait that was asked for
     /// is over.
+    #[must_use]
     pub fn is_ready(&self) -> bool {
         self.housekeeper.is_alive() && !self.core.waits_for_brokers(&self.core.read().options)
     }
 
     /// Whether the process does its work: registrations are taken up.
+    #[must_use]
     pub fn is_live(&self) -> bool {
         self.housekeeper.is_alive()
     }
 
     /// Figures of this moment.
+    #[must_use]
     pub fn metrics(&self) -> Metrics {
         self.core.metrics()
     }
 
     /// Figures of the port.
+    #[must_use]
     pub fn listener_stats(&self) -> ListenerStats {
         self.listener.stats()
     }
 
     /// Its admission point, which counts denials.
+    #[must_use]
     pub fn admission(&self) -> &Admission {
         &self.core.admission
     }
 
     /// The options in force.
+    #[must_use]
     pub fn options(&self) -> NamesrvOptions {
         self.core.read().options.clone()
     }

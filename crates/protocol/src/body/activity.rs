@@ -86,6 +86,7 @@ pub struct TopicBacklog {
 
 impl super::OffsetWrapper {
     /// Splits the lag into ready and in-flight messages. Those before `first` have expired.
+    #[must_use]
     pub fn ready_and_in_flight(&self, first: i64) -> (i64, i64) {
         let end = self.broker_offset.max(0);
         let committed = self.consumer_offset.max(first).clamp(0, end);

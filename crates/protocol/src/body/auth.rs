@@ -95,6 +95,7 @@ macro_rules! json_list {
     ($($name:ident),+) => {$(
         impl $name {
             /// The body of a list response.
+            #[must_use]
             pub fn list_to_json(list: &[Self]) -> Vec<u8> {
                 json::to_vec(list)
             }

@@ -38,6 +38,7 @@ pub enum DeliveryStage {
 
 impl DeliveryStage {
     /// The stage for a group that pulls.
+    #[must_use]
     pub fn from_offsets(offset: i64, committed: i64, pulled: i64) -> Self {
         if offset < committed {
             Self::Finished
@@ -107,6 +108,7 @@ pub struct Expression {
 
 impl Expression {
     /// The filter of a subscription in a heartbeat.
+    #[must_use]
     pub fn of(subscription: &super::SubscriptionData) -> Self {
         let (sql, text) = (
             subscription.expression_type == "SQL92",
@@ -131,6 +133,7 @@ impl Expression {
     }
 
     /// Whether every message passes.
+    #[must_use]
     pub fn selects_all(&self) -> bool {
         !self.sql && self.text == "*"
     }

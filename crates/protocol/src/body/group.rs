@@ -79,6 +79,7 @@ impl Default for SubscriptionGroupConfig {
 
 impl SubscriptionGroupConfig {
     /// A group of that name with Java's defaults.
+    #[must_use]
     pub fn named(group: impl Into<String>) -> Self {
         Self {
             group_name: group.into(),

@@ -82,6 +82,7 @@ pub enum HoldingKind {
 
 impl Holding {
     /// A known number of messages.
+    #[must_use]
     pub fn counted(kind: HoldingKind, topic: &str, group: Option<&str>, messages: u64) -> Self {
         Self {
             kind,
@@ -93,6 +94,7 @@ impl Holding {
     }
 
     /// Messages of any topic that cannot be counted.
+    #[must_use]
     pub fn unknown(kind: HoldingKind, problem: impl Into<String>) -> Self {
         Self {
             kind,

@@ -44,6 +44,7 @@ macro_rules! json_body {
     ($($name:ident $(: $entries_max:ident)?),+ $(,)?) => {$(
         impl $name {
             /// The body's bytes.
+            #[must_use]
             pub fn to_json(&self) -> Vec<u8> {
                 $crate::json::to_vec(self)
             }
@@ -62,6 +63,7 @@ macro_rules! json_file {
         $crate::body::json_body!($name);
         impl $name {
             /// The text of the file in the broker's `config` folder, with line breaks.
+            #[must_use]
             pub fn to_json_pretty(&self) -> Vec<u8> {
                 $crate::json::to_vec_pretty(self)
             }

@@ -55,6 +55,7 @@ pub struct ResetOffsetBody {
 
 impl ResetOffsetBody {
     /// The body's bytes, with object keys.
+    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         json::object([("offsetTable", json::object_map(&self.offset_table))])
     }
@@ -115,6 +116,7 @@ pub struct ConsumerStatusBody {
 
 impl ConsumerStatusBody {
     /// The body's bytes, with object keys.
+    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         let clients = self.consumer_table.iter();
         let clients = clients.map(|(client, table)| (client, json::object_map(table)));

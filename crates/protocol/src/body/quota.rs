@@ -26,6 +26,7 @@ pub enum QuotaKind {
 
 impl QuotaKind {
     /// Its name in metrics.
+    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::DefaultUser => "default_user",
@@ -36,6 +37,7 @@ impl QuotaKind {
     }
 
     /// The limits that a quota of this kind can have.
+    #[must_use]
     pub fn limits(self) -> &'static [QuotaLimit] {
         match self {
             Self::DefaultUser | Self::User => &QuotaLimit::ALL,
@@ -92,6 +94,7 @@ impl QuotaLimit {
     ];
 
     /// The name of the field.
+    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::SendMessagesPerSecond => "sendMessagesPerSecond",
@@ -105,6 +108,7 @@ impl QuotaLimit {
     }
 
     /// Whether it limits an amount per second.
+    #[must_use]
     pub const fn is_rate(self) -> bool {
         !matches!(
             self,
@@ -113,6 +117,7 @@ impl QuotaLimit {
     }
 
     /// The lowest value. Only creation can be forbidden by a quota; permissions forbid the rest.
+    #[must_use]
     pub const fn least(self) -> u64 {
         match self {
             Self::Topics | Self::ConsumerGroups => 0,
@@ -190,6 +195,7 @@ impl Quota {
     }
 
     /// Whether it limits nothing.
+    #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -274,6 +280,7 @@ pub struct QuotaUsage {
 
 impl QuotaUsage {
     /// The limit that is slowing or refusing it now.
+    #[must_use]
     pub fn reason(&self) -> Option<&LimitUsage> {
         let throttling = self.limits.iter().filter(|one| one.is_throttling);
         throttling.max_by_key(|one| one.last_throttled_at)

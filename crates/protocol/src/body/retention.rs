@@ -69,6 +69,7 @@ pub struct RetentionPreview {
 
 impl RetentionPreview {
     /// Whether the change is guarded like a deletion.
+    #[must_use]
     pub const fn shortens(&self) -> bool {
         self.next_millis < self.current_millis || self.removed_messages > 0
     }

@@ -27,6 +27,7 @@ pub struct TopicRouteData {
 
 impl TopicRouteData {
     /// The form for requests of versions below V4_9_4: integer keys without quotes.
+    #[must_use]
     pub fn to_json_legacy(&self) -> Vec<u8> {
         json::without_key_quotes(self)
     }

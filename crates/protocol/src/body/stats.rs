@@ -34,6 +34,7 @@ pub struct OffsetWrapper {
 
 impl ConsumeStats {
     /// The body's bytes, with object keys.
+    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         json::object([
             ("consumeTps", json::to_vec(&self.consume_tps)),
@@ -63,6 +64,7 @@ pub struct ConsumeStatsList {
 
 impl ConsumeStatsList {
     /// The body's bytes, with object keys.
+    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         let array = |list: &[ConsumeStats]| json::array(list.iter().map(ConsumeStats::to_json));
         let groups = self.consume_stats_list.iter();
@@ -106,6 +108,7 @@ pub struct TopicOffset {
 
 impl TopicStatsTable {
     /// The body's bytes, with object keys.
+    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         json::object([
             ("offsetTable", json::object_map(&self.offset_table)),

@@ -24,6 +24,7 @@ pub struct PendingTimers {
 
 impl PendingTimers {
     /// The pending messages of all reported topics.
+    #[must_use]
     pub fn total(&self) -> u64 {
         self.topics.values().copied().fold(0, u64::saturating_add)
     }

@@ -62,6 +62,7 @@ impl Default for TopicConfig {
 
 impl TopicConfig {
     /// A topic of that name with Java's defaults: 16 queues, readable and writable.
+    #[must_use]
     pub fn named(topic: impl Into<String>) -> Self {
         Self {
             topic_name: topic.into(),

@@ -30,6 +30,7 @@ impl DataVersion {
     }
 
     /// `DataVersion.compare`: state version first, then counter, then time.
+    #[must_use]
     pub fn compare(&self, other: &Self) -> std::cmp::Ordering {
         self.state_version
             .cmp(&other.state_version)

@@ -56,6 +56,7 @@ pub enum EpochFileError {
 }
 
 /// The text for `entries`.
+#[must_use]
 pub fn write_epoch_file(entries: &[EpochStart]) -> String {
     let mut lines = String::new();
     for entry in entries {

@@ -288,6 +288,7 @@ headers! {
 }
 
 /// The ids of `brokerControllerIdsToClean`; `None` for text that is no list of ids.
+#[must_use]
 pub fn broker_ids_to_clean(text: &str) -> Option<Vec<i64>> {
     let parts = text
         .split(';')

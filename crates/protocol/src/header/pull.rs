@@ -76,6 +76,7 @@ headers! {
 
 impl<'a> PullMessage<'a> {
     /// A pull of up to `max` messages of every tag that waits for nothing and commits nothing.
+    #[must_use]
     pub fn of_all(group: &'a str, topic: &'a str, queue_id: i32, offset: i64, max: i32) -> Self {
         Self {
             consumer_group: group.into(),

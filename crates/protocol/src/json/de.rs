@@ -123,11 +123,13 @@ macro_rules! java_enum {
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
             /// The name that Java gives the constant.
+            #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text,)+ }
             }
 
             /// The constant of that name, in any case, or at that position.
+            #[must_use]
             pub fn from_text(text: &str) -> Option<Self> {
                 Self::ALL
                     .iter()

@@ -54,6 +54,7 @@ pub enum BatchError {
 pub const ITEM_OVERHEAD: usize = 22;
 
 /// The messages of a batch body, in order.
+#[must_use]
 pub const fn iter(body: &[u8]) -> Items<'_> {
     Items {
         rest: body,

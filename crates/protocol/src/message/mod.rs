@@ -20,6 +20,7 @@ pub use record::{EncodeError, Record, RecordError};
 pub use unique_id::UniqueIds;
 
 /// The masked CRC-32 of a body, as it stands in records (`UtilAll.crc32`).
+#[must_use]
 pub fn body_crc(body: &[u8]) -> i32 {
     rmq_types::crc32_masked(crc32fast::hash(body))
 }

@@ -154,6 +154,7 @@ pub mod names {
 }
 
 /// The entries of a text, in order, duplicates included.
+#[must_use]
 pub const fn iter(text: &[u8]) -> Entries<'_> {
     Entries { text, at: 0 }
 }
@@ -194,6 +195,7 @@ impl<'a> Iterator for Entries<'a> {
 }
 
 /// The value of `name`: the last one, as a Java map would hold.
+#[must_use]
 pub fn get<'a>(text: &'a [u8], name: &str) -> Option<&'a [u8]> {
     iter(text)
         .filter(|(key, _)| *key == name.as_bytes())
@@ -202,6 +204,7 @@ pub fn get<'a>(text: &'a [u8], name: &str) -> Option<&'a [u8]> {
 }
 
 /// As [`get`], only if the value is UTF-8.
+#[must_use]
 pub fn get_str<'a>(text: &'a [u8], name: &str) -> Option<&'a str> {
     get(text, name).and_then(|value| std::str::from_utf8(value).ok())
 }
@@ -241,12 +244,14 @@ pub fn with(text: &[u8], name: &str, value: &[u8]) -> Vec<u8> {
 }
 
 /// The tags code of a consume queue entry: Java's hash of TAGS, sign-extended; 0 without a tag.
+#[must_use]
 pub fn tags_code(text: &[u8]) -> i64 {
     get_str(text, names::TAGS).map_or(0, |tags| i64::from(rmq_types::java_hash(tags)))
 }
 
 /// Whether a value is UTF-8. For the short ASCII that most are, this costs a fraction of making a `str`.
 #[inline]
+#[must_use]
 pub fn is_text(value: &[u8]) -> bool {
     value.is_ascii() || std::str::from_utf8(value).is_ok()
 }

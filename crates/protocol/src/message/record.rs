@@ -156,6 +156,7 @@ pub enum RecordError {
 
 /// The properties of the record that fills `bytes`, without the cost of decoding its other fields.
 #[inline]
+#[must_use]
 pub fn properties_of(bytes: &[u8]) -> Option<&[u8]> {
     const SYS_FLAG_AT: usize = PHYSICAL_OFFSET_AT + 8;
     /// Where the body's length stands if both hosts are IPv4.
@@ -176,6 +177,7 @@ pub fn properties_of(bytes: &[u8]) -> Option<&[u8]> {
 }
 
 /// Total size and magic at the start of `bytes`; `None` below 8 bytes.
+#[must_use]
 pub fn peek(bytes: &[u8]) -> Option<(i32, i32)> {
     let size = bytes.get(..4)?.try_into().ok()?;
     let magic = bytes.get(4..8)?.try_into().ok()?;
@@ -205,6 +207,7 @@ fn frame(bytes: &[u8]) -> Result<(i32, &[u8]), RecordError> {
 
 impl<'a> Record<'a> {
     /// Bytes this record takes.
+    #[must_use]
     pub fn encoded_len(&self) -> usize {
         let hosts = [self.born_host, self.store_host]
             .iter()

@@ -29,11 +29,13 @@ pub const COMPRESSION_ZLIB: i32 = 0x300;
 pub const COMPRESSION_MASK: i32 = 0x700;
 
 /// The transaction bits of a flag.
+#[must_use]
 pub const fn transaction(flag: i32) -> i32 {
     flag & TRANSACTION_MASK
 }
 
 /// Whether a record of this flag gets an entry in its consume queue: plain or committed ones do.
+#[must_use]
 pub const fn enters_queue(flag: i32) -> bool {
     matches!(transaction(flag), 0 | TRANSACTION_COMMIT)
 }

@@ -31,6 +31,7 @@ pub struct UniqueIds {
 
 impl UniqueIds {
     /// `maker` tells several makers of one process apart.
+    #[must_use]
     pub fn new(ip: IpAddr, process: u32, maker: u32) -> Self {
         let mut prefix = String::with_capacity(44);
         match ip {
@@ -55,6 +56,7 @@ impl UniqueIds {
     }
 
     /// A new id.
+    #[must_use]
     pub fn make(&self, now: Timestamp) -> String {
         let mut id = String::with_capacity(self.prefix.len() + 12);
         self.write(now, &mut id);

@@ -85,6 +85,7 @@ impl BatchAck {
 
 impl BatchAckRequest {
     /// The body's bytes.
+    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         json::to_vec(self)
     }
@@ -146,6 +147,7 @@ impl BitSet {
     }
 
     /// The Base64 form.
+    #[must_use]
     pub fn to_base64(&self) -> String {
         BASE64.encode(&self.0)
     }

@@ -152,21 +152,25 @@ impl<'a> ReceiptHandle<'a> {
     }
 
     /// Whether an ordered pop gave it.
+    #[must_use]
     pub const fn is_order(&self) -> bool {
         self.revive_queue_id == ORDER_REVIVE_QUEUE
     }
 
     /// When the message becomes visible again, ms since the epoch.
+    #[must_use]
     pub const fn visible_at(&self) -> i64 {
         self.pop_time.saturating_add(self.invisible_time)
     }
 
     /// The stored topic that the message lies in.
+    #[must_use]
     pub fn stored_topic(&self, topic: &str, group: &str) -> String {
         self.topic.stored_topic(topic, group)
     }
 
     /// The same handle, holding its own text.
+    #[must_use]
     pub fn into_owned(self) -> ReceiptHandle<'static> {
         ReceiptHandle {
             broker_name: Cow::Owned(self.broker_name.into_owned()),

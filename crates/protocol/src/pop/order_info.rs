@@ -49,6 +49,7 @@ pub struct OrderInfo {
 
 impl OrderInfo {
     /// The absolute offsets; `None` if they leave their range or do not ascend.
+    #[must_use]
     pub fn absolute_offsets(&self) -> Option<Vec<u64>> {
         let mut list: Vec<u64> = Vec::with_capacity(self.offsets.len());
         for &one in &self.offsets {

@@ -131,6 +131,7 @@ struct Written<'a> {
 
 impl CheckpointRecord {
     /// The body's bytes.
+    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         json::to_vec(&Written {
             bm: self.bit_map,
@@ -151,11 +152,13 @@ impl CheckpointRecord {
     }
 
     /// When its messages become visible again, ms since the epoch.
+    #[must_use]
     pub const fn revive_time(&self) -> i64 {
         self.pop_time.saturating_add(self.invisible_time)
     }
 
     /// Unique key of the message; `broker_name` is the one in the record.
+    #[must_use]
     pub fn key(&self) -> String {
         format!(
             "{}@{}@{}@{}@{}@{}@{CHECKPOINT_TAG}",
@@ -241,11 +244,13 @@ pub struct AckRecord {
 
 impl AckRecord {
     /// The body's bytes.
+    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         json::to_vec(self)
     }
 
     /// Unique key of the message. A batch has that of a single ack of offset −1, which is what Java stores.
+    #[must_use]
     pub fn key(&self) -> String {
         format!(
             "{}@{}@{}@{}@{}@{}@{ACK_TAG}",
@@ -291,6 +296,7 @@ impl ReviveRecord {
     }
 
     /// The message's tag.
+    #[must_use]
     pub const fn tag(&self) -> &'static str {
         match self {
             Self::Checkpoint(_) => CHECKPOINT_TAG,
@@ -300,6 +306,7 @@ impl ReviveRecord {
     }
 
     /// The message's body.
+    #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         match self {
             Self::Checkpoint(record) => record.to_json(),

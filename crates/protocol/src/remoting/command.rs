@@ -56,21 +56,25 @@ impl Command {
     }
 
     /// A request with a fresh number.
+    #[must_use]
     pub fn request(code: i32) -> Self {
         Self::new(code, 0, next_opaque())
     }
 
     /// A request that nobody answers.
+    #[must_use]
     pub fn oneway(code: i32) -> Self {
         Self::new(code, FLAG_ONEWAY, next_opaque())
     }
 
     /// An answer to request `opaque`.
+    #[must_use]
     pub fn response(opaque: i32, code: i32) -> Self {
         Self::new(code, FLAG_RESPONSE, opaque)
     }
 
     /// An answer of success.
+    #[must_use]
     pub fn success(opaque: i32) -> Self {
         Self::response(opaque, response_code::SUCCESS)
     }
@@ -104,11 +108,13 @@ impl Command {
     }
 
     /// Whether this answers a request.
+    #[must_use]
     pub const fn is_response(&self) -> bool {
         self.flag & FLAG_RESPONSE != 0
     }
 
     /// Whether nobody waits for an answer.
+    #[must_use]
     pub const fn is_oneway(&self) -> bool {
         self.flag & FLAG_ONEWAY != 0
     }
@@ -150,6 +156,7 @@ impl Command {
     }
 
     /// Joins a header that was already read with its body.
+    #[must_use]
     pub fn from_parts(header: Header<'_>, body: Bytes) -> Self {
         Self {
             code: header.code,

@@ -8,6 +8,7 @@ pub struct ExtFields<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
 impl<'a> ExtFields<'a> {
     /// No fields.
+    #[must_use]
     pub const fn new() -> Self {
         Self(Vec::new())
     }
@@ -24,6 +25,7 @@ impl<'a> ExtFields<'a> {
     }
 
     /// The value of `name`.
+    #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0
             .iter()
@@ -33,6 +35,7 @@ impl<'a> ExtFields<'a> {
     }
 
     /// Whether `name` has the value `true` in any letter case (`Boolean.parseBoolean`).
+    #[must_use]
     pub fn is_true(&self, name: &str) -> bool {
         self.get(name)
             .is_some_and(|value| value.eq_ignore_ascii_case("true"))
@@ -65,16 +68,19 @@ impl<'a> ExtFields<'a> {
     }
 
     /// Number of pairs.
+    #[must_use]
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
     /// Whether there is no pair.
+    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// The same fields, holding their own text.
+    #[must_use]
     pub fn into_owned(self) -> ExtFields<'static> {
         ExtFields(
             self.0

@@ -24,6 +24,7 @@ pub enum Serializer {
 
 impl Serializer {
     /// The byte in the frame.
+    #[must_use]
     pub const fn code(self) -> u8 {
         match self {
             Self::Json => 0,

@@ -72,16 +72,19 @@ impl<'a> Header<'a> {
     }
 
     /// Whether the frame answers a request.
+    #[must_use]
     pub const fn is_response(&self) -> bool {
         self.flag & FLAG_RESPONSE != 0
     }
 
     /// Whether nobody waits for an answer.
+    #[must_use]
     pub const fn is_oneway(&self) -> bool {
         self.flag & FLAG_ONEWAY != 0
     }
 
     /// The same header, holding its own text.
+    #[must_use]
     pub fn into_owned<'b>(self) -> Header<'b> {
         Header {
             remark: self.remark.map(|text| Cow::Owned(text.into_owned())),

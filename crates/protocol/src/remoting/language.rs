@@ -39,11 +39,13 @@ const ALL: [(Language, &str); 14] = [
 
 impl Language {
     /// The name as JSON headers and bodies carry it.
+    #[must_use]
     pub fn name(self) -> &'static str {
         ALL[self as usize].1
     }
 
     /// From a name in any letter case; a language nobody knows is `Other`.
+    #[must_use]
     pub fn from_name(name: &str) -> Self {
         ALL.iter()
             .find(|(_, known)| known.eq_ignore_ascii_case(name))
@@ -51,6 +53,7 @@ impl Language {
     }
 
     /// From a wire code; a number nobody knows is `Other`.
+    #[must_use]
     pub fn from_code(code: i64) -> Self {
         usize::try_from(code)
             .ok()

@@ -16,6 +16,7 @@ pub struct ReadyFields(BytesMut);
 
 impl ReadyFields {
     /// Names must need no escapes.
+    #[must_use]
     pub fn new(fields: &[(&'static str, &str)]) -> Self {
         let mut out = BytesMut::new();
         for (name, value) in fields {

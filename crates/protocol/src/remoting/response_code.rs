@@ -5,6 +5,7 @@ macro_rules! codes {
         $(#[doc = $when] pub const $name: i32 = $code;)*
 
         /// The name of a code, for people.
+        #[must_use]
         pub const fn name(code: i32) -> &'static str {
             match code {
                 $($code => stringify!($name),)*

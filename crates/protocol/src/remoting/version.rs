@@ -24,6 +24,7 @@ const HIGHER_VERSION: i32 = 612;
 
 /// Java's name of a version, such as `V5_5_0`; numbers behind the table are `HIGHER_VERSION`.
 /// Those before 3.3.1 (of 2014), which follow no rule, are `V3_` with their number.
+#[must_use]
 pub fn version_name(version: i32) -> Cow<'static, str> {
     let version = version.max(0);
     let (major, minor, patch, odd) = if version >= HIGHER_VERSION {

@@ -14,7 +14,7 @@ RUN flags="-C target-feature=+crt-static" \
  && ROCKETMQ_COMMIT="$REVISION" RUSTFLAGS="$flags" cargo build --locked --profile image --package rocketmq \
       --target "$(uname -m)-unknown-linux-gnu" \
  && install -D -m 0755 target/*/image/rocketmq /image/usr/bin/rocketmq \
- && install -d -m 1777 /image/tmp && install -d /image/etc \
+ && install -d -m 1777 /image/tmp /image/data && install -d /image/etc \
  && printf 'root:x:0:0:root:/:/sbin/nologin\nrocketmq:x:65532:65532:rocketmq:/tmp:/sbin/nologin\n' >/image/etc/passwd \
  && printf 'root:x:0:\nrocketmq:x:65532:\n' >/image/etc/group
 

@@ -11,6 +11,7 @@ mod cgroup;
 mod expire;
 mod idle;
 mod jit;
+mod laptop;
 pub(crate) mod lite;
 mod loads;
 mod peers;
@@ -37,7 +38,7 @@ use turns::{Turns, Window};
 /// Which rows are measured, and how large.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Only rows whose names contain one of these, such as: send pull quorum floor peers disk idle production containers retained baseline
+    /// Only rows whose names contain one of these, such as: send pull quorum floor peers disk idle laptop production containers retained baseline
     #[arg(long, num_args = 1.., value_delimiter = '|', value_name = "PART")]
     only: Vec<String>,
     /// Runs of each load on each server; also the number of kills
@@ -129,7 +130,7 @@ fn select(parts: &[String]) -> anyhow::Result<Vec<&'static str>> {
     names.extend([peers::SINGLE, peers::BATCHES, peers::READS]);
     names.extend(LOADS.iter().map(|load| load.name));
     names.extend([expire::NAME, security::CONNECTIONS, security::PIPELINED]);
-    names.extend([idle::NAME, topics::NAME, restart::NAME]);
+    names.extend([laptop::NAME, idle::NAME, topics::NAME, restart::NAME]);
     names.extend([timers::DELIVERY, timers::PENDING]);
     names.extend([retained::NAME, baseline::SENDS, baseline::PULLS]);
     names.extend([production::UNLIMITED, production::LIMITED]);
@@ -234,6 +235,7 @@ fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
         peers::FLOOR => peers::floor(options),
         peers::SINGLE | peers::BATCHES | peers::READS => peers::measure(name, options),
         catch_up::UNLIMITED | catch_up::LIMITED => catch_up::measure(name, options),
+        laptop::NAME => laptop::measure(options.rounds, rest),
         retained::NAME => retained::measure(options),
         baseline::SENDS | baseline::PULLS => baseline::measure(name, options),
         expire::NAME => alone::in_turn(name, |broker| expire::measure(&broker.address)),

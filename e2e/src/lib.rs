@@ -22,6 +22,7 @@ mod report;
 mod requests;
 pub mod suite;
 mod target;
+mod tutorial;
 
 pub use cluster::Cluster;
 pub use compare_java::lite::{Options as LiteOptions, compare_lite};

@@ -25,6 +25,8 @@ pub struct Options {
     pub allowed_hosts: Vec<String>,
     /// Allows changes without a login on a cluster without ACL. Needs a loopback listener.
     pub anonymous_changes: bool,
+    /// Any listener counts as loopback, because the container's published ports decide who reaches it.
+    pub in_container: bool,
     /// Who may log in to make changes on a cluster without ACL.
     pub local_user: Option<LocalUser>,
     /// The identity provider through which people may log in as users of a cluster with ACL.
@@ -45,6 +47,7 @@ impl Options {
             path_prefix: String::new(),
             allowed_hosts: Vec::new(),
             anonymous_changes: false,
+in_container: false,
             local_user: None,
             oidc: None,
             refresh: Duration::from_secs(10),

@@ -52,7 +52,7 @@ impl Release {
     }
 
     /// The jars of its client and of one server: `broker` or `namesrv`.
-    fn classpath(self, server: &str) -> anyhow::Result<String> {
+    pub(crate) fn classpath(self, server: &str) -> anyhow::Result<String> {
         let projects = project_root().join("e2e");
         if self == Self::V5_5 {
             return maven::classpath(&projects.join("clients/java"), &[]);

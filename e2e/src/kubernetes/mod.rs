@@ -19,7 +19,7 @@ mod operator;
 mod outage;
 mod own;
 mod pod;
-mod program;
+pub(crate) mod program;
 mod promises;
 mod rocketmq;
 mod skew;

@@ -4,8 +4,9 @@
 //! **Invariant:** the same paths, user and entry as in the shipped image, so that manifests fit both.
 
 use super::command;
-use super::docker::docker;
+use super::docker::{Docker, docker};
 use anyhow::Context as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -14,6 +15,34 @@ const USER: &str = "65532:65532";
 /// Makes the image `name` and gives its archive, below `folder`.
 pub(super) fn archive(folder: &Path, name: &str) -> anyhow::Result<PathBuf> {
     Files::gather(folder, &[])?.archive(name, "")
+}
+
+/// Such an image in a running Docker engine, under a name of its own. It is removed with this value.
+#[derive(Debug)]
+pub(crate) struct Image {
+    pub(crate) name: String,
+    _engine: Docker,
+}
+
+impl Image {
+    /// `None` where no engine can be had.
+    pub(crate) fn build(folder: &Path) -> anyhow::Result<Option<Self>> {
+        let engine = Docker::ready(folder, command::Progress::start());
+        let Ok(engine) = engine.inspect_err(|error| eprintln!("{error:#}")) else {
+            return Ok(None);
+        };
+        let name = format!("localhost/rocketmq-e2e:{}", std::process::id());
+        Files::gather(folder, &[])?.build(&name, "")?;
+        Ok(Some(Self { name, _engine: engine }))
+    }
+}
+
+impl Drop for Image {
+    fn drop(&mut self) {
+        if let Err(error) = docker(&["rmi", &self.name]) {
+            eprintln!("{error:#}");
+        }
+    }
 }
 
 /// What such an image holds.
@@ -56,6 +85,9 @@ impl Files {
             put(library, &context.join("root").join(inside))?;
         }
         std::fs::create_dir_all(context.join("root/tmp"))?;
+        let data = context.join("root/data");
+        std::fs::create_dir_all(&data)?;
+        std::fs::set_permissions(data, std::fs::Permissions::from_mode(0o1777))?;
         Ok(Self {
             context,
             entry: "/usr/bin/rocketmq",
@@ -76,6 +108,13 @@ impl Files {
 
     /// Makes the image `name` with these variables (`A=1 B=2`); its archive takes the place of the last one.
     pub(super) fn archive(&self, name: &str, variables: &str) -> anyhow::Result<PathBuf> {
+        self.build(name, variables)?;
+        let archive = self.context.with_extension("tar");
+        docker(&["save", "-o", &archive.display().to_string(), name])?;
+        Ok(archive)
+    }
+
+    fn build(&self, name: &str, variables: &str) -> anyhow::Result<()> {
         let Self { entry, user, .. } = self;
         let dockerfile = format!(
             "FROM scratch\nCOPY root/ /\nENV PATH=/usr/bin {variables}\nUSER {user}\n\
@@ -83,10 +122,7 @@ impl Files {
         );
         std::fs::write(self.context.join("Dockerfile"), dockerfile)?;
         let at = self.context.display().to_string();
-        docker(&["build", "-q", "--network", "none", "-t", name, &at])?;
-        let archive = self.context.with_extension("tar");
-        docker(&["save", "-o", &archive.display().to_string(), name])?;
-        Ok(archive)
+        docker(&["build", "-q", "--network", "none", "-t", name, &at]).map(drop)
     }
 }
 

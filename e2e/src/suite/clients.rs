@@ -50,7 +50,11 @@ fn java_project(
     jvm: &[&str],
     log: &Path,
 ) -> anyhow::Result<Vec<Case>> {
-    let project = project_root().join(project);
+    let mut classpath = maven::classpath(&project_root().join(project), &[])?;
+    if project == JAVA {
+        // The project's own jars are those of the reference servers. A NameServer's include the client and mqadmin.
+        classpath = format!("{}:{classpath}", crate::java::Release::V5_5_1.classpath("namesrv")?);
+    }
     // The report, and the clients' logs and local offsets: of this run alone.
     let home = log.with_extension("home");
     if home.exists() {
@@ -62,7 +66,7 @@ fn java_project(
         .args(["-ea", "-Drocketmq.client.rebalance.waitInterval=2000"])
         .args(jvm)
         .arg(format!("-Duser.home={}", home.display()))
-        .args(["-cp", &maven::classpath(&project, &[])?])
+        .args(["-cp", &classpath])
         .args(junit::arguments(tests, &home))
         // For `rocketmq admin`. Servers without access control ignore them.
         .env("ROCKETMQ_ACCESS_KEY", ROOT.user)

@@ -159,16 +159,16 @@ fn pack_and_unpack(scratch: &Path) -> anyhow::Result<PathBuf> {
 }
 
 /// The two commands of an example that has been built.
-struct Example {
-    producer: Command,
-    consumer: Command,
+pub(super) struct Example {
+    pub(super) producer: Command,
+    pub(super) consumer: Command,
 }
 
 fn project(name: &str) -> PathBuf {
     project_root().join("examples/clients").join(name)
 }
 
-fn java(name: &str, scratch: &Path) -> anyhow::Result<Example> {
+pub(super) fn java(name: &str, scratch: &Path) -> anyhow::Result<Example> {
     let project = project(name);
     // Called for its build only: the class path below is the documented one.
     maven::classpath(&project, &[])?;
@@ -184,7 +184,7 @@ fn java(name: &str, scratch: &Path) -> anyhow::Result<Example> {
     Ok(Example { producer, consumer })
 }
 
-fn go(scratch: &Path) -> anyhow::Result<Example> {
+pub(super) fn go(scratch: &Path) -> anyhow::Result<Example> {
     // `go run` would not pass a signal on to the consumer.
     let mut build = Command::new("go");
     build.args(["build", "-buildvcs=false", "-o"]).arg(scratch);
@@ -243,7 +243,7 @@ fn example(scratch: &Path, build: impl Fn() -> anyhow::Result<Example>) -> anyho
 
 /// Tests an example. The clients' default timeout of three seconds includes loading their own code, which
 /// can take longer on a busy host. So a client that reports a timeout gets two more attempts.
-fn despite_timeouts(test: impl Fn() -> anyhow::Result<()>) -> anyhow::Result<()> {
+pub(super) fn despite_timeouts(test: impl Fn() -> anyhow::Result<()>) -> anyhow::Result<()> {
     let timed_out = |error: &anyhow::Error| {
         let text = format!("{error:#}").to_lowercase();
         text.contains("timeout") || text.contains("deadline")
@@ -289,7 +289,7 @@ fn exchange(scratch: &Path, mut example: Example) -> anyhow::Result<()> {
 }
 
 /// The first [`MESSAGES`] different lines that begin with `prefix`, without it.
-fn messages(client: &mut Process, prefix: &str) -> anyhow::Result<BTreeSet<String>> {
+pub(super) fn messages(client: &mut Process, prefix: &str) -> anyhow::Result<BTreeSet<String>> {
     let what = format!("line \"{prefix}ID: BODY\"");
     let mut messages = BTreeSet::new();
     while messages.len() < MESSAGES {

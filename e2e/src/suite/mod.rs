@@ -14,6 +14,7 @@ mod go;
 mod harness;
 mod junit;
 mod kill;
+mod laptop;
 pub(crate) mod lifecycle;
 mod lite;
 mod lite_limits;
@@ -78,6 +79,8 @@ pub enum Suite {
     SecurityOthers,
     /// The release archive and the client examples, against our server whatever `--against` says.
     FirstRun,
+    /// The recipes for Compose and Testcontainers, and the tutorials on one host.
+    Laptop,
     /// The web console in headless Chromium, against our server whatever `--against` says.
     Console,
     /// Store folders handed between the Java broker and ours.
@@ -230,6 +233,7 @@ impl Suite {
             Self::Security => security::tests(),
             Self::SecurityOthers => security::other_tests(),
             Self::FirstRun => names(&first_run::TESTS),
+Self::Laptop => laptop::tests(),
             Self::Swap => swap::tests(),
             Self::SwapTimers => swap::timers::tests(),
             Self::Kill => kill::tests(),
@@ -318,6 +322,7 @@ impl Suite {
             Self::KubernetesTools => kubernetes::prepare()?,
             _ if against != Against::Ours => anyhow::bail!("this suite tests only our servers"),
             Self::Security | Self::SecurityOthers => security::run(chosen, log)?,
+Self::Laptop => laptop::run(chosen)?,
             Self::Kill => kill::run(chosen, rounds)?,
             Self::Failover => failover::run(chosen, rounds)?,
             Self::FailoverNetwork => failover::network::run(chosen, rounds)?,

@@ -1,6 +1,6 @@
 //! The web console of a cluster on this host, as a process of its own.
 //!
-//! **Invariant:** the cluster does not depend on it. It listens only on loopback, takes a free port when the
+//! **Invariant:** the cluster does not depend on it. It takes a free port when the
 //! wanted one is in use, and stops when its standard input closes, so it cannot outlive the run.
 
 use crate::local::backoff::Backoff;

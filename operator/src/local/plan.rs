@@ -9,6 +9,7 @@
 //! | controller *i* | 9878 + *i*, after the last NameServer if that is later | 100 above |
 //! | gateway | 8081; 8080 for clients of the 4.x protocol | 5557 |
 //! | broker *n*, counted over all groups | 10911 + 10 *n* (fast channel two below, HA one above) | 10910 + 10 *n* |
+//! | NameServer *i* in a container, for its host | 19876 + *i* | |
 
 mod notes;
 
@@ -18,9 +19,13 @@ use crate::{ha_keys, migrate_keys};
 use rmq_operator_api::{Flush, RocketMQCluster, defaults};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+/// The listener of the clients on a container's host.
+pub const HOST_LISTENER: &str = "host";
+/// The first NameServer's port for that listener.
+pub const HOST_LISTENER_PORT: u16 = 19876;
 const NAME_SERVER_PORT: u16 = 9876;
 const NAME_SERVER_HEALTH_PORT: u16 = 9976;
 const CONTROLLER_PORT: u16 = 9878;
@@ -40,6 +45,8 @@ pub enum PortChoice {
     Usual,
     /// Whatever is free: each role asks the kernel and says what it got.
     Free,
+    /// The usual ones, open to clients on every address, and a listener for the container's host.
+    Container,
 }
 
 /// Where the cluster shall run.
@@ -146,7 +153,7 @@ impl ProcessPlan {
         let name = format!("{}-{ordinal}", self.name.strip_suffix("-0")?);
         let priority = |ordinal| format!("\nbrokerElectionPriority={ordinal}\n");
         let config = self.config.replacen(&head(&self.name), &head(&name), 1);
-        let anywhere = SocketAddr::new(self.listen.ip(), 0);
+        let anywhere = SocketAddr::new(self.health.ip(), 0);
         Some(Self {
             dir: self.dir.with_file_name(&name),
             name,
@@ -315,7 +322,25 @@ pub fn plan(cluster: &RocketMQCluster, placement: &Placement) -> LocalPlan {
         notes: notes::of(cluster, placement),
     };
     security::add(&mut plan, cluster, placement);
+    if placement.ports == PortChoice::Container {
+        open_to_host(&mut plan);
+    }
     plan
+}
+
+/// The host is taken to publish each broker's port under the same number, until `admin advertise` says otherwise.
+fn open_to_host(plan: &mut LocalPlan) {
+    for (server, port) in plan.name_servers.iter_mut().zip(HOST_LISTENER_PORT..) {
+        line(&mut server.config, "listenerPorts", &format!("{HOST_LISTENER}={port}"));
+    }
+    for broker in &mut plan.brokers {
+        let address = format!("{HOST_LISTENER}=127.0.0.1:{}", broker.listen.port());
+        line(&mut broker.config, "advertisedListeners", &address);
+    }
+    let servers = [&mut plan.name_servers, &mut plan.brokers, &mut plan.proxies];
+    for server in servers.into_iter().flatten() {
+        server.listen.set_ip(Ipv4Addr::UNSPECIFIED.into());
+    }
 }
 
 /// A count as a port offset: within its bounds even if nobody validated it.
@@ -467,7 +492,7 @@ fn proxy(cluster: &RocketMQCluster, placement: &Placement) -> ProcessPlan {
 
 fn address(placement: &Placement, usual: u16) -> SocketAddr {
     let port = match placement.ports {
-        PortChoice::Usual => usual,
+        PortChoice::Usual | PortChoice::Container => usual,
         PortChoice::Free => 0,
     };
     SocketAddr::new(placement.host, port)

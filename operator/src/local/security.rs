@@ -3,7 +3,7 @@
 //! **Invariant:** only their owner can read them, and keys and passwords survive restarts. All processes start
 //! together, so they start at the final stage.
 
-use super::plan::{LocalPlan, Placement, Role};
+use super::plan::{LocalPlan, Placement, PortChoice, Role};
 use crate::build::labels::Component;
 use crate::security::certificates::{Files, Material, renew};
 use crate::security::keys::{ADMINS, CA_CERT, CA_KEY, Settings, TLS_CERT, TLS_KEY, USERS_KEY};
@@ -71,6 +71,7 @@ pub(super) fn add(plan: &mut LocalPlan, cluster: &RocketMQCluster, placement: &P
         "localhost".to_owned(),
         placement.host.to_string(),
     ];
+    names.extend((placement.ports == PortChoice::Container).then(|| "127.0.0.1".to_owned()));
     names.extend_from_slice(&spec.certificates.extra_names);
     plan.security = Some(SecurityPlan {
         dir,

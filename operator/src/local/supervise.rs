@@ -167,7 +167,7 @@ impl Supervisor {
             None => (self.plan.listen, self.plan.health),
         };
         Addresses {
-            listen: state.address.unwrap_or(listen),
+            listen: SocketAddr::new(listen.ip(), state.address.unwrap_or(listen).port()),
             health: state.health.unwrap_or(health),
             others: self.others.clone(),
         }
@@ -181,7 +181,8 @@ impl Supervisor {
         };
         self.cell.update(|state| {
             state.phase = Phase::NotReady;
-            state.address = Some(line.address);
+            // In a container it listens on every address, and only its health page is on the advertised one.
+state.address = Some(SocketAddr::new(line.health.ip(), line.address.port()));
             state.health = Some(line.health);
         });
         tokio::select! {

@@ -5,6 +5,7 @@
 //! 0 only if every broker asked did what it was asked. How it is done stands in `rmq-admin`.
 
 pub(crate) mod access;
+mod advertise;
 pub(crate) mod advice;
 pub(crate) mod archive;
 mod broker_group;
@@ -71,6 +72,8 @@ enum Verb {
     Status(status::StatusArgs),
     /// List clusters and their brokers, with addresses, versions, rates and disk usage
     Cluster(cluster::ClusterArgs),
+    /// Inside the container of `up --container`: tell brokers where the host has published their ports
+    Advertise(advertise::AdvertiseArgs),
     /// Manage topics
     #[command(subcommand)]
     Topic(topic::TopicVerb),
@@ -134,6 +137,7 @@ async fn perform(args: AdminArgs) -> anyhow::Result<()> {
     let (admin, out) = (args.connect.client()?, args.connect.output());
     match args.verb {
         Verb::Status(args) => status::run(&admin, &args, out).await,
+        Verb::Advertise(args) => advertise::run(&admin, &args, out).await,
         Verb::Cluster(args) => cluster::run(&admin, &args, out).await,
         Verb::Topic(verb) => topic::run(&admin, &verb, out).await,
         Verb::Group(verb) => group::run(&admin, &verb, out).await,

@@ -52,6 +52,9 @@ pub(crate) struct ConsoleArgs {
     /// Allow changes without a login on a cluster without access control; only on a loopback address
     #[arg(long)]
     allow_changes: bool,
+    /// Accept --allow-changes on any address; for `up --container`, whose brokers are as open
+    #[arg(long, hide = true)]
+    in_container: bool,
     /// Directory with the files `username` and `password`: the login for changes on a cluster without
     /// access control
     #[arg(long, value_name = "DIR")]
@@ -107,6 +110,7 @@ impl ConsoleArgs {
             path_prefix: self.path_prefix.clone().unwrap_or_default(),
             allowed_hosts: self.allow_host.clone(),
             anonymous_changes: self.allow_changes,
+in_container: self.in_container,
             oidc: self.oidc.options()?,
             refresh: Duration::from_secs(self.refresh),
             ..Options::new(AdminClient::new(&name_servers, admin))
@@ -115,7 +119,7 @@ impl ConsoleArgs {
 }
 
 pub(crate) fn run(args: &ConsoleArgs) -> anyhow::Result<()> {
-    if args.allow_changes && !args.listen.ip().to_canonical().is_loopback() {
+    if args.allow_changes && !args.in_container && !args.listen.ip().to_canonical().is_loopback() {
         let refusal = StartError::NotLoopback(args.listen);
         anyhow::bail!("--allow-changes: {refusal}; set up a login with --login-dir instead");
     }

@@ -21,8 +21,12 @@ pub(super) struct ConsoleReport {
 
 impl ConsoleReport {
     pub(super) fn of(console: &LocalConsole) -> Self {
+        let mut address = console.ready.address;
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
         Self {
-            url: format!("http://{}", console.ready.address),
+            url: format!("http://{address}"),
             pid: console.ready.pid,
         }
     }
@@ -92,22 +96,23 @@ pub(super) async fn start(
     if args.no_console {
         return None;
     }
-    let ip = if args.host.is_loopback() {
-        args.host
-    } else {
-        Ipv4Addr::LOCALHOST.into()
+    let ip = match args.host {
+        _ if args.container => Ipv4Addr::UNSPECIFIED.into(),
+        Some(host) if host.is_loopback() => host,
+        _ => Ipv4Addr::LOCALHOST.into(),
     };
     let port = args.console_port.unwrap_or(match args.ports {
         Ports::Usual => CONSOLE_PORT as u16,
         Ports::Free => 0,
     });
     let warn = |error: &io::Error| say!("warning: cannot start the console: {error}");
-    let plan = ConsolePlan {
+    let mut plan = ConsolePlan {
         program: options.program.clone(),
         arguments: arguments(cluster, access, options).inspect_err(warn).ok()?,
         listen: SocketAddr::new(ip, port),
         log: options.data_dir.join("console/log/console.log"),
     };
+    plan.arguments.extend(args.container.then(|| "--in-container".into()));
     let console = plan.start().await.inspect_err(warn).ok()?;
     if port != 0 && console.ready.address.port() != port {
         say!("note: port {port} is not available, so the console uses a free port");

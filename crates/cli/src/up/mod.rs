@@ -6,6 +6,7 @@
 
 mod archive;
 mod console;
+mod container;
 mod events;
 pub(crate) mod keys;
 pub(crate) mod manifest;
@@ -27,11 +28,11 @@ use rmq_operator::local::{
     ClaimError, LocalCluster, LocalPlan, Obstacle, Placement, PortChoice, PortProblem, Report, Row,
     RunOptions, StartError, TakenPort, Views, plan,
 };
-use rmq_operator_api::{BrokerGroupStatus, RocketMQCluster};
+use rmq_operator_api::{AccessControl, BrokerGroupStatus, RocketMQCluster};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -52,10 +53,15 @@ pub(crate) struct UpArgs {
     /// Ports to listen on
     #[arg(long, value_enum, default_value_t = Ports::Usual)]
     ports: Ports,
-    /// IP address of this host that all servers listen on and advertise to clients
-    #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
-    host: IpAddr,
-    /// Loopback port of the web console; if it is in use, a free port is taken [default: 8090, or a
+    /// IP address of this host that all servers listen on and advertise to clients [default: 127.0.0.1, or
+    /// the container's with --container]
+    #[arg(long, value_name = "IP")]
+    host: Option<IpAddr>,
+    /// Run in a container: listen on every address, with a NameServer port for the host (19876) and
+    /// /readyz on port 5556
+    #[arg(long, conflicts_with = "ports")]
+    container: bool,
+    /// Port of the web console; if it is in use, a free port is taken [default: 8090, or a
     /// free port with --ports free]
     #[arg(long, value_name = "PORT", conflicts_with = "no_console")]
     console_port: Option<u16>,
@@ -95,11 +101,12 @@ enum Output {
 pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
     let file = args.manifest.as_deref();
     let given = manifest::load(file)?;
+    let host = args.host.or_else(|| args.container.then(container::address).flatten());
+    let host = host.unwrap_or(Ipv4Addr::LOCALHOST.into());
     anyhow::ensure!(
-        !args.host.is_unspecified() && !args.host.is_multicast(),
-        "--host {}: this address is advertised to clients, so it must be a specific address of \
-         this host",
-        args.host
+        !host.is_unspecified() && !host.is_multicast(),
+        "--host {host}: this address is advertised to clients, so it must be a specific address of \
+         this host; in a container, use --container"
     );
     let data_dir = args
         .data
@@ -111,12 +118,23 @@ pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
     let chosen = runtime.block_on(Box::pin(args.archive.choose(given, file, &data_dir)))?;
     let (manifest, mut objects) = manifest::check(chosen.manifest, &chosen.title)?;
     let access = console::Access::prepare(&manifest, &mut objects, args)?;
+    let security = manifest.spec.security.as_ref();
+    if (args.container || !host.is_loopback())
+        && security.is_none_or(|it| it.access_control != AccessControl::Enforced)
+    {
+        say!(
+            "warning: listening beyond loopback without credentials: whoever reaches these ports can \
+             read, change and delete everything; keep them private, or set spec.security.accessControl \
+             to Enforced"
+        );
+    }
     let ports = match args.ports {
+        _ if args.container => PortChoice::Container,
         Ports::Usual => PortChoice::Usual,
         Ports::Free => PortChoice::Free,
     };
     let placement = Placement {
-        host: args.host,
+        host,
         ports,
         data_dir: data_dir.clone(),
         program_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -133,7 +151,7 @@ pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
     };
     runtime.block_on(Box::pin(async {
         let stop = StopSignal::listen(false)?;
-        let cluster = claim(plan, (&manifest, &objects), &options, args)?;
+        let cluster = claim(plan, (&manifest, &objects), &options, args, host)?;
         archive::keep_manifest(&options.data_dir, chosen.fetched.as_ref())?;
         serve(cluster, stop, &objects, &access, &options, args).await
     }))
@@ -145,6 +163,7 @@ fn claim(
     (manifest, objects): (&RocketMQCluster, &Objects),
     options: &RunOptions,
     args: &UpArgs,
+    host: IpAddr,
 ) -> anyhow::Result<LocalCluster> {
     let promotion = args.archive.promotion();
     let mut cluster = LocalCluster::claim(plan, options).map_err(|error| match error {
@@ -159,8 +178,7 @@ fn claim(
     if manifest.spec.migrate_from.is_some() {
         say!(
             "note: the proxy, the console and the manifest's topics and groups follow the last cut-over; the \
-             old clients must be able to reach {} (--host)",
-            args.host
+             old clients must be able to reach {host} (--host)"
         );
     }
     let passwords = cluster
@@ -223,6 +241,10 @@ async fn serve(
         other => other.map(drop),
     };
     if outcome.is_ok() && !stands_by.get() {
+        let mut tasks = tokio::task::JoinSet::new();
+        if args.container {
+            container::serve_health(&cluster, &mut tasks);
+        }
         tokio::select! {
             biased;
             () = follow(&mut cluster, &mut stop, output) => {}

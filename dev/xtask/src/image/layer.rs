@@ -31,6 +31,8 @@ pub(super) fn tar(program: &[u8], libraries: &Libraries) -> anyhow::Result<Vec<u
         content: Content::File(content),
     };
     let mut entries = vec![
+        // A new volume inherits this mode, so that `up` can write to it.
+        folder("data/", 0o1777),
         folder("etc/", 0o755),
         file("etc/group", 0o644, group.as_bytes()),
         file("etc/passwd", 0o644, passwd.as_bytes()),
@@ -68,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn the_image_holds_the_program_its_user_and_nothing_that_can_be_written_but_tmp() {
+    fn the_image_holds_the_program_its_user_and_nothing_that_can_be_written_but_tmp_and_data() {
         let layer = tar(b"program", &Libraries::new()).unwrap();
         let mut archive = tar::Archive::new(layer.as_slice());
         let mut seen = Vec::new();
@@ -79,7 +81,7 @@ mod tests {
             assert_eq!(header.uid().unwrap(), 0, "{path}");
             assert_eq!(header.mtime().unwrap(), 0, "{path}");
             let mode = header.mode().unwrap();
-            assert!(mode & 0o022 == 0 || path == "tmp/", "{path} {mode:o}");
+            assert!(mode & 0o022 == 0 || path == "tmp/" || path == "data/", "{path} {mode:o}");
             let mut text = Vec::new();
             entry.read_to_end(&mut text).unwrap();
             seen.push((path, mode, text));
@@ -88,7 +90,8 @@ mod tests {
         assert_eq!(
             paths,
             [
-                "etc/",
+                "data/",
+"etc/",
                 "etc/group",
                 "etc/passwd",
                 "tmp/",
@@ -99,7 +102,7 @@ mod tests {
         );
         let (_, mode, text) = seen.last().unwrap();
         assert_eq!((*mode, text.as_slice()), (0o755, &b"program"[..]));
-        let passwd = String::from_utf8(seen[2].2.clone()).unwrap();
+        let passwd = String::from_utf8(seen[3].2.clone()).unwrap();
         assert!(passwd.contains(":65532:65532:"), "{passwd}");
     }
 }

@@ -9,12 +9,13 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// The manifests of `examples/`.
+/// The Kubernetes manifests of `examples/`.
 pub(super) fn examples() -> anyhow::Result<Vec<PathBuf>> {
     let entries = root().join("examples").read_dir()?;
     let paths = entries.map(|entry| Ok(entry?.path()));
     let mut paths = paths.collect::<anyhow::Result<Vec<_>>>()?;
     paths.retain(|path| path.extension().is_some_and(|end| end == "yaml"));
+    paths.retain(|path| !path.ends_with("compose.yaml"));
     Ok(paths)
 }
 

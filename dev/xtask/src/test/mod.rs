@@ -73,6 +73,8 @@ const SECURITY: Step = Step::suite("Java clients, credentials", "security");
 const SECURITY_OTHERS: Step =
     Step::suite("other clients, credentials", "security-others").in_turn(Turn::Exclusive);
 const FIRST_RUN: Step = Step::suite("release archive and examples", "first-run");
+/// Docker changes the network, and the Compose example takes the standard ports.
+const LAPTOP: Step = Step::suite("containers and tutorials", "laptop").in_turn(Turn::Exclusive);
 const CONSOLE: Step = Step::suite("console in Chromium", "console");
 const SWAP: Step = Step::suite("store folders, Java and ours", "swap");
 const SWAP_TIMERS: Step = Step::suite("timers in store folders", "swap-timers");
@@ -217,6 +219,7 @@ const REST: &[Step] = &[
     ADMIN_JAVA,
     SQL,
     SECURITY_OTHERS,
+    LAPTOP,
     KUBERNETES_OFFERED,
     KUBERNETES_IPV6,
 ];
@@ -260,6 +263,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
             RUST_GRPC,
         ],
         "security" => &[PROGRAMS, SECURITY, SECURITY_OTHERS],
+        "laptop" => &[PROGRAMS, LAPTOP],
         "first-run" => &[PROGRAMS, FIRST_RUN],
         "console" => &[PROGRAMS, CONSOLE],
         "portable" => &[STORE_PORTABLE],
@@ -284,7 +288,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
             "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, archive, retention, \
-             lifecycle, quotas, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, console, portable, charts, kubernetes, kubernetes-soak, ci, rest and all"
+             lifecycle, quotas, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, charts, kubernetes, kubernetes-soak, ci, rest and all"
         ),
     };
     Ok(steps.to_vec())
@@ -406,6 +410,7 @@ fn provide(steps: &[Step]) -> anyhow::Result<()> {
             GO,
             GO_GRPC,
             FIRST_RUN,
+LAPTOP,
             UNNOTICED,
             SECURITY_OTHERS,
             ARCHIVE_OTHERS,

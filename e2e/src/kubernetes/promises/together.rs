@@ -27,6 +27,11 @@ pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
         security::running::failed_over,
     ),
     promise(
+        "tutorial",
+        "the commands of Getting started lead from a first cluster to the production manifest",
+        install::tutorial,
+    ),
+    promise(
         "production-example",
         "official clients lose nothing when a master of the production example is killed",
         security::running::production_example,

@@ -1,0 +1,43 @@
+package example;
+
+import com.github.dockerjava.api.command.InspectContainerResponse;
+import com.github.dockerjava.api.model.PortBinding;
+import java.io.IOException;
+import org.testcontainers.containers.GenericContainer;
+import org.testcontainers.containers.wait.strategy.Wait;
+
+/** A whole cluster on random loopback ports. */
+public final class RocketMQContainer extends GenericContainer<RocketMQContainer> {
+    public RocketMQContainer() {
+        super(System.getenv().getOrDefault("ROCKETMQ_IMAGE", "localhost/rocketmq:0.3.0"));
+        withCommand("up", "--container");
+        withExposedPorts(19876, 10911, 8081, 5556);
+        withCreateContainerCmdModifier(create -> create.getHostConfig().withPortBindings(
+            getExposedPorts().stream().map(port -> PortBinding.parse("127.0.0.1::" + port)).toList()));
+        waitingFor(Wait.forHttp("/readyz").forPort(5556));
+    }
+
+    @Override
+    protected void containerIsStarted(InspectContainerResponse info) {
+        admin("advertise 10911=127.0.0.1:" + getMappedPort(10911));
+    }
+
+    public String nameServer() {
+        return "127.0.0.1:" + getMappedPort(19876);
+    }
+
+    public String grpcEndpoint() {
+        return "127.0.0.1:" + getMappedPort(8081);
+    }
+
+    public void admin(String command) {
+        try {
+            var result = execInContainer(("rocketmq admin " + command).split(" "));
+            if (result.getExitCode() != 0) {
+                throw new IllegalStateException(result.getStderr());
+            }
+        } catch (IOException | InterruptedException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+}

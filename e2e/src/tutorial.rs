@@ -28,16 +28,32 @@ impl Tutorial {
         let (_, page) = page.split_once(from).context("the first step is missing")?;
         let folder = tempfile::tempdir()?;
         symlink(program()?.canonicalize()?, folder.path().join("rocketmq"))?;
-        symlink(project_root().join("examples"), folder.path().join("examples"))?;
-        Ok(Self { page: page.to_owned(), folder })
+        symlink(
+            project_root().join("examples"),
+            folder.path().join("examples"),
+        )?;
+        Ok(Self {
+            page: page.to_owned(),
+            folder,
+        })
     }
 
     /// The script's shell, started through `wrapper`.
     pub(crate) fn shell(&self, wrapper: &[&str]) -> Command {
         let mut shell = Command::new("timeout");
-        shell.arg("--kill-after=10").arg((SECONDS * patience()).to_string()).args(wrapper);
-        shell.args(["bash", "-e", "-c", &format!("{PRELUDE}{}", self.blocks("```sh\n"))]);
-        shell.current_dir(self.folder.path()).env_remove("NAMESRV_ADDR");
+        shell
+            .arg("--kill-after=10")
+            .arg((SECONDS * patience()).to_string())
+            .args(wrapper);
+        shell.args([
+            "bash",
+            "-e",
+            "-c",
+            &format!("{PRELUDE}{}", self.blocks("```sh\n")),
+        ]);
+        shell
+            .current_dir(self.folder.path())
+            .env_remove("NAMESRV_ADDR");
         shell
     }
 
@@ -45,14 +61,24 @@ impl Tutorial {
     pub(crate) fn check(&self, shell: &mut Command) -> anyhow::Result<()> {
         let log = self.folder.path().join("shell.log");
         let file = File::create(&log)?;
-        let status = shell.stdin(Stdio::null()).stderr(file.try_clone()?).stdout(file).status()?;
-        ensure!(status.success(), "it ended with {status}: {}", tail(&log, 40));
+        let status = shell
+            .stdin(Stdio::null())
+            .stderr(file.try_clone()?)
+            .stdout(file)
+            .status()?;
+        ensure!(
+            status.success(),
+            "it ended with {status}: {}",
+            tail(&log, 40)
+        );
         let (printed, shown) = (fs::read_to_string(&log)?, self.blocks("```text\n"));
         ensure!(!shown.is_empty(), "the page shows no output");
         let mut rest = printed.as_str();
         for part in shown.lines().flat_map(|line| line.split("...")) {
             let found = rest.split_once(part.trim());
-            rest = found.with_context(|| format!("{part:?} is not at its place in: {printed}"))?.1;
+            rest = found
+                .with_context(|| format!("{part:?} is not at its place in: {printed}"))?
+                .1;
         }
         Ok(())
     }

@@ -82,7 +82,7 @@ impl Console {
         let app = self.0;
         let addr = listener.local_addr()?;
         let is_private = app.options.in_container || addr.ip().to_canonical().is_loopback();
-if app.options.anonymous_changes && !is_private {
+        if app.options.anonymous_changes && !is_private {
             return Err(StartError::NotLoopback(addr));
         }
         let mut routes = Routes::new(Arc::clone(&app));

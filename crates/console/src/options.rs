@@ -47,7 +47,7 @@ impl Options {
             path_prefix: String::new(),
             allowed_hosts: Vec::new(),
             anonymous_changes: false,
-in_container: false,
+            in_container: false,
             local_user: None,
             oidc: None,
             refresh: Duration::from_secs(10),

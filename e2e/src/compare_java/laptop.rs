@@ -30,25 +30,36 @@ pub(super) fn measure(rounds: u32, rest: Duration) -> anyhow::Result<Row> {
     })?;
     let mut row = Row::new(NAME, Vec::new());
     for (who, (seconds, mib)) in [(OURS, ours), (JAVA, java)] {
-        row.notes.push(format!("{who}: first message consumed after {seconds:.2} s, {mib:.0} MiB when idle"));
+        row.notes.push(format!(
+            "{who}: first message consumed after {seconds:.2} s, {mib:.0} MiB when idle"
+        ));
     }
     for (what, share) in [("time", ours.0 / java.0), ("memory", ours.1 / java.1)] {
         if share > 0.1 {
-            row.missed.push(format!("more than a tenth of Java's {what}"));
+            row.missed
+                .push(format!("more than a tenth of Java's {what}"));
         }
     }
     Ok(row)
 }
 
 /// The median seconds of the starts, and the MiB after the last one.
-fn side<T>(rounds: u32, rest: Duration, start: impl Fn() -> anyhow::Result<(String, T)>) -> anyhow::Result<(f64, f64)> {
+fn side<T>(
+    rounds: u32,
+    rest: Duration,
+    start: impl Fn() -> anyhow::Result<(String, T)>,
+) -> anyhow::Result<(f64, f64)> {
     let (mut seconds, mut mib) = (Vec::new(), 0.0);
     for round in 1..=rounds {
         let begun = Instant::now();
         let (address, _servers) = start()?;
         let admin = |line: &str| {
             until_done(LIMIT, line, || {
-                output(Command::new(program()?).args(["admin", "-n", &address]).args(line.split(' ')))
+                output(
+                    Command::new(program()?)
+                        .args(["admin", "-n", &address])
+                        .args(line.split(' ')),
+                )
             })
         };
         admin("topic create first")?;

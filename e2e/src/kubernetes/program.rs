@@ -33,7 +33,10 @@ impl Image {
         };
         let name = format!("localhost/rocketmq-e2e:{}", std::process::id());
         Files::gather(folder, &[])?.build(&name, "")?;
-        Ok(Some(Self { name, _engine: engine }))
+        Ok(Some(Self {
+            name,
+            _engine: engine,
+        }))
     }
 }
 

@@ -53,7 +53,10 @@ fn java_project(
     let mut classpath = maven::classpath(&project_root().join(project), &[])?;
     if project == JAVA {
         // The project's own jars are those of the reference servers. A NameServer's include the client and mqadmin.
-        classpath = format!("{}:{classpath}", crate::java::Release::V5_5_1.classpath("namesrv")?);
+        classpath = format!(
+            "{}:{classpath}",
+            crate::java::Release::V5_5_1.classpath("namesrv")?
+        );
     }
     // The report, and the clients' logs and local offsets: of this run alone.
     let home = log.with_extension("home");

@@ -331,7 +331,11 @@ pub fn plan(cluster: &RocketMQCluster, placement: &Placement) -> LocalPlan {
 /// The host is taken to publish each broker's port under the same number, until `admin advertise` says otherwise.
 fn open_to_host(plan: &mut LocalPlan) {
     for (server, port) in plan.name_servers.iter_mut().zip(HOST_LISTENER_PORT..) {
-        line(&mut server.config, "listenerPorts", &format!("{HOST_LISTENER}={port}"));
+        line(
+            &mut server.config,
+            "listenerPorts",
+            &format!("{HOST_LISTENER}={port}"),
+        );
     }
     for broker in &mut plan.brokers {
         let address = format!("{HOST_LISTENER}=127.0.0.1:{}", broker.listen.port());

@@ -182,7 +182,7 @@ impl Supervisor {
         self.cell.update(|state| {
             state.phase = Phase::NotReady;
             // In a container it listens on every address, and only its health page is on the advertised one.
-state.address = Some(SocketAddr::new(line.health.ip(), line.address.port()));
+            state.address = Some(SocketAddr::new(line.health.ip(), line.address.port()));
             state.health = Some(line.health);
         });
         tokio::select! {

@@ -26,14 +26,20 @@ fn mapping(text: &str) -> Result<(u16, HostPort), &'static str> {
     parsed.ok_or("expected a port and an address, such as 10911=127.0.0.1:32768")
 }
 
-pub(super) async fn run(admin: &AdminClient, args: &AdvertiseArgs, out: Output) -> anyhow::Result<()> {
+pub(super) async fn run(
+    admin: &AdminClient,
+    args: &AdvertiseArgs,
+    out: Output,
+) -> anyhow::Result<()> {
     // Asked first, so that the listeners of any other cluster stay as they are.
     advertised(admin).await?;
     for (port, address) in &args.mappings {
         let address = address.as_str();
         let value = format!("{HOST_LISTENER}={address}");
         let keys = ConfigMap::from([("advertisedListeners".to_owned(), value)]);
-        let changed = admin.set_broker_config(&format!("127.0.0.1:{port}"), &keys).await;
+        let changed = admin
+            .set_broker_config(&format!("127.0.0.1:{port}"), &keys)
+            .await;
         changed.with_context(|| format!("cannot change the broker on port {port}"))?;
         let deadline = Instant::now() + WAIT_MAX;
         while !advertised(admin).await?.iter().any(|it| it == address) {
@@ -43,15 +49,19 @@ pub(super) async fn run(admin: &AdminClient, args: &AdvertiseArgs, out: Output) 
             );
             tokio::time::sleep(PAUSE).await;
         }
-        out.remark(&format!("clients on the host reach port {port} at {address}"));
+        let view = serde_json::json!({ "port": port, "address": address });
+        out.answer(&view, |_| format!("port {port} is advertised as {address}"))?;
     }
     Ok(())
 }
 
 /// The addresses that clients on the host receive.
 async fn advertised(admin: &AdminClient) -> anyhow::Result<Vec<String>> {
-    let info = admin.cluster_info_at(&format!("127.0.0.1:{HOST_LISTENER_PORT}")).await;
-    let info = info.context("cannot read the host's routes (run this in the container of `up --container`)")?;
+    let info = admin
+        .cluster_info_at(&format!("127.0.0.1:{HOST_LISTENER_PORT}"))
+        .await;
+    let info = info
+        .context("cannot read the host's routes (run this in the container of `up --container`)")?;
     let groups = info.broker_addr_table.values();
     let members = groups.flat_map(|group| group.broker_addrs.values());
     Ok(members.cloned().collect())

@@ -110,7 +110,7 @@ impl ConsoleArgs {
             path_prefix: self.path_prefix.clone().unwrap_or_default(),
             allowed_hosts: self.allow_host.clone(),
             anonymous_changes: self.allow_changes,
-in_container: self.in_container,
+            in_container: self.in_container,
             oidc: self.oidc.options()?,
             refresh: Duration::from_secs(self.refresh),
             ..Options::new(AdminClient::new(&name_servers, admin))

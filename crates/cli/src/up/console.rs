@@ -112,7 +112,8 @@ pub(super) async fn start(
         listen: SocketAddr::new(ip, port),
         log: options.data_dir.join("console/log/console.log"),
     };
-    plan.arguments.extend(args.container.then(|| "--in-container".into()));
+    plan.arguments
+        .extend(args.container.then(|| "--in-container".into()));
     let console = plan.start().await.inspect_err(warn).ok()?;
     if port != 0 && console.ready.address.port() != port {
         say!("note: port {port} is not available, so the console uses a free port");

@@ -29,7 +29,9 @@ pub(super) fn serve_health(cluster: &LocalCluster, tasks: &mut JoinSet<()>) {
         .filter_map(|(plan, state)| Some((plan.name.clone(), state.health?)))
         .collect();
     let router = Router::new().route("/readyz", get(move || check(servers.clone())));
-    match rmq_net::listen((Ipv4Addr::UNSPECIFIED, HEALTH_PORT).into()).and_then(TcpListener::from_std) {
+    match rmq_net::listen((Ipv4Addr::UNSPECIFIED, HEALTH_PORT).into())
+        .and_then(TcpListener::from_std)
+    {
         Ok(listener) => {
             tasks.spawn(rmq_http::serve(listener, router, ServeOptions::default()));
         }
@@ -42,7 +44,10 @@ async fn check(servers: Vec<(String, SocketAddr)>) -> (StatusCode, String) {
         let url = format!("http://{health}/readyz");
         let answer = rmq_http::get(&url, &GetOptions::default()).await;
         if !answer.is_ok_and(|it| it.status.is_success()) {
-            return (StatusCode::SERVICE_UNAVAILABLE, format!("{name} is not ready"));
+            return (
+                StatusCode::SERVICE_UNAVAILABLE,
+                format!("{name} is not ready"),
+            );
         }
     }
     (StatusCode::OK, "ok".to_owned())

@@ -101,7 +101,9 @@ enum Output {
 pub(crate) fn run(args: &UpArgs) -> anyhow::Result<()> {
     let file = args.manifest.as_deref();
     let given = manifest::load(file)?;
-    let host = args.host.or_else(|| args.container.then(container::address).flatten());
+    let host = args
+        .host
+        .or_else(|| args.container.then(container::address).flatten());
     let host = host.unwrap_or(Ipv4Addr::LOCALHOST.into());
     anyhow::ensure!(
         !host.is_unspecified() && !host.is_multicast(),

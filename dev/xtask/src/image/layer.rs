@@ -81,7 +81,10 @@ mod tests {
             assert_eq!(header.uid().unwrap(), 0, "{path}");
             assert_eq!(header.mtime().unwrap(), 0, "{path}");
             let mode = header.mode().unwrap();
-            assert!(mode & 0o022 == 0 || path == "tmp/" || path == "data/", "{path} {mode:o}");
+            assert!(
+                mode & 0o022 == 0 || path == "tmp/" || path == "data/",
+                "{path} {mode:o}"
+            );
             let mut text = Vec::new();
             entry.read_to_end(&mut text).unwrap();
             seen.push((path, mode, text));
@@ -91,7 +94,7 @@ mod tests {
             paths,
             [
                 "data/",
-"etc/",
+                "etc/",
                 "etc/group",
                 "etc/passwd",
                 "tmp/",

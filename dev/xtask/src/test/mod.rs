@@ -410,7 +410,7 @@ fn provide(steps: &[Step]) -> anyhow::Result<()> {
             GO,
             GO_GRPC,
             FIRST_RUN,
-LAPTOP,
+            LAPTOP,
             UNNOTICED,
             SECURITY_OTHERS,
             ARCHIVE_OTHERS,

@@ -103,11 +103,23 @@ pub(super) fn tutorial(kube: &KubeCluster) -> Found {
     let tutorial = crate::tutorial::Tutorial::read("getting-started.md", "\n## 3. ")?;
     let config = tempfile::NamedTempFile::new()?;
     let file = config.path().to_string_lossy();
-    std::fs::write(config.path(), kube.kubectl(&["config", "view", "--flatten"])?)?;
+    std::fs::write(
+        config.path(),
+        kube.kubectl(&["config", "view", "--flatten"])?,
+    )?;
     let namespace = format!("--namespace={}", cluster.namespace());
-    kube.kubectl(&["--kubeconfig", &file, "config", "set-context", "--current", &namespace])?;
+    kube.kubectl(&[
+        "--kubeconfig",
+        &file,
+        "config",
+        "set-context",
+        "--current",
+        &namespace,
+    ])?;
     let plugin = kube.plugin_command(cluster.namespace(), &[]);
-    let tools = plugin.get_envs().filter_map(|(key, value)| Some((key, value?)));
+    let tools = plugin
+        .get_envs()
+        .filter_map(|(key, value)| Some((key, value?)));
     let mut shell = tutorial.shell(&[]);
     tutorial.check(shell.envs(tools).env("KUBECONFIG", config.path()))?;
     Ok(String::new())

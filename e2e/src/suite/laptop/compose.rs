@@ -53,20 +53,29 @@ pub(super) fn check(image: &str) -> anyhow::Result<()> {
 }
 
 fn rocketmq(line: &str) -> anyhow::Result<String> {
-    output(Command::new(program()?).args(line.split(' ')).env_remove("NAMESRV_ADDR"))
+    output(
+        Command::new(program()?)
+            .args(line.split(' '))
+            .env_remove("NAMESRV_ADDR"),
+    )
 }
 
 impl Project<'_> {
     fn compose(&self, line: &str) -> anyhow::Result<String> {
         let mut command = Command::new(&self.compose);
-        command.current_dir(project_root()).env("ROCKETMQ_IMAGE", self.image);
+        command
+            .current_dir(project_root())
+            .env("ROCKETMQ_IMAGE", self.image);
         command.args(["-f", "examples/compose.yaml", "-p", &self.name]);
         output(command.args(line.split(' ')))
     }
 
     /// A client on the host sends to one in a container, or the other way round.
     fn exchange(&self, client: &str, from_host: bool) -> anyhow::Result<()> {
-        let Example { mut producer, mut consumer } = match client {
+        let Example {
+            mut producer,
+            mut consumer,
+        } = match client {
             "go" => first_run::go(self.scratch)?,
             _ => first_run::java(client, self.scratch)?,
         };
@@ -79,7 +88,8 @@ impl Project<'_> {
         *inside = self.in_container(inside)?;
         self.remove_client();
         let start = |name: &str, command| {
-            Process::start(name, command, &self.scratch.join(format!("{name}.log"))).map(Process::disposable)
+            Process::start(name, command, &self.scratch.join(format!("{name}.log")))
+                .map(Process::disposable)
         };
         let mut missing = messages(&mut start("producer", producer)?, "sent ")?;
         let mut consumer = start("consumer", consumer)?;
@@ -102,13 +112,28 @@ impl Project<'_> {
         let mut command = Command::new("docker");
         command.args(["run", "--user=0", "--name", &self.name]);
         command.arg(format!("--network={}_default", self.name));
-        command.args(["--env=NAMESRV_ADDR=rocketmq:9876", "--env=GRPC_ADDR=rocketmq:8081"]);
+        command.args([
+            "--env=NAMESRV_ADDR=rocketmq:9876",
+            "--env=GRPC_ADDR=rocketmq:8081",
+        ]);
         for path in borrowed.iter().filter(|path| path.exists()) {
             // The engine may see other mounts than this process, so it gets a copy of the client.
-            let source = if path == folder { self.copy(folder)? } else { path.clone() };
-            command.arg(format!("--volume={}:{}:ro", source.display(), path.display()));
+            let source = if path == folder {
+                self.copy(folder)?
+            } else {
+                path.clone()
+            };
+            command.arg(format!(
+                "--volume={}:{}:ro",
+                source.display(),
+                path.display()
+            ));
         }
-        command.arg("--workdir").arg(folder).arg("--entrypoint").arg(binary);
+        command
+            .arg("--workdir")
+            .arg(folder)
+            .arg("--entrypoint")
+            .arg(binary);
         command.arg(self.image).args(inner.get_args());
         Ok(command)
     }

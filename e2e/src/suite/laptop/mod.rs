@@ -18,17 +18,35 @@ use std::process::Command;
 type Recipe = fn(&str) -> anyhow::Result<()>;
 
 const RECIPES: [(&str, Recipe); 3] = [
-    ("the Compose recipe serves the host and other containers, and keeps its data", compose::check),
-    ("the Testcontainers recipe passes with both Java clients", |image| {
-        testcontainers(image, "java", "mvn -B -ntp test", "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0")
-    }),
-    ("the Testcontainers recipe passes with the Go client", |image| {
-        testcontainers(image, "go", "go test -count=1 -v", "--- PASS")
-    }),
+    (
+        "the Compose recipe serves the host and other containers, and keeps its data",
+        compose::check,
+    ),
+    (
+        "the Testcontainers recipe passes with both Java clients",
+        |image| {
+            testcontainers(
+                image,
+                "java",
+                "mvn -B -ntp test",
+                "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0",
+            )
+        },
+    ),
+    (
+        "the Testcontainers recipe passes with the Go client",
+        |image| testcontainers(image, "go", "go test -count=1 -v", "--- PASS"),
+    ),
 ];
 const TUTORIALS: [(&str, &str); 2] = [
-    ("the tutorial of a first application prints what it shows", "first-application.md"),
-    ("the tutorial of a failover prints what it shows", "failover.md"),
+    (
+        "the tutorial of a first application prints what it shows",
+        "first-application.md",
+    ),
+    (
+        "the tutorial of a failover prints what it shows",
+        "failover.md",
+    ),
 ];
 
 pub(super) fn tests() -> Vec<String> {
@@ -36,7 +54,9 @@ pub(super) fn tests() -> Vec<String> {
 }
 
 pub(super) fn run(chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
-    let mut cases = chosen.in_turn(&TUTORIALS, |(_, page)| tutorial(page).map(|()| String::new()));
+    let mut cases = chosen.in_turn(&TUTORIALS, |(_, page)| {
+        tutorial(page).map(|()| String::new())
+    });
     if !chosen.among(&RECIPES).is_empty() {
         let folder = tempfile::tempdir()?;
         let image = Image::build(folder.path())?;
@@ -51,8 +71,15 @@ pub(super) fn run(chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
 /// A tutorial uses the standard ports and kills a process, so it gets a network and process ids of its own.
 fn tutorial(page: &str) -> anyhow::Result<()> {
     let alone = [
-        "unshare", "--net", "--pid", "--kill-child", "--mount-proc",
-        "sh", "-c", "ip link set lo up && \"$@\"", "sh",
+        "unshare",
+        "--net",
+        "--pid",
+        "--kill-child",
+        "--mount-proc",
+        "sh",
+        "-c",
+        "ip link set lo up && \"$@\"",
+        "sh",
     ];
     let tried = output(Command::new("env").args(alone).arg("true"));
     anyhow::ensure!(tried.is_ok(), NotHere("this test needs root and iproute2"));
@@ -68,14 +95,20 @@ fn testcontainers(image: &str, project: &str, line: &str, passed: &str) -> anyho
             .args(line.split(' '))
             .current_dir(project_root().join("examples/testcontainers").join(project))
             .env("ROCKETMQ_IMAGE", image)
-            .env("JAVA_TOOL_OPTIONS", "-XX:+UseSerialGC -XX:TieredStopAtLevel=1")
+            .env(
+                "JAVA_TOOL_OPTIONS",
+                "-XX:+UseSerialGC -XX:TieredStopAtLevel=1",
+            )
             // Each of these saves an image from a registry.
             .env("TESTCONTAINERS_RYUK_DISABLED", "true")
             .env("TESTCONTAINERS_CHECKS_DISABLE", "true")
             .env("TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1")
             .output()?;
         let [out, err] = [&ran.stdout, &ran.stderr].map(|it| String::from_utf8_lossy(it));
-        anyhow::ensure!(ran.status.success() && out.contains(passed), "{line}: {out}{err}");
+        anyhow::ensure!(
+            ran.status.success() && out.contains(passed),
+            "{line}: {out}{err}"
+        );
         Ok(())
     })
 }

@@ -185,7 +185,11 @@ fn in_a_container_each_server_has_its_own_port_for_the_host() {
     let plan = plan(&cluster(spec), &placement(PortChoice::Container));
     let (server, broker) = (&plan.name_servers[1], &plan.brokers[1]);
     assert!(server.config.contains("listenerPorts=host=19877\n"));
-    assert!(broker.config.contains("advertisedListeners=host=127.0.0.1:10921\n"));
+    assert!(
+        broker
+            .config
+            .contains("advertisedListeners=host=127.0.0.1:10921\n")
+    );
     for process in plan.processes() {
         let is_open = process.listen.ip().is_unspecified();
         assert_eq!(is_open, process.role != Role::Controller);
